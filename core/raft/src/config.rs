@@ -46,15 +46,13 @@ pub enum Founding {
 }
 
 /// Heartbeats and elections. All members of a cluster use the same.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Timing {
     /// From heartbeat to heartbeat of a leader. Default 100 ms.
     pub heartbeat: Duration,
-    /// A follower without heartbeats stands for election after a random time from this…
-    /// Default 1 s: a disk that stalls must not cost the leadership.
-    pub election_min: Duration,
-    /// … up to this. Default 2 s.
-    pub election_max: Duration,
+    /// A voter that hears no leader for this long, and up to three tenths more, stands for election. A message there
+    /// and back must take less than half of it. Default 1 s: a disk that stalls must not cost the leadership.
+    pub election: Duration,
     /// How long a proposal or a linearizable read waits for its answer. Default 7 s, as etcd.
     pub answer: Duration,
     /// How long shutting down waits for what is under way. Default 10 s.
@@ -117,15 +115,29 @@ pub struct ApplyLimits {
     pub checkpoint_bytes: usize,
 }
 
-impl Default for Timing {
-    fn default() -> Self {
+impl Timing {
+    /// These times, and as long for an answer as etcd takes with them: 5 s and two election timeouts.
+    #[must_use]
+    pub fn new(heartbeat: Duration, election: Duration) -> Self {
         Self {
-            heartbeat: Duration::from_millis(100),
-            election_min: Duration::from_millis(1000),
-            election_max: Duration::from_millis(2000),
-            answer: Duration::from_secs(7),
+            heartbeat,
+            election,
+            answer: election
+                .saturating_mul(2)
+                .saturating_add(Duration::from_secs(5)),
             shutdown: Duration::from_secs(10),
         }
+    }
+
+    /// How long another member may be silent before it counts as away.
+    pub(crate) fn patience(&self) -> Duration {
+        2 * self.election
+    }
+}
+
+impl Default for Timing {
+    fn default() -> Self {
+        Self::new(Duration::from_millis(100), Duration::from_secs(1))
     }
 }
 
@@ -213,18 +225,23 @@ impl NodeConfig {
                 "batches must hold something".to_owned(),
             ));
         }
-        let millis = |duration: Duration| duration.as_millis() as u64;
-        let election_max = millis(self.timing.election_max);
+        if self.timing.heartbeat.is_zero() || self.timing.election < 2 * self.timing.heartbeat {
+            return Err(RaftFault::InvalidConfig(
+                "an election timeout must last for several heartbeats".to_owned(),
+            ));
+        }
+        let election = self.timing.election.as_millis() as u64;
         let config = openraft::Config {
             cluster_name: format!("{:x}", self.cluster_id),
-            heartbeat_interval: millis(self.timing.heartbeat),
-            election_timeout_min: millis(self.timing.election_min),
-            election_timeout_max: election_max,
+            // Not what their names say: see `vigil`, which keeps the times that were asked for.
+            heartbeat_interval: election / 2,
+            election_timeout_min: election * 3 / 4,
+            election_timeout_max: election,
             enable_pre_vote: Some(true),
             // Leading without an election is unsafe while applied state is not flushed at once.
             enable_leader_restore: Some(false),
             // Without it, a leader that lost its quorum may keep followers from electing another.
-            quorum_loss_probe_interval: Some(2 * election_max),
+            quorum_loss_probe_interval: Some(4 * election),
             // Checkpoints of the store are the snapshots, and what may go from the log is counted in bytes;
             // both are asked for, see `trim`.
             snapshot_policy: openraft::SnapshotPolicy::Never,
@@ -245,7 +262,7 @@ mod tests {
     fn the_defaults_are_valid_and_nonsense_is_not() {
         let config = NodeConfig::new(1, 2, Member::default(), "wal");
         let raft = config.openraft().unwrap();
-        assert_eq!(raft.heartbeat_interval, 100);
+        assert_eq!(raft.election_timeout_max, 1000);
         assert_eq!(raft.enable_leader_restore, Some(false));
         let mut wrong = config.clone();
         wrong.cluster_id = 0;
@@ -254,7 +271,7 @@ mod tests {
             quorate_types::ErrorCode::InvalidArgument
         );
         let mut wrong = config;
-        wrong.timing.election_max = wrong.timing.election_min;
+        wrong.timing.election = wrong.timing.heartbeat;
         assert!(wrong.openraft().is_err());
     }
 }

@@ -27,6 +27,7 @@
 //! | `node` | starts and ends the parts, on `consensus_thread` and the applier's |
 //! | `propose`, `barrier` | writes in batches, reads at linearizable points; elsewhere, if another leads |
 //! | `leadership`, `routing` | whether this member leads, and may read locally; who leads else |
+//! | `vigil` | heartbeats, and what follows when there are none |
 //! | `log`, `machine`, `network` | openraft's three sides: the log, the state, the others |
 //! | `peers`, `messages` | the way to the others, and what is said |
 //! | `membership` | who they are, and changing that |
@@ -64,6 +65,7 @@ mod testing;
 mod tests;
 mod trim;
 mod types;
+mod vigil;
 
 pub use config::{ApplyLimits, Founding, Limits, LogLimits, NodeConfig, ProposeLimits, Timing};
 pub use encoding::Identity;

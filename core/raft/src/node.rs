@@ -27,12 +27,13 @@ use crate::fault::{Fault, FaultCell};
 use crate::leadership::Leadership;
 use crate::log::{self, LogStore};
 use crate::machine::{ApplierThread, ApplyQueue, Machine};
-use crate::membership::{Asker, Contact, MemberChange, Removal, Roll};
+use crate::membership::{Asker, MemberChange, Removal, Roll};
 use crate::peers::Peers;
 use crate::propose::Proposer;
 use crate::routing::{Route, Routing};
 use crate::status::{self, NodeStatus};
 use crate::types::Raft;
+use crate::vigil::Contact;
 
 /// A member of the cluster, running. A cheap handle.
 ///
@@ -54,6 +55,7 @@ struct Inner {
     routing: Routing,
     asker: Asker,
     contact: Contact,
+    cut_off: watch::Receiver<bool>,
     removal: Removal,
     /// Who belongs to the cluster, as applied.
     rolls: watch::Receiver<Arc<Roll>>,
@@ -223,6 +225,19 @@ impl Node {
             Route::To(leader) => Some(leader.id),
             Route::Here(_) | Route::Nowhere => None,
         }
+    }
+
+    /// Whether somebody leads, as far as this member knows, and it is not [cut off](Self::cut_off).
+    #[must_use]
+    pub fn has_leader(&self) -> bool {
+        *self.inner.routing.borrow() != Route::Nowhere && !*self.inner.cut_off.borrow()
+    }
+
+    /// Waits until this member has had neither a leader nor a majority for some election timeouts, or has stopped:
+    /// the others may have gone on without it.
+    pub async fn cut_off(&self) {
+        let mut cut_off = self.inner.cut_off.clone();
+        let _ = cut_off.wait_for(|is| *is).await;
     }
 
     /// Waits until this member no longer follows that one.

@@ -162,6 +162,22 @@ settings! {
           help_heading = "History", hide_env_values = true)]
     auto_compaction_retention: String,
 
+    /// From one heartbeat of the leader to the next [default: 100ms]
+    #[arg(long, env = "QUORATE_HEARTBEAT_INTERVAL", value_name = "TIME",
+          help_heading = "Timing", hide_env_values = true)]
+    heartbeat_interval: Period,
+
+    /// How long the leader may be silent before another is elected; the same on all members. At least five
+    /// heartbeats, and better ten times the way to another member and back [default: 1s]
+    #[arg(long, env = "QUORATE_ELECTION_TIMEOUT", value_name = "TIME",
+          help_heading = "Timing", hide_env_values = true)]
+    election_timeout: Period,
+
+    /// How often a watch that asked for it is told that nothing has happened [default: 10m]
+    #[arg(long, env = "QUORATE_WATCH_PROGRESS_INTERVAL", value_name = "TIME",
+          help_heading = "Timing", hide_env_values = true)]
+    watch_progress_interval: Period,
+
     /// How often the leader has all members compare what they hold; 0s never [default: 12h]
     #[arg(long, env = "QUORATE_CORRUPTION_CHECK_INTERVAL", value_name = "TIME",
           help_heading = "Timing", hide_env_values = true)]

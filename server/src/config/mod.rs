@@ -12,6 +12,7 @@ use std::num::NonZeroUsize;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use quorate_raft::Timing;
 use quorate_registry::EvictionBudget;
 
 pub(crate) use arguments::ServeArguments;
@@ -52,6 +53,8 @@ pub(crate) struct Config {
     pub(crate) force_new_cluster: bool,
     /// How much history is kept; `None`: all of it, until somebody compacts it.
     pub(crate) auto_compaction: Option<Retention>,
+    pub(crate) timing: Timing,
+    pub(crate) watch_progress_interval: Duration,
     /// `None`: never.
     pub(crate) corruption_check_interval: Option<Duration>,
     pub(crate) registry_warm_up: Duration,
@@ -95,6 +98,7 @@ impl Config {
         )
         .map_err(usage)?;
         let cores = std::thread::available_parallelism().map_or(1, NonZeroUsize::get);
+        let usual = Timing::default();
         let config = Self {
             data_dir: settings.data_dir.unwrap_or_else(|| "./quorate.data".into()),
             name: settings.name.unwrap_or_else(|| "default".to_owned()),
@@ -124,6 +128,17 @@ impl Config {
             auto_promote: settings.auto_promote.unwrap_or_default(),
             force_new_cluster: settings.force_new_cluster,
             auto_compaction,
+            timing: Timing::new(
+                settings
+                    .heartbeat_interval
+                    .map_or(usual.heartbeat, |period| period.0),
+                settings
+                    .election_timeout
+                    .map_or(usual.election, |period| period.0),
+            ),
+            watch_progress_interval: settings
+                .watch_progress_interval
+                .map_or(Duration::from_secs(600), |period| period.0),
             corruption_check_interval: settings
                 .corruption_check_interval
                 .map_or(Some(Duration::from_secs(12 * 3600)), |period| {
@@ -198,6 +213,22 @@ impl Config {
         let (least, most) = (1 << 20, 2047 << 20);
         if !(least..=most).contains(&self.max_answer_bytes) {
             return Err("'max-answer-size' must be from 1MiB to 2047MiB".to_owned());
+        }
+        if self.timing.heartbeat.is_zero() {
+            return Err("'heartbeat-interval' must be at least 1ms".to_owned());
+        }
+        let (least, most) = (
+            self.timing.heartbeat.saturating_mul(5),
+            Duration::from_secs(50),
+        );
+        if !(least..=most).contains(&self.timing.election) {
+            return Err(
+                "'election-timeout' must be from five times 'heartbeat-interval' to 50s".to_owned(),
+            );
+        }
+        let (least, most) = (Duration::from_millis(100), Duration::from_secs(24 * 3600));
+        if !(least..=most).contains(&self.watch_progress_interval) {
+            return Err("'watch-progress-interval' must be from 100ms to 24h".to_owned());
         }
         if self.push_interval > Duration::from_secs(10) {
             return Err("'push-interval' must be at most 10s".to_owned());

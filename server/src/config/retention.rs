@@ -55,7 +55,7 @@ impl Retention {
 }
 
 /// A plain number is hours, as in etcd; else numbers with units, largest first.
-fn period(text: &str) -> Option<Duration> {
+pub(super) fn period(text: &str) -> Option<Duration> {
     if let Ok(hours) = text.parse::<u64>() {
         return hours.checked_mul(3600).map(Duration::from_secs);
     }

@@ -1,5 +1,6 @@
 //! `etcdserverpb.Lease`: granting, keeping alive, revoking.
 
+use futures::future::BoxFuture;
 use futures::stream::{self, BoxStream, StreamExt};
 use quorate_proto::etcdserverpb::lease_server::{Lease, LeaseServer};
 use quorate_proto::etcdserverpb::{
@@ -8,11 +9,10 @@ use quorate_proto::etcdserverpb::{
     LeaseTimeToLiveRequest, LeaseTimeToLiveResponse,
 };
 use quorate_proto::log::{LeaseGrant, LeaseRevoke};
-use tokio_util::sync::CancellationToken;
 use tonic::{Request, Response, Status, Streaming};
 
 use super::member::Member;
-use super::status::{require_leader, server_stopped};
+use super::status::{end_of_stream, require_leader};
 
 /// Renewals of one stream on their way at a time; the answers keep their order.
 const RENEWALS_AT_A_TIME: usize = 64;
@@ -68,6 +68,7 @@ impl Lease for LeaseDoor {
         request: Request<Streaming<LeaseKeepAliveRequest>>,
     ) -> Result<Response<Self::LeaseKeepAliveStream>, Status> {
         require_leader(request.metadata(), &self.member)?;
+        let end = end_of_stream(request.metadata(), &self.member);
         let member = self.member.clone();
         let renewals = request.into_inner().map(move |request| {
             let member = member.clone();
@@ -75,7 +76,7 @@ impl Lease for LeaseDoor {
         });
         let keeper = KeepAlive {
             renewals: renewals.buffered(RENEWALS_AT_A_TIME).boxed(),
-            stopping: self.member.stopping(),
+            end,
         };
         let answers = stream::unfold(Some(keeper), |keeper| async {
             let mut keeper = keeper?;
@@ -125,14 +126,14 @@ impl Lease for LeaseDoor {
 /// A client's stream of renewals.
 struct KeepAlive {
     renewals: BoxStream<'static, Result<LeaseKeepAliveResponse, Status>>,
-    stopping: CancellationToken,
+    end: BoxFuture<'static, Status>,
 }
 
 impl KeepAlive {
     /// The next answer, the error that ends the stream, or `None` when the client has ended it.
     async fn next(&mut self) -> Option<Result<LeaseKeepAliveResponse, Status>> {
         tokio::select! {
-            () = self.stopping.cancelled() => Some(Err(server_stopped())),
+            status = &mut self.end => Some(Err(status)),
             answer = self.renewals.next() => answer,
         }
     }

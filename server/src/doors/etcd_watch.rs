@@ -2,21 +2,17 @@
 
 use std::time::Duration;
 
+use futures::future::BoxFuture;
 use futures::stream::{self, BoxStream, StreamExt};
 use quorate_proto::etcdserverpb::watch_server::{Watch, WatchServer};
 use quorate_proto::etcdserverpb::{WatchRequest, WatchResponse};
 use quorate_store::{WatchLimits, WatchStream};
 use tokio::time::{Instant, Interval, MissedTickBehavior};
-use tokio_util::sync::CancellationToken;
 use tonic::{Request, Response, Status, Streaming};
 
 use super::MESSAGE_OVERHEAD;
 use super::member::Member;
-use super::status::{require_leader, server_stopped};
-
-/// How often watchers that asked for it are told that nothing happened; etcd's default. Up to a
-/// tenth more, so that streams opened together are not told together.
-const PROGRESS: Duration = Duration::from_secs(600);
+use super::status::{end_of_stream, require_leader};
 
 struct WatchDoor {
     member: Member,
@@ -36,6 +32,7 @@ impl Watch for WatchDoor {
         request: Request<Streaming<WatchRequest>>,
     ) -> Result<Response<Self::WatchStream>, Status> {
         require_leader(request.metadata(), &self.member)?;
+        let end = end_of_stream(request.metadata(), &self.member);
         let relay = Relay {
             requests: request.into_inner(),
             asks_on: true,
@@ -43,8 +40,8 @@ impl Watch for WatchDoor {
                 fragment_bytes: self.member.options().max_request_bytes + MESSAGE_OVERHEAD,
                 ..WatchLimits::default()
             }),
-            progress: progress_interval(),
-            stopping: self.member.stopping(),
+            progress: progress_interval(self.member.options().watch_progress_interval),
+            end,
             member: self.member.clone(),
         };
         // Only asked for more when the client has room: a slow one holds up nobody.
@@ -65,7 +62,7 @@ struct Relay {
     asks_on: bool,
     watches: WatchStream,
     progress: Interval,
-    stopping: CancellationToken,
+    end: BoxFuture<'static, Status>,
     member: Member,
 }
 
@@ -74,7 +71,7 @@ impl Relay {
     async fn next(&mut self) -> Result<WatchResponse, Status> {
         loop {
             tokio::select! {
-                () = self.stopping.cancelled() => return Err(server_stopped()),
+                status = &mut self.end => return Err(status),
                 request = self.requests.message(), if self.asks_on => match request? {
                     Some(request) => {
                         if let Err(overrun) = self.watches.request(request) {
@@ -94,8 +91,9 @@ impl Relay {
     }
 }
 
-fn progress_interval() -> Interval {
-    let period = PROGRESS + PROGRESS.mul_f64(fastrand::f64() / 10.0);
+/// Up to a tenth longer, so that streams opened together are not told together.
+fn progress_interval(period: Duration) -> Interval {
+    let period = period + period.mul_f64(fastrand::f64() / 10.0);
     let mut interval = tokio::time::interval_at(Instant::now() + period, period);
     interval.set_missed_tick_behavior(MissedTickBehavior::Delay);
     interval

@@ -18,8 +18,6 @@ use tonic::Status;
 use super::member::Member;
 use super::status;
 
-/// How long a question about a lease waits for a leader that can answer it; as etcd.
-const ANSWER_WITHIN: Duration = Duration::from_secs(7);
 /// Pause before the leader is looked for again, if nothing is heard of one before.
 const TRY_AGAIN: Duration = Duration::from_millis(20);
 
@@ -95,7 +93,7 @@ impl Member {
         request: impl Fn() -> PeerRequest,
         read: impl Fn(PeerAnswer) -> Option<T>,
     ) -> Result<T, Status> {
-        let deadline = Instant::now() + ANSWER_WITHIN;
+        let deadline = Instant::now() + self.options().timing.answer;
         loop {
             let asked = async {
                 match self.node().other_leader() {
@@ -255,6 +253,8 @@ mod tests {
             quota_bytes: 0,
             suffrage: quorate_raft::Suffrage::OnceInSync,
             auto_promote: false,
+            timing: quorate_raft::Timing::default(),
+            watch_progress_interval: Duration::from_secs(600),
             read_only: false,
             max_request_bytes: 1 << 20,
             max_answer_bytes: 1 << 20,

@@ -14,7 +14,7 @@ use quorate_proto::etcdserverpb::{
 use quorate_proto::log::command::Op;
 use quorate_proto::log::{Command, LeaseGrant, LeaseRevoke};
 use quorate_proto::v1::{HashAnswer, Refusal, RefusalReason};
-use quorate_raft::{MemberChange, Node, PeerAnswer, Peers, Reply, Suffrage};
+use quorate_raft::{MemberChange, Node, PeerAnswer, Peers, Reply, Suffrage, Timing};
 use quorate_store::Store;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
@@ -44,6 +44,9 @@ pub(crate) struct MemberOptions {
     pub(crate) suffrage: Suffrage,
     /// Whether it promotes learners by itself while it leads.
     pub(crate) auto_promote: bool,
+    pub(crate) timing: Timing,
+    /// How often watchers that asked for it are told that nothing happened.
+    pub(crate) watch_progress_interval: Duration,
     /// Whether it refuses to write.
     pub(crate) read_only: bool,
     /// Largest request, encoded.
@@ -290,7 +293,7 @@ impl Member {
     }
 
     pub(crate) fn has_leader(&self) -> bool {
-        self.0.node.is_leader() || self.0.node.other_leader().is_some()
+        self.0.node.has_leader()
     }
 
     pub(crate) fn node(&self) -> &Node {

@@ -1,5 +1,6 @@
 //! From what went wrong inside to what a gRPC client is told. The only place that knows both.
 
+use futures::future::BoxFuture;
 use quorate_raft::ProposeError;
 use quorate_store::EtcdError;
 use quorate_types::ErrorCode;
@@ -102,13 +103,28 @@ pub(crate) fn from_code(code: ErrorCode, message: &str) -> Status {
 /// What clients ask for with the metadata `hasleader`: an error at once, not an answer of old,
 /// where there is no leader.
 pub(crate) fn require_leader(metadata: &MetadataMap, member: &Member) -> Result<(), Status> {
-    let wanted = metadata
-        .get("hasleader")
-        .is_some_and(|value| value == "true");
-    if wanted && !member.has_leader() {
+    if wants_leader(metadata) && !member.has_leader() {
         return Err(no_leader());
     }
     Ok(())
+}
+
+fn wants_leader(metadata: &MetadataMap) -> bool {
+    metadata
+        .get("hasleader")
+        .is_some_and(|value| value == "true")
+}
+
+/// Waits for what ends a stream from this side: the member stops, or is cut off from a leader that the client
+/// [requires](require_leader). Another member may have one.
+pub(crate) fn end_of_stream(metadata: &MetadataMap, member: &Member) -> BoxFuture<'static, Status> {
+    let (wanted, member) = (wants_leader(metadata), member.clone());
+    Box::pin(async move {
+        tokio::select! {
+            () = member.stopping().cancelled_owned() => server_stopped(),
+            () = member.node().cut_off(), if wanted => no_leader(),
+        }
+    })
 }
 
 #[cfg(test)]

@@ -325,6 +325,8 @@ fn member_options(config: &Config, addresses: &Addresses, data_dir: &DataDir) ->
             Role::Proxy | Role::ReadOnlyProxy => Suffrage::Never,
         },
         auto_promote: config.auto_promote,
+        timing: config.timing.clone(),
+        watch_progress_interval: config.watch_progress_interval,
         read_only: config.role == Role::ReadOnlyProxy,
         max_request_bytes: config.max_request_bytes,
         max_answer_bytes: config.max_answer_bytes,

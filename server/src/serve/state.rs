@@ -26,6 +26,7 @@ pub(super) fn open(
         .map_err(|error| failure(data_dir.path(), ErrorCode::Io, &error))?;
     let store_options = StoreOptions {
         most_answer_bytes: options.max_answer_bytes,
+        lease_extension: 2 * options.timing.election,
         ..StoreOptions::default()
     };
     let store = Store::open(&directory, store_options)
@@ -43,6 +44,7 @@ pub(super) fn open(
         data_dir.wal(),
     );
     config.founding = bootstrap::founding(data_dir.identity());
+    config.timing = options.timing.clone();
     config.promotes = options.auto_promote;
     if let Some(lost) = data_dir.identity().lost() {
         quorate_raft::rebuild_alone(&config, lost, &store)

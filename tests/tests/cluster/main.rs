@@ -227,3 +227,48 @@ async fn a_member_of_another_cluster_is_refused_and_told_so() -> Result<()> {
     ensure!(log.matches("refused a member").count() == 1, "{log}");
     Ok(())
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_member_that_is_left_alone_ends_the_watches_that_require_a_leader() -> Result<()> {
+    // The leader is left, then a follower.
+    for after_leader in 0..2 {
+        let mut cluster = Cluster::start_with(3, &["--watch-progress-interval", "100ms"])?;
+        let left = (cluster.leader().await? + after_leader) % 3;
+        let mut client = WatchClient::new(connect(&cluster.members()[left]).await?);
+        let request = |progress_notify| {
+            Request::new(tokio_stream::once(WatchRequest {
+                request_union: Some(RequestUnion::CreateRequest(WatchCreateRequest {
+                    key: b"k".to_vec(),
+                    progress_notify,
+                    ..WatchCreateRequest::default()
+                })),
+            }))
+        };
+        let mut patient = client.watch(request(true)).await?.into_inner();
+        let mut requiring = request(false);
+        requiring
+            .metadata_mut()
+            .insert("hasleader", "true".parse()?);
+        let opened = client.watch(requiring).await;
+        cluster.member((left + 1) % 3).kill();
+        cluster.member((left + 2) % 3).kill();
+        let ended = async {
+            let mut answers = opened?.into_inner();
+            while answers.message().await?.is_some() {}
+            Ok::<(), tonic::Status>(())
+        };
+        let ended = tokio::time::timeout(PATIENCE, ended).await?;
+        let status = ended.err().context("it ends without a reason")?;
+        ensure!(status.message() == "etcdserver: no leader", "{status}");
+        // The other one is told of progress until the member stops.
+        cluster.member(left).signal(rustix::process::Signal::TERM)?;
+        let status = loop {
+            match patient.message().await {
+                Ok(told) => ensure!(told.context("it ends without a reason")?.events.is_empty()),
+                Err(status) => break status,
+            }
+        };
+        ensure!(status.message() == "etcdserver: server stopped", "{status}");
+    }
+    Ok(())
+}

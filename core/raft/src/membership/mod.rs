@@ -27,7 +27,7 @@ use crate::types::Member;
 
 pub(crate) use self::ask::Asker;
 pub(crate) use self::changer::{Changer, Parts};
-pub(crate) use self::presence::{Contact, Presence, Removal};
+pub(crate) use self::presence::{Presence, Removal};
 pub(crate) use self::roll::Roll;
 pub(crate) use self::{links::follow as follow_links, steward::serve as steward};
 

@@ -3,11 +3,10 @@
 //! nothing for a while.
 
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use futures::future::join_all;
 use openraft::async_runtime::watch::WatchReceiver as _;
-use parking_lot::Mutex;
 use quorate_proto::v1::{AnnounceRequest, RefusalReason};
 use tokio::sync::watch;
 
@@ -15,40 +14,12 @@ use super::Changer;
 use crate::peers::{PeerAnswer, PeerError, PeerRequest, Peers};
 use crate::routing::{Route, Routing};
 use crate::types::{Member, Raft};
+use crate::vigil::Contact;
 
 /// Pause before the next attempt: another change of the membership may be under way.
 const TRY_AGAIN: Duration = Duration::from_millis(200);
 /// How long one attempt may take.
 const ANSWER_WITHIN: Duration = Duration::from_secs(5);
-
-/// When a leader was last heard. A cheap handle.
-#[derive(Clone, Debug)]
-pub(crate) struct Contact {
-    last: Arc<Mutex<Instant>>,
-}
-
-impl Contact {
-    pub(crate) fn new() -> Self {
-        Self {
-            last: Arc::new(Mutex::new(Instant::now())),
-        }
-    }
-
-    pub(crate) fn heard(&self) {
-        *self.last.lock() = Instant::now();
-    }
-
-    /// Returns when nothing was heard for so long.
-    async fn lost(&self, patience: Duration) {
-        loop {
-            let silent = self.last.lock().elapsed();
-            match patience.checked_sub(silent) {
-                None | Some(Duration::ZERO) => return,
-                Some(left) => tokio::time::sleep(left).await,
-            }
-        }
-    }
-}
 
 /// Whether this member was removed from its cluster. Once it was, it is so for good. A cheap handle.
 #[derive(Clone, Debug)]
@@ -171,17 +142,6 @@ mod tests {
 
     use super::*;
     use crate::messages::refusal;
-
-    #[tokio::test(start_paused = true)]
-    async fn silence_is_noticed_in_time() {
-        let contact = Contact::new();
-        contact.lost(Duration::ZERO).await;
-        let lost = tokio::time::timeout(
-            Duration::from_millis(1),
-            contact.lost(Duration::from_secs(60)),
-        );
-        assert!(lost.await.is_err());
-    }
 
     #[tokio::test]
     async fn only_one_refusal_means_removal() {

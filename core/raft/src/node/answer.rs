@@ -175,6 +175,10 @@ impl Inner {
             Err(error) => return Ok(invalid(error)),
         };
         let answer = self.raft.vote(request).await.map_err(stopped)?;
+        if answer.vote_granted {
+            // The candidate gets its time before this member stands itself.
+            self.contact.heard();
+        }
         Ok(PeerAnswer::Vote(messages::vote_answer_to_wire(&answer)))
     }
 

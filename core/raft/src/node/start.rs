@@ -25,13 +25,14 @@ use crate::founding;
 use crate::leadership::{self, Leadership};
 use crate::log::{self, LogStore};
 use crate::machine::{Applier, ApplierThread, ApplyQueue, Machine};
-use crate::membership::{self, Asker, Changer, Contact, Presence, Removal};
+use crate::membership::{self, Asker, Changer, Presence, Removal};
 use crate::network::Network;
 use crate::peers::{Attentive, Peers};
 use crate::propose::{self, Proposer};
 use crate::routing::{Route, Routing};
 use crate::trim::{self, Receivers};
 use crate::types::{Membership, Raft};
+use crate::vigil::{self, Contact};
 
 /// How long a single voter may take to elect itself. It needs a few writes to the log.
 const ELECTED_WITHIN: Duration = Duration::from_secs(30);
@@ -96,13 +97,14 @@ pub(super) fn start(
         compacting: true,
     })?;
     let machine = Machine::new(Arc::clone(&queue), durable.clone());
+    let (cut_off_sender, cut_off) = watch::channel(false);
     let setup = {
         let (config, store, peers) = (config.clone(), store.clone(), Arc::clone(&peers));
         let (log, leadership) = (log.clone(), Arc::clone(&leadership));
         let (applied, fault) = (applied.clone(), fault.clone());
         let (rolls, contact) = (rolls.clone(), contact.clone());
         async move {
-            let within = config.timing.election_max;
+            let within = config.timing.patience();
             let receivers = Receivers::default();
             let network = Network::new(
                 Arc::clone(&peers),
@@ -143,7 +145,7 @@ pub(super) fn start(
                 routing: routing.clone(),
                 rolls: rolls.clone(),
                 most_learners: config.limits.learners,
-                patience: config.timing.election_max,
+                patience: config.timing.patience(),
                 answer_within: config.timing.answer,
             });
             let asker = Asker {
@@ -163,6 +165,18 @@ pub(super) fn start(
                 route,
             ));
             tokio::spawn(trim::follow(raft.clone(), log, receivers, durable));
+            let timing = &config.timing;
+            tokio::spawn(vigil::campaign(
+                raft.clone(),
+                contact.clone(),
+                timing.clone(),
+            ));
+            tokio::spawn(vigil::beat(
+                raft.clone(),
+                contact.clone(),
+                timing.clone(),
+                cut_off_sender,
+            ));
             tokio::spawn(report_end(raft.clone(), fault.clone()));
             tokio::spawn(membership::follow_links(
                 raft.clone(),
@@ -183,7 +197,7 @@ pub(super) fn start(
                 changer,
                 routing: routing.clone(),
                 contact,
-                patience: config.timing.election_max,
+                patience: config.timing.patience(),
             };
             tokio::spawn(presence.keep());
             if leadership.is_sole_voter() {
@@ -213,6 +227,7 @@ pub(super) fn start(
         routing: consensus.routing,
         asker: consensus.asker,
         contact,
+        cut_off,
         removal,
         rolls,
         queue,

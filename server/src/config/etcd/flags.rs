@@ -1,12 +1,14 @@
 //! What etcd's flags mean here, those of 3.6 and of the versions before it.
 
 use std::str::FromStr;
+use std::time::Duration;
 
 use clap::ValueEnum;
 
 use crate::config::ServeArguments;
 use crate::config::cluster::{InitialMember, PeerUrl};
-use crate::config::values::{ByteSize, ListenAddress, LogFormat, LogLevel};
+use crate::config::retention::period;
+use crate::config::values::{ByteSize, ListenAddress, LogFormat, LogLevel, Period};
 
 /// One flag.
 #[derive(Debug)]
@@ -213,12 +215,12 @@ pub(super) const FLAGS: &[Flag] = &[
     Flag::value(
         "heartbeat-interval",
         "100",
-        Absent("heartbeats and elections have fixed times"),
+        sets!(|text| heartbeat_interval = milliseconds(text)?),
     ),
     Flag::value(
         "election-timeout",
         "1000",
-        Absent("heartbeats and elections have fixed times"),
+        sets!(|text| election_timeout = milliseconds(text)?),
     ),
     Flag::switch("initial-election-tick-advance", true, Moot),
     Flag::switch("pre-vote", true, Absent("it is always on")),
@@ -303,7 +305,14 @@ pub(super) const FLAGS: &[Flag] = &[
     Flag::value("grpc-keepalive-timeout", "", Moot),
     Flag::switch("socket-reuse-port", false, Moot),
     Flag::switch("socket-reuse-address", false, Moot),
-    Flag::value("watch-progress-notify-interval", "", Moot),
+    Flag::value(
+        "watch-progress-notify-interval",
+        "10m",
+        Sets(|to, text| {
+            to.watch_progress_interval = time_or_default(text)?;
+            Ok(())
+        }),
+    ),
     Flag::value(
         "listen-client-http-urls",
         "",
@@ -394,6 +403,21 @@ fn choice<T: ValueEnum>(text: &str) -> Result<T, String> {
 fn number(text: &str) -> Result<u32, String> {
     text.parse()
         .map_err(|_| "expected a number from 0 to 4294967295".to_owned())
+}
+
+fn milliseconds(text: &str) -> Result<Period, String> {
+    Ok(Period(Duration::from_millis(number(text)?.into())))
+}
+
+/// A time such as `1m30s`, or the nanoseconds that etcd's files have; 0 stands for the default.
+fn time_or_default(text: &str) -> Result<Option<Period>, String> {
+    let time = text
+        .parse()
+        .map(Duration::from_nanos)
+        .ok()
+        .or_else(|| period(text));
+    let time = time.ok_or("expected a time such as 5s or 1m30s")?;
+    Ok((!time.is_zero()).then_some(Period(time)))
 }
 
 /// Where a URL asks to listen.

@@ -79,14 +79,9 @@ fn what_is_not_there_is_told_unless_it_is_the_default() {
     let quiet = "--max-txn-ops 128 --client-cert-auth=false --heartbeat-interval=100 --snapshot-count 5 \
                  --experimental-initial-corrupt-check --experimental-corrupt-check-time 1h";
     assert!(settings(quiet, &[]).warnings.is_empty());
-    let loud = "--max-txn-ops 1000 --client-cert-auth --heartbeat-interval 250 --enable-pprof=1";
+    let loud = "--max-txn-ops 1000 --client-cert-auth --wal-dir elsewhere --enable-pprof=1";
     let warnings = settings(loud, &[]).warnings;
-    for name in [
-        "max-txn-ops",
-        "client-cert-auth",
-        "heartbeat-interval",
-        "enable-pprof",
-    ] {
+    for name in ["max-txn-ops", "client-cert-auth", "wal-dir", "enable-pprof"] {
         assert!(
             warnings.iter().any(|warning| warning.contains(name)),
             "{warnings:?}"
@@ -203,4 +198,18 @@ fn members_that_are_not_named_are_found() {
     assert_eq!((nothing.discovery_srv, nothing.discovery), (None, None));
     let old = read("--discovery http://a:1/t", &[]).unwrap_err();
     assert!(old.contains("--discovery-token"), "{old}");
+}
+
+#[test]
+fn times_are_read_as_etcd_has_them() {
+    let resolve = |line| Config::resolve(settings(line, &[]).arguments);
+    let line = "--heartbeat-interval 250 --election-timeout 2500 --experimental-watch-progress-notify-interval 1m30s";
+    let config = resolve(line).unwrap();
+    assert_eq!(config.timing.heartbeat.as_millis(), 250);
+    assert_eq!(config.timing.election.as_millis(), 2500);
+    assert_eq!(config.watch_progress_interval.as_secs(), 90);
+    let config = resolve("--watch-progress-notify-interval 0").unwrap();
+    assert_eq!(config.watch_progress_interval.as_secs(), 600);
+    assert!(resolve("--heartbeat-interval 250").is_err());
+    assert!(resolve("--heartbeat-interval 0").is_err());
 }

@@ -143,7 +143,7 @@ impl Watched {
         to.gauge(
             "quorate_raft_has_leader",
             "Whether this member knows a leader",
-            u64::from(node.leader.is_some()),
+            u64::from(self.member.has_leader()),
         )?;
         to.gauge(
             "quorate_raft_is_leader",
