@@ -3,6 +3,7 @@
 //! A read may be answered from local state once the leader has confirmed, after the read arrived, that it still
 //! leads, and everything committed by then is applied here (Ongaro's Raft thesis, 6.4). All who wait share a round
 //! ([`rounds`]). The leader asks its voters ([`confirmation`] says why that is enough); other members ask the leader.
+//! With lease reads, voters that are bound by a [`promise`] count without being asked.
 
 mod confirmation;
 mod rounds;
@@ -18,6 +19,7 @@ use quorate_proto::log::Vote;
 use quorate_proto::v1::{ConfirmRequest, ReadIndexRequest};
 use tokio::runtime::Handle;
 use tokio::sync::watch;
+use tokio::time::Instant;
 
 use self::confirmation::Confirmation;
 use self::rounds::{Answer, Question, Rounds};
@@ -26,6 +28,7 @@ use crate::fault::FaultCell;
 use crate::leadership::Leadership;
 use crate::log::LogStore;
 use crate::peers::{PeerAnswer, PeerRequest, Peers};
+use crate::promise;
 use crate::routing::{Leader, Route, Routing};
 
 /// How long a round that found no leader waits before the next attempt, if nothing is heard of one before.
@@ -49,6 +52,7 @@ pub(crate) struct Parts {
     /// The index up to which entries are applied.
     pub(crate) applied: watch::Receiver<Option<u64>>,
     pub(crate) fault: FaultCell,
+    pub(crate) lease_reads: bool,
 }
 
 impl Barrier {
@@ -57,6 +61,7 @@ impl Barrier {
         let question = ReadIndex {
             parts,
             quick: Mutex::default(),
+            promises: Mutex::default(),
         };
         Self {
             rounds: Rounds::new(question, runtime),
@@ -66,11 +71,19 @@ impl Barrier {
 
     /// Returns when the local state has everything that was acknowledged before the call.
     pub(crate) async fn pass(&self) -> Result<(), ProposeError> {
-        let parts = &self.rounds.question().parts;
+        let question = self.rounds.question();
+        let parts = &question.parts;
         if parts.fault.is_set() {
             return Err(down(&parts.fault));
         }
         if parts.leadership.reads_are_local() {
+            return Ok(());
+        }
+        if parts.lease_reads
+            && let Some(asked) = Confirmation::begin(&parts.leadership)
+            && let Some(index) = question.confirmed_unasked(&asked)
+            && *parts.applied.borrow() >= Some(index)
+        {
             return Ok(());
         }
         self.read_index().await.map(drop)
@@ -94,7 +107,7 @@ impl Barrier {
     pub(crate) fn confirmed_by(&self, member: u64, newest: Option<&Vote>) -> Option<u64> {
         let mut asked = Confirmation::begin(&self.rounds.question().parts.leadership)?;
         asked.hear(member, newest);
-        asked.confirmed()
+        self.rounds.question().confirmed_unasked(&asked)
     }
 }
 
@@ -103,6 +116,7 @@ struct ReadIndex {
     parts: Parts,
     /// Voters that answered when others did not: to be asked first.
     quick: Mutex<Vec<u64>>,
+    promises: Mutex<promise::Received>,
 }
 
 impl Question for ReadIndex {
@@ -133,12 +147,19 @@ impl Question for ReadIndex {
 }
 
 impl ReadIndex {
+    /// The index, if those who have agreed and those who are bound to are a majority.
+    fn confirmed_unasked(&self, asked: &Confirmation) -> Option<u64> {
+        let bound = self.promises.lock().bound(asked.term(), Instant::now());
+        asked.confirmed_with(&bound)
+    }
+
     /// As the leader: asks as few voters as it takes, and all if those are slow.
     async fn ask_voters(&self) -> Option<u64> {
         let mut asked = Confirmation::begin(&self.parts.leadership)?;
-        if let Some(index) = asked.confirmed() {
+        if let Some(index) = self.confirmed_unasked(&asked) {
             return Some(index);
         }
+        let began = Instant::now();
         let mut left = asked.others();
         {
             let quick = self.quick.lock();
@@ -147,7 +168,9 @@ impl ReadIndex {
         let mut left = left.into_iter();
         let mut answers = FuturesUnordered::new();
         let ask = |id: u64| {
-            let request = PeerRequest::Confirm(ConfirmRequest {});
+            let request = PeerRequest::Confirm(ConfirmRequest {
+                wants_promise: self.parts.lease_reads,
+            });
             let call = self.parts.peers.call(id, request);
             async move { (id, call.await) }
         };
@@ -164,7 +187,11 @@ impl ReadIndex {
         loop {
             let agrees = tokio::select! {
                 Some((id, answer)) = answers.next() => match answer {
-                    Ok(PeerAnswer::Confirm(answer)) => asked.hear(id, answer.vote.as_ref()),
+                    Ok(PeerAnswer::Confirm(answer)) if asked.hear(id, answer.vote.as_ref()) => {
+                        let promised = Duration::from_millis(answer.promised_ms.into());
+                        self.promises.lock().note(asked.term(), id, began, promised);
+                        true
+                    }
                     Ok(_) | Err(_) => false,
                 },
                 () = &mut slow, if left.len() > 0 => false,

@@ -24,6 +24,10 @@ pub struct NodeConfig {
     /// Whether it promotes others by itself while it leads, once they have caught up; see
     /// [`Suffrage::OnPromotion`](crate::Suffrage).
     pub promotes: bool,
+    /// Whether it relies, while it leads, on its voters' promise not to vote again for a moment, instead of asking
+    /// them for every round of reads. Reads are then linearizable only as long as the members' monotonic clocks run
+    /// at about the same rate.
+    pub lease_reads: bool,
     /// The log's directory; its parent must exist.
     pub wal_dir: PathBuf,
     /// The log's sizes.
@@ -182,6 +186,7 @@ impl NodeConfig {
             member,
             founding: Founding::Alone,
             promotes: false,
+            lease_reads: false,
             wal_dir: wal_dir.into(),
             wal: WalOptions::default(),
             timing: Timing::default(),

@@ -27,6 +27,7 @@
 //! | `node` | starts and ends the parts, on `consensus_thread` and the applier's |
 //! | `propose`, `barrier` | writes in batches, reads at linearizable points; elsewhere, if another leads |
 //! | `leadership`, `routing` | whether this member leads, and may read locally; who leads else |
+//! | `promise` | lease reads: voters that need not be asked for a moment |
 //! | `vigil` | heartbeats, and what follows when there are none |
 //! | `log`, `machine`, `network` | openraft's three sides: the log, the state, the others |
 //! | `peers`, `messages` | the way to the others, and what is said |
@@ -54,6 +55,7 @@ mod messages;
 mod network;
 mod node;
 mod peers;
+mod promise;
 mod propose;
 mod routing;
 mod runtime;

@@ -15,8 +15,10 @@ use std::sync::Arc;
 use openraft::OptionalSend;
 use openraft::storage::{IOFlushed, LogState, RaftLogStorage};
 use parking_lot::Mutex;
+use quorate_proto::v1::ConfirmAnswer;
 use quorate_wal::{Batch, Wal, WalError};
 use tokio::sync::oneshot;
+use tokio::time::Instant;
 
 pub(crate) use self::reader::LogReader;
 pub(crate) use self::recovery::{Recovered, directory, open};
@@ -26,6 +28,7 @@ use crate::config::LogLimits;
 use crate::encoding::{self, Identity};
 use crate::fault::{Fault, FaultCell};
 use crate::leadership::Leadership;
+use crate::promise;
 use crate::types::{Entry, EntryPayload, LeaderId, LogId, Membership, TypeConfig, Vote};
 
 /// What a record of the stream is. On disk: numbers are never reused.
@@ -57,6 +60,7 @@ struct Shared {
 struct State {
     index: LogIndex,
     vote: Option<Vote>,
+    promise: promise::Given,
     committed: Option<LogId>,
 }
 
@@ -69,9 +73,13 @@ impl LogStore {
         leadership: Arc<Leadership>,
         fault: FaultCell,
     ) -> Self {
+        let followed = recovered
+            .vote
+            .is_some_and(|vote| vote.leader_id.node_id != identity.member_id);
         let state = State {
             index: recovered.index,
             vote: recovered.vote,
+            promise: promise::Given::at_start(followed, Instant::now()),
             committed: recovered.committed,
         };
         let shared = Shared {
@@ -150,6 +158,19 @@ impl LogStore {
         vote.as_ref().map(encoding::vote_to_wire)
     }
 
+    /// Tells a leader the [newest vote](Self::newest_vote); if that is for it, with a [promise] when it wants one.
+    pub(crate) fn confirm(&self, leader: u64, wants_promise: bool) -> ConfirmAnswer {
+        let mut state = self.shared.state.lock();
+        let follows = state
+            .vote
+            .is_some_and(|vote| vote.leader_id.node_id == leader);
+        let promised = (wants_promise && follows).then(|| state.promise.give(Instant::now()));
+        ConfirmAnswer {
+            vote: state.vote.as_ref().map(encoding::vote_to_wire),
+            promised_ms: promised.unwrap_or_default().as_millis() as u32,
+        }
+    }
+
     /// Whether nothing was ever written: no entry, no vote.
     pub(crate) fn is_pristine(&self) -> bool {
         let state = self.shared.state.lock();
@@ -184,6 +205,10 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         let shared = &self.shared;
         // Before it can be known to anyone: whoever is voted for may lead from then on.
         shared.leadership.vote_changes();
+        let promised = shared.state.lock().promise.end(Instant::now());
+        if let Some(until) = promised {
+            tokio::time::sleep_until(until).await;
+        }
         let (flushed, is_flushed) = oneshot::channel();
         let record = Batch::one(kind::VOTE, &encoding::encode_vote(vote));
         let completion = Box::new(move |result| {
@@ -198,7 +223,10 @@ impl RaftLogStorage<TypeConfig> for LogStore {
             .await
             .unwrap_or(Err(WalError::Closed))
             .map_err(|error| shared.failed(error))?;
-        shared.state.lock().vote = Some(*vote);
+        let mut state = shared.state.lock();
+        state.vote = Some(*vote);
+        state.promise.voted();
+        drop(state);
         shared.leadership.vote_saved(vote);
         Ok(())
     }

@@ -102,6 +102,12 @@ settings! {
           default_missing_value = "true", help_heading = "Cluster", hide_env_values = true)]
     auto_promote: bool,
 
+    /// While this member leads, answer linearizable reads without asking the voters each time. Faster; but a read may
+    /// be stale if this machine is suspended with its clock, or that runs 30% slower than theirs [default: false]
+    #[arg(long, env = "QUORATE_LEASE_READS", value_name = "BOOL", num_args = 0..=1,
+          default_missing_value = "true", help_heading = "Cluster", hide_env_values = true)]
+    lease_reads: bool,
+
     /// The members that found a cluster, this one among them, the same on all; only needed until this one has
     /// a data directory [default: this one alone]
     #[arg(long, env = "QUORATE_INITIAL_CLUSTER", value_name = "NAME=HOST:PORT", value_delimiter = ',',

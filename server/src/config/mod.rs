@@ -50,6 +50,7 @@ pub(crate) struct Config {
     pub(crate) role: Role,
     /// Whether it promotes learners by itself while it leads.
     pub(crate) auto_promote: bool,
+    pub(crate) lease_reads: bool,
     pub(crate) force_new_cluster: bool,
     /// How much history is kept; `None`: all of it, until somebody compacts it.
     pub(crate) auto_compaction: Option<Retention>,
@@ -126,6 +127,7 @@ impl Config {
             join: settings.join.unwrap_or_default(),
             role: settings.role.unwrap_or_default(),
             auto_promote: settings.auto_promote.unwrap_or_default(),
+            lease_reads: settings.lease_reads.unwrap_or_default(),
             force_new_cluster: settings.force_new_cluster,
             auto_compaction,
             timing: Timing::new(

@@ -253,6 +253,7 @@ mod tests {
             quota_bytes: 0,
             suffrage: quorate_raft::Suffrage::OnceInSync,
             auto_promote: false,
+            lease_reads: false,
             timing: quorate_raft::Timing::default(),
             watch_progress_interval: Duration::from_secs(600),
             read_only: false,

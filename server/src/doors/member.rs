@@ -44,6 +44,7 @@ pub(crate) struct MemberOptions {
     pub(crate) suffrage: Suffrage,
     /// Whether it promotes learners by itself while it leads.
     pub(crate) auto_promote: bool,
+    pub(crate) lease_reads: bool,
     pub(crate) timing: Timing,
     /// How often watchers that asked for it are told that nothing happened.
     pub(crate) watch_progress_interval: Duration,

@@ -325,6 +325,7 @@ fn member_options(config: &Config, addresses: &Addresses, data_dir: &DataDir) ->
             Role::Proxy | Role::ReadOnlyProxy => Suffrage::Never,
         },
         auto_promote: config.auto_promote,
+        lease_reads: config.lease_reads,
         timing: config.timing.clone(),
         watch_progress_interval: config.watch_progress_interval,
         read_only: config.role == Role::ReadOnlyProxy,

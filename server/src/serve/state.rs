@@ -45,6 +45,7 @@ pub(super) fn open(
     );
     config.founding = bootstrap::founding(data_dir.identity());
     config.timing = options.timing.clone();
+    config.lease_reads = options.lease_reads;
     config.promotes = options.auto_promote;
     if let Some(lost) = data_dir.identity().lost() {
         quorate_raft::rebuild_alone(&config, lost, &store)

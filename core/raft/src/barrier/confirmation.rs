@@ -78,7 +78,16 @@ impl Confirmation {
 
     /// The index of what may be read, once a majority agrees.
     pub(super) fn confirmed(&self) -> Option<u64> {
-        self.would_suffice(&[]).then_some(self.index)
+        self.confirmed_with(&[])
+    }
+
+    /// The same, if these are known to agree without being asked.
+    pub(super) fn confirmed_with(&self, more: &[u64]) -> Option<u64> {
+        self.would_suffice(more).then_some(self.index)
+    }
+
+    pub(super) fn term(&self) -> u64 {
+        self.term
     }
 
     /// Whether it is a majority if these agree too: of each set of voters, while their change is under way.

@@ -4,9 +4,8 @@ use futures::FutureExt as _;
 use openraft::raft::AppendEntriesRequest;
 use quorate_proto::v1::change_request::Change;
 use quorate_proto::v1::{
-    AnnounceAnswer, AnnounceRequest, AppendRequest, ChangeRequest, ConfirmAnswer, Done,
-    ForwardRequest, ReadIndexAnswer, ReadIndexRequest, Refusal, RefusalReason, TakeOverRequest,
-    VoteRequest,
+    AnnounceAnswer, AnnounceRequest, AppendRequest, ChangeRequest, Done, ForwardRequest,
+    ReadIndexAnswer, ReadIndexRequest, Refusal, RefusalReason, TakeOverRequest, VoteRequest,
 };
 use quorate_store::{Incoming, Received, StoreFault};
 
@@ -62,7 +61,10 @@ impl Node {
                 PeerRequest::Vote(request) => inner.vote(&request).await,
                 PeerRequest::PreVote(request) => inner.pre_vote(&request).await,
                 PeerRequest::Forward(request) => inner.forwarded(request).boxed().await,
-                PeerRequest::Confirm(_) => Ok(inner.confirm()),
+                // Not a word of it goes through consensus.
+                PeerRequest::Confirm(request) => Ok(PeerAnswer::Confirm(
+                    inner.log.confirm(from, request.wants_promise),
+                )),
                 PeerRequest::ReadIndex(request) => inner.read_index(from, request).await,
                 PeerRequest::Announce(request) => inner.announced(from, request).boxed().await,
                 PeerRequest::Change(request) => inner.changed(request).boxed().await,
@@ -195,13 +197,6 @@ impl Inner {
         self.ensure_leader()?;
         let answer = propose::accept(&self.proposer, &self.store, request).await?;
         Ok(PeerAnswer::Forward(answer))
-    }
-
-    /// Whom this member has voted for: not a word of it goes through consensus.
-    fn confirm(&self) -> PeerAnswer {
-        PeerAnswer::Confirm(ConfirmAnswer {
-            vote: self.log.newest_vote(),
-        })
     }
 
     async fn read_index(&self, from: u64, request: ReadIndexRequest) -> Answer {

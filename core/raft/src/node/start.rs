@@ -124,6 +124,7 @@ pub(super) fn start(
                 peers: Arc::clone(&peers),
                 applied: applied.clone(),
                 fault: fault.clone(),
+                lease_reads: config.lease_reads,
             };
             let barrier = Barrier::new(parts, Handle::current(), config.timing.answer);
             let proposer = Proposer::new(
