@@ -28,7 +28,7 @@ use crate::leadership::Leadership;
 use crate::log::{self, LogStore};
 use crate::machine::{ApplierThread, ApplyQueue, Machine};
 use crate::membership::{Asker, MemberChange, Removal, Roll};
-use crate::peers::Peers;
+use crate::peers::{Peers, WireVote};
 use crate::propose::Proposer;
 use crate::routing::{Route, Routing};
 use crate::status::{self, NodeStatus};
@@ -141,6 +141,21 @@ impl Node {
     /// [`ProposeError`], but for `Etcd` and `TooManyRequests`.
     pub async fn read_barrier(&self) -> Result<(), ProposeError> {
         self.inner.barrier.pass().await
+    }
+
+    /// The newest vote this member has saved. Sent with a question to the leader, it may [save](Self::is_confirmed_by)
+    /// that a round.
+    #[must_use]
+    pub fn newest_vote(&self) -> Option<WireVote> {
+        self.inner.log.newest_vote()
+    }
+
+    /// Whether this member leads, and nobody newer can have been elected by the time another one had this as its
+    /// [newest vote](Self::newest_vote); and all that was acknowledged by then is applied here.
+    #[must_use]
+    pub fn is_confirmed_by(&self, member: u64, newest: Option<&WireVote>) -> bool {
+        let index = self.inner.barrier.confirmed_by(member, newest);
+        index.is_some() && *self.inner.applied.borrow() >= index
     }
 
     /// Changes who is in the cluster, or who leads it. Whoever leads makes the change; it is known here when this

@@ -1,7 +1,7 @@
 //! `etcdserverpb.Lease`: granting, keeping alive, revoking.
 
 use futures::future::BoxFuture;
-use futures::stream::{self, BoxStream, StreamExt};
+use futures::stream::{self, BoxStream, ReadyChunks, StreamExt, TryStreamExt};
 use quorate_proto::etcdserverpb::lease_server::{Lease, LeaseServer};
 use quorate_proto::etcdserverpb::{
     LeaseGrantRequest, LeaseGrantResponse, LeaseKeepAliveRequest, LeaseKeepAliveResponse,
@@ -14,8 +14,8 @@ use tonic::{Request, Response, Status, Streaming};
 use super::member::Member;
 use super::status::{end_of_stream, require_leader};
 
-/// Renewals of one stream on their way at a time; the answers keep their order.
-const RENEWALS_AT_A_TIME: usize = 64;
+/// Renewals of one stream that are made together, if they have arrived together.
+const RENEWALS_AT_A_TIME: usize = 1024;
 
 struct LeaseDoor {
     member: Member,
@@ -69,23 +69,16 @@ impl Lease for LeaseDoor {
     ) -> Result<Response<Self::LeaseKeepAliveStream>, Status> {
         require_leader(request.metadata(), &self.member)?;
         let end = end_of_stream(request.metadata(), &self.member);
-        let member = self.member.clone();
-        let renewals = request.into_inner().map(move |request| {
-            let member = member.clone();
-            async move { renew(&member, request?.id).await }
-        });
-        let keeper = KeepAlive {
-            renewals: renewals.buffered(RENEWALS_AT_A_TIME).boxed(),
+        let keeper = Box::new(KeepAlive {
+            member: self.member.clone(),
+            requests: request.into_inner().ready_chunks(RENEWALS_AT_A_TIME),
             end,
-        };
-        let answers = stream::unfold(Some(keeper), |keeper| async {
-            let mut keeper = keeper?;
-            match keeper.next().await? {
-                Ok(answer) => Some((Ok(answer), Some(keeper))),
-                Err(status) => Some((Err(status), None)),
-            }
         });
-        Ok(Response::new(answers.boxed()))
+        let answers = stream::try_unfold(keeper, |mut keeper| async {
+            let answers = keeper.next().await?;
+            Ok::<_, Status>(answers.map(|answers| (stream::iter(answers).map(Ok), keeper)))
+        });
+        Ok(Response::new(answers.try_flatten().boxed()))
     }
 
     async fn lease_time_to_live(
@@ -125,26 +118,29 @@ impl Lease for LeaseDoor {
 
 /// A client's stream of renewals.
 struct KeepAlive {
-    renewals: BoxStream<'static, Result<LeaseKeepAliveResponse, Status>>,
+    member: Member,
+    requests: ReadyChunks<Streaming<LeaseKeepAliveRequest>>,
     end: BoxFuture<'static, Status>,
 }
 
 impl KeepAlive {
-    /// The next answer, the error that ends the stream, or `None` when the client has ended it.
-    async fn next(&mut self) -> Option<Result<LeaseKeepAliveResponse, Status>> {
+    /// The answers to all that has arrived, in which TTL 0 says that a lease is gone; `None` when the client has ended
+    /// the stream.
+    async fn next(&mut self) -> Result<Option<Vec<LeaseKeepAliveResponse>>, Status> {
+        let renewed = async {
+            let Some(requests) = self.requests.next().await else {
+                return Ok(None);
+            };
+            let ids = requests.into_iter().map(|request| Ok(request?.id));
+            let ids = ids.collect::<Result<Vec<i64>, Status>>()?;
+            let ttls = self.member.lease_renew(&ids).await?;
+            let header = Some(self.member.header());
+            let answer = |(id, ttl)| LeaseKeepAliveResponse { header, id, ttl };
+            Ok(Some(ids.into_iter().zip(ttls).map(answer).collect()))
+        };
         tokio::select! {
-            status = &mut self.end => Some(Err(status)),
-            answer = self.renewals.next() => answer,
+            status = &mut self.end => Err(status),
+            answers = renewed => answers,
         }
     }
-}
-
-/// Renews a lease; TTL 0 says that it is gone.
-async fn renew(member: &Member, id: i64) -> Result<LeaseKeepAliveResponse, Status> {
-    let ttl = member.lease_renew(id).await?;
-    Ok(LeaseKeepAliveResponse {
-        header: Some(member.header()),
-        id,
-        ttl: ttl.unwrap_or(0),
-    })
 }

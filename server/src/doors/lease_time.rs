@@ -1,8 +1,8 @@
 //! How long leases have left. Only the leader keeps their time, so other members ask it.
 //!
 //! A leader that was replaced without noticing must not promise anything: it answers once a majority has confirmed,
-//! after it looked, that it still leads. A new leader gives every lease its whole time again, and more; but of a long
-//! one no more than the log says, so that is corrected before a renewal is answered.
+//! after the question was asked, that it still leads. A new leader gives every lease its whole time again, and more;
+//! but of a long one no more than the log says, so that is corrected before a renewal is answered.
 
 use std::time::Duration;
 
@@ -30,19 +30,24 @@ enum NotNow {
 }
 
 impl Member {
-    /// Gives a lease its full TTL again, in seconds; `None` if there is no such lease.
-    pub(crate) async fn lease_renew(&self, id: i64) -> Result<Option<i64>, Status> {
-        let ttl = self
-            .ask_leader(
-                || self.renew_here(id),
-                || PeerRequest::LeaseRenew(LeaseRenewRequest { id }),
-                |answer| match answer {
-                    PeerAnswer::LeaseRenew(answer) => Some(answer.ttl_seconds),
-                    _ => None,
-                },
-            )
-            .await?;
-        Ok((ttl > 0).then_some(ttl))
+    /// Gives leases their full TTL again. That of each, in seconds; 0 if there is no such lease.
+    pub(crate) async fn lease_renew(&self, ids: &[i64]) -> Result<Vec<i64>, Status> {
+        self.ask_leader(
+            || self.renew_here(ids, || false),
+            || {
+                PeerRequest::LeaseRenew(LeaseRenewRequest {
+                    ids: ids.to_vec(),
+                    vote: self.node().newest_vote(),
+                })
+            },
+            |answer| match answer {
+                PeerAnswer::LeaseRenew(answer) if answer.ttl_seconds.len() == ids.len() => {
+                    Some(answer.ttl_seconds)
+                }
+                _ => None,
+            },
+        )
+        .await
     }
 
     /// What is known of a lease; `None` if there is no such lease.
@@ -71,8 +76,13 @@ impl Member {
     }
 
     /// As the leader: answers another member.
-    pub(crate) async fn answer_lease_renew(&self, id: i64) -> PeerAnswer {
-        match self.renew_here(id).await {
+    pub(crate) async fn answer_lease_renew(
+        &self,
+        from: u64,
+        request: LeaseRenewRequest,
+    ) -> PeerAnswer {
+        let is_confirmed = || self.node().is_confirmed_by(from, request.vote.as_ref());
+        match self.renew_here(&request.ids, is_confirmed).await {
             Ok(ttl_seconds) => PeerAnswer::LeaseRenew(LeaseRenewAnswer { ttl_seconds }),
             Err(error) => PeerAnswer::Refused(error.into_refusal()),
         }
@@ -125,34 +135,42 @@ impl Member {
         }
     }
 
-    async fn renew_here(&self, id: i64) -> Result<i64, NotNow> {
-        let renewed = || {
-            self.feel_pulse();
-            self.store().leases().renew(id)
-        };
+    /// `is_confirmed` says whether the question itself shows that this member leads.
+    async fn renew_here(
+        &self,
+        ids: &[i64],
+        is_confirmed: impl Fn() -> bool,
+    ) -> Result<Vec<i64>, NotNow> {
         let term = self.node().leads_in().ok_or(NotNow::Again)?;
-        let ttl = self.as_leader(renewed).await?;
-        let ttl = ttl.map_err(|error| match error {
-            EtcdError::NotLeader => NotNow::Again,
-            error => NotNow::Never(status::refused(error)),
-        })?;
-        while self.store().leases().log_says_less(id) {
-            let corrected = self.lease_checkpoint(term).await;
+        let leases = self.store().leases();
+        self.feel_pulse();
+        // At once: none must run out while a majority is asked.
+        let renewed = ids.iter().map(|id| Ok(leases.renew(*id)?.unwrap_or(0)));
+        let ttls = renewed
+            .collect::<Result<_, _>>()
+            .map_err(|error| match error {
+                EtcdError::NotLeader => NotNow::Again,
+                error => NotNow::Never(status::refused(error)),
+            })?;
+        // Boxed, as the next one: what every renewal carries around stays small.
+        if !is_confirmed() {
+            Box::pin(self.read_barrier())
+                .await
+                .map_err(|_| NotNow::Again)?;
+        }
+        while ids.iter().any(|id| leases.log_says_less(*id)) {
+            let corrected = Box::pin(self.lease_checkpoint(term)).await;
             corrected.map_err(|_| NotNow::Again)?;
         }
-        // Who no longer leads knows of no lease what the log says of it.
-        if self.node().leads_in() != Some(term) {
-            return Err(NotNow::Again);
-        }
-        Ok(ttl.unwrap_or(0))
+        self.still_leads(term).map(|()| ttls)
     }
 
     async fn time_left_here(&self, id: i64) -> Result<LeaseTimeLeftAnswer, NotNow> {
+        let term = self.node().leads_in().ok_or(NotNow::Again)?;
         // What was granted before the question is applied first.
-        self.read_barrier().await.map_err(NotNow::Never)?;
-        let left = self
-            .as_leader(|| self.store().leases().remaining(id))
-            .await?;
+        self.read_barrier().await.map_err(|_| NotNow::Again)?;
+        let left = self.store().leases().remaining(id);
+        self.still_leads(term)?;
         Ok(
             left.map_or_else(LeaseTimeLeftAnswer::default, |lease| LeaseTimeLeftAnswer {
                 exists: true,
@@ -162,16 +180,10 @@ impl Member {
         )
     }
 
-    /// What `look` sees, if this member led then: confirmed by a majority afterwards.
-    async fn as_leader<T>(&self, look: impl FnOnce() -> T) -> Result<T, NotNow> {
-        let term = self.node().leads_in().ok_or(NotNow::Again)?;
-        let seen = look();
-        self.read_barrier().await.map_err(|_| NotNow::Again)?;
-        if self.node().leads_in() == Some(term) {
-            Ok(seen)
-        } else {
-            Err(NotNow::Again)
-        }
+    /// Who no longer leads knows nothing of the time of leases.
+    fn still_leads(&self, term: u64) -> Result<(), NotNow> {
+        let leads = self.node().leads_in() == Some(term);
+        leads.then_some(()).ok_or(NotNow::Again)
     }
 }
 
@@ -270,7 +282,7 @@ mod tests {
         clock.0.store(90, Ordering::Relaxed);
         let term = member.node().leads_in().unwrap();
         member.lease_checkpoint(term).await.unwrap();
-        assert_eq!(member.lease_renew(7).await.unwrap(), Some(100));
+        assert_eq!(member.lease_renew(&[8, 7]).await.unwrap(), [0, 100]);
         // What is left without this leader's clock is what the log says.
         member.store().leases().step_down();
         assert_eq!(member.store().leases().remaining(7).unwrap().remaining, 100);

@@ -262,7 +262,7 @@ impl PeerDoor {
             };
         }
         let body = match request.body {
-            Some(Body::LeaseRenew(request)) => self.member.answer_lease_renew(request.id).await,
+            Some(Body::LeaseRenew(request)) => self.member.answer_lease_renew(from, request).await,
             Some(Body::LeaseTimeLeft(request)) => {
                 self.member.answer_lease_time_left(request.id).await
             }
