@@ -1,6 +1,6 @@
 //! Notices that this process, or its machine, stood still, before a lease can run out for it.
 //!
-//! A background task beats once a second. Whoever is about to judge a lease by the clock feels
+//! A background task beats five times a second. Whoever is about to judge a lease by the clock feels
 //! the pulse first: the first to find the last beat overdue makes up for it, the others wait.
 
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -9,9 +9,10 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 
 /// How often to beat.
-pub(crate) const BEAT: Duration = Duration::from_secs(1);
-/// A beat later than this is a stall, not a busy moment.
-const STALL: Duration = Duration::from_secs(1);
+pub(crate) const BEAT: Duration = Duration::from_millis(200);
+/// A beat later than this is a stall, not a busy moment. Both together go unnoticed at most: far less than the
+/// shortest lease has left when it is due to be renewed.
+const STALL: Duration = Duration::from_millis(300);
 
 /// The last beat.
 #[derive(Debug)]
@@ -79,9 +80,9 @@ mod tests {
             told
         };
         pulse.last.store(1_000, Ordering::Release);
-        assert_eq!(told(3_000), None, "late, but not a stall");
-        assert_eq!(told(6_500), Some(Duration::from_millis(4_500)));
-        assert_eq!(told(6_500), None);
-        assert_eq!(told(8_000), None);
+        assert_eq!(told(1_500), None, "late, but not a stall");
+        assert_eq!(told(2_600), Some(Duration::from_millis(1_400)));
+        assert_eq!(told(2_600), None);
+        assert_eq!(told(3_000), None);
     }
 }
