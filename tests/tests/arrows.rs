@@ -12,7 +12,7 @@ fn dependencies_with(package: &str, features: &str) -> Vec<String> {
     let output = Command::new(env!("CARGO"))
         .args([
             "tree",
-            "--offline",
+            "--locked",
             "--edges",
             "normal",
             "--prefix",
