@@ -17,6 +17,7 @@ use tokio_util::task::TaskTracker;
 
 use crate::builder::{Builder, Options};
 use crate::driver::call::{Calls, Repeat, timed};
+use crate::driver::connection::Connection;
 use crate::driver::leases::LeaseKeeper;
 use crate::driver::servers::Servers;
 use crate::driver::session::SessionDriver;
@@ -117,9 +118,9 @@ impl Client {
     /// # Errors
     /// [`ErrorCode::Unavailable`] or [`ErrorCode::Timeout`] if none answers in time.
     pub async fn connected(&self) -> Result<(), Error> {
-        let attempt = |channel, time| async move {
-            let mut maintenance = MaintenanceClient::new(channel);
-            maintenance.status(timed(StatusRequest {}, time)).await
+        let attempt = |connection: &Connection, time| {
+            let mut maintenance = MaintenanceClient::new(connection.channel());
+            async move { maintenance.status(timed(StatusRequest {}, time)).await }
         };
         let operation = Operation::plain("connect");
         self.inner

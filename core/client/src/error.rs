@@ -5,6 +5,7 @@ use std::error::Error as StdError;
 use std::fmt;
 use std::time::Duration;
 
+use quorate_proto::calls::has_done_nothing;
 pub use quorate_types::{Error, ErrorCode};
 use tonic::{Code, Status};
 
@@ -211,14 +212,8 @@ fn transport_failure(status: &Status) -> Option<(ErrorCode, Reach)> {
     Some((ErrorCode::Unavailable, Reach::Unknown))
 }
 
-/// Whether the server says that the request has done nothing, and never will.
-fn has_done_nothing(status: &Status) -> bool {
-    let done = status.metadata().get("quorate-done");
-    done.is_some_and(|done| done == "nothing")
-}
-
 /// The innermost error: "connection refused" says more than "transport error".
-fn root_cause(status: &Status) -> String {
+pub(crate) fn root_cause(status: &Status) -> String {
     let mut cause: Option<&dyn StdError> = status.source();
     let mut text = status.message().to_owned();
     while let Some(error) = cause {

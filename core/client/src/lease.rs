@@ -13,6 +13,7 @@ use tokio_util::sync::CancellationToken;
 use crate::Client;
 use crate::client::Inner;
 use crate::driver::call::{Repeat, closed, timed};
+use crate::driver::connection::Connection;
 use crate::driver::{leases, now};
 use crate::error::Operation;
 
@@ -138,9 +139,9 @@ impl Client {
     /// [`ErrorCode::Unavailable`], [`ErrorCode::Timeout`].
     pub async fn lease_time_to_live(&self, id: i64) -> Result<Option<LeaseInfo>, Error> {
         let request = LeaseTimeToLiveRequest { id, keys: true };
-        let attempt = |channel, time| async move {
-            let mut client = LeaseClient::new(channel);
-            client.lease_time_to_live(timed(request, time)).await
+        let attempt = |connection: &Connection, time| {
+            let mut client = LeaseClient::new(connection.channel());
+            async move { client.lease_time_to_live(timed(request, time)).await }
         };
         let name = format!("{id:x}");
         let operation = Operation::on("lease time to live", name.as_bytes());
@@ -197,14 +198,13 @@ pub(crate) async fn grant(inner: &Arc<Inner>, ttl: Duration) -> Result<Lease, Er
         let sent = now();
         let mut tries = 0u32;
         let request = LeaseGrantRequest { ttl: seconds, id };
-        let attempt = |channel, time| {
-            tries += 1;
-            async move {
-                let mut client = LeaseClient::new(channel);
-                client.lease_grant(timed(request, time)).await
-            }
-        };
-        match inner.calls.call(operation, Repeat::Safe, attempt).await {
+        let granted = inner
+            .calls
+            .call(operation, Repeat::Safe, |connection, time| {
+                tries += 1;
+                connection.send(&request, time)
+            });
+        match granted.await {
             Ok(answer) => {
                 let granted = u64::try_from(answer.ttl).unwrap_or(0);
                 lease.ttl = Duration::from_secs(granted.max(1));

@@ -51,5 +51,6 @@ pub use quorate::log::v1 as log;
 pub use quorate::snapshot::v1 as snapshot;
 pub use quorate::v1;
 
+pub mod calls;
 pub mod convert;
 mod session_response;

@@ -27,10 +27,40 @@ pub(crate) fn service(member: Member) -> KvServer<impl Kv> {
     KvServer::new(KvDoor { member })
 }
 
-impl KvDoor {
-    fn keys(&self) -> usize {
-        self.member.store().indexed_keys()
+/// Reads keys.
+pub(super) async fn range(member: &Member, request: RangeRequest) -> Result<RangeResponse, Status> {
+    if !request.serializable {
+        member.read_barrier().await?;
     }
+    if is_small(&request, || member.store().indexed_keys()) {
+        return member.range(&request);
+    }
+    let member = member.clone();
+    away(move || member.range(&request)).await
+}
+
+/// Does a transaction; through the log if it may write.
+pub(super) async fn txn(member: &Member, request: TxnRequest) -> Result<TxnResponse, Status> {
+    if !is_read_only(&request) {
+        return member.txn(request).await;
+    }
+    // Nothing to remember: a read, at one moment for all its ranges.
+    let all = |holds: &dyn Fn(&RangeRequest) -> bool| {
+        ranges(&request).all(|range| range.is_some_and(holds))
+    };
+    let stale_will_do = all(&|range| range.serializable) && ranges(&request).next().is_some();
+    if !stale_will_do {
+        member.read_barrier().await?;
+    }
+    let compares_points = request
+        .compare
+        .iter()
+        .all(|compare| compare.range_end.is_empty());
+    if compares_points && all(&|range| is_small(range, || member.store().indexed_keys())) {
+        return member.read_txn(&request);
+    }
+    let member = member.clone();
+    away(move || member.read_txn(&request)).await
 }
 
 #[tonic::async_trait]
@@ -40,15 +70,7 @@ impl Kv for KvDoor {
         request: Request<RangeRequest>,
     ) -> Result<Response<RangeResponse>, Status> {
         require_leader(request.metadata(), &self.member)?;
-        let request = request.into_inner();
-        if !request.serializable {
-            self.member.read_barrier().await?;
-        }
-        if is_small(&request, || self.keys()) {
-            return self.member.range(&request).map(Response::new);
-        }
-        let member = self.member.clone();
-        away(move || member.range(&request))
+        range(&self.member, request.into_inner())
             .await
             .map(Response::new)
     }
@@ -70,27 +92,7 @@ impl Kv for KvDoor {
 
     async fn txn(&self, request: Request<TxnRequest>) -> Result<Response<TxnResponse>, Status> {
         require_leader(request.metadata(), &self.member)?;
-        let request = request.into_inner();
-        if !is_read_only(&request) {
-            return self.member.txn(request).await.map(Response::new);
-        }
-        // Nothing to remember: a read, at one moment for all its ranges.
-        let all = |holds: &dyn Fn(&RangeRequest) -> bool| {
-            ranges(&request).all(|range| range.is_some_and(holds))
-        };
-        let stale_will_do = all(&|range| range.serializable) && ranges(&request).next().is_some();
-        if !stale_will_do {
-            self.member.read_barrier().await?;
-        }
-        let compares_points = request
-            .compare
-            .iter()
-            .all(|compare| compare.range_end.is_empty());
-        if compares_points && all(&|range| is_small(range, || self.keys())) {
-            return self.member.read_txn(&request).map(Response::new);
-        }
-        let member = self.member.clone();
-        away(move || member.read_txn(&request))
+        txn(&self.member, request.into_inner())
             .await
             .map(Response::new)
     }

@@ -1,6 +1,7 @@
 //! The front doors: one module per gRPC service, one for plain HTTP, and what they share.
 //!
 //! - `etcd_*`: etcd v3's services, on [`member`], this node's log and state;
+//! - `calls`: the small ones of those calls, many in one message;
 //! - `registry`: quorate.v1, on the available plane; `http`: the same in JSON;
 //! - `operations`: metrics and health, for monitoring;
 //! - `peer`, `health`: for the other members, and for load balancers;
@@ -9,6 +10,7 @@
 //!   stand on.
 
 mod away;
+mod calls;
 mod etcd_auth;
 mod etcd_cluster;
 mod etcd_election;
@@ -33,6 +35,7 @@ use tonic::service::Routes;
 
 pub(crate) use self::http::Origins;
 use self::member::Member;
+pub(crate) use self::status::too_late;
 
 /// The version of etcd whose protocol is spoken; clients decide by it what they dare use.
 pub(crate) const ETCD_VERSION: &str = "3.6.0";
@@ -51,6 +54,7 @@ pub(crate) fn etcd(member: &Member, routes: Routes) -> Routes {
         .add_service(etcd_cluster::service(member.clone()))
         .add_service(etcd_maintenance::service(member.clone()))
         .add_service(etcd_auth::service())
+        .add_service(calls::service(member.clone()))
 }
 
 /// Adds the available plane to the client listener's, for gRPC and for plain HTTP.

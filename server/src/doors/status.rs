@@ -1,6 +1,7 @@
 //! From what went wrong inside to what a gRPC client is told. The only place that knows both.
 
 use futures::future::BoxFuture;
+use quorate_proto::calls::nothing_done;
 use quorate_raft::ProposeError;
 use quorate_store::EtcdError;
 use quorate_types::ErrorCode;
@@ -17,7 +18,7 @@ pub(crate) fn refused(error: EtcdError) -> Status {
 /// A proposal or a linearizable read without an answer, in etcd's words.
 pub(crate) fn unanswered(error: ProposeError) -> Status {
     let may_take_effect = error.may_take_effect();
-    let mut status = match error {
+    let status = match error {
         ProposeError::Etcd(error) => refused(error),
         ProposeError::NoLeader { .. } => no_leader(),
         ProposeError::LeaderChanged => Status::unavailable("etcdserver: leader changed"),
@@ -33,8 +34,7 @@ pub(crate) fn unanswered(error: ProposeError) -> Status {
         _ => Status::unavailable(format!("etcdserver: server stopped: {error}")),
     };
     if status.code() == Code::Unavailable && !may_take_effect {
-        let nothing = MetadataValue::from_static("nothing");
-        status.metadata_mut().insert(DONE, nothing);
+        return nothing_done(status);
     }
     status
 }
@@ -42,6 +42,11 @@ pub(crate) fn unanswered(error: ProposeError) -> Status {
 /// This member is on its way down; another, or this one later, will answer.
 pub(crate) fn server_stopped() -> Status {
     Status::unavailable("etcdserver: server stopped")
+}
+
+/// The time that the client has given is over.
+pub(crate) fn too_late() -> Status {
+    Status::deadline_exceeded("context deadline exceeded")
 }
 
 /// This member takes no writes.
@@ -69,10 +74,6 @@ pub(crate) fn unimplemented(name: &str) -> Status {
 
 /// The metadata that carries the name of one of our own error codes: some share a gRPC code.
 const CODE: &str = "quorate-code";
-
-/// The metadata that says of an error `UNAVAILABLE` that the request has done `nothing`, and never will: it can be sent
-/// again, here or elsewhere. etcd's clients can't know, and ours would not of etcd.
-const DONE: &str = "quorate-done";
 
 /// One of our own errors.
 pub(crate) fn from_code(code: ErrorCode, message: &str) -> Status {

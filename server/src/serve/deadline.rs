@@ -11,9 +11,10 @@ use futures::future::{Either, Map};
 use http::{HeaderMap, Request, Response};
 use tokio::time::Timeout;
 use tokio::time::error::Elapsed;
-use tonic::Status;
 use tonic::body::Body;
 use tower::Service;
+
+use crate::doors::too_late;
 
 /// A service within its callers' deadlines. They end with the answer's headers: a stream that has
 /// begun is the client's to end.
@@ -49,9 +50,7 @@ where
 }
 
 fn in_time<E>(answer: Result<Answer<E>, Elapsed>) -> Answer<E> {
-    answer.unwrap_or_else(|Elapsed { .. }| {
-        Ok(Status::deadline_exceeded("context deadline exceeded").into_http())
-    })
+    answer.unwrap_or_else(|Elapsed { .. }| Ok(too_late().into_http()))
 }
 
 /// The time a call may take; `None` if it does not say, or not so that it can be read.
@@ -102,7 +101,7 @@ mod tests {
         let request = Request::builder().header("grpc-timeout", "5m");
         let request = request.body(Body::empty()).unwrap();
         let answer = Deadline(Silent).call(request).await.unwrap();
-        let status = Status::from_header_map(answer.headers()).unwrap();
+        let status = tonic::Status::from_header_map(answer.headers()).unwrap();
         assert_eq!(status.code(), tonic::Code::DeadlineExceeded);
         assert_eq!(status.message(), "context deadline exceeded");
     }

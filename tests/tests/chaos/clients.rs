@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
+use quorate_proto::calls::has_done_nothing;
 use quorate_proto::etcdserverpb::compare::{CompareTarget, TargetUnion};
 use quorate_proto::etcdserverpb::kv_client::KvClient;
 use quorate_proto::etcdserverpb::request_op::Request;
@@ -185,12 +186,6 @@ async fn work(
         });
     }
     Ok(records)
-}
-
-/// The server promises that the request has had no effect, and never will.
-fn has_done_nothing(status: &Status) -> bool {
-    let done = status.metadata().get("quorate-done");
-    done.is_some_and(|done| done == "nothing")
 }
 
 /// What the key held before, and the revision that the answer names; or an answer that makes no sense.

@@ -12,6 +12,7 @@ use quorate_types::{Error, ErrorCode, ServiceKey};
 
 use crate::client::Client;
 use crate::driver::call::{MAX_ANSWER, Repeat, timed};
+use crate::driver::connection::Connection;
 use crate::engine::view::CacheState;
 use crate::error::Operation;
 
@@ -136,7 +137,8 @@ impl Client {
                 limit: PAGE,
                 after: after.take(),
             };
-            let attempt = |channel, time| {
+            let attempt = |connection: &Connection, time| {
+                let channel = connection.channel();
                 let request = timed(request.clone(), time);
                 async move {
                     let mut registry =

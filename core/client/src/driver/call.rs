@@ -15,8 +15,8 @@ use std::time::{Duration, Instant};
 use quorate_types::{Error, ErrorCode};
 use tokio_util::sync::CancellationToken;
 use tonic::Status;
-use tonic::transport::Channel;
 
+use super::connection::{Connection, Request};
 use super::now;
 use super::servers::Servers;
 use crate::error::{Failure, Operation, Reach};
@@ -82,20 +82,33 @@ impl Calls {
         &self.counters
     }
 
-    /// Makes the call. `attempt` sends it over the channel it is given, within the time it is
+    /// [Makes a call](Self::call) of a request.
+    pub(crate) async fn send<R: Request>(
+        &self,
+        operation: Operation<'_>,
+        repeat: Repeat,
+        request: &R,
+    ) -> Result<R::Answer, Error> {
+        self.call(operation, repeat, |connection, time| {
+            connection.send(request, time)
+        })
+        .await
+    }
+
+    /// Makes the call. `attempt` sends it over the connection it is given, within the time it is
     /// given; use [`timed`] to tell the server too.
     ///
     /// # Errors
     /// What the server answered; [`ErrorCode::Unavailable`] or [`ErrorCode::Timeout`] if none did
     /// in time; [`ErrorCode::Closed`].
-    pub(crate) async fn call<T, F, A>(
-        &self,
+    pub(crate) async fn call<'a, T, F, A>(
+        &'a self,
         operation: Operation<'_>,
         repeat: Repeat,
         attempt: F,
     ) -> Result<T, Error>
     where
-        F: FnMut(Channel, Duration) -> A,
+        F: FnMut(&'a Connection, Duration) -> A,
         A: Future<Output = Result<tonic::Response<T>, Status>>,
     {
         tokio::select! {
@@ -105,21 +118,21 @@ impl Calls {
         }
     }
 
-    async fn attempts<T, F, A>(
-        &self,
+    async fn attempts<'a, T, F, A>(
+        &'a self,
         operation: Operation<'_>,
         repeat: Repeat,
         mut attempt: F,
     ) -> Result<T, Error>
     where
-        F: FnMut(Channel, Duration) -> A,
+        F: FnMut(&'a Connection, Duration) -> A,
         A: Future<Output = Result<tonic::Response<T>, Status>>,
     {
         let deadline = now() + self.timeout;
-        let (mut server, mut channel) = match self.servers.asked_until() {
-            None => self.servers.channel_now(),
+        let (mut server, mut connection) = match self.servers.asked_until() {
+            None => self.servers.connection_now(),
             Some(until) if until < deadline => {
-                self.servers.channel_after_backoff(Duration::ZERO).await
+                self.servers.connection_after_backoff(Duration::ZERO).await
             }
             Some(until) => {
                 let pause = until.saturating_duration_since(now()).as_millis();
@@ -130,7 +143,7 @@ impl Calls {
         let mut tries = 1u32;
         loop {
             let time = self.attempt_time(deadline, repeat);
-            let failure = match tokio::time::timeout(time, attempt(channel, time)).await {
+            let failure = match tokio::time::timeout(time, attempt(connection, time)).await {
                 Ok(Ok(response)) => {
                     self.servers.succeeded(server);
                     return Ok(response.into_inner());
@@ -156,7 +169,7 @@ impl Calls {
                 return Err(after_attempts(error, tries));
             }
             // Half of what is left at most, so that there is always time for one more attempt.
-            (server, channel) = self.servers.channel_after_backoff(left / 2).await;
+            (server, connection) = self.servers.connection_after_backoff(left / 2).await;
             tries += 1;
             count(&self.counters.retries);
         }

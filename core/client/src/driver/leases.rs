@@ -16,7 +16,7 @@ use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 use tonic::transport::Channel;
 
-use super::call::{Calls, Repeat, timed};
+use super::call::{Calls, Repeat};
 use super::duplex::{Duplex, Event, Inbound, Outbound, inbound, requiring_leader};
 use super::now;
 use crate::engine::leases::{Command, LeaseBook, Loss};
@@ -305,11 +305,9 @@ async fn revoke_quietly(calls: &Calls, id: i64) {
 /// [`ErrorCode::NotFound`] if there is none; those of every call.
 pub(crate) async fn revoke(calls: &Calls, id: i64) -> Result<(), Error> {
     let name = format!("{id:x}");
-    let attempt = |channel, time| async move {
-        let request = timed(LeaseRevokeRequest { id }, time);
-        LeaseClient::new(channel).lease_revoke(request).await
-    };
     let operation = Operation::on("revoke lease", name.as_bytes());
-    calls.call(operation, Repeat::Safe, attempt).await?;
+    calls
+        .send(operation, Repeat::Safe, &LeaseRevokeRequest { id })
+        .await?;
     Ok(())
 }

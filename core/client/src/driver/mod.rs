@@ -2,9 +2,11 @@
 
 mod cache_file;
 pub(crate) mod call;
+pub(crate) mod connection;
 pub(crate) mod disk;
 pub(crate) mod duplex;
 pub(crate) mod leases;
+mod multiplex;
 pub(crate) mod servers;
 pub(crate) mod session;
 pub(crate) mod watch_buffer;

@@ -8,6 +8,7 @@ use quorate_types::{Error, ErrorCode};
 use tokio::sync::Notify;
 use tonic::transport::{Channel, Endpoint};
 
+use super::connection::Connection;
 use super::now;
 use crate::builder::Options;
 pub(crate) use crate::engine::servers::ServerId;
@@ -39,7 +40,7 @@ struct Shared {
 struct Server {
     address: String,
     endpoint: Endpoint,
-    channel: OnceLock<Channel>,
+    connection: OnceLock<Connection>,
 }
 
 impl Servers {
@@ -69,7 +70,7 @@ impl Servers {
 
     /// The server to use now, for a first attempt on somebody's behalf: never waits. Must be called
     /// within a tokio runtime.
-    pub(crate) fn channel_now(&self) -> (ServerId, Channel) {
+    pub(crate) fn connection_now(&self) -> (ServerId, &Connection) {
         let server = self.shared.set.lock().choose(now()).server;
         (server, self.open(server))
     }
@@ -82,7 +83,10 @@ impl Servers {
     /// The server to use next, for loops that try again and again: first waits out the backoff, or
     /// until somebody else got an answer. `longest` bounds that wait, but not a pause that servers
     /// asked for.
-    pub(crate) async fn channel_after_backoff(&self, longest: Duration) -> (ServerId, Channel) {
+    pub(crate) async fn connection_after_backoff(
+        &self,
+        longest: Duration,
+    ) -> (ServerId, &Connection) {
         let began = now();
         loop {
             // Created before the look, so that no wake-up falls between the look and the wait.
@@ -101,6 +105,12 @@ impl Servers {
                 () = recovered => {}
             }
         }
+    }
+
+    /// The same, for a stream.
+    pub(crate) async fn channel_after_backoff(&self, longest: Duration) -> (ServerId, Channel) {
+        let (server, connection) = self.connection_after_backoff(longest).await;
+        (server, connection.channel())
     }
 
     /// A call or stream on this server failed; `retry_after` is what the server asked for.
@@ -139,10 +149,10 @@ impl Servers {
     /// Every server's address and channel, for questions to each of them.
     pub(crate) fn each(&self) -> impl Iterator<Item = (&str, Channel)> {
         let servers = self.shared.servers.iter();
-        servers.map(|server| (server.address.as_str(), server.open()))
+        servers.map(|server| (server.address.as_str(), server.open().channel()))
     }
 
-    fn open(&self, server: ServerId) -> Channel {
+    fn open(&self, server: ServerId) -> &Connection {
         self.shared.servers[server.index].open()
     }
 }
@@ -180,13 +190,12 @@ impl Server {
         Ok(Self {
             address: authority.to_owned(),
             endpoint,
-            channel: OnceLock::new(),
+            connection: OnceLock::new(),
         })
     }
 
-    fn open(&self) -> Channel {
-        self.channel
-            .get_or_init(|| self.endpoint.connect_lazy())
-            .clone()
+    fn open(&self) -> &Connection {
+        self.connection
+            .get_or_init(|| Connection::new(self.endpoint.connect_lazy()))
     }
 }

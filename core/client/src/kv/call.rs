@@ -5,13 +5,13 @@ use quorate_proto::etcdserverpb::{
     CompactionRequest, DeleteRangeRequest, PutRequest, RangeRequest, TxnRequest,
 };
 use quorate_types::{Error, ErrorCode};
-use tonic::transport::Channel;
 
 use super::txn::delete_request;
 use super::{KeyValue, PutOptions, PutResult, RangeOptions, RangeResult, Txn, TxnResult};
 use super::{prefix_end, unsigned};
 use crate::Client;
-use crate::driver::call::{Calls, MAX_ANSWER, Repeat, timed};
+use crate::driver::call::{Calls, Repeat, timed};
+use crate::driver::connection::Connection;
 use crate::error::Operation;
 
 impl Client {
@@ -84,12 +84,8 @@ impl Client {
 
     async fn delete_range(&self, request: DeleteRangeRequest) -> Result<u64, Error> {
         let calls = &self.inner.calls;
-        let attempt = |channel, time| {
-            let request = timed(request.clone(), time);
-            async move { connect(channel).delete_range(request).await }
-        };
         let operation = Operation::on("delete", &request.key);
-        let response = calls.call(operation, Repeat::IfNotTaken, attempt).await?;
+        let response = calls.send(operation, Repeat::IfNotTaken, &request).await?;
         Ok(unsigned(response.deleted))
     }
 
@@ -118,8 +114,10 @@ impl Client {
             revision,
             physical: false,
         };
-        let attempt =
-            |channel, time| async move { connect(channel).compact(timed(request, time)).await };
+        let attempt = |connection: &Connection, time| {
+            let mut kv = KvClient::new(connection.channel());
+            async move { kv.compact(timed(request, time)).await }
+        };
         let operation = Operation::plain("compact");
         let calls = &self.inner.calls;
         calls.call(operation, Repeat::IfNotTaken, attempt).await?;
@@ -128,22 +126,14 @@ impl Client {
 }
 
 async fn put(calls: &Calls, request: &PutRequest) -> Result<PutResult, Error> {
-    let attempt = |channel, time| {
-        let request = timed(request.clone(), time);
-        async move { connect(channel).put(request).await }
-    };
     let operation = Operation::on("put", &request.key);
-    let response = calls.call(operation, Repeat::IfNotTaken, attempt).await?;
+    let response = calls.send(operation, Repeat::IfNotTaken, request).await?;
     Ok(response.into())
 }
 
 pub(crate) async fn range(calls: &Calls, request: &RangeRequest) -> Result<RangeResult, Error> {
-    let attempt = |channel, time| {
-        let request = timed(request.clone(), time);
-        async move { connect(channel).range(request).await }
-    };
     let operation = Operation::on("get", &request.key);
-    let response = calls.call(operation, Repeat::Safe, attempt).await?;
+    let response = calls.send(operation, Repeat::Safe, request).await?;
     Ok(response.into())
 }
 
@@ -153,16 +143,8 @@ pub(crate) async fn txn_call(
     request: &TxnRequest,
     repeat: Repeat,
 ) -> Result<TxnResult, Error> {
-    let attempt = |channel, time| {
-        let request = timed(request.clone(), time);
-        async move { connect(channel).txn(request).await }
-    };
     let key = request.compare.first().map_or(&[][..], |first| &first.key);
     let operation = Operation::on("txn", key);
-    let response = calls.call(operation, repeat, attempt).await?;
+    let response = calls.send(operation, repeat, request).await?;
     Ok(response.into())
-}
-
-fn connect(channel: Channel) -> KvClient<Channel> {
-    KvClient::new(channel).max_decoding_message_size(MAX_ANSWER)
 }

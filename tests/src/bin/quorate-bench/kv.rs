@@ -33,6 +33,24 @@ pub(crate) async fn put(side: &Side, load: Load) -> Result<Measure> {
     .await
 }
 
+/// Writes a key through one client of ours, which all callers share. etcd gets what it is best at: [`put`].
+pub(crate) async fn put_by_sdk(side: &Side, load: Load) -> Result<Measure> {
+    if !side.is_ours() {
+        return put(side, load).await;
+    }
+    let client = quorate::Client::builder()
+        .endpoints([side.address()])
+        .build()?;
+    let write = move |caller, count| {
+        let client = client.clone();
+        async move {
+            client.put(key(caller, count), vec![b'v'; VALUE]).await?;
+            Ok(())
+        }
+    };
+    closed_loop(load, || side.cpu(), write).await
+}
+
 /// Reads a key at a linearizable point, at the leader.
 pub(crate) async fn get(side: &Side, load: Load) -> Result<Measure> {
     let channels = side.connect(CONNECTIONS.min(load.callers)).await?;

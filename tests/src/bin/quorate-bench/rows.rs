@@ -43,6 +43,7 @@ macro_rules! rows {
 pub(crate) fn alone() -> impl IntoIterator<Item = Row> {
     rows! {
         "put": kv::put, AlsoOne;
+        "put, SDK": kv::put_by_sdk, AsAsked;
         "compare and swap": kv::compare_and_swap, AsAsked;
         "linearizable get": kv::get, AlsoOne;
         "lease grant": leases::grant, AsAsked;
@@ -61,6 +62,7 @@ pub(crate) fn alone() -> impl IntoIterator<Item = Row> {
 pub(crate) fn together() -> impl IntoIterator<Item = Row> {
     rows! {
         "put": kv::put, AsAsked;
+        "put, SDK": kv::put_by_sdk, AsAsked;
         "linearizable get": kv::get, AsAsked;
         "linearizable get, followers": kv::get_at_followers, AsAsked;
         "lease grant": leases::grant, AsAsked;

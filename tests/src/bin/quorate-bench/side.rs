@@ -64,6 +64,10 @@ impl Side {
         Ok(side)
     }
 
+    pub(crate) fn is_ours(&self) -> bool {
+        !matches!(self.servers, Servers::Etcd(_))
+    }
+
     /// Where the leader serves clients.
     pub(crate) fn url(&self) -> &str {
         &self.urls[self.leader]

@@ -1,5 +1,7 @@
 //! etcd's services over the wire, against a real server: what a foreign client relies on.
 
+mod calls;
+
 use std::path::Path;
 use std::time::Duration;
 

@@ -1,0 +1,136 @@
+//! The connection to one server, and which way a request takes on it: together with others, or by itself.
+
+use std::time::Duration;
+
+use futures::future::BoxFuture;
+use prost::Message;
+use quorate_proto::etcdserverpb::kv_client::KvClient;
+use quorate_proto::etcdserverpb::lease_client::LeaseClient;
+use quorate_proto::etcdserverpb::{
+    DeleteRangeRequest, DeleteRangeResponse, LeaseGrantRequest, LeaseGrantResponse,
+    LeaseRevokeRequest, LeaseRevokeResponse, PutRequest, PutResponse, RangeRequest, RangeResponse,
+    TxnRequest, TxnResponse, request_op,
+};
+use quorate_proto::v1::{call_answer, call_request};
+use tonic::transport::Channel;
+use tonic::{Response, Status};
+
+use super::call::{MAX_ANSWER, timed};
+use super::multiplex::{LARGEST_CALL, Multiplex};
+
+/// An answer that may have more keys than this would hold up those behind it.
+const FEW_KEYS: i64 = 16;
+
+/// One HTTP/2 connection, made whenever it is needed.
+#[derive(Debug)]
+pub(crate) struct Connection {
+    channel: Channel,
+    multiplex: Multiplex,
+}
+
+impl Connection {
+    pub(super) fn new(channel: Channel) -> Self {
+        Self {
+            channel,
+            multiplex: Multiplex::new(),
+        }
+    }
+
+    /// For any call or stream of gRPC's.
+    pub(crate) fn channel(&self) -> Channel {
+        self.channel.clone()
+    }
+
+    /// Sends a request, and tells the server that its answer is awaited for this time.
+    pub(crate) async fn send<R: Request>(
+        &self,
+        request: &R,
+        time: Duration,
+    ) -> Result<Response<R::Answer>, Status> {
+        if request.is_small()
+            && let Some(answer) = self
+                .multiplex
+                .call(&self.channel, request.to_call(), time)
+                .await
+        {
+            return R::answer(answer?).map(Response::new);
+        }
+        request.by_itself(self.channel(), time).await
+    }
+}
+
+/// A request of etcd's that can go either way.
+pub(crate) trait Request: Sync {
+    type Answer;
+
+    /// Whether it is, and its answer.
+    fn is_small(&self) -> bool;
+    fn to_call(&self) -> call_request::Body;
+    fn answer(body: call_answer::Body) -> Result<Self::Answer, Status>;
+    fn by_itself(
+        &self,
+        channel: Channel,
+        time: Duration,
+    ) -> BoxFuture<'static, Result<Response<Self::Answer>, Status>>;
+}
+
+macro_rules! requests {
+    ($($variant:ident($request:ty) -> $answer:ty, $client:ident::$method:ident $(, if $few:ident)?;)*) => {$(
+        impl Request for $request {
+            type Answer = $answer;
+
+            fn is_small(&self) -> bool {
+                self.encoded_len() <= LARGEST_CALL $(&& $few(self))?
+            }
+
+            fn to_call(&self) -> call_request::Body {
+                call_request::Body::$variant(self.clone())
+            }
+
+            fn answer(body: call_answer::Body) -> Result<$answer, Status> {
+                match body {
+                    call_answer::Body::$variant(answer) => Ok(answer),
+                    _ => Err(Status::internal("the server answered another kind of call")),
+                }
+            }
+
+            fn by_itself(
+                &self,
+                channel: Channel,
+                time: Duration,
+            ) -> BoxFuture<'static, Result<Response<$answer>, Status>> {
+                let request = timed(self.clone(), time);
+                let mut client = $client::new(channel).max_decoding_message_size(MAX_ANSWER);
+                Box::pin(async move { client.$method(request).await })
+            }
+        }
+    )*};
+}
+
+requests! {
+    Range(RangeRequest) -> RangeResponse, KvClient::range, if reads_few;
+    Put(PutRequest) -> PutResponse, KvClient::put;
+    DeleteRange(DeleteRangeRequest) -> DeleteRangeResponse, KvClient::delete_range, if returns_few;
+    Txn(TxnRequest) -> TxnResponse, KvClient::txn, if each_answers_few;
+    LeaseGrant(LeaseGrantRequest) -> LeaseGrantResponse, LeaseClient::lease_grant;
+    LeaseRevoke(LeaseRevokeRequest) -> LeaseRevokeResponse, LeaseClient::lease_revoke;
+}
+
+fn reads_few(request: &RangeRequest) -> bool {
+    request.range_end.is_empty() || (1..=FEW_KEYS).contains(&request.limit)
+}
+
+fn returns_few(request: &DeleteRangeRequest) -> bool {
+    request.range_end.is_empty() || !request.prev_kv
+}
+
+fn each_answers_few(request: &TxnRequest) -> bool {
+    let mut operations = request.success.iter().chain(&request.failure);
+    operations.all(|operation| match &operation.request {
+        Some(request_op::Request::RequestRange(range)) => reads_few(range),
+        Some(request_op::Request::RequestDeleteRange(delete)) => returns_few(delete),
+        Some(request_op::Request::RequestPut(_)) => true,
+        // Nested too deeply, it could not be read, nor the others in its message.
+        Some(request_op::Request::RequestTxn(_)) | None => false,
+    })
+}

@@ -1,0 +1,239 @@
+//! Small calls to one server on one stream (`quorate.v1.Calls`): all that wait at a moment are one message.
+//!
+//! The stream is opened by the first call, and closed when there was none for a while. Nothing is sent before the
+//! server has taken it, so a call that fails until then was certainly not made. It is not the registry's stream:
+//! discovery must not stand behind writes that wait for a quorum.
+
+use std::collections::HashMap;
+use std::error::Error as _;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use parking_lot::Mutex;
+use quorate_proto::calls::{LARGEST_MESSAGE, MOST_UNANSWERED, has_done_nothing, nothing_done};
+use quorate_proto::v1::call_answer::Body as Answer;
+use quorate_proto::v1::call_request::Body as Call;
+use quorate_proto::v1::calls_client::CallsClient;
+use quorate_proto::v1::{CallAnswers, CallRequest, CallRequests};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
+use tokio_stream::wrappers::UnboundedReceiverStream;
+use tonic::transport::Channel;
+use tonic::{Code, Status, Streaming};
+
+use super::call::MAX_ANSWER;
+use super::now;
+use crate::error::root_cause;
+
+/// Largest call, in bytes. A larger one gains nothing here, and would hold up the others.
+pub(super) const LARGEST_CALL: usize = 8 << 10;
+/// Most calls in a message, with room for what surrounds them.
+const MOST_AT_ONCE: usize = LARGEST_MESSAGE / LARGEST_CALL / 2;
+/// A stream without calls for this long is closed; after twice as long at the latest.
+const IDLE: Duration = Duration::from_secs(10);
+/// How long a server that has no such stream, as etcd, is not asked for one again.
+const REFUSED_FOR: Duration = Duration::from_secs(60);
+
+/// An answer, or `None` for a call that was not sent and has to go by itself.
+type Outcome = Option<Result<Answer, Status>>;
+
+/// The stream to one server, if there is one. Dropped, it ends.
+#[derive(Debug)]
+pub(super) struct Multiplex {
+    /// Unbounded in type, bounded by `places`.
+    queue: Mutex<Option<mpsc::UnboundedSender<Queued>>>,
+    places: Arc<Semaphore>,
+    refused: Arc<Mutex<Option<Instant>>>,
+}
+
+struct Queued {
+    call: Call,
+    deadline: Instant,
+    caller: Caller,
+}
+
+struct Caller {
+    outcome: oneshot::Sender<Outcome>,
+    /// Held until the server has answered, whether or not anybody waits.
+    _place: OwnedSemaphorePermit,
+}
+
+impl Caller {
+    fn tell(self, outcome: Outcome) {
+        // Those who gave up are gone.
+        let _ = self.outcome.send(outcome);
+    }
+}
+
+impl Multiplex {
+    pub(super) fn new() -> Self {
+        Self {
+            queue: Mutex::default(),
+            places: Arc::new(Semaphore::new(MOST_UNANSWERED)),
+            refused: Arc::default(),
+        }
+    }
+
+    /// Makes a call whose answer is awaited for this time. Dropping the future withdraws one that is not sent yet.
+    pub(super) async fn call(&self, channel: &Channel, call: Call, time: Duration) -> Outcome {
+        let (outcome, told) = oneshot::channel();
+        let _place = Arc::clone(&self.places).try_acquire_owned().ok()?;
+        let caller = Caller { outcome, _place };
+        self.enqueue(
+            channel,
+            Queued {
+                call,
+                deadline: now() + time,
+                caller,
+            },
+        )?;
+        let ended = |_| {
+            Some(Err(Status::unavailable(
+                "the runtime of the connection has ended",
+            )))
+        };
+        told.await.unwrap_or_else(ended)
+    }
+
+    fn enqueue(&self, channel: &Channel, queued: Queued) -> Option<()> {
+        let mut queue = self.queue.lock();
+        let queued = match queue.as_ref() {
+            None => queued,
+            Some(open) => match open.send(queued) {
+                Ok(()) => return Some(()),
+                Err(ended) => ended.0,
+            },
+        };
+        if self
+            .refused
+            .lock()
+            .is_some_and(|at| now() < at + REFUSED_FOR)
+        {
+            return None;
+        }
+        let (sender, receiver) = mpsc::unbounded_channel();
+        queue.insert(sender).send(queued).ok()?;
+        tokio::spawn(run(channel.clone(), receiver, Arc::clone(&self.refused)));
+        Some(())
+    }
+}
+
+/// One stream, from opening it until everybody who wanted it is told.
+async fn run(
+    channel: Channel,
+    mut queue: mpsc::UnboundedReceiver<Queued>,
+    refused: Arc<Mutex<Option<Instant>>>,
+) {
+    let (messages, outbound) = mpsc::unbounded_channel();
+    let mut client = CallsClient::new(channel).max_decoding_message_size(MAX_ANSWER);
+    let mut unsent = None;
+    match client
+        .exchange(UnboundedReceiverStream::new(outbound))
+        .await
+    {
+        Ok(answers) => {
+            let mut open = Open {
+                messages,
+                sent: HashMap::new(),
+                last_number: 0,
+            };
+            let ended = open.serve(&mut queue, answers.into_inner()).await;
+            queue.close();
+            if let Err(status) = ended {
+                open.fail(&status);
+            }
+        }
+        Err(status) if status.source().is_some() => {
+            unsent = Some(Err(nothing_done(Status::unavailable(root_cause(&status)))));
+        }
+        // Each call hears for itself what there is to say.
+        Err(status) if status.code() == Code::Unavailable => {}
+        Err(_) => *refused.lock() = Some(now()),
+    }
+    queue.close();
+    while let Some(queued) = queue.recv().await {
+        queued.caller.tell(unsent.clone());
+    }
+}
+
+/// A stream that the server has taken.
+struct Open {
+    messages: mpsc::UnboundedSender<CallRequests>,
+    sent: HashMap<u64, Caller>,
+    last_number: u64,
+}
+
+impl Open {
+    /// Sends and receives until it is not needed, or breaks.
+    async fn serve(
+        &mut self,
+        queue: &mut mpsc::UnboundedReceiver<Queued>,
+        mut answers: Streaming<CallAnswers>,
+    ) -> Result<(), Status> {
+        let mut looks = tokio::time::interval_at((now() + IDLE).into(), IDLE);
+        let mut at_last_look = 0;
+        let mut taken = Vec::new();
+        loop {
+            tokio::select! {
+                // Nothing is sent into a stream that is known to have ended.
+                biased;
+                message = answers.message() => {
+                    self.hand_out(message?.ok_or_else(|| Status::unavailable("the server ended the stream"))?);
+                }
+                count = queue.recv_many(&mut taken, MOST_AT_ONCE) => match count {
+                    0 => return Ok(()),
+                    _ => self.send(&mut taken),
+                },
+                _ = looks.tick() => {
+                    if self.sent.is_empty() && self.last_number == at_last_look {
+                        return Ok(());
+                    }
+                    at_last_look = self.last_number;
+                }
+            }
+        }
+    }
+
+    fn send(&mut self, taken: &mut Vec<Queued>) {
+        let now = now();
+        let mut requests = Vec::with_capacity(taken.len());
+        for queued in taken
+            .drain(..)
+            .filter(|queued| !queued.caller.outcome.is_closed())
+        {
+            self.last_number += 1;
+            self.sent.insert(self.last_number, queued.caller);
+            let left = queued.deadline.saturating_duration_since(now);
+            requests.push(CallRequest {
+                number: self.last_number,
+                timeout_ms: u32::try_from(left.as_millis() + 1).unwrap_or(u32::MAX),
+                body: Some(queued.call),
+            });
+        }
+        // Fails only if the stream has just broken, which its answers will tell.
+        let _ = self.messages.send(CallRequests { requests });
+    }
+
+    fn hand_out(&mut self, message: CallAnswers) {
+        for answer in message.answers {
+            if let Some(caller) = self.sent.remove(&answer.number) {
+                caller.tell(Some(match answer.body {
+                    Some(Answer::Failure(failure)) => Err(failure.into()),
+                    Some(body) => Ok(body),
+                    None => Err(Status::internal("the server's answer is empty")),
+                }));
+            }
+        }
+    }
+
+    /// Tells those without an answer. What the transport says of the stream says nothing of the calls on it: only the
+    /// server can know that they were not begun.
+    fn fail(self, status: &Status) {
+        let mut told = Status::unavailable(root_cause(status));
+        if has_done_nothing(status) {
+            told = nothing_done(told);
+        }
+        for caller in self.sent.into_values() {
+            caller.tell(Some(Err(told.clone())));
+        }
+    }
+}
