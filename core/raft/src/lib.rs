@@ -35,6 +35,7 @@
 //! | `trim`, `snapshot` | what may go from the log, and what a member gets that would still need it |
 //! | `encoding` | the disk format of entries, votes and memberships |
 //! | `types`, `runtime` | openraft's types and runtime, as they are here |
+//! | `simulation` | for tests: all of a member on one thread |
 //! | `founding` | clusters that begin with a state: a restored one, or that of a cluster that is lost |
 //! | `fault`, `error`, `config`, `status` | what can go wrong, what can be set, what can be asked |
 
@@ -59,6 +60,8 @@ mod promise;
 mod propose;
 mod routing;
 mod runtime;
+#[cfg(feature = "simulation")]
+mod simulation;
 mod snapshot;
 mod status;
 #[cfg(test)]

@@ -16,7 +16,7 @@ use openraft::OptionalSend;
 use openraft::storage::{IOFlushed, LogState, RaftLogStorage};
 use parking_lot::Mutex;
 use quorate_proto::v1::ConfirmAnswer;
-use quorate_wal::{Batch, Wal, WalError};
+use quorate_wal::{Appended, Batch, Completion, Wal, WalError};
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
@@ -29,6 +29,8 @@ use crate::encoding::{self, Identity};
 use crate::fault::{Fault, FaultCell};
 use crate::leadership::Leadership;
 use crate::promise;
+#[cfg(feature = "simulation")]
+use crate::simulation::{self, Syncs};
 use crate::types::{Entry, EntryPayload, LeaderId, LogId, Membership, TypeConfig, Vote};
 
 /// What a record of the stream is. On disk: numbers are never reused.
@@ -49,6 +51,8 @@ pub(crate) struct LogStore {
 
 struct Shared {
     wal: Arc<Wal>,
+    #[cfg(feature = "simulation")]
+    simulated: Option<Syncs>,
     identity: Identity,
     limits: LogLimits,
     state: Mutex<State>,
@@ -83,6 +87,8 @@ impl LogStore {
             committed: recovered.committed,
         };
         let shared = Shared {
+            #[cfg(feature = "simulation")]
+            simulated: simulation::is_on().then(|| Syncs::start(Arc::clone(&recovered.wal))),
             wal: recovered.wal,
             identity,
             limits,
@@ -179,6 +185,24 @@ impl LogStore {
 }
 
 impl Shared {
+    /// Appends records, and calls back when they are durable.
+    fn append(&self, batch: Batch, completion: Completion) -> Result<Appended, WalError> {
+        #[cfg(feature = "simulation")]
+        if let Some(syncs) = &self.simulated {
+            return syncs.append(&self.wal, batch, completion);
+        }
+        self.wal.append(batch, completion)
+    }
+
+    fn release_before(&self, sequence: u64) -> Result<(), WalError> {
+        self.wal.release_before(sequence)?;
+        #[cfg(feature = "simulation")]
+        if self.simulated.is_some() {
+            return self.wal.sync();
+        }
+        Ok(())
+    }
+
     /// Remembers the failure before openraft hears of it, so that callers learn the cause.
     fn failed(&self, error: WalError) -> io::Error {
         self.fault.report(Fault::Log(error.clone()));
@@ -216,7 +240,6 @@ impl RaftLogStorage<TypeConfig> for LogStore {
             let _ = flushed.send(result);
         });
         shared
-            .wal
             .append(record, completion)
             .map_err(|error| shared.failed(error))?;
         is_flushed
@@ -280,7 +303,6 @@ impl RaftLogStorage<TypeConfig> for LogStore {
             })
         };
         let appended = shared
-            .wal
             .append(batch, completion)
             .map_err(|error| shared.failed(error))?;
         let flushed = shared.wal.flushed();
@@ -334,7 +356,6 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         // The log lets go only once what was appended before is durable.
         let keep_from = oldest.map_or(kept.first, |position| position.sequence.min(kept.first));
         shared
-            .wal
             .release_before(keep_from)
             .map_err(|error| shared.failed(error))
     }

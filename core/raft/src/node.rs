@@ -100,6 +100,25 @@ impl Node {
         Ok(Self { inner })
     }
 
+    /// As [`start`](Self::start), with the log on this disk, and with tasks of the current runtime for threads. That
+    /// must have one thread, and a clock that is held; the member ends with it.
+    ///
+    /// # Errors
+    /// As [`start`](Self::start).
+    #[cfg(feature = "simulation")]
+    pub async fn simulate(
+        disk: Arc<dyn Disk>,
+        config: NodeConfig,
+        store: Store,
+        peers: Arc<dyn Peers>,
+    ) -> Result<Self, RaftFault> {
+        crate::simulation::begin();
+        let (applier, setup) = start::recover(disk, config, store, peers)?;
+        tokio::spawn(crate::simulation::apply(applier));
+        let inner = Arc::new(Box::pin(setup).await?);
+        Ok(Self { inner })
+    }
+
     /// Has a command committed and applied, and returns its outcome. Everything that waits at a moment becomes
     /// one log entry. Dropping the future withdraws a command that is not under way yet.
     ///

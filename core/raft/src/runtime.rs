@@ -23,6 +23,17 @@ pub(crate) struct ConsensusRuntime {
 
 type Tokio = TokioRuntime;
 
+/// Does what blocks for the disk on a thread that may.
+pub(crate) async fn blocking<T: Send + 'static>(
+    work: impl FnOnce() -> T + Send + 'static,
+) -> Result<T, tokio::task::JoinError> {
+    #[cfg(feature = "simulation")]
+    if crate::simulation::is_on() {
+        return Ok(work());
+    }
+    tokio::task::spawn_blocking(work).await
+}
+
 /// A sleep on the timer, or a yield.
 pub(crate) enum Sleep {
     Timer(Pin<Box<tokio::time::Sleep>>),

@@ -9,6 +9,7 @@ use quorate_store::{EtcdError, Received, Store};
 use crate::encoding::{self, Unreadable};
 use crate::machine::Checkpoint;
 use crate::peers::SnapshotPieces;
+use crate::runtime::blocking;
 use crate::types::TypeConfig;
 
 pub(crate) type Snapshot = openraft::type_config::alias::SnapshotOf<TypeConfig, Checkpoint>;
@@ -36,7 +37,7 @@ impl Reading {
 pub(crate) fn pieces(store: Store) -> SnapshotPieces {
     let pieces = stream::unfold(Some(Reading::NotYet(store)), |reading| async {
         let reading = reading?;
-        match tokio::task::spawn_blocking(move || reading.read()).await {
+        match blocking(move || reading.read()).await {
             Ok(Ok(Some((piece, rest)))) => Some((Ok(piece), Some(rest))),
             Ok(Err(error)) => Some((Err(error), None)),
             // It is read to its end; or the runtime ends.

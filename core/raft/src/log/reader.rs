@@ -14,6 +14,7 @@ use super::Shared;
 use super::index::Located;
 use crate::encoding;
 use crate::fault::Fault;
+use crate::runtime::blocking;
 use crate::types::{Entry, LogId, TypeConfig, Vote};
 
 /// Most bytes of one answer where openraft lets the answer be short.
@@ -56,7 +57,7 @@ impl LogReader {
     /// Reads entries from the disk, off the consensus thread.
     async fn read_cold(&self, positions: Vec<Position>) -> io::Result<Vec<Entry>> {
         let wal = Arc::clone(&self.shared.wal);
-        let entries = tokio::task::spawn_blocking(move || {
+        let entries = blocking(move || {
             let read = positions
                 .into_iter()
                 .map(|position| read_one(&wal, position));

@@ -3,13 +3,14 @@
 use std::ops::Range;
 use std::sync::Arc;
 use std::thread::{self, JoinHandle};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use openraft::storage::ApplyResponder;
 use quorate_store::{
     AppliedMark, ApplyBatch, CommandWithTime, Defragmentation, Outcome, Received, Store, StoreFault,
 };
 use tokio::sync::watch;
+use tokio::time::Instant;
 
 use super::queue::{ApplyQueue, Request, Taken, Waited, entry_bytes};
 use crate::config::ApplyLimits;
@@ -114,24 +115,33 @@ impl Applier {
 
     fn work(&mut self) -> Result<(), Fault> {
         let mut entries: Vec<Waited> = Vec::new();
-        loop {
-            match self.queue.take(&mut entries, self.next_duty()) {
-                Taken::Entries => {
-                    self.apply(&mut entries)?;
-                    // Whether it compacts is for the store to know; asking costs nothing.
-                    self.compacting = true;
-                }
-                Taken::Request(request) => self.answer(request)?,
-                Taken::Nothing => {}
-                Taken::Closed => return Ok(()),
+        while self.turn(&mut entries, self.next_duty())? {}
+        Ok(())
+    }
+
+    /// Does what is next, and waits for it until then; false when the queue is closed. `entries` is a buffer.
+    pub(crate) fn turn(
+        &mut self,
+        entries: &mut Vec<Waited>,
+        until: Option<Instant>,
+    ) -> Result<bool, Fault> {
+        match self.queue.take(entries, until.map(Instant::into_std)) {
+            Taken::Entries => {
+                self.apply(entries)?;
+                // Whether it compacts is for the store to know; asking costs nothing.
+                self.compacting = true;
             }
-            if self.compacting {
-                self.compacting = self.store.compaction_step().map_err(Fault::Store)?;
-            }
-            if self.checkpoint_is_due() {
-                self.checkpoint()?;
-            }
+            Taken::Request(request) => self.answer(request)?,
+            Taken::Nothing => {}
+            Taken::Closed => return Ok(false),
         }
+        if self.compacting {
+            self.compacting = self.store.compaction_step().map_err(Fault::Store)?;
+        }
+        if self.checkpoint_is_due() {
+            self.checkpoint()?;
+        }
+        Ok(true)
     }
 
     /// When there is something to do even if nothing is committed.

@@ -29,7 +29,7 @@ use crate::membership::{self, Asker, Changer, Presence, Removal};
 use crate::network::Network;
 use crate::peers::{Attentive, Peers};
 use crate::propose::{self, Proposer};
-use crate::routing::{Route, Routing};
+use crate::routing::Route;
 use crate::trim::{self, Receivers};
 use crate::types::{Membership, Raft};
 use crate::vigil::{self, Contact};
@@ -44,6 +44,23 @@ pub(super) fn start(
     store: Store,
     peers: Arc<dyn Peers>,
 ) -> Result<Inner, RaftFault> {
+    let (applier, setup) = recover(disk, config, store, peers)?;
+    let _applier = ApplierThread::start(applier)?;
+    let (_consensus, inner) = ConsensusThread::start(setup)?;
+    *inner.threads.lock() = Some(Threads {
+        _consensus,
+        _applier,
+    });
+    Ok(inner)
+}
+
+/// Opens what is stored. Returns the applier, and what starts consensus once that is at work.
+pub(super) fn recover(
+    disk: Arc<dyn Disk>,
+    config: NodeConfig,
+    store: Store,
+    peers: Arc<dyn Peers>,
+) -> Result<(Applier, impl Future<Output = Result<Inner, RaftFault>>), RaftFault> {
     let raft_config = Arc::new(config.openraft()?);
     let removal = Removal::new();
     let peers: Arc<dyn Peers> = Arc::new(Attentive {
@@ -81,7 +98,7 @@ pub(super) fn start(
     let (applied_sender, applied) = watch::channel(state.last_applied.map(|id| id.index));
     let (durable_sender, durable) = watch::channel(state.clone());
     let (rolls_sender, rolls) = watch::channel(Arc::clone(&state.roll));
-    let applier = ApplierThread::start(Applier {
+    let applier = Applier {
         store: store.clone(),
         log: log.clone(),
         queue: Arc::clone(&queue),
@@ -95,159 +112,134 @@ pub(super) fn start(
         dirty: None,
         // A compaction may have been under way when it stopped.
         compacting: true,
-    })?;
+    };
     let machine = Machine::new(Arc::clone(&queue), durable.clone());
     let (cut_off_sender, cut_off) = watch::channel(false);
-    let setup = {
-        let (config, store, peers) = (config.clone(), store.clone(), Arc::clone(&peers));
-        let (log, leadership) = (log.clone(), Arc::clone(&leadership));
-        let (applied, fault) = (applied.clone(), fault.clone());
-        let (rolls, contact) = (rolls.clone(), contact.clone());
-        async move {
-            let within = config.timing.patience();
-            let receivers = Receivers::default();
-            let network = Network::new(
-                Arc::clone(&peers),
-                store.clone(),
-                Arc::clone(&leadership),
-                receivers.clone(),
-                within,
-            );
-            let raft = Raft::build(config.member_id, raft_config, network, log.clone(), machine)
-                .await
-                .map_err(|error| failed(&fault, &error))?;
-            let (route, routing) = watch::channel(Route::Nowhere);
-            let parts = barrier::Parts {
-                log: log.clone(),
-                leadership: Arc::clone(&leadership),
+    let setup = async move {
+        let within = config.timing.patience();
+        let receivers = Receivers::default();
+        let network = Network::new(
+            Arc::clone(&peers),
+            store.clone(),
+            Arc::clone(&leadership),
+            receivers.clone(),
+            within,
+        );
+        let raft = Raft::build(config.member_id, raft_config, network, log.clone(), machine)
+            .await
+            .map_err(|error| failed(&fault, &error))?;
+        let (route, routing) = watch::channel(Route::Nowhere);
+        let parts = barrier::Parts {
+            log: log.clone(),
+            leadership: Arc::clone(&leadership),
+            routing: routing.clone(),
+            peers: Arc::clone(&peers),
+            applied: applied.clone(),
+            fault: fault.clone(),
+            lease_reads: config.lease_reads,
+        };
+        let barrier = Barrier::new(parts, Handle::current(), config.timing.answer);
+        let proposer = Proposer::new(
+            propose::Parts {
+                raft: raft.clone(),
+                runtime: Handle::current(),
                 routing: routing.clone(),
                 peers: Arc::clone(&peers),
                 applied: applied.clone(),
                 fault: fault.clone(),
-                lease_reads: config.lease_reads,
-            };
-            let barrier = Barrier::new(parts, Handle::current(), config.timing.answer);
-            let proposer = Proposer::new(
-                propose::Parts {
-                    raft: raft.clone(),
-                    runtime: Handle::current(),
-                    routing: routing.clone(),
-                    peers: Arc::clone(&peers),
-                    applied: applied.clone(),
-                    fault: fault.clone(),
-                },
-                &config,
-            );
-            let changer = Changer::new(membership::Parts {
-                raft: raft.clone(),
-                runtime: Handle::current(),
-                member_id: config.member_id,
-                barrier: barrier.clone(),
-                routing: routing.clone(),
-                rolls: rolls.clone(),
-                most_learners: config.limits.learners,
-                patience: config.timing.patience(),
-                answer_within: config.timing.answer,
-            });
-            let asker = Asker {
-                changer: changer.clone(),
-                peers: Arc::clone(&peers),
-                routing: routing.clone(),
-                member_id: config.member_id,
-                applied: applied.clone(),
-                answer_within: config.timing.answer,
-            };
-            run(&config, &raft, &log, &leadership, &fault).await?;
-            tokio::spawn(leadership::follow(
-                raft.clone(),
-                store,
-                applied,
-                Arc::clone(&leadership),
-                route,
-            ));
-            tokio::spawn(trim::follow(raft.clone(), log, receivers, durable));
-            let timing = &config.timing;
-            tokio::spawn(vigil::campaign(
-                raft.clone(),
-                contact.clone(),
-                timing.clone(),
-            ));
-            tokio::spawn(vigil::beat(
-                raft.clone(),
-                contact.clone(),
-                timing.clone(),
-                cut_off_sender,
-            ));
-            tokio::spawn(report_end(raft.clone(), fault.clone()));
-            tokio::spawn(membership::follow_links(
-                raft.clone(),
-                config.member_id,
-                Arc::clone(&peers),
-            ));
-            tokio::spawn(membership::steward(
-                changer.clone(),
-                rolls,
-                routing.clone(),
-                config.promotes,
-            ));
-            let presence = Presence {
-                raft: raft.clone(),
-                member_id: config.member_id,
-                member: config.member.clone(),
-                peers,
-                changer,
-                routing: routing.clone(),
-                contact,
-                patience: config.timing.patience(),
-            };
-            tokio::spawn(presence.keep());
-            if leadership.is_sole_voter() {
-                tokio::select! {
-                    () = leadership.until_ready() => {}
-                    fault = fault.wait() => return Err(RaftFault::Failed(fault)),
-                }
+            },
+            &config,
+        );
+        let changer = Changer::new(membership::Parts {
+            raft: raft.clone(),
+            runtime: Handle::current(),
+            member_id: config.member_id,
+            barrier: barrier.clone(),
+            routing: routing.clone(),
+            rolls: rolls.clone(),
+            most_learners: config.limits.learners,
+            patience: config.timing.patience(),
+            answer_within: config.timing.answer,
+        });
+        let asker = Asker {
+            changer: changer.clone(),
+            peers: Arc::clone(&peers),
+            routing: routing.clone(),
+            member_id: config.member_id,
+            applied: applied.clone(),
+            answer_within: config.timing.answer,
+        };
+        run(&config, &raft, &log, &leadership, &fault).await?;
+        tokio::spawn(leadership::follow(
+            raft.clone(),
+            store.clone(),
+            applied.clone(),
+            Arc::clone(&leadership),
+            route,
+        ));
+        tokio::spawn(trim::follow(raft.clone(), log.clone(), receivers, durable));
+        let timing = &config.timing;
+        tokio::spawn(vigil::campaign(
+            raft.clone(),
+            contact.clone(),
+            timing.clone(),
+        ));
+        tokio::spawn(vigil::beat(
+            raft.clone(),
+            contact.clone(),
+            timing.clone(),
+            cut_off_sender,
+        ));
+        tokio::spawn(report_end(raft.clone(), fault.clone()));
+        tokio::spawn(membership::follow_links(
+            raft.clone(),
+            config.member_id,
+            Arc::clone(&peers),
+        ));
+        tokio::spawn(membership::steward(
+            changer.clone(),
+            rolls.clone(),
+            routing.clone(),
+            config.promotes,
+        ));
+        let presence = Presence {
+            raft: raft.clone(),
+            member_id: config.member_id,
+            member: config.member.clone(),
+            peers,
+            changer,
+            routing: routing.clone(),
+            contact: contact.clone(),
+            patience: config.timing.patience(),
+        };
+        tokio::spawn(presence.keep());
+        if leadership.is_sole_voter() {
+            tokio::select! {
+                () = leadership.until_ready() => {}
+                fault = fault.wait() => return Err(RaftFault::Failed(fault)),
             }
-            Ok(Consensus {
-                raft,
-                barrier,
-                proposer,
-                routing,
-                asker,
-            })
         }
+        Ok(Inner {
+            config,
+            store,
+            raft,
+            log,
+            leadership,
+            proposer,
+            barrier,
+            routing,
+            asker,
+            contact,
+            cut_off,
+            removal,
+            rolls,
+            queue,
+            applied,
+            fault,
+            threads: Mutex::default(),
+        })
     };
-    let (thread, consensus) = ConsensusThread::start(setup)?;
-    Ok(Inner {
-        config,
-        store,
-        raft: consensus.raft,
-        log,
-        leadership,
-        proposer: consensus.proposer,
-        barrier: consensus.barrier,
-        routing: consensus.routing,
-        asker: consensus.asker,
-        contact,
-        cut_off,
-        removal,
-        rolls,
-        queue,
-        applied,
-        fault,
-        threads: Mutex::new(Some(Threads {
-            _consensus: thread,
-            _applier: applier,
-        })),
-    })
-}
-
-/// What is started on the consensus thread.
-struct Consensus {
-    raft: Raft,
-    barrier: Barrier,
-    proposer: Proposer,
-    routing: Routing,
-    asker: Asker,
+    Ok((applier, setup))
 }
 
 /// What the store says of where it is in the log.
