@@ -24,7 +24,7 @@ NODE_SOURCES := $(shell find core/types core/proto core/balance core/client core
 	-o \( -name '*.rs' -o -name '*.proto' -o -name '*.ts' -o -name '*.mts' -o -name '*.js' -o -name '*.mjs' \
 	-o -name '*.toml' -o -name '*.json' \) -print 2>/dev/null)
 
-.PHONY: help demo test test-rust test-python test-node test-c test-foreign test-conformance test-parity lint chaos bench clean
+.PHONY: help demo test test-rust test-python test-node test-c test-foreign test-conformance test-parity lint chaos simulation bench clean
 
 help: ## List the targets
 	@grep -E '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 20
@@ -87,7 +87,12 @@ test-parity: python node ## Every language offers the same, under the names of t
 # CHAOS_SEED decides what goes wrong and when, CHAOS_SECONDS for how long.
 chaos: debug ## Kill, pause and part three members at random, and check what their clients saw
 	CHAOS_SEED=$${CHAOS_SEED:-$$RANDOM} CHAOS_SECONDS=$${CHAOS_SECONDS:-60} \
-		cargo test $(RUST) --test chaos -- --nocapture
+		cargo test $(RUST) --test chaos -- --nocapture under_fire
+
+# SIMULATION_SEEDS: some, or one, whose trace is printed then.
+SIMULATION_SEEDS ?= 0..50
+simulation: ## Members in simulated time under faults; a seed always gives the same trace
+	SIMULATION_SEEDS=$(SIMULATION_SEEDS) cargo test $(RUST) --test chaos -- --nocapture --test-threads=1 simulation
 
 # BENCH: more for the bench, such as --only picks,locks,memory.
 BENCH ?=

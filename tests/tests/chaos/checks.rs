@@ -13,18 +13,13 @@ use quorate_tests::linearizability::{self, Answer, Call, Operation};
 use quorate_tests::server::Server;
 use tokio::sync::watch;
 
-use crate::clients::{CLIENTS, Record, value};
 use crate::locks::{FENCED, Held};
+use crate::registers::{Record, value};
 use crate::watches;
 
-/// Every key behaved as one register would, up to what the events say it held when all had stopped.
-pub(crate) fn registers(records: &[Record], events: &[Event]) -> Result<()> {
-    let mut held = HashMap::new();
-    for event in events {
-        let kv = event.kv.as_ref().context("an event without a key")?;
-        let put = event.r#type() == EventType::Put;
-        held.insert(&kv.key[..], put.then_some(kv));
-    }
+/// Every key behaved as one register would, up to what there was when all had stopped.
+pub(crate) fn registers(records: &[Record], at_last: &[KeyValue]) -> Result<()> {
+    let held: HashMap<&[u8], &KeyValue> = at_last.iter().map(|kv| (&kv.key[..], kv)).collect();
     let mut histories: BTreeMap<&str, Vec<Operation>> = BTreeMap::new();
     for record in records {
         let history = histories.entry(&record.key).or_default();
@@ -39,12 +34,12 @@ pub(crate) fn registers(records: &[Record], events: &[Event]) -> Result<()> {
         let end = ends.max().unwrap_or(0);
         // As if one more client had read it: a write that was lost last would go unnoticed.
         history.push(Operation {
-            client: CLIENTS,
+            client: usize::MAX,
             call: Call::Get,
             called: end + 1,
             answer: Some(Answer {
                 at: end + 2,
-                found: value(held.get(key.as_bytes()).copied().flatten())?,
+                found: value(held.get(key.as_bytes()).copied())?,
             }),
         });
         linearizability::check(&history).map_err(|violation| anyhow!("{key} is {violation}"))?;
@@ -91,6 +86,7 @@ pub(crate) fn revisions(records: &[Record]) -> Result<()> {
 #[derive(Debug, PartialEq)]
 pub(crate) struct Past {
     pub(crate) events: Vec<Event>,
+    pub(crate) held: Vec<KeyValue>,
     hash: u32,
 }
 
@@ -136,6 +132,7 @@ pub(crate) async fn past(member: &Server, revision: i64) -> Result<Past> {
     let hashed = maintenance.hash_kv(HashKvRequest { revision }).await?;
     Ok(Past {
         events,
+        held: held.kvs,
         hash: hashed.into_inner().hash,
     })
 }

@@ -4,42 +4,27 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result};
 use quorate_proto::calls::has_done_nothing;
-use quorate_proto::etcdserverpb::compare::{CompareTarget, TargetUnion};
 use quorate_proto::etcdserverpb::kv_client::KvClient;
 use quorate_proto::etcdserverpb::request_op::Request;
 use quorate_proto::etcdserverpb::response_op::Response;
-use quorate_proto::etcdserverpb::{
-    Compare, DeleteRangeRequest, PutRequest, RangeRequest, RequestOp, ResponseHeader, TxnRequest,
-};
-use quorate_proto::mvccpb::KeyValue;
 use quorate_tests::cluster::{Cluster, PATIENCE};
-use quorate_tests::linearizability::{Answer, Call, Operation, Value};
+use quorate_tests::linearizability::{Answer, Operation};
 use quorate_tests::server::Server;
 use tokio::task::JoinSet;
 use tonic::Status;
 use tonic::transport::{Channel, Endpoint};
 
 use crate::locks::{self, Held};
+use crate::registers::{self, Record};
 
-pub(crate) const CLIENTS: usize = 6;
+const CLIENTS: usize = 6;
 const LOCKERS: usize = 3;
-/// So many keys are in use at a time, each for so many operations: histories that a person can read.
-const KEYS: u64 = 3;
-const OPERATIONS: u64 = 150;
 /// Shorter than most faults: what was given up may still take effect.
 const PATIENT_FOR: Duration = Duration::from_secs(1);
 /// After a failure, for somebody to be there again.
 const PAUSE: Duration = Duration::from_millis(30);
-
-/// An operation on a key, and the revision its answer named.
-#[derive(Clone, Debug)]
-pub(crate) struct Record {
-    pub(crate) key: String,
-    pub(crate) operation: Operation,
-    pub(crate) revision: Option<i64>,
-}
 
 /// What all clients share.
 pub(crate) struct Shared {
@@ -143,24 +128,18 @@ async fn work(
     let mut seen = None;
     while shared.goes_on() {
         let number = shared.issued.fetch_add(1, Ordering::Relaxed);
-        let generation = number / (KEYS * OPERATIONS);
-        let key = format!("register/{generation}/{}", random.u64(..KEYS));
-        let call = match random.u8(..10) {
-            0..4 => Call::Get,
-            4..6 => Call::Put(number),
-            6 => Call::Delete,
-            _ => Call::Swap {
-                from: seen,
-                to: number,
-            },
-        };
+        let (key, call) = registers::draw(number, seen, &mut random);
         let mut kv = KvClient::new(shared.member(random.usize(..)));
         let called = shared.now();
-        let asked = tokio::time::timeout(PATIENT_FOR, perform(&mut kv, &key, call)).await;
+        let asked = tokio::time::timeout(
+            PATIENT_FOR,
+            perform(&mut kv, registers::request(&key, call)),
+        )
+        .await;
         let at = shared.now();
         let (answer, revision) = match asked {
             Ok(Ok(told)) => {
-                let (found, revision) = told?;
+                let (found, revision) = registers::found(call, &told)?;
                 seen = found;
                 shared.answered.fetch_add(1, Ordering::Relaxed);
                 (Some(Answer { at, found }), Some(revision))
@@ -188,103 +167,15 @@ async fn work(
     Ok(records)
 }
 
-/// What the key held before, and the revision that the answer names; or an answer that makes no sense.
-async fn perform(
-    kv: &mut KvClient<Channel>,
-    key: &str,
-    call: Call,
-) -> Result<Result<(Value, i64)>, Status> {
-    let (header, found) = match call {
-        Call::Get => {
-            let answer = kv.range(get(key)).await?.into_inner();
-            (answer.header, value(answer.kvs.first()))
+async fn perform(kv: &mut KvClient<Channel>, request: Request) -> Result<Response, Status> {
+    Ok(match request {
+        Request::RequestRange(range) => {
+            Response::ResponseRange(kv.range(range).await?.into_inner())
         }
-        Call::Put(value_now) => {
-            let answer = kv.put(put(key, value_now, true)).await?.into_inner();
-            (answer.header, value(answer.prev_kv.as_ref()))
+        Request::RequestPut(put) => Response::ResponsePut(kv.put(put).await?.into_inner()),
+        Request::RequestDeleteRange(delete) => {
+            Response::ResponseDeleteRange(kv.delete_range(delete).await?.into_inner())
         }
-        Call::Delete => {
-            let request = DeleteRangeRequest {
-                key: key.into(),
-                prev_kv: true,
-                ..DeleteRangeRequest::default()
-            };
-            let answer = kv.delete_range(request).await?.into_inner();
-            (answer.header, value(answer.prev_kvs.first()))
-        }
-        Call::Swap { from, to } => {
-            let request = TxnRequest {
-                compare: vec![holds(key, from)],
-                success: vec![operation(Request::RequestPut(put(key, to, false)))],
-                failure: vec![operation(Request::RequestRange(get(key)))],
-            };
-            let answer = kv.txn(request).await?.into_inner();
-            let found = match answer
-                .responses
-                .first()
-                .and_then(|one| one.response.as_ref())
-            {
-                _ if answer.succeeded => Ok(from),
-                Some(Response::ResponseRange(range)) => value(range.kvs.first()),
-                other => Err(anyhow::anyhow!("a failed swap answers {other:?}")),
-            };
-            let found = found.and_then(|found| {
-                ensure!(
-                    answer.succeeded || found != from,
-                    "{call:?} failed and found {found:?}"
-                );
-                Ok(found)
-            });
-            (answer.header, found)
-        }
-    };
-    Ok(found.and_then(|found| Ok((found, revision(header)?))))
-}
-
-fn revision(header: Option<ResponseHeader>) -> Result<i64> {
-    Ok(header.context("an answer without a header")?.revision)
-}
-
-pub(crate) fn value(found: Option<&KeyValue>) -> Result<Value> {
-    let number = |kv: &KeyValue| Ok(std::str::from_utf8(&kv.value)?.parse()?);
-    found.map(number).transpose()
-}
-
-pub(crate) fn operation(request: Request) -> RequestOp {
-    RequestOp {
-        request: Some(request),
-    }
-}
-
-pub(crate) fn get(key: &str) -> RangeRequest {
-    RangeRequest {
-        key: key.into(),
-        ..RangeRequest::default()
-    }
-}
-
-pub(crate) fn put(key: &str, value: u64, prev_kv: bool) -> PutRequest {
-    PutRequest {
-        key: key.into(),
-        value: value.to_string().into(),
-        prev_kv,
-        ..PutRequest::default()
-    }
-}
-
-/// Equality, which is the default result.
-fn holds(key: &str, value: Value) -> Compare {
-    let (target, union) = match value {
-        Some(value) => (
-            CompareTarget::Value,
-            TargetUnion::Value(value.to_string().into()),
-        ),
-        None => (CompareTarget::Version, TargetUnion::Version(0)),
-    };
-    Compare {
-        key: key.into(),
-        target: target.into(),
-        target_union: Some(union),
-        ..Compare::default()
-    }
+        Request::RequestTxn(txn) => Response::ResponseTxn(kv.txn(txn).await?.into_inner()),
+    })
 }

@@ -13,7 +13,8 @@ use quorate_proto::etcdserverpb::{Compare, LeaseGrantRequest, LeaseRevokeRequest
 use quorate_proto::v3lockpb::LockRequest;
 use quorate_proto::v3lockpb::lock_client::LockClient;
 
-use crate::clients::{Shared, get, operation, put};
+use crate::clients::Shared;
+use crate::registers::{get, operation, put};
 
 /// What the holders of the lock write: each its token, as long as it holds the lock.
 pub(crate) const FENCED: &str = "fenced";

@@ -8,8 +8,12 @@ mod clients;
 mod lines;
 mod locks;
 mod plan;
+mod preload;
+mod registers;
+mod simulation;
 mod watches;
 
+use std::ffi::OsString;
 use std::str::FromStr;
 use std::time::Duration;
 
@@ -33,6 +37,17 @@ fn setting<T: FromStr<Err: std::error::Error + Send + Sync + 'static>>(
         Ok(text) => text.parse().with_context(|| format!("{name}={text}")),
         Err(_) => Ok(otherwise),
     }
+}
+
+/// The command line that runs the test of this thread, and no other.
+fn this_test() -> Result<[OsString; 4]> {
+    let name = std::thread::current().name().context("no test")?.into();
+    Ok([
+        std::env::current_exe()?.into(),
+        name,
+        "--exact".into(),
+        "--nocapture".into(),
+    ])
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -96,7 +111,7 @@ async fn run(cluster: &mut Cluster, lines: &Lines, plan: &[Step], seed: u64) -> 
         pasts.iter().all(|past| *past == pasts[0]),
         "members tell different pasts"
     );
-    checks::registers(&records, &pasts[0].events)?;
+    checks::registers(&records, &pasts[0].held)?;
     last.send(revision)?;
     let watched = tokio::time::timeout(PATIENCE, watching.join_all()).await;
     let watched = watched.context("a watch that was open all the time does not come to its end")?;
@@ -155,7 +170,7 @@ async fn last_write(member: &Server) -> Result<i64> {
         loop {
             let attempt = async {
                 let mut kv = KvClient::new(connect(member).await?);
-                let answer = kv.put(clients::put("last", 0, false)).await?.into_inner();
+                let answer = kv.put(registers::put("last", 0, false)).await?.into_inner();
                 anyhow::Ok(answer.header.context("no header")?.revision)
             };
             if let Ok(revision) = attempt.await {
