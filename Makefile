@@ -84,8 +84,8 @@ test-parity: python node ## Every language offers the same, under the names of t
 	$(VENV_PYTHON) -m pytest -q tests/parity
 	$(VENV_PYTHON) tests/parity/parity.py --check
 
-# CHAOS_SEED decides what goes wrong and when, CHAOS_SECONDS for how long.
-chaos: debug ## Kill, pause and part three members at random, and check what their clients saw
+# CHAOS_SEED decides what goes wrong and when, CHAOS_SECONDS for how long, CHAOS_MEMBERS of how many.
+chaos: debug ## Strike the processes, networks, clocks and disks of members at random, and check what their clients saw
 	CHAOS_SEED=$${CHAOS_SEED:-$$RANDOM} CHAOS_SECONDS=$${CHAOS_SECONDS:-60} \
 		cargo test $(RUST) --test chaos -- --nocapture under_fire
 

@@ -10,7 +10,7 @@ use quorate_proto::etcdserverpb::{StatusRequest, StatusResponse};
 use socket2::{Domain, Socket, Type};
 use tonic::transport::{Channel, Endpoint};
 
-use crate::server::{Server, binary};
+use crate::server::{Host, Server, binary};
 
 /// How long a cluster may take to elect a leader on a busy machine.
 pub const PATIENCE: Duration = Duration::from_secs(60);
@@ -84,14 +84,20 @@ impl Cluster {
         Ok(cluster)
     }
 
-    /// One member for each address at which the others are to reach it, through something that passes on to its
-    /// [`peer_address`](Server::peer_address). None runs yet.
+    /// One member on each host, with more flags. None runs yet.
     ///
     /// # Errors
-    /// When there are no ports for them.
-    pub fn behind(reached: &[String]) -> Result<Self> {
-        let ports = reached.iter().map(|_| reserve()).collect::<Result<_>>()?;
-        Self::prepare(&binary()?, ports, reached, &[])
+    /// When there is no directory for one.
+    pub fn on(hosts: &[Host], extra: &[&str]) -> Result<Self> {
+        let peers: Vec<String> = hosts
+            .iter()
+            .map(|host| format!("{}:2380", host.address))
+            .collect();
+        let mut cluster = Self::prepare(&binary()?, Ports::new(), &peers, extra)?;
+        for (member, host) in cluster.members.iter_mut().zip(hosts) {
+            member.move_to(host);
+        }
+        Ok(cluster)
     }
 
     /// Starts all members at once, and waits until they serve.
@@ -116,12 +122,11 @@ impl Cluster {
             .collect();
         let initial = pairs.join(",");
         let mut members = Vec::new();
-        for (number, (_, address)) in ports.iter().enumerate() {
+        for (number, address) in reached.iter().enumerate() {
             let name = format!("m{number}");
             let mut flags = vec!["--name", &name, "--initial-cluster", &initial];
-            flags.extend(["--advertise-peer", &reached[number]]);
             flags.extend(extra);
-            members.push(Server::prepare(binary, &address.to_string(), &flags)?);
+            members.push(Server::prepare(binary, address, &flags)?);
         }
         Ok(Self {
             members,
@@ -263,7 +268,7 @@ pub async fn status(member: &Server) -> Result<StatusResponse> {
 
 /// A free port that stays ours, and that a member can listen on: Linux lets two sockets with `SO_REUSEADDR` have an
 /// address as long as one of them at most listens.
-fn reserve() -> Result<(Socket, SocketAddr)> {
+pub(crate) fn reserve() -> Result<(Socket, SocketAddr)> {
     let socket = Socket::new(Domain::IPV4, Type::STREAM, None)?;
     socket.set_reuse_address(true)?;
     socket.bind(&SocketAddr::from(([127, 0, 0, 1], 0)).into())?;

@@ -11,19 +11,35 @@ use rustix::process::Signal;
 use serde_json::Value;
 use tempfile::TempDir;
 
+use crate::cluster::reserve;
 use crate::process::{OwnedChild, Usage};
 
 /// How long a server may take to start or to stop on a busy machine.
 const PATIENCE: Duration = Duration::from_secs(60);
 
+/// A machine that a server has to itself.
+#[derive(Clone, Debug)]
+pub struct Host {
+    /// Its IP address.
+    pub address: String,
+    /// Where data is kept there.
+    pub disk: PathBuf,
+    /// What stands before a command to run it there, as the same process.
+    pub launcher: Vec<String>,
+}
+
 /// A running (or killed) server. Dropping it kills it and removes its data.
 #[derive(Debug)]
 pub struct Server {
-    binary: PathBuf,
+    /// The binary, and what stands before it.
+    command: Vec<PathBuf>,
+    data: PathBuf,
     directory: TempDir,
     extra: Vec<String>,
     /// Kept over restarts, so that clients find it again.
     client: String,
+    /// Keep its ports from others while it is down.
+    ports: Vec<socket2::Socket>,
     peer: String,
     child: Option<OwnedChild>,
 }
@@ -50,21 +66,35 @@ impl Server {
     /// # Errors
     /// When it does not start; with what it printed.
     pub fn start_binary(binary: &Path, extra: &[&str]) -> Result<Self> {
-        let mut server = Self::prepare(binary, "127.0.0.1:0", extra)?;
+        let (port, peer) = reserve()?;
+        let mut server = Self::prepare(binary, &peer.to_string(), extra)?;
+        server.ports.push(port);
         server.restart()?;
         Ok(server)
     }
 
     /// A server that does not run yet, with the address for other members given.
     pub(crate) fn prepare(binary: &Path, peer: &str, extra: &[&str]) -> Result<Self> {
+        let directory = tempfile::Builder::new().prefix("quorate-test-").tempdir()?;
+        let (port, client) = reserve()?;
         Ok(Self {
-            binary: binary.to_owned(),
-            directory: tempfile::Builder::new().prefix("quorate-test-").tempdir()?,
+            command: vec![binary.to_owned()],
+            data: directory.path().join("data"),
+            directory,
+            ports: vec![port],
             extra: extra.iter().map(|flag| (*flag).to_owned()).collect(),
-            client: "127.0.0.1:0".to_owned(),
+            client: client.to_string(),
             peer: peer.to_owned(),
             child: None,
         })
+    }
+
+    /// Has it run on a host, before it has run anywhere.
+    pub(crate) fn move_to(&mut self, host: &Host) {
+        self.command
+            .splice(..0, host.launcher.iter().map(PathBuf::from));
+        self.data = host.disk.join("data");
+        self.client = format!("{}:2379", host.address);
     }
 
     /// Starts it again on the same data and the same ports; kills it first if it runs.
@@ -92,7 +122,8 @@ impl Server {
             .append(true)
             .open(&log)?;
         let child = OwnedChild::spawn(
-            Command::new(&self.binary)
+            Command::new(&self.command[0])
+                .args(&self.command[1..])
                 .arg("serve")
                 .arg("--data-dir")
                 .arg(self.data_directory())
@@ -105,7 +136,7 @@ impl Server {
                 .stdout(Stdio::null())
                 .stderr(log_file),
         )
-        .with_context(|| format!("cannot start {}", self.binary.display()))?;
+        .with_context(|| format!("cannot start {:?}", self.command))?;
         self.child = Some(child);
         Ok(())
     }
@@ -164,19 +195,22 @@ impl Server {
     /// Where it keeps its data.
     #[must_use]
     pub fn data_directory(&self) -> PathBuf {
-        self.directory.path().join("data")
-    }
-
-    /// The id of its process, if it was started and not ended by this.
-    #[must_use]
-    pub fn process_id(&self) -> Option<u32> {
-        self.child.as_ref().map(OwnedChild::id)
+        self.data.clone()
     }
 
     /// Whether it was started, and not ended by this.
     #[must_use]
     pub fn is_running(&self) -> bool {
         self.child.is_some()
+    }
+
+    /// How it has ended, if it has by itself.
+    ///
+    /// # Errors
+    /// When the system does not tell.
+    pub fn has_ended(&mut self) -> Result<Option<ExitStatus>> {
+        let child = self.child.as_mut();
+        Ok(child.map_or(Ok(None), |child| child.child().try_wait())?)
     }
 
     /// Waits until it has ended by itself.

@@ -16,10 +16,12 @@ use tokio::task::JoinSet;
 use tonic::Status;
 use tonic::transport::{Channel, Endpoint};
 
+use crate::leases;
 use crate::locks::{self, Held};
 use crate::registers::{self, Record};
 
 const CLIENTS: usize = 6;
+const LESSEES: u64 = 6;
 const LOCKERS: usize = 3;
 /// Shorter than most faults: what was given up may still take effect.
 const PATIENT_FOR: Duration = Duration::from_secs(1);
@@ -63,6 +65,7 @@ pub(crate) struct Load {
     shared: Arc<Shared>,
     clients: JoinSet<Result<Vec<Record>>>,
     lockers: JoinSet<Vec<Held>>,
+    lessees: JoinSet<Result<()>>,
 }
 
 impl Load {
@@ -85,8 +88,13 @@ impl Load {
         for number in 0..LOCKERS {
             lockers.spawn(locks::work(Arc::clone(&shared), number));
         }
+        let random = |number| fastrand::Rng::with_seed(seed.wrapping_sub(number));
+        let lessees = (1..=LESSEES)
+            .map(|number| leases::work(Arc::clone(&shared), random(number)))
+            .collect();
         Ok(Self {
             shared,
+            lessees,
             clients,
             lockers,
         })
@@ -112,6 +120,11 @@ impl Load {
         self.shared.stop.store(true, Ordering::Relaxed);
         let all = async { (self.clients.join_all().await, self.lockers.join_all().await) };
         let (clients, lockers) = tokio::time::timeout(PATIENCE, all).await?;
+        self.lessees
+            .join_all()
+            .await
+            .into_iter()
+            .collect::<Result<()>>()?;
         let records = clients.into_iter().collect::<Result<Vec<_>>>()?;
         Ok((records.concat(), lockers.concat()))
     }

@@ -1,11 +1,13 @@
-//! Three members under fire, and whether they kept their promises.
+//! Members under fire, and whether they kept their promises: real processes here, simulated ones in [`simulation`].
 //!
-//! `CHAOS_SEED` decides what goes wrong and when, `CHAOS_SECONDS` for how long. Without them it is a short plan that
-//! is always the same. Only safety is asserted: nothing here depends on how fast anything is.
+//! `CHAOS_SEED` decides what goes wrong and when, and with an odd one leaders read on their lease. `CHAOS_SECONDS` says
+//! for how long, `CHAOS_MEMBERS` of how many. Without them it is a short plan that is always the same. Only safety is
+//! asserted: nothing here depends on how fast anything is.
 
 mod checks;
 mod clients;
-mod lines;
+mod hosts;
+mod leases;
 mod locks;
 mod plan;
 mod preload;
@@ -14,6 +16,7 @@ mod simulation;
 mod watches;
 
 use std::ffi::OsString;
+use std::io::Write as _;
 use std::str::FromStr;
 use std::time::Duration;
 
@@ -26,8 +29,8 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 
 use crate::clients::Load;
-use crate::lines::Lines;
-use crate::plan::{Fault, MEMBERS, Step, USUAL_SECONDS, USUAL_SEED};
+use crate::hosts::Hosts;
+use crate::plan::{Fault, Step, USUAL_SECONDS, USUAL_SEED};
 
 fn setting<T: FromStr<Err: std::error::Error + Send + Sync + 'static>>(
     name: &str,
@@ -52,13 +55,39 @@ fn this_test() -> Result<[OsString; 4]> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn promises_are_kept_under_fire() -> Result<()> {
+    if !hosts::is_inside() {
+        match hosts::are_possible() {
+            Ok(()) => return hosts::run_inside(),
+            // Past the capture of a test's output: it is to be seen.
+            Err(why) => writeln!(
+                std::io::stderr(),
+                "chaos: no namespaces, so only processes are struck: {why:#}"
+            )?,
+        }
+    }
     let seed: u64 = setting("CHAOS_SEED", USUAL_SEED)?;
     let seconds: u64 = setting("CHAOS_SECONDS", USUAL_SECONDS)?;
-    let again = format!("CHAOS_SEED={seed} CHAOS_SECONDS={seconds}");
+    let members: usize = setting("CHAOS_MEMBERS", 3)?;
+    ensure!(
+        (2..=9).contains(&members),
+        "CHAOS_MEMBERS must be from 2 to 9"
+    );
+    let again = format!("CHAOS_SEED={seed} CHAOS_SECONDS={seconds} CHAOS_MEMBERS={members}");
     println!("{again}");
-    let plan = plan::draw(seed, Duration::from_secs(seconds));
-    let (mut cluster, lines) = Lines::lay().await?;
-    let outcome = run(&mut cluster, &lines, &plan, seed).await;
+    let plan = plan::draw(seed, members, Duration::from_secs(seconds));
+    let flags: &[&str] = if seed % 2 == 1 {
+        &["--lease-reads"]
+    } else {
+        &[]
+    };
+    let (mut hosts, mut cluster) = if hosts::is_inside() {
+        let (hosts, mut cluster) = Hosts::with_cluster(members, seed, flags)?;
+        cluster.start_all()?;
+        (Some(hosts), cluster)
+    } else {
+        (None, Cluster::start_with(members, flags)?)
+    };
+    let outcome = run(&mut cluster, &mut hosts, &plan, seed).await;
     outcome.with_context(|| {
         let logs: Vec<String> = cluster.members().iter().map(Server::log).collect();
         let logs = logs.join("\n---\n");
@@ -66,9 +95,12 @@ async fn promises_are_kept_under_fire() -> Result<()> {
     })
 }
 
-async fn run(cluster: &mut Cluster, lines: &Lines, plan: &[Step], seed: u64) -> Result<()> {
-    cluster.start_all()?;
-    lines.recognize(cluster);
+async fn run(
+    cluster: &mut Cluster,
+    hosts: &mut Option<Hosts>,
+    plan: &[Step],
+    seed: u64,
+) -> Result<()> {
     cluster.leader().await?;
     let load = Load::start(cluster, seed)?;
     let (last, until) = watch::channel(i64::MAX);
@@ -81,12 +113,12 @@ async fn run(cluster: &mut Cluster, lines: &Lines, plan: &[Step], seed: u64) -> 
         tokio::time::sleep(step.quiet).await;
         println!("{:?} for {:?}", step.faults, step.lasts);
         for fault in &step.faults {
-            inflict(*fault, cluster, lines);
+            inflict(*fault, cluster, hosts)?;
         }
         tokio::time::sleep(step.lasts).await;
-        heal(&step.faults, cluster, lines)?;
+        heal(&step.faults, cluster, hosts)?;
     }
-    for number in 0..MEMBERS {
+    for number in 0..cluster.members().len() {
         cluster.member(number).until_ready()?;
     }
     cluster.leader().await?;
@@ -123,43 +155,56 @@ async fn run(cluster: &mut Cluster, lines: &Lines, plan: &[Step], seed: u64) -> 
 }
 
 /// A process that is gone already can't be signalled: then that is how it is.
-fn inflict(fault: Fault, cluster: &mut Cluster, lines: &Lines) {
-    match fault {
-        Fault::Kill(member) => cluster.member(member).kill(),
-        Fault::KillAll => (0..MEMBERS).for_each(|member| cluster.member(member).kill()),
-        Fault::Restart(member) => drop(cluster.member(member).signal(Signal::TERM)),
-        Fault::Pause(member) => drop(cluster.member(member).signal(Signal::STOP)),
-        Fault::Isolate(member) => {
-            for other in (0..MEMBERS).filter(|other| *other != member) {
-                lines.cut(member, other);
-                lines.cut(other, member);
-            }
+fn inflict(fault: Fault, cluster: &mut Cluster, hosts: &mut Option<Hosts>) -> Result<()> {
+    match (fault, hosts) {
+        (Fault::Kill(member), _) => cluster.member(member).kill(),
+        (Fault::KillAll, _) => {
+            (0..cluster.members().len()).for_each(|member| cluster.member(member).kill())
         }
-        Fault::Cut { from, to } => lines.cut(from, to),
-        Fault::Mute { from, to } => lines.mute(from, to),
+        (Fault::Restart(member), _) => drop(cluster.member(member).signal(Signal::TERM)),
+        (Fault::Pause(member), _) => drop(cluster.member(member).signal(Signal::STOP)),
+        (_, None) => {}
+        (Fault::Isolate(member), Some(hosts)) => hosts.disturb_all(member, 1.0, Duration::ZERO)?,
+        (Fault::Cut { from, to }, Some(hosts)) => hosts.disturb(from, to, 1.0, Duration::ZERO)?,
+        (
+            Fault::Slow {
+                member,
+                delay,
+                loss,
+            },
+            Some(hosts),
+        ) => hosts.disturb_all(member, f64::from(loss) / 100.0, delay)?,
+        (Fault::Clock { member, seconds }, Some(hosts)) => hosts.step_clock(member, seconds)?,
+        (Fault::DiskFull(member), Some(hosts)) => hosts.fill_disk(member)?,
     }
+    Ok(())
 }
 
-fn heal(faults: &[Fault], cluster: &mut Cluster, lines: &Lines) -> Result<()> {
-    lines.heal();
-    for number in 0..MEMBERS {
+fn heal(faults: &[Fault], cluster: &mut Cluster, hosts: &mut Option<Hosts>) -> Result<()> {
+    if let Some(hosts) = hosts {
+        hosts.heal()?;
+    }
+    let mut stopping = Vec::new();
+    for number in 0..cluster.members().len() {
         let member = cluster.member(number);
-        if member.is_running() {
-            member.signal(Signal::CONT)?;
-        } else {
+        let was_full = faults.contains(&Fault::DiskFull(number));
+        let was_asked = faults.contains(&Fault::Restart(number));
+        if let Some(status) = member.has_ended()? {
+            let has_reason = was_asked || (was_full && member.log().contains("space"));
+            ensure!(has_reason, "member {number} has ended by itself: {status}");
             member.spawn()?;
+        } else if !member.is_running() || was_full {
+            // A write may just have failed, and it be about to end for that.
+            member.spawn()?;
+        } else {
+            member.signal(Signal::CONT)?;
+            stopping.extend(was_asked.then_some(number));
         }
     }
-    lines.recognize(cluster);
     // With the others there again, whoever was asked to stop does.
-    for number in 0..MEMBERS {
-        if faults.contains(&Fault::Restart(number))
-            && !faults.iter().any(|fault| fault.kills(number))
-        {
-            cluster.member(number).until_ended()?;
-            cluster.member(number).spawn()?;
-            lines.recognize(cluster);
-        }
+    for number in stopping {
+        cluster.member(number).until_ended()?;
+        cluster.member(number).spawn()?;
     }
     Ok(())
 }

@@ -4,12 +4,9 @@ use std::time::Duration;
 
 use fastrand::Rng;
 
-/// How many members there are.
-pub(crate) const MEMBERS: usize = 3;
-
-/// What is tested when nobody names a seed and a time: every kind of fault in ten seconds.
-pub(crate) const USUAL_SEED: u64 = 12_426;
-pub(crate) const USUAL_SECONDS: u64 = 10;
+/// What is tested when nobody names a seed and a time: every kind of fault.
+pub(crate) const USUAL_SEED: u64 = 2;
+pub(crate) const USUAL_SECONDS: u64 = 20;
 
 /// One thing that goes wrong. Members are numbers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -24,17 +21,18 @@ pub(crate) enum Fault {
     Pause(usize),
     /// Nobody reaches it, and it reaches nobody.
     Isolate(usize),
-    /// One cannot connect to another, which still can to it.
+    /// The packets of one to another are lost; those the other way arrive.
     Cut { from: usize, to: usize },
-    /// What one says to another arrives, and the answers do not, until it is over.
-    Mute { from: usize, to: usize },
-}
-
-impl Fault {
-    /// Whether it ends the process of a member at once.
-    pub(crate) fn kills(self, member: usize) -> bool {
-        self == Self::KillAll || self == Self::Kill(member)
-    }
+    /// Packets between it and the others take so long, and so many in a hundred are lost.
+    Slow {
+        member: usize,
+        delay: Duration,
+        loss: u8,
+    },
+    /// Its time of day jumps, and jumps back when it is over.
+    Clock { member: usize, seconds: i64 },
+    /// Not a byte is left on its disk.
+    DiskFull(usize),
 }
 
 /// Faults that begin and end together.
@@ -47,9 +45,9 @@ pub(crate) struct Step {
 }
 
 /// The steps that fit into a time.
-pub(crate) fn draw(seed: u64, time: Duration) -> Vec<Step> {
+pub(crate) fn draw(seed: u64, members: usize, time: Duration) -> Vec<Step> {
     let mut random = Rng::with_seed(seed);
-    let mut steps = Vec::new();
+    let (mut steps, mut deck) = (Vec::new(), Vec::new());
     let mut left = time;
     loop {
         let step = Step {
@@ -59,9 +57,9 @@ pub(crate) fn draw(seed: u64, time: Duration) -> Vec<Step> {
             } else {
                 random.u64(1_000..2_500)
             }),
-            // Two at once in one step of three.
-            faults: (0..random.usize(2..5) / 2)
-                .map(|_| fault(&mut random))
+            // Now and then as many as make a majority.
+            faults: (0..random.usize(2..members + 2) / 2)
+                .map(|_| fault(&mut deck, members, &mut random))
                 .collect(),
             // From shorter than an election takes to longer.
             lasts: Duration::from_millis(random.u64(100..3_000)),
@@ -74,28 +72,46 @@ pub(crate) fn draw(seed: u64, time: Duration) -> Vec<Step> {
     }
 }
 
-fn fault(random: &mut Rng) -> Fault {
-    let from = random.usize(..MEMBERS);
-    let to = (from + random.usize(1..MEMBERS)) % MEMBERS;
-    match random.u8(..14) {
-        0..3 => Fault::Kill(from),
-        3 => Fault::KillAll,
-        4..6 => Fault::Pause(from),
-        6..8 => Fault::Isolate(from),
-        8..10 => Fault::Cut { from, to },
-        10..12 => Fault::Mute { from, to },
-        _ => Fault::Restart(from),
+/// How many kinds of faults there are.
+const KINDS: u8 = 9;
+
+/// Kinds are drawn as from a deck of cards, so that a short plan has them all.
+fn fault(deck: &mut Vec<u8>, members: usize, random: &mut Rng) -> Fault {
+    if deck.is_empty() {
+        deck.extend(0..KINDS);
+    }
+    let member = random.usize(..members);
+    match deck.swap_remove(random.usize(..deck.len())) {
+        0 => Fault::Kill(member),
+        1 => Fault::KillAll,
+        2 => Fault::Restart(member),
+        3 => Fault::Pause(member),
+        4 => Fault::Isolate(member),
+        5 => Fault::Cut {
+            from: member,
+            to: (member + random.usize(1..members)) % members,
+        },
+        6 => Fault::Slow {
+            member,
+            delay: Duration::from_millis(random.u64(5..200)),
+            loss: random.u8(..30),
+        },
+        7 => Fault::Clock {
+            member,
+            seconds: random.i64(-100_000..100_000),
+        },
+        _ => Fault::DiskFull(member),
     }
 }
 
 #[test]
 fn the_plan_depends_on_the_seed_alone_and_fits_its_time() {
     let time = Duration::from_secs(60);
-    assert_eq!(draw(7, time), draw(7, time));
-    assert_ne!(draw(7, time), draw(8, time));
+    assert_eq!(draw(7, 3, time), draw(7, 3, time));
+    assert_ne!(draw(7, 3, time), draw(8, 3, time));
     // A longer run begins as a shorter one does.
-    assert!(draw(7, 2 * time).starts_with(&draw(7, time)));
-    let length: Duration = draw(7, time)
+    assert!(draw(7, 3, 2 * time).starts_with(&draw(7, 3, time)));
+    let length: Duration = draw(7, 3, time)
         .iter()
         .map(|step| step.quiet + step.lasts)
         .sum();
@@ -104,8 +120,8 @@ fn the_plan_depends_on_the_seed_alone_and_fits_its_time() {
 
 #[test]
 fn the_usual_plan_has_every_kind_of_fault() {
-    let usual = draw(USUAL_SEED, Duration::from_secs(USUAL_SECONDS));
+    let usual = draw(USUAL_SEED, 3, Duration::from_secs(USUAL_SECONDS));
     let faults = usual.iter().flat_map(|step| &step.faults);
     let kinds: std::collections::HashSet<_> = faults.map(std::mem::discriminant).collect();
-    assert_eq!(kinds.len(), 7, "{usual:#?}");
+    assert_eq!(kinds.len(), usize::from(KINDS), "{usual:#?}");
 }
