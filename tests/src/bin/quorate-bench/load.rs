@@ -7,6 +7,9 @@ use anyhow::Result;
 use hdrhistogram::Histogram;
 use tokio::task::JoinSet;
 
+/// How long the last answers are waited for. etcd 3.7.4 has been seen to leave one who waits for a lock asleep.
+const PATIENCE: Duration = Duration::from_secs(10);
+
 /// How much there is to do at a time, and for how long.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Load {
@@ -89,8 +92,14 @@ where
     tokio::time::sleep_until(end.into()).await;
     let server_cpu = cpu()? - cpu_before;
     let mut latencies = histogram();
-    while let Some(record) = running.join_next().await {
+    while let Ok(Some(record)) = tokio::time::timeout(PATIENCE, running.join_next()).await {
         latencies.add(record??.latencies)?;
+    }
+    if !running.is_empty() {
+        println!(
+            "  in a turn of the next row, {} of {loops} callers got no answer and are not counted",
+            running.len()
+        );
     }
     Ok(measure(&latencies, duration, server_cpu))
 }

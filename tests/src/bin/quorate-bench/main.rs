@@ -182,7 +182,7 @@ async fn three(arguments: &Arguments) -> Result<()> {
     for (name, side) in [("Quorate", &mut ours), ("etcd", &mut theirs)] {
         let outages = outage::until_written(side, plan.turns).await?;
         let (median, longest) = (outages[outages.len() / 2], outages[outages.len() - 1]);
-        println!("  {name:<10} {median:>8.0?} {longest:>8.0?}");
+        println!("  {name:<10} {median:>8.2?} {longest:>8.2?}");
     }
     Ok(())
 }
