@@ -67,6 +67,7 @@ test-c: debug c ## The C binding against a real server: C programs, sanitizers, 
 # The other way round, our client must work with a real etcd, and a real etcd must answer random
 # requests as our server does.
 test-foreign: debug $(VENV)/etcdctl ## Unmodified etcd clients, and a real etcd beside ours
+	cd tests/foreign/node && npm install --no-save --ignore-scripts --no-audit --no-fund
 	cargo build -q -p quorate-protoc
 	PROTOC=$(CURDIR)/target/debug/quorate-protoc QUORATE_ETCDCTL=$(CURDIR)/$(VENV)/etcdctl \
 		cargo test -p quorate-foreign
@@ -96,12 +97,14 @@ simulation: ## Members in simulated time under faults; a seed always gives the s
 
 # BENCH: more for the bench, such as --only picks,locks,memory.
 BENCH ?=
+# The etcd to measure beside: better a newer one than PyPI has.
+ETCD ?= $(VENV)/etcd
 bench: server python node c $(VENV)/etcdctl ## Measure beside etcd, and the languages side by side
 	mkdir -p $(C_PREFIX)/bench
 	for figure in pick lock memory; do \
 		$(CC_QUORATE) -o $(C_PREFIX)/bench/$$figure tests/bench/$$figure.c -lquorate; done
 	cargo run --profile $(PROFILE) -q -p quorate-tests --bin quorate-bench -- \
-		--quorate $(TARGET)/quorate --etcd $(VENV)/etcd --python $(VENV_PYTHON) \
+		--quorate $(TARGET)/quorate --etcd $(ETCD) --python $(VENV_PYTHON) \
 		--node $$(command -v node) --c $(C_PREFIX)/bench $(BENCH)
 
 .PHONY: server candidate debug python node c performer
@@ -160,4 +163,4 @@ $(VENV)/etcdctl: $(VENV)/created
 
 clean: ## Remove what was built
 	cargo clean
-	rm -rf $(VENV) $(NODE)/dist $(NODE)/node_modules $(NODE)/native/*.node
+	rm -rf $(VENV) $(NODE)/dist $(NODE)/node_modules $(NODE)/native/*.node tests/foreign/node/node_modules

@@ -1,6 +1,9 @@
 //! Unmodified etcd clients against a real server: see `tests/`.
 
-use anyhow::Result;
+use std::process::Command;
+
+use anyhow::{Result, ensure};
+use quorate_tests::cluster::Cluster;
 use quorate_tests::server::Server;
 
 /// What the foreign clients talk to.
@@ -54,4 +57,39 @@ impl Target {
             .unwrap_or_default();
         format!("{name}-{}-{}", std::process::id(), now.as_nanos())
     }
+}
+
+/// Runs a program at the leader of three members and at a follower, which `QUORATE_FOREIGN_ENDPOINT` names.
+///
+/// # Errors
+/// When it fails at one of them; with what it printed.
+pub async fn at_leader_and_follower(program: &mut Command) -> Result<()> {
+    // These clients try nothing again: a busy machine must not cost the leadership.
+    let cluster = Cluster::start_with(3, &["--election-timeout", "3s"])?;
+    let leader = cluster.leader().await?;
+    for (role, member) in [("leader", leader), ("follower", (leader + 1) % 3)] {
+        let ended = program
+            .env(
+                "QUORATE_FOREIGN_ENDPOINT",
+                cluster.members()[member].address(),
+            )
+            .output()?;
+        let printed = [ended.stdout, ended.stderr].concat();
+        ensure!(
+            ended.status.success(),
+            "at the {role}: {}",
+            String::from_utf8_lossy(&printed)
+        );
+    }
+    Ok(())
+}
+
+/// The same with the tests of this program, but for those with `cluster` in their name.
+///
+/// # Errors
+/// When one fails.
+pub async fn again_on_a_cluster() -> Result<()> {
+    let mut tests = Command::new(std::env::current_exe()?);
+    // One after the other: one of them compacts.
+    at_leader_and_follower(tests.args(["--skip", "cluster", "--test-threads=1"])).await
 }

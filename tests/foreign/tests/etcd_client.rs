@@ -319,7 +319,15 @@ async fn the_server_names_itself() -> Result<()> {
     let status = client.status().await?;
     ensure!(status.version().starts_with("3.") && status.leader() != 0 && status.raft_term() > 0);
     let members = client.member_list().await?;
-    ensure!(members.members().len() == 1);
-    ensure!(members.members()[0].id() == status.leader());
+    let leaders = members
+        .members()
+        .iter()
+        .filter(|member| member.id() == status.leader());
+    ensure!(leaders.count() == 1);
     Ok(())
+}
+
+#[tokio::test]
+async fn all_of_it_holds_on_a_cluster() -> Result<()> {
+    quorate_foreign::again_on_a_cluster().await
 }

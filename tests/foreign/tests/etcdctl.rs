@@ -210,7 +210,7 @@ fn member_id(told: &str) -> Result<String> {
 }
 
 #[test]
-fn members_are_added_updated_and_removed() -> Result<()> {
+fn members_of_a_cluster_are_added_updated_and_removed() -> Result<()> {
     let target = Target::start()?;
     // A learner that never starts harms nobody.
     let url = "--peer-urls=http://127.0.0.1:1";
@@ -246,7 +246,7 @@ fn members_are_added_updated_and_removed() -> Result<()> {
 }
 
 #[test]
-fn the_leadership_is_moved() -> Result<()> {
+fn the_leadership_of_a_cluster_is_moved() -> Result<()> {
     let cluster = Cluster::start(3)?;
     let leader = || tokio::runtime::Runtime::new()?.block_on(cluster.leader());
     let first = leader()?;
@@ -262,4 +262,9 @@ fn the_leadership_is_moved() -> Result<()> {
     ensure!(moved.contains("Leadership transferred"), "{moved}");
     ensure!(leader()? == (first + 1) % 3);
     Ok(())
+}
+
+#[tokio::test]
+async fn all_of_it_holds_on_a_cluster() -> Result<()> {
+    quorate_foreign::again_on_a_cluster().await
 }
