@@ -129,7 +129,7 @@ async fn main() -> Result<()> {
     if wanted(Part::Alone) {
         heading("One server, callers");
         let plan = arguments.plan()?;
-        plan.measure(rows::alone(), &ours, &theirs).await?;
+        plan.measure(rows::alone(), &ours, &theirs)?;
     }
     if wanted(Part::Registry) {
         registrations(&arguments, &ours, &theirs).await?;
@@ -171,7 +171,7 @@ async fn three(arguments: &Arguments) -> Result<()> {
     let (mut ours, mut theirs) = arguments.sides(3).await?;
     heading("Three servers, callers");
     let plan = arguments.plan()?;
-    plan.measure(rows::together(), &ours, &theirs).await?;
+    plan.measure(rows::together(), &ours, &theirs)?;
     if plan.only.is_some() {
         return Ok(());
     }

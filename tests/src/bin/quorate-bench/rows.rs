@@ -17,6 +17,19 @@ pub(crate) struct Row {
     callers: Callers,
 }
 
+impl Row {
+    /// All callers are on one thread. Spread over the cores they write each request by itself, and take more of the
+    /// machine than the server does.
+    fn turn(&self, side: &Side, load: Load) -> Result<Measure> {
+        tokio::task::block_in_place(|| {
+            let runtime = tokio::runtime::Builder::new_current_thread()
+                .enable_all()
+                .build()?;
+            runtime.block_on((self.run)(side, load))
+        })
+    }
+}
+
 type Run = for<'a> fn(&'a Side, Load) -> BoxFuture<'a, Result<Measure>>;
 
 /// For how many callers a row is measured.
@@ -87,7 +100,7 @@ pub(crate) struct Plan {
 
 impl Plan {
     /// Measures rows on both sides in turns, and prints them.
-    pub(crate) async fn measure(
+    pub(crate) fn measure(
         &self,
         rows: impl IntoIterator<Item = Row>,
         ours: &Side,
@@ -109,8 +122,8 @@ impl Plan {
                 let load = Load { callers, duration };
                 let (mut first, mut second) = (Vec::new(), Vec::new());
                 for _ in 0..self.turns {
-                    second.push((row.run)(theirs, load).await?);
-                    first.push((row.run)(ours, load).await?);
+                    second.push(row.turn(theirs, load)?);
+                    first.push(row.turn(ours, load)?);
                 }
                 let name = match callers {
                     0 => row.name.to_owned(),
