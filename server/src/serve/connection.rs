@@ -1,7 +1,7 @@
 //! A client's connection: a socket, and its place among the connections allowed at a time.
 
 use std::future::Future;
-use std::io::{self, IoSlice};
+use std::io;
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
@@ -89,6 +89,8 @@ impl AsyncRead for ClientConnection {
     }
 }
 
+// Without vectored writes: with them, h2 makes a system call of every message from 256 bytes on. So it gathers those
+// below 1 KiB.
 impl AsyncWrite for ClientConnection {
     fn poll_write(
         mut self: Pin<&mut Self>,
@@ -96,18 +98,6 @@ impl AsyncWrite for ClientConnection {
         bytes: &[u8],
     ) -> Poll<io::Result<usize>> {
         Pin::new(&mut self.socket).poll_write(context, bytes)
-    }
-
-    fn poll_write_vectored(
-        mut self: Pin<&mut Self>,
-        context: &mut Context<'_>,
-        slices: &[IoSlice<'_>],
-    ) -> Poll<io::Result<usize>> {
-        Pin::new(&mut self.socket).poll_write_vectored(context, slices)
-    }
-
-    fn is_write_vectored(&self) -> bool {
-        self.socket.is_write_vectored()
     }
 
     fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {

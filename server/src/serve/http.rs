@@ -3,7 +3,7 @@
 use std::pin::pin;
 use std::time::Duration;
 
-use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
+use hyper_util::rt::{TokioIo, TokioTimer};
 use hyper_util::server::conn::auto::Builder;
 use hyper_util::service::TowerToHyperService;
 use tokio_util::sync::CancellationToken;
@@ -12,13 +12,14 @@ use tonic::service::Routes;
 
 use super::connection::Accepted;
 use super::deadline::Deadline;
+use super::executor::Executor;
 
 /// What a client takes, at most, from being accepted to being heard.
 const JUST_COME: Duration = Duration::from_millis(10);
 
 /// Serves connections on the runtime it is used on.
 pub(super) struct HttpServer {
-    protocol: Builder<TokioExecutor>,
+    protocol: Builder<Executor>,
     service: TowerToHyperService<Deadline<Routes>>,
     /// Asks connections to end.
     ending: CancellationToken,
@@ -29,7 +30,7 @@ pub(super) struct HttpServer {
 impl HttpServer {
     /// A server of these routes; a connection has so many calls at a time.
     pub(super) fn new(routes: Routes, streams_per_connection: u32) -> Self {
-        let mut protocol = Builder::new(TokioExecutor::new());
+        let mut protocol = Builder::new(Executor::new());
         protocol
             .http2()
             .timer(TokioTimer::new())

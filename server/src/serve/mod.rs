@@ -11,6 +11,7 @@ mod compactor;
 mod connection;
 mod deadline;
 mod descriptors;
+mod executor;
 mod http;
 mod lease_keeper;
 mod listen;
