@@ -33,8 +33,7 @@ pub(super) async fn grant(
     ttl_seconds: i64,
 ) -> Result<LeaseGrantResponse, Status> {
     let id = match id {
-        // Of 2^63 ids a random one is free, or the grant says that it is not.
-        0 => fastrand::i64(1..=i64::MAX),
+        0 => member.new_lease_id(),
         chosen => chosen,
     };
     member.lease_grant(LeaseGrant { id, ttl_seconds }).await

@@ -2,8 +2,10 @@
 
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::Duration;
 
+use futures::future::BoxFuture;
 use prost::Message;
 use quorate_proto::etcdserverpb::alarm_request::AlarmAction;
 use quorate_proto::etcdserverpb::{
@@ -69,6 +71,7 @@ struct Inner {
     /// Ends what would otherwise wait for long: watches, keep-alives, queues for a lock.
     stopping: CancellationToken,
     pulse: Pulse,
+    next_lease_id: AtomicI64,
     /// Held while it is written to the log how much time leases have left.
     lease_checkpoints: tokio::sync::Mutex<()>,
     /// What must be done although its caller has gone, such as leaving a queue.
@@ -108,6 +111,7 @@ impl Member {
             options,
             stopping,
             pulse: Pulse::new(),
+            next_lease_id: AtomicI64::new(fastrand::i64(1..1 << 62)),
             lease_checkpoints: tokio::sync::Mutex::default(),
             chores: TaskTracker::new(),
             background: tokio::runtime::Handle::current(),
@@ -122,6 +126,12 @@ impl Member {
         alarm: Alarm(AlarmRequest) -> AlarmResponse;
         lease_grant: LeaseGrant(LeaseGrant) -> LeaseGrantResponse;
         lease_revoke: LeaseRevoke(LeaseRevoke) -> LeaseRevokeResponse;
+    }
+
+    /// An id that is free, or its grant says that it is not. They follow each other from a random one, so that the
+    /// grants of a batch share a page of the store.
+    pub(crate) fn new_lease_id(&self) -> i64 {
+        self.0.next_lease_id.fetch_add(1, Ordering::Relaxed)
     }
 
     /// Call it before judging a lease by the clock: if this process stood still, every lease gets
@@ -324,6 +334,26 @@ impl Member {
         self.0.chores.spawn_on(chore, &self.0.background);
     }
 
+    /// Does something on this thread; if the caller goes away meanwhile, the rest of it is a chore.
+    pub(crate) async fn carry_through<T: 'static>(
+        &self,
+        work: impl Future<Output = T> + Send + 'static,
+    ) -> T {
+        let mut begun = Begun {
+            member: self,
+            rest: None,
+        };
+        let work = begun.rest.insert(Box::pin(work));
+        let done = std::future::poll_fn(|context| {
+            // Its timers have to outlive this thread, too.
+            let _there = self.0.background.enter();
+            work.as_mut().poll(context)
+        });
+        let done = done.await;
+        begun.rest = None;
+        done
+    }
+
     /// Waits for the chores that are left, at most this long.
     pub(crate) async fn finish_chores(&self, at_most: Duration) {
         self.0.chores.close();
@@ -332,6 +362,20 @@ impl Member {
             .is_err()
         {
             tracing::warn!("some abandoned lock and election tickets are left to their leases");
+        }
+    }
+}
+
+/// See [`Member::carry_through`].
+struct Begun<'a, T: 'static> {
+    member: &'a Member,
+    rest: Option<BoxFuture<'static, T>>,
+}
+
+impl<T> Drop for Begun<'_, T> {
+    fn drop(&mut self) {
+        if let Some(rest) = self.rest.take() {
+            self.member.spawn_chore(async move { drop(rest.await) });
         }
     }
 }

@@ -15,7 +15,6 @@ use quorate_proto::etcdserverpb::{
 use quorate_proto::log::LeaseRevoke;
 use quorate_proto::mvccpb::event::EventType;
 use quorate_proto::mvccpb::{Event, KeyValue};
-use tokio::sync::oneshot;
 use tonic::Status;
 
 use super::etcd_lease;
@@ -59,15 +58,10 @@ impl Ticket {
         lease: i64,
         value: Vec<u8>,
     ) -> Result<Self, Status> {
-        let (answer, taken) = oneshot::channel();
-        let prefix = prefix(name);
-        let enter = enter(member.clone(), prefix, lease, value);
-        // A proposal can't be taken back. It runs to its end, and if nobody waits any more for
-        // the ticket, it is dropped unsent.
-        member.spawn_chore(async move { drop(answer.send(enter.await)) });
-        taken
+        // A proposal can't be taken back. If nobody waits for the ticket any more, it is dropped when it is there.
+        member
+            .carry_through(enter(member.clone(), prefix(name), lease, value))
             .await
-            .map_err(|_| Status::internal("a queue's ticket was lost; report it"))?
     }
 
     /// Waits until no ticket is before this one. The header is that of the last read.
