@@ -1,10 +1,11 @@
 //! `quorate.v1.Calls`: etcd's small calls, many in one message. What each means is its own door's business.
 
+use std::collections::HashMap;
 use std::pin::Pin;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
-use futures::future::BoxFuture;
+use futures::future::{AbortHandle, AbortRegistration, Abortable, BoxFuture};
 use futures::stream::{self, BoxStream, FuturesUnordered};
 use futures::{FutureExt, Stream, StreamExt};
 use prost::Message as _;
@@ -44,6 +45,7 @@ impl Calls for CallsDoor {
             member: self.member.clone(),
             requests: request.into_inner(),
             begun: FuturesUnordered::new(),
+            withdrawals: HashMap::new(),
             takes_more: true,
             last_word: None,
         };
@@ -59,6 +61,8 @@ struct Exchange {
     requests: Streaming<CallRequests>,
     end: BoxFuture<'static, Status>,
     begun: FuturesUnordered<BoxFuture<'static, CallAnswer>>,
+    /// By number.
+    withdrawals: HashMap<u64, AbortHandle>,
     takes_more: bool,
     /// Why it takes no more: said when all that was begun is answered.
     last_word: Option<Status>,
@@ -71,14 +75,23 @@ impl Exchange {
             return Poll::Ready(Err(status));
         }
         while let Some(message) = std::task::ready!(self.requests.poll_next_unpin(context)) {
-            let requests = message?.requests;
+            let CallRequests {
+                requests,
+                withdrawn,
+            } = message?;
+            withdrawn
+                .iter()
+                .filter_map(|number| self.withdrawals.get(number))
+                .for_each(AbortHandle::abort);
             if self.begun.len() + requests.len() > MOST_UNANSWERED {
                 let why = format!("a stream may have {MOST_UNANSWERED} calls without an answer");
                 return Poll::Ready(Err(Status::resource_exhausted(why)));
             }
             for request in requests {
+                let (withdrawal, withdrawn) = AbortHandle::new_pair();
+                self.withdrawals.insert(request.number, withdrawal);
                 self.begun
-                    .push(answer(self.member.clone(), request).boxed());
+                    .push(answer(self.member.clone(), request, withdrawn).boxed());
             }
         }
         Poll::Ready(Ok(()))
@@ -99,6 +112,7 @@ impl Stream for Exchange {
         while bytes < MESSAGE_BYTES
             && let Poll::Ready(Some(answer)) = self.begun.poll_next_unpin(context)
         {
+            self.withdrawals.remove(&answer.number);
             bytes += answer.encoded_len();
             answers.push(answer);
         }
@@ -112,13 +126,18 @@ impl Stream for Exchange {
     }
 }
 
-async fn answer(member: Member, request: CallRequest) -> CallAnswer {
+async fn answer(member: Member, request: CallRequest, withdrawn: AbortRegistration) -> CallAnswer {
     let time = match request.timeout_ms {
         0 => Duration::MAX,
         milliseconds => Duration::from_millis(milliseconds.into()),
     };
-    let made = tokio::time::timeout(time, make(&member, request.body)).await;
-    let made = made.unwrap_or_else(|_| Err(status::too_late()));
+    let made =
+        tokio::time::timeout(time, Abortable::new(make(&member, request.body), withdrawn)).await;
+    let made = match made {
+        Ok(Ok(made)) => made,
+        Ok(Err(_)) => Err(Status::cancelled("etcdserver: request canceled")),
+        Err(_) => Err(status::too_late()),
+    };
     CallAnswer {
         number: request.number,
         body: Some(made.unwrap_or_else(|status| Answer::Failure(status.into()))),

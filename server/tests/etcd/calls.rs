@@ -22,7 +22,10 @@ async fn exchange(channel: &Channel, calls: Vec<Option<Call>>) -> Result<Vec<Ans
         body,
     };
     let requests = (0..).zip(calls).map(numbered).collect();
-    let message = tokio_stream::once(CallRequests { requests });
+    let message = tokio_stream::once(CallRequests {
+        requests,
+        withdrawn: Vec::new(),
+    });
     let mut messages = CallsClient::new(channel.clone())
         .exchange(message)
         .await?

@@ -244,3 +244,25 @@ async fn a_member_that_missed_more_than_the_log_keeps_comes_back() -> Result<()>
     ensure!(value.as_deref() == Some("v"), "{value:?}");
     Ok(())
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_write_that_was_given_up_while_nobody_led_is_never_made() -> Result<()> {
+    let mut cluster = Cluster::prepare_finding(2, |peers| {
+        vec![format!("--initial-cluster=m0={},m1={}", peers[0], peers[1])]
+    })?;
+    cluster.member(0).restart()?;
+    let builder = quorate::Client::builder().endpoints([cluster.members()[0].address()]);
+    let client = builder.request_timeout(PATIENCE).build()?;
+    // When this is answered, the member has all that was sent before.
+    let stale = || client.range(quorate::kv::RangeOptions::key("k").serializable());
+    tokio::select! {
+        biased;
+        written = client.put("k", "never") => anyhow::bail!("without a leader: {written:?}"),
+        read = stale() => read?,
+    };
+    stale().await?;
+    cluster.member(1).restart()?;
+    write_at_last(&cluster.members()[0], "later", "v").await?;
+    ensure!(client.get("k").await?.is_none());
+    Ok(())
+}

@@ -15,7 +15,7 @@ use quorate_proto::v1::call_answer::Body as Answer;
 use quorate_proto::v1::call_request::Body as Call;
 use quorate_proto::v1::calls_client::CallsClient;
 use quorate_proto::v1::{CallAnswers, CallRequest, CallRequests};
-use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
+use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
 use tokio_stream::wrappers::UnboundedReceiverStream;
 use tonic::transport::Channel;
 use tonic::{Code, Status, Streaming};
@@ -42,7 +42,30 @@ pub(super) struct Multiplex {
     /// Unbounded in type, bounded by `places`.
     queue: Mutex<Option<mpsc::UnboundedSender<Queued>>>,
     places: Arc<Semaphore>,
-    refused: Arc<Mutex<Option<Instant>>>,
+    shared: Arc<Shared>,
+}
+
+/// What callers and the stream's task tell each other beside calls.
+#[derive(Debug, Default)]
+struct Shared {
+    /// When the server has last said that it has no such stream.
+    refused: Mutex<Option<Instant>>,
+    somebody_left: Notify,
+}
+
+/// A caller's wait for its outcome.
+struct Waiting<'a> {
+    told: oneshot::Receiver<Outcome>,
+    shared: &'a Shared,
+}
+
+impl Drop for Waiting<'_> {
+    fn drop(&mut self) {
+        if !self.told.is_terminated() {
+            self.told.close();
+            self.shared.somebody_left.notify_one();
+        }
+    }
 }
 
 struct Queued {
@@ -53,6 +76,7 @@ struct Queued {
 
 struct Caller {
     outcome: oneshot::Sender<Outcome>,
+    is_withdrawn: bool,
     /// Held until the server has answered, whether or not anybody waits.
     _place: OwnedSemaphorePermit,
 }
@@ -69,15 +93,19 @@ impl Multiplex {
         Self {
             queue: Mutex::default(),
             places: Arc::new(Semaphore::new(MOST_UNANSWERED)),
-            refused: Arc::default(),
+            shared: Arc::default(),
         }
     }
 
-    /// Makes a call whose answer is awaited for this time. Dropping the future withdraws one that is not sent yet.
+    /// Makes a call whose answer is awaited for this time. Dropping the future withdraws it.
     pub(super) async fn call(&self, channel: &Channel, call: Call, time: Duration) -> Outcome {
         let (outcome, told) = oneshot::channel();
         let _place = Arc::clone(&self.places).try_acquire_owned().ok()?;
-        let caller = Caller { outcome, _place };
+        let caller = Caller {
+            outcome,
+            is_withdrawn: false,
+            _place,
+        };
         self.enqueue(
             channel,
             Queued {
@@ -91,7 +119,11 @@ impl Multiplex {
                 "the runtime of the connection has ended",
             )))
         };
-        told.await.unwrap_or_else(ended)
+        let mut waiting = Waiting {
+            told,
+            shared: &self.shared,
+        };
+        (&mut waiting.told).await.unwrap_or_else(ended)
     }
 
     fn enqueue(&self, channel: &Channel, queued: Queued) -> Option<()> {
@@ -104,6 +136,7 @@ impl Multiplex {
             },
         };
         if self
+            .shared
             .refused
             .lock()
             .is_some_and(|at| now() < at + REFUSED_FOR)
@@ -112,17 +145,13 @@ impl Multiplex {
         }
         let (sender, receiver) = mpsc::unbounded_channel();
         queue.insert(sender).send(queued).ok()?;
-        tokio::spawn(run(channel.clone(), receiver, Arc::clone(&self.refused)));
+        tokio::spawn(run(channel.clone(), receiver, Arc::clone(&self.shared)));
         Some(())
     }
 }
 
 /// One stream, from opening it until everybody who wanted it is told.
-async fn run(
-    channel: Channel,
-    mut queue: mpsc::UnboundedReceiver<Queued>,
-    refused: Arc<Mutex<Option<Instant>>>,
-) {
+async fn run(channel: Channel, mut queue: mpsc::UnboundedReceiver<Queued>, shared: Arc<Shared>) {
     let (messages, outbound) = mpsc::unbounded_channel();
     let mut client = CallsClient::new(channel).max_decoding_message_size(MAX_ANSWER);
     let mut unsent = None;
@@ -136,7 +165,7 @@ async fn run(
                 sent: HashMap::new(),
                 last_number: 0,
             };
-            let ended = open.serve(&mut queue, answers.into_inner()).await;
+            let ended = open.serve(&mut queue, answers.into_inner(), &shared).await;
             queue.close();
             if let Err(status) = ended {
                 open.fail(&status);
@@ -147,7 +176,7 @@ async fn run(
         }
         // Each call hears for itself what there is to say.
         Err(status) if status.code() == Code::Unavailable => {}
-        Err(_) => *refused.lock() = Some(now()),
+        Err(_) => *shared.refused.lock() = Some(now()),
     }
     queue.close();
     while let Some(queued) = queue.recv().await {
@@ -168,6 +197,7 @@ impl Open {
         &mut self,
         queue: &mut mpsc::UnboundedReceiver<Queued>,
         mut answers: Streaming<CallAnswers>,
+        shared: &Shared,
     ) -> Result<(), Status> {
         let mut looks = tokio::time::interval_at((now() + IDLE).into(), IDLE);
         let mut at_last_look = 0;
@@ -179,6 +209,7 @@ impl Open {
                 message = answers.message() => {
                     self.hand_out(message?.ok_or_else(|| Status::unavailable("the server ended the stream"))?);
                 }
+                () = shared.somebody_left.notified() => self.withdraw(),
                 count = queue.recv_many(&mut taken, MOST_AT_ONCE) => match count {
                     0 => return Ok(()),
                     _ => self.send(&mut taken),
@@ -210,7 +241,23 @@ impl Open {
             });
         }
         // Fails only if the stream has just broken, which its answers will tell.
-        let _ = self.messages.send(CallRequests { requests });
+        let _ = self.messages.send(CallRequests {
+            requests,
+            withdrawn: Vec::new(),
+        });
+    }
+
+    /// Tells the server who has left: a write that still waits there for a leader must not be made later.
+    fn withdraw(&mut self) {
+        let mut message = CallRequests::default();
+        for (number, caller) in &mut self.sent {
+            if caller.outcome.is_closed() && !std::mem::replace(&mut caller.is_withdrawn, true) {
+                message.withdrawn.push(*number);
+            }
+        }
+        if !message.withdrawn.is_empty() {
+            let _ = self.messages.send(message);
+        }
     }
 
     fn hand_out(&mut self, message: CallAnswers) {
