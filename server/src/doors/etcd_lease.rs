@@ -1,7 +1,9 @@
 //! `etcdserverpb.Lease`: granting, keeping alive, revoking.
 
-use futures::future::BoxFuture;
-use futures::stream::{self, BoxStream, ReadyChunks, StreamExt, TryStreamExt};
+use std::task::Poll;
+
+use futures::FutureExt;
+use futures::stream::{self, BoxStream, StreamExt, TryStreamExt};
 use quorate_proto::etcdserverpb::lease_server::{Lease, LeaseServer};
 use quorate_proto::etcdserverpb::{
     LeaseGrantRequest, LeaseGrantResponse, LeaseKeepAliveRequest, LeaseKeepAliveResponse,
@@ -15,7 +17,9 @@ use super::member::Member;
 use super::status::{end_of_stream, require_leader};
 
 /// Renewals of one stream that are made together, if they have arrived together.
-const RENEWALS_AT_A_TIME: usize = 1024;
+const RENEWALS_AT_A_TIME: usize = 128;
+/// One that waits for the log must not let the leases behind it run out. The answers keep their order.
+const BATCHES_AT_A_TIME: usize = 64;
 
 struct LeaseDoor {
     member: Member,
@@ -68,15 +72,18 @@ impl Lease for LeaseDoor {
     ) -> Result<Response<Self::LeaseKeepAliveStream>, Status> {
         require_leader(request.metadata(), &self.member)?;
         let end = end_of_stream(request.metadata(), &self.member);
-        let keeper = Box::new(KeepAlive {
-            member: self.member.clone(),
-            requests: request.into_inner().ready_chunks(RENEWALS_AT_A_TIME),
-            end,
+        let member = self.member.clone();
+        let batches = request.into_inner().ready_chunks(RENEWALS_AT_A_TIME);
+        let mut batches = batches
+            .map(move |batch| renew(member.clone(), batch))
+            .buffered(BATCHES_AT_A_TIME);
+        let mut end = end.fuse();
+        // An error is the last thing that is read of a stream.
+        let answers = stream::poll_fn(move |context| match end.poll_unpin(context) {
+            Poll::Ready(status) => Poll::Ready(Some(Err(status))),
+            Poll::Pending => batches.poll_next_unpin(context),
         });
-        let answers = stream::try_unfold(keeper, |mut keeper| async {
-            let answers = keeper.next().await?;
-            Ok::<_, Status>(answers.map(|answers| (stream::iter(answers).map(Ok), keeper)))
-        });
+        let answers = answers.map_ok(|batch| stream::iter(batch).map(Ok));
         Ok(Response::new(answers.try_flatten().boxed()))
     }
 
@@ -115,31 +122,15 @@ impl Lease for LeaseDoor {
     }
 }
 
-/// A client's stream of renewals.
-struct KeepAlive {
+/// Renews leases; TTL 0 says that one is gone.
+async fn renew(
     member: Member,
-    requests: ReadyChunks<Streaming<LeaseKeepAliveRequest>>,
-    end: BoxFuture<'static, Status>,
-}
-
-impl KeepAlive {
-    /// The answers to all that has arrived, in which TTL 0 says that a lease is gone; `None` when the client has ended
-    /// the stream.
-    async fn next(&mut self) -> Result<Option<Vec<LeaseKeepAliveResponse>>, Status> {
-        let renewed = async {
-            let Some(requests) = self.requests.next().await else {
-                return Ok(None);
-            };
-            let ids = requests.into_iter().map(|request| Ok(request?.id));
-            let ids = ids.collect::<Result<Vec<i64>, Status>>()?;
-            let ttls = self.member.lease_renew(&ids).await?;
-            let header = Some(self.member.header());
-            let answer = |(id, ttl)| LeaseKeepAliveResponse { header, id, ttl };
-            Ok(Some(ids.into_iter().zip(ttls).map(answer).collect()))
-        };
-        tokio::select! {
-            status = &mut self.end => Err(status),
-            answers = renewed => answers,
-        }
-    }
+    requests: Vec<Result<LeaseKeepAliveRequest, Status>>,
+) -> Result<Vec<LeaseKeepAliveResponse>, Status> {
+    let ids = requests.into_iter().map(|request| Ok(request?.id));
+    let ids = ids.collect::<Result<Vec<i64>, Status>>()?;
+    let ttls = member.lease_renew(&ids).await?;
+    let header = Some(member.header());
+    let answer = |(id, ttl)| LeaseKeepAliveResponse { header, id, ttl };
+    Ok(ids.into_iter().zip(ttls).map(answer).collect())
 }
