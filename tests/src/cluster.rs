@@ -36,7 +36,8 @@ impl Cluster {
     /// # Errors
     /// When one does not start; with what it printed.
     pub fn start(size: usize) -> Result<Self> {
-        Self::start_with(size, &[])
+        // A busy machine is not to cost the leadership.
+        Self::start_with(size, &["--election-timeout", "2s"])
     }
 
     /// As [`start`](Self::start), with more flags for each.

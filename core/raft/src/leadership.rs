@@ -20,6 +20,7 @@ use tokio::sync::{Notify, watch};
 
 use crate::routing::{Leader, Route};
 use crate::types::{Membership, Raft, Vote};
+use crate::vigil::Contact;
 
 /// How long a new leader that can't confirm its leadership waits before it tries again.
 const CONFIRM_AGAIN: Duration = Duration::from_millis(50);
@@ -177,6 +178,7 @@ pub(crate) async fn follow(
     applied: watch::Receiver<Option<u64>>,
     leadership: Arc<Leadership>,
     route: watch::Sender<Route>,
+    contact: Contact,
 ) {
     let mut metrics = raft.server_metrics();
     let mut term_led = None;
@@ -214,6 +216,7 @@ pub(crate) async fn follow(
             if taken_over {
                 term_led = Some(term);
                 store.leases().become_primary();
+                contact.heard();
                 leadership.ready_in(term);
                 tracing::info!(term, "the leader");
             } else {

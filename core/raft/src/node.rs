@@ -55,7 +55,6 @@ struct Inner {
     routing: Routing,
     asker: Asker,
     contact: Contact,
-    cut_off: watch::Receiver<bool>,
     removal: Removal,
     /// Who belongs to the cluster, as applied.
     rolls: watch::Receiver<Arc<Roll>>,
@@ -264,14 +263,13 @@ impl Node {
     /// Whether somebody leads, as far as this member knows, and it is not [cut off](Self::cut_off).
     #[must_use]
     pub fn has_leader(&self) -> bool {
-        *self.inner.routing.borrow() != Route::Nowhere && !*self.inner.cut_off.borrow()
+        *self.inner.routing.borrow() != Route::Nowhere && !self.inner.contact.is_cut_off()
     }
 
-    /// Waits until this member has had neither a leader nor a majority for some election timeouts, or has stopped:
+    /// Waits until this member has had neither a leader nor a majority for some election timeouts:
     /// the others may have gone on without it.
     pub async fn cut_off(&self) {
-        let mut cut_off = self.inner.cut_off.clone();
-        let _ = cut_off.wait_for(|is| *is).await;
+        self.inner.contact.until_cut_off().await;
     }
 
     /// Waits until this member no longer follows that one.

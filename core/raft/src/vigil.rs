@@ -23,17 +23,30 @@ use crate::types::Raft;
 #[derive(Clone, Debug)]
 pub(crate) struct Contact {
     last: Arc<Mutex<Instant>>,
+    /// Whether that was about three election timeouts ago.
+    cut_off: watch::Sender<bool>,
 }
 
 impl Contact {
     pub(crate) fn new() -> Self {
         Self {
             last: Arc::new(Mutex::new(Instant::now())),
+            cut_off: watch::Sender::new(false),
         }
     }
 
     pub(crate) fn heard(&self) {
         *self.last.lock() = Instant::now();
+        self.cut_off.send_if_modified(std::mem::take);
+    }
+
+    pub(crate) fn is_cut_off(&self) -> bool {
+        *self.cut_off.borrow()
+    }
+
+    pub(crate) async fn until_cut_off(&self) {
+        // The sender lives as long as self.
+        let _ = self.cut_off.subscribe().wait_for(|is| *is).await;
     }
 
     fn silence(&self) -> Duration {
@@ -50,6 +63,12 @@ impl Contact {
 
 /// Asks for votes once whenever the leader falls silent, until consensus stops. Further attempts are openraft's.
 pub(crate) async fn campaign(raft: Raft, contact: Contact, timing: Timing) {
+    // Who starts and hears nobody need not wait that long: a leader that lives is not disturbed by a pre-vote.
+    let patience = timing.heartbeat.mul_f64(2.0 + 2.0 * fastrand::f64());
+    sleep(patience).await;
+    if contact.silence() >= patience && raft.trigger().elect(true).await.is_err() {
+        return;
+    }
     loop {
         // The others may have heard the leader a little later, and refuse for an election timeout from then.
         let patience = timing.election.mul_f64(1.1 + fastrand::f64() / 5.0);
@@ -64,14 +83,8 @@ pub(crate) async fn campaign(raft: Raft, contact: Contact, timing: Timing) {
     }
 }
 
-/// Sends heartbeats while a majority follows this member, until consensus stops. Tells `cut_off` whether it has been
-/// three election timeouts since it had a majority or a leader.
-pub(crate) async fn beat(
-    raft: Raft,
-    contact: Contact,
-    timing: Timing,
-    cut_off: watch::Sender<bool>,
-) {
+/// Sends heartbeats while a majority follows this member, until consensus stops. Notices when it is cut off.
+pub(crate) async fn beat(raft: Raft, contact: Contact, timing: Timing) {
     // Counted in beats, not by the clock: a process that stood still has yet to read what it was sent.
     let mut overdue = Duration::ZERO;
     loop {
@@ -88,7 +101,9 @@ pub(crate) async fn beat(
             overdue + timing.heartbeat
         };
         let is_cut_off = overdue >= 2 * timing.election;
-        if cut_off.send_if_modified(|was| std::mem::replace(was, is_cut_off) != is_cut_off)
+        if contact
+            .cut_off
+            .send_if_modified(|was| std::mem::replace(was, is_cut_off) != is_cut_off)
             && is_cut_off
         {
             tracing::warn!("no leader: a majority of the voters is out of reach");

@@ -228,6 +228,10 @@ impl Config {
                 "'election-timeout' must be from five times 'heartbeat-interval' to 50s".to_owned(),
             );
         }
+        // A vote may have to wait for a promise to end.
+        if self.lease_reads && self.timing.election < Duration::from_millis(500) {
+            return Err("'lease-reads' needs an 'election-timeout' of at least 500ms".to_owned());
+        }
         let (least, most) = (Duration::from_millis(100), Duration::from_secs(24 * 3600));
         if !(least..=most).contains(&self.watch_progress_interval) {
             return Err("'watch-progress-interval' must be from 100ms to 24h".to_owned());

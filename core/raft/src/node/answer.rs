@@ -15,7 +15,7 @@ use crate::messages::{self, invalid, refusal};
 use crate::peers::{PeerAnswer, PeerRequest, WireVote};
 use crate::propose::{self, unanswered_to_wire};
 use crate::routing::Route;
-use crate::types::TypeConfig;
+use crate::types::{LeaderId, TypeConfig};
 use crate::{encoding, snapshot};
 
 impl Node {
@@ -133,10 +133,17 @@ impl Inner {
             Err(error) => return Ok(invalid(error)),
         };
         self.ensure_same_history(&request)?;
-        self.contact.heard();
+        if !self.knows_newer_than(&request.vote.leader_id) {
+            self.contact.heard();
+        }
         let appended = self.raft.append_entries(request).await;
         let appended = appended.map_err(stopped)?;
         Ok(PeerAnswer::Append(messages::appended_to_wire(&appended)))
+    }
+
+    fn knows_newer_than(&self, leader: &LeaderId) -> bool {
+        let newest = self.log.newest_vote();
+        newest.is_some_and(|vote| (vote.term, vote.candidate) > (leader.term, leader.node_id))
     }
 
     /// Ends this member if the leader has another entry where this one's log begins: what was before is committed, so
@@ -156,10 +163,7 @@ impl Inner {
             _ => return Ok(()),
         };
         // Looked up last: whoever committed the entry here had saved a vote for its leader before.
-        let newest = self.log.newest_vote();
-        let newest = newest.map_or((0, 0), |vote| (vote.term, vote.candidate));
-        let leader = &request.vote.leader_id;
-        if newest > (leader.term, leader.node_id) {
+        if self.knows_newer_than(&request.vote.leader_id) {
             // It was replaced, and hears so from consensus.
             return Ok(());
         }

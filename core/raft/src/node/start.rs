@@ -114,7 +114,6 @@ pub(super) fn recover(
         compacting: true,
     };
     let machine = Machine::new(Arc::clone(&queue), durable.clone());
-    let (cut_off_sender, cut_off) = watch::channel(false);
     let setup = async move {
         let within = config.timing.patience();
         let receivers = Receivers::default();
@@ -176,6 +175,7 @@ pub(super) fn recover(
             applied.clone(),
             Arc::clone(&leadership),
             route,
+            contact.clone(),
         ));
         tokio::spawn(trim::follow(raft.clone(), log.clone(), receivers, durable));
         let timing = &config.timing;
@@ -184,12 +184,7 @@ pub(super) fn recover(
             contact.clone(),
             timing.clone(),
         ));
-        tokio::spawn(vigil::beat(
-            raft.clone(),
-            contact.clone(),
-            timing.clone(),
-            cut_off_sender,
-        ));
+        tokio::spawn(vigil::beat(raft.clone(), contact.clone(), timing.clone()));
         tokio::spawn(report_end(raft.clone(), fault.clone()));
         tokio::spawn(membership::follow_links(
             raft.clone(),
@@ -230,7 +225,6 @@ pub(super) fn recover(
             routing,
             asker,
             contact,
-            cut_off,
             removal,
             rolls,
             queue,

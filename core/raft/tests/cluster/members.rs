@@ -243,6 +243,8 @@ impl Cluster {
         } else {
             Founding::Joins
         };
+        // A busy machine is not to cost the leadership.
+        config.timing.election = Duration::from_secs(2);
         config.wal.segment_bytes = 256 << 10;
         config.limits.apply.checkpoint_interval = Duration::from_millis(200);
         (self.adjust)(&mut config);
