@@ -147,6 +147,8 @@ impl Drop for Accepting {
 fn bind(address: &ListenAddress, purpose: &str, flag: &str) -> Result<TcpListener, Failure> {
     let bound = TcpListener::bind(address.as_str()).and_then(|listener| {
         listener.set_nonblocking(true)?;
+        // As many may wait as the system allows, not 128: the clients of a member that was lost come all at once.
+        socket2::SockRef::from(&listener).listen(i32::MAX)?;
         Ok(listener)
     });
     bound.map_err(|error| {
