@@ -4,6 +4,7 @@
 //! figures depend on the machine and on its other load; the ratios, and above all those of CPU, carry over.
 
 mod etcd;
+mod fleet;
 mod kv;
 mod leases;
 mod load;
@@ -92,6 +93,8 @@ enum Part {
     Million,
     /// Registering, and being seen.
     Registry,
+    /// A million instances, and a member lost with thousands of clients. Takes some 8 GiB, and 11,000 open files.
+    Fleet,
     /// Picking an endpoint, in every language.
     Picks,
     /// Locks, in every language.
@@ -143,6 +146,12 @@ async fn main() -> Result<()> {
     if wanted(Part::Memory) {
         memory_of_clients(&programs, &ours).await?;
     }
+    if wanted(Part::Fleet) {
+        drop((ours, theirs));
+        let binary = arguments.quorate.as_deref().context("--quorate")?;
+        fleet::without_its_member(binary).await?;
+        fleet::on_one_server(binary).await?;
+    }
     Ok(())
 }
 
@@ -175,6 +184,7 @@ async fn three(arguments: &Arguments) -> Result<()> {
     if plan.only.is_some() {
         return Ok(());
     }
+    registrations(arguments, &ours, &theirs).await?;
     println!(
         "\nThe leader is killed: until the first write elsewhere, median and longest of {}:",
         plan.turns

@@ -30,7 +30,7 @@ fn service(number: u64) -> String {
 }
 
 /// An address for each number up to some 100 million; all on loopback.
-fn address(number: u64) -> String {
+pub(crate) fn address(number: u64) -> String {
     format!(
         "127.{}.{}.{}:{}",
         (number >> 16) % 250,
@@ -148,44 +148,29 @@ pub(crate) async fn propagation(side: &Side, times: u64) -> Result<Measure> {
     let provider = Client::builder().endpoints([side.address()]).build()?;
     let consumer = Client::builder().endpoints([side.address()]).build()?;
     provider.connected().await?;
-    let (seen, mut arrivals) = mpsc::channel(64);
-    let mut events = consumer.watch_service("propagation")?;
-    tokio::spawn(async move {
-        while let Some(event) = events.next().await {
-            if let ServiceEvent::Changed { added, .. } = event {
-                for instance in added {
-                    if seen
-                        .send((instance.id.clone(), Instant::now()))
-                        .await
-                        .is_err()
-                    {
-                        return;
-                    }
-                }
-            }
-        }
-    });
-    // The subscription must stand before the first registration is timed.
-    consumer.discover("propagation").await?;
-    let arrivals = &mut arrivals;
-    let mut kept = Vec::new();
-    let mut latencies = Vec::new();
+    // A service for each: what follows a change at once is held back for a moment, on purpose.
+    let mut watches = Vec::new();
+    for _ in 0..times {
+        let service = format!("propagation-{}", fastrand::u64(..));
+        consumer.discover(&service).await?;
+        let mut events = consumer.watch_service(&service)?;
+        events.next().await;
+        watches.push((service, events));
+    }
+    let (mut kept, mut latencies) = (Vec::new(), Vec::new());
     let cpu_before = side.cpu()?;
-    for number in 0..times {
-        let address = address(number);
+    for (service, events) in &mut watches {
         let start = Instant::now();
         kept.push(
             provider
-                .register(Registration::new("propagation", &address))
+                .register(Registration::new(&*service, address(0)))
                 .await?,
         );
-        loop {
-            let (id, at) = arrivals.recv().await.context("the watch has ended")?;
-            if id == address {
-                latencies.push(at - start);
-                break;
-            }
-        }
+        while !matches!(
+            events.next().await.context("the watch has ended")?,
+            ServiceEvent::Changed { .. }
+        ) {}
+        latencies.push(start.elapsed());
     }
     let measured = sequence(&latencies, side.cpu()? - cpu_before);
     provider.close().await;
