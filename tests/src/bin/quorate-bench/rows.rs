@@ -155,6 +155,9 @@ pub(crate) fn print(name: &str, ours: &Measure, theirs: &Measure) {
             measure.cpu_per_10k()
         )
     };
+    if theirs.operations == 0 {
+        return println!("{name:<36} {}   no answers", side(ours));
+    }
     println!(
         "{name:<36} {}   {}   {:>5.2}x {:>5.2}x",
         side(ours),
