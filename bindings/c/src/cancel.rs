@@ -231,9 +231,9 @@ fn block_for<T>(
     at_most: Option<Duration>,
     cancel: Option<&Cancel>,
 ) -> Result<T, Error> {
-    let runtime = runtime::handle()?;
+    let runtime = runtime::hold()?;
     let Some(cancel) = cancel else {
-        return wait(&runtime, future, at_most, || false);
+        return wait(runtime.handle(), future, at_most, || false);
     };
     let either = async {
         tokio::select! {
@@ -242,5 +242,5 @@ fn block_for<T>(
             done = future => done,
         }
     };
-    wait(&runtime, either, at_most, || false)
+    wait(runtime.handle(), either, at_most, || false)
 }

@@ -9,7 +9,7 @@ use parking_lot::Mutex;
 use quorate::{Client, Error};
 use quorate_bridge::Runtimes;
 use quorate_bridge::fork::{MAX_DEPTH, depth};
-use tokio::runtime::Handle;
+use tokio::runtime::{Handle, Runtime};
 
 use crate::error::plain;
 
@@ -28,6 +28,11 @@ const LAST_MOMENT: Duration = Duration::from_millis(100);
 /// The runtime of this process.
 pub(crate) fn handle() -> Result<Handle, Error> {
     RUNTIMES.handle()
+}
+
+/// The same, for a thread that blocks on it.
+pub(crate) fn hold() -> Result<Arc<Runtime>, Error> {
+    RUNTIMES.hold()
 }
 
 /// The runtime of this process, made if need be.

@@ -79,7 +79,7 @@ fn close(clients: Vec<Client>) {
         return;
     }
     // Without a runtime the process ends already, and they were closed.
-    let Ok(runtime) = RUNTIMES.handle() else {
+    let Ok(runtime) = RUNTIMES.hold() else {
         return;
     };
     runtime.block_on(async {

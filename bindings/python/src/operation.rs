@@ -94,10 +94,10 @@ impl Operation {
     /// Blocks until it is done; signals are handled meanwhile.
     fn wait(&self, py: Python<'_>) -> PyResult<Py<PyAny>> {
         let work = self.take()?;
-        let runtime = runtime::handle()?;
+        let runtime = runtime::hold()?;
         let mut signal = None;
         let answer = py.detach(|| {
-            wait(&runtime, work, None, || {
+            wait(runtime.handle(), work, None, || {
                 Python::attach(|py| match py.check_signals() {
                     Ok(()) => false,
                     Err(error) => {

@@ -1,12 +1,13 @@
 //! The client's threads in this process, and their end.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join_all;
 use pyo3::prelude::*;
 use quorate::Client;
 use quorate_bridge::Runtimes;
-use tokio::runtime::Handle;
+use tokio::runtime::{Handle, Runtime};
 
 use crate::arguments::duration;
 use crate::client::Core;
@@ -21,6 +22,11 @@ const LAST_MOMENT: Duration = Duration::from_millis(100);
 /// The runtime of this process.
 pub(crate) fn handle() -> PyResult<Handle> {
     RUNTIMES.handle().map_err(|error| raise(&error))
+}
+
+/// The same, for a thread that blocks on it.
+pub(crate) fn hold() -> PyResult<Arc<Runtime>> {
+    RUNTIMES.hold().map_err(|error| raise(&error))
 }
 
 /// Lets [`close_all`] wait for the end of a client, also of one that nothing refers to any more.

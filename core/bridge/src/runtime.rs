@@ -1,6 +1,6 @@
 //! The threads the client works on: made at first use, stopped within a bound.
 
-use std::sync::OnceLock;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use parking_lot::Mutex;
@@ -25,7 +25,7 @@ pub struct Runtimes {
 enum State {
     #[default]
     Unused,
-    Running(Runtime, TaskTracker),
+    Running(Arc<Runtime>, TaskTracker),
     Stopped,
 }
 
@@ -44,6 +44,15 @@ impl Runtimes {
     /// [`ErrorCode::Closed`] after [`shut_down`](Self::shut_down); [`ErrorCode::Internal`] if
     /// the system gives no threads; [`ErrorCode::ResourceExhausted`] 16 forks deep.
     pub fn handle(&self) -> Result<Handle, Error> {
+        Ok(self.hold()?.handle().clone())
+    }
+
+    /// The same, for a thread of the host's that blocks on it: it is not shut down while it is held,
+    /// since a timer that is waited for then would panic.
+    ///
+    /// # Errors
+    /// As [`handle`](Self::handle).
+    pub fn hold(&self) -> Result<Arc<Runtime>, Error> {
         let mut state = self.state()?.lock();
         if let State::Unused = *state {
             let runtime = Builder::new_multi_thread()
@@ -57,10 +66,10 @@ impl Runtimes {
                         format!("cannot start the client's threads: {error}"),
                     )
                 })?;
-            *state = State::Running(runtime, TaskTracker::new());
+            *state = State::Running(Arc::new(runtime), TaskTracker::new());
         }
         match &*state {
-            State::Running(runtime, _) => Ok(runtime.handle().clone()),
+            State::Running(runtime, _) => Ok(Arc::clone(runtime)),
             State::Unused | State::Stopped => Err(Error::new(
                 ErrorCode::Closed,
                 "the process is exiting; no client can be used any more",
@@ -103,7 +112,11 @@ impl Runtimes {
         let Ok(state) = self.state() else { return };
         let state = std::mem::replace(&mut *state.lock(), State::Stopped);
         if let State::Running(runtime, _) = state {
-            runtime.shutdown_timeout(at_most);
+            match Arc::try_unwrap(runtime) {
+                Ok(runtime) => runtime.shutdown_timeout(at_most),
+                // Its threads end with the process, as the one that holds it does.
+                Err(held) => std::mem::forget(held),
+            }
         }
     }
 
@@ -120,7 +133,6 @@ impl Runtimes {
 
 #[cfg(test)]
 mod tests {
-    use std::sync::Arc;
     use std::sync::atomic::{AtomicBool, Ordering};
 
     use futures::FutureExt;
@@ -162,6 +174,20 @@ mod tests {
         handle.block_on(started.notified());
         runtimes.shut_down(Duration::from_secs(10));
         assert!(ended.load(Ordering::SeqCst));
+    }
+
+    #[test]
+    fn a_thread_that_blocks_while_the_process_ends_keeps_its_timers() {
+        let runtimes = Runtimes::new();
+        let held = runtimes.hold().unwrap();
+        runtimes.shut_down(Duration::from_secs(10));
+        let never = std::future::pending::<Result<(), Error>>();
+        let waited =
+            crate::wait::wait(held.handle(), never, Some(Duration::from_millis(5)), || {
+                false
+            });
+        assert_eq!(waited.unwrap_err().code(), ErrorCode::Timeout);
+        assert_eq!(runtimes.hold().unwrap_err().code(), ErrorCode::Closed);
     }
 
     #[test]
