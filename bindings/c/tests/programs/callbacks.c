@@ -17,6 +17,15 @@ struct program {
   bool left;
 };
 
+/* The revision of the next write. */
+static int64_t start_revision(quorate_client_t *client) {
+  quorate_put_result_t *put = NULL;
+  OK(quorate_put(client, TEXT("now"), TEXT(""), NULL, SOON, NULL, &put, &error));
+  int64_t next = put->revision + 1;
+  quorate_put_result_free(&put);
+  return next;
+}
+
 /* Writes a key for each service it hears of, reads it back, and watches it. */
 static void call_back_in(const quorate_event_t *event, void *user_data) {
   struct program *program = user_data;
@@ -28,13 +37,16 @@ static void call_back_in(const quorate_event_t *event, void *user_data) {
   if (event->kind == QUORATE_EVENT_SERVICE &&
       event->service->change == QUORATE_SERVICE_SNAPSHOT) {
     quorate_watch_t **watch = event->user_data;
-    OK(quorate_watch(program->client, TEXT("called"), NULL, program->queue, NULL, watch, &error));
+    /* From a revision: the server may have the write before it has the watch. */
+    quorate_watch_options_t now;
+    quorate_watch_options_init(&now, sizeof now);
+    now.start_revision = start_revision(program->client);
+    OK(quorate_watch(program->client, TEXT("called"), &now, program->queue, NULL, watch, &error));
     OK(quorate_put(program->client, TEXT("called"), TEXT("back"), NULL, SOON, NULL, NULL, &error));
     quorate_key_value_t *found = NULL;
     OK(quorate_get(program->client, TEXT("called"), 0, false, SOON, NULL, &found, &error));
     CHECK(strcmp(found->value, "back") == 0);
     quorate_key_value_free(&found);
-    /* The watch may have begun after the write. */
     OK(quorate_put(program->client, TEXT("called"), TEXT("more"), NULL, SOON, NULL, NULL, &error));
     quorate_lock_t *lock = NULL;
     OK(quorate_lock(program->client, "called", NULL, SOON, NULL, &lock, &error));
@@ -142,12 +154,9 @@ static void *read_events(void *argument) {
 static void many_readers(quorate_client_t *client) {
   struct shared shared = {.queue = open_queue()};
   CHECK(pthread_mutex_init(&shared.mutex, NULL) == 0);
-  quorate_put_result_t *now = NULL;
-  OK(quorate_put(client, TEXT("now"), TEXT(""), NULL, SOON, NULL, &now, &error));
   quorate_watch_options_t options;
   quorate_watch_options_init(&options, sizeof options);
-  options.start_revision = now->revision + 1;
-  quorate_put_result_free(&now);
+  options.start_revision = start_revision(client);
   quorate_watch_t *watches[WATCHES];
   for (int i = 0; i < WATCHES; i++) {
     OK(quorate_watch(client, TEXT("stress"), &options, shared.queue, &shared.seen[i], &watches[i],

@@ -178,7 +178,7 @@ static void watches(quorate_client_t *client) {
   CHECK(watch == NULL);
 
   /* More than may wait at a time: nothing is lost, and freeing it forgets what waits. */
-  OK(quorate_watch(client, TEXT("w/2"), NULL, queue, NULL, &watch, &error));
+  OK(quorate_watch(client, TEXT("w/2"), &options, queue, NULL, &watch, &error));
   quorate_put_result_t *last = NULL;
   OK(quorate_put(client, TEXT("w/2"), TEXT("x"), NULL, SOON, NULL, NULL, &error));
   quorate_event_t *event = next_event(queue);
