@@ -57,6 +57,8 @@ pub enum Reply {
     LeaseCheckpoint,
     /// To an Alarm: what it changed.
     Alarm(AlarmResponse),
+    /// To an Amendment: whether it was made.
+    Amended(bool),
 }
 
 /// What became of one command.
@@ -107,6 +109,7 @@ impl Writing<'_, '_> {
                 Reply::LeaseCheckpoint
             }
             Op::Alarm(request) => Reply::Alarm(self.alarm(&request)),
+            Op::Amend(amendment) => Reply::Amended(self.standing.catalog.amend(amendment)),
         })
     }
 

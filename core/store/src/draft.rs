@@ -8,6 +8,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use quorate_disk::Disk;
 use redb::{Durability, WriteTransaction};
 
+use crate::catalog::Catalog;
 use crate::error::{StoreFault, disk, io_fault};
 use crate::file::{OpenFile, Unfinished};
 use crate::revision::RowKey;
@@ -128,6 +129,7 @@ impl Draft {
             let mut meta = txn.open_table(META).map_err(disk("opening the tables"))?;
             standing.write(&mut meta)?;
             standing.write_alarms(&mut meta)?;
+            standing.catalog.write(&Catalog::default(), &mut meta)?;
             tables::write_received(&mut meta, received)?;
         }
         txn.commit().map_err(disk("finishing a file"))

@@ -50,7 +50,7 @@ pub(crate) fn hash_kv(
     })
 }
 
-/// Hashes all that replicas have in common: revisions, history and leases of one commit.
+/// Hashes all that replicas have in common: revisions, history, leases and documents of one commit.
 pub(crate) fn hash_state(shared: &Shared, view: &View) -> Result<u64, Stop> {
     let reader = Reader {
         state: &shared.state,
@@ -72,6 +72,10 @@ pub(crate) fn hash_state(shared: &Shared, view: &View) -> Result<u64, Stop> {
     }
     if !view.alarms.is_empty() {
         hasher.update(&view.alarms.encode());
+    }
+    for (name, content) in view.standing()?.catalog.portable().under("") {
+        hasher.update(name.as_bytes());
+        hasher.update(content);
     }
     hash_history(&mut hasher, shared, &reader, view.revision)?;
     Ok(hasher.digest())

@@ -17,6 +17,7 @@
 
 mod alarms;
 mod apply;
+mod catalog;
 mod changed_keys;
 mod clock;
 mod compare;
@@ -49,6 +50,7 @@ mod writing;
 mod properties;
 
 pub use apply::{AppliedMark, ApplyBatch, CommandWithTime, Outcome, Reply};
+pub use catalog::Catalog;
 pub use clock::{Clock, MonotonicClock};
 pub use defragment::Defragmentation;
 pub use error::{EtcdError, GrpcCode, StoreFault};

@@ -16,6 +16,7 @@ use redb::{Database, ReadableDatabase, ReadableTable};
 use tokio::sync::watch;
 
 use crate::apply::{AppliedMark, ApplyBatch, Outcome};
+use crate::catalog::Catalog;
 use crate::clock::{Clock, MonotonicClock};
 use crate::draft::{self, Draft};
 use crate::error::{EtcdError, Stop, StoreFault, disk, io_fault};
@@ -95,6 +96,7 @@ pub(crate) struct Shared {
     pub(crate) writer: Mutex<Writer>,
     pub(crate) fault: OnceLock<StoreFault>,
     pub(crate) hub: Hub,
+    pub(crate) catalog: watch::Sender<Catalog>,
     /// Compaction has deleted the rows up to this revision.
     pub(crate) compacted_rows: watch::Sender<i64>,
     /// While there are any, it deletes none.
@@ -182,6 +184,7 @@ impl Store {
                 compacted_rows: watch::Sender::new(standing.compacted_rows),
                 compaction_holds: Holds::default(),
                 stored_bytes: AtomicU64::new(stored_bytes),
+                catalog: watch::Sender::new(standing.catalog.clone()),
                 hub: Hub::new(standing.revision),
                 received: AtomicU64::new(received),
                 writer: Mutex::new(Writer::new(db, standing)),
@@ -297,10 +300,12 @@ impl Store {
         self.shared.received.load(Ordering::Acquire)
     }
 
-    /// Whether nothing was ever written: no revision, no lease.
+    /// Whether nothing was ever written: no revision, no lease, no document.
     #[must_use]
     pub fn is_pristine(&self) -> bool {
-        self.revision() == 1 && self.leases().ids().is_empty()
+        self.revision() == 1
+            && self.leases().ids().is_empty()
+            && self.shared.catalog.borrow().under("").next().is_none()
     }
 
     /// Begins a log behind what is stored, whatever log that came from: as if it had been [received](Self::install)
@@ -398,6 +403,12 @@ impl Store {
     #[must_use]
     pub fn compacted_revision(&self) -> i64 {
         self.shared.state.read().view.compacted
+    }
+
+    /// The catalog as it is applied here, now and from now on. Clone it rather than borrow it for long: the writer waits.
+    #[must_use]
+    pub fn catalog(&self) -> watch::Receiver<Catalog> {
+        self.shared.catalog.subscribe()
     }
 
     /// The alarms that are on, by member and kind.

@@ -6,6 +6,7 @@ use redb::{Database, ReadableDatabase, ReadableTable, TableDefinition};
 
 use crate::alarms::Alarms;
 use crate::apply::AppliedMark;
+use crate::catalog::Catalog;
 use crate::error::{StoreFault, disk};
 use crate::file::OpenFile;
 use crate::revision::RowKey;
@@ -50,6 +51,8 @@ pub(crate) struct Standing {
     pub(crate) mark: AppliedMark,
     /// In a row of their own.
     pub(crate) alarms: Alarms,
+    /// In rows of its own.
+    pub(crate) catalog: Catalog,
 }
 
 impl Default for Standing {
@@ -61,6 +64,7 @@ impl Default for Standing {
             proposed_at_ms: 0,
             mark: AppliedMark::default(),
             alarms: Alarms::default(),
+            catalog: Catalog::default(),
         }
     }
 }
@@ -91,6 +95,7 @@ impl Standing {
                 raft_state: row.to_vec(),
             },
             alarms: Alarms::default(),
+            catalog: Catalog::default(),
         })
     }
 
@@ -103,6 +108,7 @@ impl Standing {
         if let Some(alarms) = get(ALARMS)? {
             standing.alarms = Alarms::decode(alarms.value())?;
         }
+        standing.catalog = Catalog::read(meta)?;
         Ok(standing)
     }
 
@@ -116,7 +122,7 @@ impl Standing {
         Ok(())
     }
 
-    /// Writes the row, without the alarms; part of the caller's transaction.
+    /// Writes the row, without alarms and catalog; part of the caller's transaction.
     pub(crate) fn write(
         &self,
         meta: &mut redb::Table<'_, &'static str, &'static [u8]>,

@@ -22,7 +22,13 @@ pub(crate) fn command(command: &Command, max_ops: usize) -> Result<(), EtcdError
         Some(Op::DeleteRange(request)) => delete_range(request),
         Some(Op::Txn(request)) => txn(request, max_ops),
         Some(Op::LeaseGrant(request)) => lease_grant(request),
-        Some(Op::Compact(_) | Op::LeaseRevoke(_) | Op::LeaseCheckpoint(_) | Op::Alarm(_)) => Ok(()),
+        Some(
+            Op::Compact(_)
+            | Op::LeaseRevoke(_)
+            | Op::LeaseCheckpoint(_)
+            | Op::Alarm(_)
+            | Op::Amend(_),
+        ) => Ok(()),
     }
 }
 

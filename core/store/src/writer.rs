@@ -115,6 +115,12 @@ impl Writer {
         if writing.standing.alarms != self.standing.alarms {
             writing.standing.write_alarms(&mut meta)?;
         }
+        if writing.standing.catalog.version() != self.standing.catalog.version() {
+            writing
+                .standing
+                .catalog
+                .write(&self.standing.catalog, &mut meta)?;
+        }
         if writing.standing.compacted != self.standing.compacted {
             self.compaction_cursor = None;
         }
@@ -133,6 +139,9 @@ impl Writer {
         // The old view is dropped after the lock: freeing it may take redb's own locks.
         let old = std::mem::replace(&mut shared.state.write().view, view);
         drop(old);
+        if shared.catalog.borrow().version() != self.standing.catalog.version() {
+            shared.catalog.send_replace(self.standing.catalog.clone());
+        }
         Ok(())
     }
 
@@ -151,6 +160,7 @@ impl Writer {
         let standing = Standing {
             mark,
             alarms: Alarms::default(),
+            catalog: self.standing.catalog.portable(),
             ..self.standing.clone()
         };
         let mut txn = begin(&self.db, Durability::Immediate)?;
@@ -159,6 +169,7 @@ impl Writer {
             let mut meta = txn.open_table(META).map_err(disk("opening the tables"))?;
             standing.write(&mut meta)?;
             standing.write_alarms(&mut meta)?;
+            standing.catalog.write(&self.standing.catalog, &mut meta)?;
             tables::write_received(&mut meta, standing.mark.index)?;
         }
         txn.commit().map_err(disk("beginning a log"))?;

@@ -4,6 +4,7 @@ use quorate_proto::snapshot::Head;
 use quorate_proto::snapshot::part::Part as Kind;
 
 use crate::apply::AppliedMark;
+use crate::catalog::Catalog;
 use crate::draft::Draft;
 use crate::error::StoreFault;
 use crate::revision::Revision;
@@ -66,6 +67,7 @@ impl Filling {
                 raft_state: place.raft_state,
             },
             alarms: place.alarms.into_iter().collect(),
+            catalog: Catalog::new(place.catalog_version, head.catalog),
         };
         self.draft.finish(&standing, place.index)?;
         Ok(Filled {

@@ -32,7 +32,7 @@ pub(crate) use source::{CompactionHold, Receiver};
 /// What a snapshot begins with.
 const MAGIC: &[u8; 8] = b"quorsnap";
 /// The newest format this version reads, and the one it writes.
-const FORMAT: u32 = 1;
+const FORMAT: u32 = 2;
 /// What is before the checksum is a multiple of it.
 const BLOCK: usize = 512;
 /// The length of the checksum.

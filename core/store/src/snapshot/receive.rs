@@ -81,6 +81,7 @@ impl Store {
             let compacted_rows = standing.compacted_rows;
             shared.received.store(mark.index, Ordering::Release);
             shared.stored_bytes.store(stored_bytes, Ordering::Release);
+            shared.catalog.send_replace(standing.catalog.clone());
             // Whoever still reads it may go on.
             writer.db.abandon();
             let old_writer = std::mem::replace(writer, Writer::new(db, standing));

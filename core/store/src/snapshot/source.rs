@@ -244,10 +244,15 @@ fn beginning(view: &View, keys: u64, receiver: Receiver) -> Result<(u64, Vec<u8>
         proposed_at_ms: standing.proposed_at_ms,
         keys,
         written_by: concat!("quorate ", env!("CARGO_PKG_VERSION")).to_owned(),
+        catalog: match receiver {
+            Receiver::Member => standing.catalog.documents(),
+            Receiver::File => standing.catalog.portable().documents(),
+        },
         place: is_for_member.then(|| Place {
             index: standing.mark.index,
             raft_state: standing.mark.raft_state,
             alarms: standing.alarms.list(),
+            catalog_version: standing.catalog.version(),
         }),
     };
     append(&mut first, Kind::Head(head));
