@@ -8,6 +8,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
             "etcd/lock.proto",
             "etcd/election.proto",
             "quorate/registry.proto",
+            "quorate/admin.proto",
             "quorate/calls.proto",
             "quorate/peer.proto",
             "quorate/log.proto",

@@ -215,7 +215,7 @@ fn refuse_idle_founder(role: Role) -> Result<(), String> {
         return Ok(());
     }
     Err(
-        "it is empty, and a member that founds a cluster votes; leave --role out, or name a cluster with --join"
+        "it is empty, and a member that founds a cluster votes; leave --role out, have voter among --roles, or name a cluster with --join"
             .to_owned(),
     )
 }

@@ -8,6 +8,7 @@
 //! - `voters`: what a number of voters risks;
 //! - `serve`: a server from start to drained: listeners, runtimes, background tasks;
 //! - `compaction_schedule`: when history is compacted by itself;
+//! - `documents`: what the registry keeps in the consistent plane;
 //! - `doors`: one module per front door, etcd's and our own;
 //! - `pulse`: noticing that this process stood still;
 //! - `logging`, `failure`: what a person or a program is told, and the exit code.
@@ -18,6 +19,7 @@ mod cli;
 mod compaction_schedule;
 mod config;
 mod data_dir;
+mod documents;
 mod doors;
 mod failure;
 mod logging;

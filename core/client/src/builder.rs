@@ -36,6 +36,7 @@ pub(crate) struct Options {
     pub(crate) static_instances: HashMap<String, Vec<Instance>>,
     pub(crate) request_timeout: Duration,
     pub(crate) connect_timeout: Duration,
+    pub(crate) majority: bool,
     /// How instances are picked.
     pub(crate) balancer: BalancerConfig,
     /// What this program calls itself: in the servers' logs and in `user-agent`.
@@ -49,6 +50,7 @@ impl Default for Builder {
                 endpoints: Vec::new(),
                 namespace: DEFAULT_NAMESPACE.to_owned(),
                 cache_dir: None,
+                majority: false,
                 static_instances: HashMap::new(),
                 request_timeout: Self::REQUEST_TIMEOUT,
                 connect_timeout: Self::CONNECT_TIMEOUT,
@@ -68,7 +70,8 @@ impl Builder {
     pub const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 
     /// The servers, as `host:port` or `http://host:port`; all of one cluster, in any order.
-    /// Without any: `127.0.0.1:2379`.
+    /// Without any: `127.0.0.1:2379`. A client that registers or discovers learns of the other session nodes, if
+    /// the address it was given is one that the server advertises.
     pub fn endpoints<I, S>(mut self, endpoints: I) -> Self
     where
         I: IntoIterator<Item = S>,
@@ -100,6 +103,13 @@ impl Builder {
         self.options
             .static_instances
             .insert(service.into(), instances);
+        self
+    }
+
+    /// Whether a registration, or a change of one, returns only when most replicas of its service have it. It then
+    /// fails while they are down. Default: no, when the first has.
+    pub fn majority(mut self, majority: bool) -> Self {
+        self.options.majority = majority;
         self
     }
 

@@ -118,7 +118,7 @@ impl Client {
     /// # Errors
     /// [`ErrorCode::Unavailable`] or [`ErrorCode::Timeout`] if none answers in time.
     pub async fn connected(&self) -> Result<(), Error> {
-        let attempt = |connection: &Connection, time| {
+        let attempt = |connection: Arc<Connection>, time| {
             let mut maintenance = MaintenanceClient::new(connection.channel());
             async move { maintenance.status(timed(StatusRequest {}, time)).await }
         };

@@ -139,7 +139,7 @@ impl Client {
     /// [`ErrorCode::Unavailable`], [`ErrorCode::Timeout`].
     pub async fn lease_time_to_live(&self, id: i64) -> Result<Option<LeaseInfo>, Error> {
         let request = LeaseTimeToLiveRequest { id, keys: true };
-        let attempt = |connection: &Connection, time| {
+        let attempt = |connection: Arc<Connection>, time| {
             let mut client = LeaseClient::new(connection.channel());
             async move { client.lease_time_to_live(timed(request, time)).await }
         };
@@ -202,7 +202,7 @@ pub(crate) async fn grant(inner: &Arc<Inner>, ttl: Duration) -> Result<Lease, Er
             .calls
             .call(operation, Repeat::Safe, |connection, time| {
                 tries += 1;
-                connection.send(&request, time)
+                async move { connection.send(&request, time).await }
             });
         match granted.await {
             Ok(answer) => {

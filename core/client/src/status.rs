@@ -61,11 +61,11 @@ impl Client {
     /// Asks every server at once how it is; each has the request timeout to answer. In the order of
     /// the client's endpoints.
     pub async fn server_status(&self) -> Vec<ServerStatus> {
-        let asked = self.inner.calls.servers().each();
+        let asked = self.inner.calls.servers().each().into_iter();
         let answers = asked.map(|(address, channel)| async move {
             ServerStatus {
-                address: address.to_owned(),
-                result: self.status_of(address, channel).await,
+                result: self.status_of(&address, channel).await,
+                address,
             }
         });
         join_all(answers).await

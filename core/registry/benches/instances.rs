@@ -122,6 +122,7 @@ fn register_all(numbers: std::ops::Range<usize>, services: usize) -> v1::Session
                 ttl_ms: 3_600_000,
                 ..Default::default()
             }),
+            ..Default::default()
         })
     }))
 }

@@ -1,6 +1,8 @@
-//! Why an instance is there, or is not: what this node knows of it, for people.
+//! Why an instance is there, or is not: what its replicas know of it, for people.
 
 use quorate_proto::v1;
+use quorate_proto::v1::registry_answer::Body as Answer;
+use quorate_proto::v1::registry_request::Body as Question;
 use quorate_types::{Error, ErrorCode, ServiceKey};
 
 use crate::plane::Plane;
@@ -12,7 +14,32 @@ const MOST: usize = 100;
 
 impl Plane {
     /// What happened to an instance in one service, or in each of a namespace that knows it.
-    pub(crate) fn explain(
+    pub(crate) async fn explain(
+        &self,
+        request: &v1::ExplainRequest,
+    ) -> Result<v1::ExplainResponse, Error> {
+        let mut all = self.explain_here(request)?;
+        for answer in self.gather(Question::Explain(request.clone())).await? {
+            if let Answer::Explain(theirs) = answer {
+                all.complete &= theirs.complete;
+                all.stories.extend(theirs.stories);
+            }
+        }
+        // Of each service, that of the replica that remembers most.
+        all.stories.sort_by_key(|story| {
+            (
+                story.service.clone().map(|key| key.name),
+                std::cmp::Reverse(story.events.len()),
+            )
+        });
+        all.stories
+            .dedup_by(|one, other| one.service == other.service);
+        all.stories.truncate(MOST);
+        Ok(all)
+    }
+
+    /// The same of the slots that this node keeps.
+    pub(crate) fn explain_here(
         &self,
         request: &v1::ExplainRequest,
     ) -> Result<v1::ExplainResponse, Error> {
@@ -35,14 +62,14 @@ impl Plane {
         let stories = keys.iter().filter_map(|key| self.story(key, &request.id));
         Ok(v1::ExplainResponse {
             stories: stories.take(MOST).collect(),
-            complete: self.is_complete(),
+            complete: self.slots.filling().is_empty(),
         })
     }
 
     fn story(&self, key: &ServiceKey, id: &str) -> Option<v1::InstanceStory> {
         let now = self.lease.now();
         let slot = self.slots.lock(key);
-        let service = slot.get(key)?;
+        let service = slot.get(key).filter(|_| slot.is_kept())?;
         let instance = service.get(id.as_bytes());
         let events = service.events_of(id);
         if instance.is_none() && events.is_empty() {

@@ -34,7 +34,7 @@ pub(crate) struct Stamp {
     pub(crate) revision: u64,
     pub(crate) removed: bool,
     /// Two records with all else equal cannot be, but if they were, all would choose the same.
-    hash: u64,
+    pub(crate) hash: u64,
 }
 
 // === impl Fact ===
@@ -44,6 +44,14 @@ impl Fact {
         match self {
             Self::Instance { record, .. } => record.id(),
             Self::Removal(tombstone) => tombstone.id.as_bytes(),
+        }
+    }
+
+    /// The node that keeps the instance, if it is there.
+    pub(crate) fn keeper(&self) -> Option<u64> {
+        match self {
+            Self::Instance { keeper, .. } => Some(keeper.run.member),
+            Self::Removal(_) => None,
         }
     }
 

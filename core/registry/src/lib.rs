@@ -1,4 +1,4 @@
-//! The available plane: live instances, their health, and push. All in memory, on every node.
+//! The available plane: live instances, their health, and push. All in memory, divided among nodes.
 //!
 //! No I/O, no timers, no runtime: the server brings requests in, calls [`Registry::sweep`] as
 //! often as it asks, and carries out what [`Session::next`], [`ServiceWatch::next`] and
@@ -12,11 +12,11 @@
 //! - `push`: what they are sent, encoded once for all; `pace`: how often;
 //! - `plane`: the state all share, and the changes to it;
 //! - `session`: a client process across its connections; `watch`: one service without a session;
-//! - `explain`: why an instance is there, or is not;
+//! - `explain`: why an instance is there, or is not; `listing`: which services there are;
 //! - `warm_up`: how long absence means nothing after a start;
 //! - `sweep`, `lease_clock`: what time does, and what it must not do while this server stalls;
 //! - `preservation`: how much silence takes at a time;
-//! - `replication`: one registry on many nodes;
+//! - `placement`: which nodes keep which slot; `replication`: one registry on many nodes;
 //! - `registry`: the front of it all.
 //!
 //! ```
@@ -24,13 +24,14 @@
 //! use quorate_proto::v1;
 //! use quorate_registry::{Registry, RegistryOptions, SystemClock};
 //!
+//! # #[tokio::main(flavor = "current_thread")] async fn main() -> Result<(), quorate_types::Error> {
 //! let registry = Registry::new(RegistryOptions::new(1, 1, 1), Arc::new(SystemClock::new()));
 //! let service = Some(v1::ServiceKey { name: "web".into(), ..Default::default() });
 //! let instance = Some(v1::Instance { address: "10.0.0.1:80".into(), ..Default::default() });
-//! registry.register(v1::RegisterRequest { service: service.clone(), instance })?;
-//! let snapshot = registry.discover(&v1::DiscoverRequest { service })?.snapshot;
+//! registry.register(v1::RegisterRequest { service: service.clone(), instance, majority: false }).await?;
+//! let snapshot = registry.discover(&v1::DiscoverRequest { service }).await?.snapshot;
 //! assert_eq!(snapshot.unwrap().instances[0].address, "10.0.0.1:80");
-//! # Ok::<(), quorate_types::Error>(())
+//! # Ok(()) }
 //! ```
 
 mod clock;
@@ -38,10 +39,12 @@ mod directory;
 mod explain;
 mod fact;
 mod lease_clock;
+mod listing;
 mod metrics;
 mod options;
 mod owner;
 mod pace;
+mod placement;
 mod plane;
 mod preservation;
 mod push;
@@ -62,7 +65,8 @@ mod watch;
 
 pub use clock::{Clock, SystemClock};
 pub use metrics::Metrics;
-pub use options::{EvictionBudget, Limits, RegistryOptions};
+pub use options::{EvictionBudget, Limits, NodeOptions, RegistryOptions};
+pub use placement::{DEFAULT_CAPACITY, MAX_CAPACITY, Planner, change_slots};
 pub use registry::Registry;
 pub use replication::Replicator;
 pub use session::{Session, SessionEnd};

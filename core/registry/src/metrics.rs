@@ -38,6 +38,16 @@ macro_rules! metrics {
 metrics! {
     /// Sessions now, attached or waiting to be resumed.
     sessions,
+    /// Of these, those with a connection.
+    sessions_connected,
+    /// Clients that were advised to go to another node.
+    sessions_sent_away,
+    /// Services followed at other nodes now.
+    mirrors,
+    /// Slots that this node began to keep, after its start.
+    slots_taken,
+    /// Slots that it let go of.
+    slots_left,
     /// Instances now.
     instances,
     /// Services in memory now, empty ones with subscribers or tombstones included.

@@ -13,8 +13,8 @@ pub struct RegistryOptions {
     /// Told to clients when they open a session.
     pub member_id: u64,
     /// How long after its start the registry does not trust absence, unless another node tells it
-    /// what there is: clients of the server that ran before are still coming back. `None` where
-    /// there cannot be any.
+    /// what there is: clients of the server that ran before are still coming back. It is prolonged
+    /// while they do. `None` where there cannot be any.
     pub warm_up: Option<Duration>,
     /// Whether this node has never run before. If that is true of all, the warm-up ends at once.
     pub first_run: bool,
@@ -28,8 +28,33 @@ pub struct RegistryOptions {
     pub push_interval: Duration,
     /// How many instances may go for their silence at a time; `None`: all.
     pub eviction_budget: Option<EvictionBudget>,
+    /// What this node is to the others.
+    pub node: NodeOptions,
     /// What is refused rather than held.
     pub limits: Limits,
+}
+
+/// What a node is in its cluster.
+#[derive(Clone, Debug)]
+pub struct NodeOptions {
+    /// Replicas of a slot are in different ones, where they can be.
+    pub zone: String,
+    /// Its share of the slots, relative to the others'; 0 if it is no data node.
+    pub capacity: u32,
+    /// Whether clients may open sessions here.
+    pub takes_sessions: bool,
+    /// Where clients reach it, as `host:port`. Without any, none are sent here.
+    pub addresses: Vec<String>,
+}
+
+impl NodeOptions {
+    pub(crate) fn session_addresses(&self) -> &[String] {
+        if self.takes_sessions {
+            &self.addresses
+        } else {
+            &[]
+        }
+    }
 }
 
 /// How much silence takes at a time, of each service and of all together, so that a broken network
@@ -62,6 +87,8 @@ pub struct Limits {
     pub services_per_namespace: usize,
     /// Sessions, attached or waiting to be resumed.
     pub sessions: usize,
+    /// Services followed at other nodes.
+    pub mirrors: usize,
     /// Open `WatchService` calls.
     pub watches: usize,
     /// Answers one session may leave unread; also the most commands in one message.
@@ -89,6 +116,12 @@ impl RegistryOptions {
             tombstone_retention: Duration::from_secs(600),
             push_interval: Duration::ZERO,
             eviction_budget: None,
+            node: NodeOptions {
+                zone: String::new(),
+                capacity: crate::DEFAULT_CAPACITY,
+                takes_sessions: true,
+                addresses: Vec::new(),
+            },
             limits: Limits::default(),
         }
     }
@@ -106,6 +139,7 @@ impl Default for Limits {
             subscriptions_per_session: 10_000,
             services_per_namespace: 100_000,
             sessions: 100_000,
+            mirrors: 200_000,
             watches: 100_000,
             queued_acks: 16_384,
             message_bytes: 1 << 20,

@@ -77,6 +77,11 @@ impl Owner {
         }
     }
 
+    /// The same, by its id.
+    pub(crate) fn other_node(&self) -> Option<u64> {
+        self.elsewhere().map(|keeper| keeper.run.member)
+    }
+
     /// The session here that wants the instance, whether or not it keeps it.
     pub(crate) fn session(&self) -> Option<Arc<SessionState>> {
         match self {

@@ -8,8 +8,8 @@ use std::collections::BTreeMap;
 use std::hash::{Hash, Hasher};
 use std::sync::Arc;
 
-use quorate_proto::v1;
-use quorate_types::{ContentHash, Instance, InstanceStatus, Ttl};
+use quorate_proto::{convert, v1};
+use quorate_types::{ContentHash, Error, Instance, InstanceStatus, Ttl};
 
 /// An immutable version of an instance.
 #[derive(Debug)]
@@ -27,6 +27,8 @@ pub(crate) struct Record {
 /// A validated instance on its way into a service: packed before any lock is taken.
 pub(crate) struct Draft {
     instance: Instance,
+    /// The revision that its client says it has elsewhere: it counts if nothing is known of the instance here.
+    pub(crate) resumes: Option<u64>,
     packed: Box<[u8]>,
 }
 
@@ -61,7 +63,31 @@ impl Record {
     }
 
     pub(crate) fn id(&self) -> &[u8] {
-        Fields(&self.packed).text()
+        packed_id(&self.packed)
+    }
+
+    /// For another node, which keeps it in the same form: nothing is unpacked, checked or hashed again.
+    pub(crate) fn to_peer(&self) -> v1::RegistryInstance {
+        v1::RegistryInstance {
+            packed: self.packed.to_vec(),
+            revision: self.revision,
+            hash: self.hash.value(),
+            ttl_ms: self.ttl.as_millis(),
+            weight: self.weight.into(),
+            status: v1::InstanceStatus::from(self.status).into(),
+            ..Default::default()
+        }
+    }
+
+    pub(crate) fn from_peer(wire: v1::RegistryInstance) -> Result<Self, Error> {
+        Ok(Self {
+            revision: wire.revision,
+            hash: ContentHash::from_value(wire.hash),
+            ttl: Ttl::from_millis(wire.ttl_ms)?,
+            weight: u16::try_from(wire.weight).unwrap_or(u16::MAX),
+            status: convert::status(wire.status)?,
+            packed: wire.packed.into(),
+        })
     }
 
     /// The instance, to be changed and registered again.
@@ -108,7 +134,11 @@ impl Draft {
     /// Packs a validated instance.
     pub(crate) fn new(instance: Instance) -> Self {
         let packed = pack(&instance);
-        Self { instance, packed }
+        Self {
+            instance,
+            resumes: None,
+            packed,
+        }
     }
 
     pub(crate) fn id(&self) -> &str {
@@ -162,6 +192,11 @@ impl Hash for ById {
     }
 }
 
+/// The id among a record's texts.
+pub(crate) fn packed_id(packed: &[u8]) -> &[u8] {
+    Fields(packed).text()
+}
+
 fn pack(instance: &Instance) -> Box<[u8]> {
     let address = if instance.address == instance.id {
         ""
@@ -199,7 +234,7 @@ fn varint_size(length: usize) -> usize {
 // === impl Fields ===
 
 impl<'a> Fields<'a> {
-    /// The next text; empty at the end, which only the metadata reaches.
+    /// The next text; empty at the end, which only the metadata reaches. Any bytes read as something.
     fn text(&mut self) -> &'a [u8] {
         let mut length = 0;
         let mut shift = 0;
@@ -207,11 +242,11 @@ impl<'a> Fields<'a> {
             self.0 = rest;
             length |= usize::from(byte & 0x7f) << shift;
             shift += 7;
-            if byte < 0x80 {
+            if byte < 0x80 || shift > 21 {
                 break;
             }
         }
-        let (text, rest) = self.0.split_at(length);
+        let (text, rest) = self.0.split_at(length.min(self.0.len()));
         self.0 = rest;
         text
     }

@@ -7,6 +7,7 @@ use std::time::Duration;
 use quorate_proto::convert;
 use quorate_proto::v1;
 use quorate_types::{Error, RemovalReason, ServiceKey};
+use tokio::sync::oneshot;
 
 use crate::clock::Clock;
 use crate::metrics::Metrics;
@@ -17,11 +18,6 @@ use crate::replication::Replicator;
 use crate::session::{Session, SessionEnd};
 use crate::view::Tombstone;
 use crate::watch::ServiceWatch;
-
-/// Services in one `ListServices` answer if the request does not say.
-const DEFAULT_PAGE: u32 = 1_000;
-/// Most services in one `ListServices` answer.
-const MAX_PAGE: u32 = 10_000;
 
 /// The available plane of one node. Cloning is cheap; all clones are the same registry.
 #[derive(Clone)]
@@ -44,30 +40,46 @@ impl Registry {
     ///
     /// # Errors
     /// `FailedPrecondition` if the first command is not Open, `InvalidArgument` for a bad client
-    /// id, `ResourceExhausted` if there are too many sessions, `Unavailable` while draining.
+    /// id, `ResourceExhausted` if there are too many sessions, `Unavailable` while draining, or if this is no
+    /// session node.
     pub fn open(&self, first: v1::SessionRequest) -> Result<Session, Error> {
         Session::open(&self.plane, first)
     }
 
-    /// Registers an instance that lives by its own heartbeats.
+    /// Registers an instance that lives by its own heartbeats; returns when a replica has it, or most of them.
     ///
     /// # Errors
-    /// `InvalidArgument`; `ResourceExhausted` if a limit is reached.
-    pub fn register(&self, request: v1::RegisterRequest) -> Result<v1::RegisterResponse, Error> {
+    /// `InvalidArgument`; `ResourceExhausted` if a limit is reached; `Unavailable` if they do not answer, though it
+    /// may reach them later.
+    pub async fn register(
+        &self,
+        request: v1::RegisterRequest,
+    ) -> Result<v1::RegisterResponse, Error> {
         let key = convert::service_key(request.service.as_ref())?;
         let instance = convert::instance(request.instance)?;
-        let Standing {
-            key,
-            record,
-            displaced,
-        } = self.plane.register(key, instance, None)?;
-        if let Some(session) = displaced {
-            let replaced = Tombstone::replaced(&record, self.plane.lease.moment());
-            self.plane.displace(&session, &key, replaced);
+        // The same again, at another node, is no change.
+        self.plane.learn_of(&key, &instance.id).await?;
+        let standing = self.plane.register(key, instance, 0, None)?;
+        let Standing { key, record, .. } = &standing;
+        if let Some(session) = &standing.displaced {
+            let replaced = Tombstone::replaced(record, self.plane.lease.moment());
+            self.plane.displace(session, key, replaced);
         }
+        let mut receipt = None;
+        self.plane.announce(&standing, request.majority, || {
+            let (sender, receiver) = oneshot::channel();
+            receipt = Some(receiver);
+            |outcome| drop(sender.send(outcome))
+        })?;
+        let revision = match receipt {
+            Some(receipt) => receipt
+                .await
+                .expect("this registry keeps it until it is answered")?,
+            None => record.revision(),
+        };
         Ok(v1::RegisterResponse {
             id: String::from_utf8_lossy(record.id()).into_owned(),
-            revision: record.revision(),
+            revision,
             ttl_ms: record.ttl().as_millis(),
         })
     }
@@ -76,11 +88,12 @@ impl Registry {
     ///
     /// # Errors
     /// `NotFound`: register again. `Conflict`: a session keeps it now.
-    pub fn heartbeat(
+    pub async fn heartbeat(
         &self,
         request: &v1::HeartbeatRequest,
     ) -> Result<v1::HeartbeatResponse, Error> {
         let key = convert::service_key(request.service.as_ref())?;
+        self.plane.learn_of(&key, &request.id).await?;
         let ttl_ms = self.plane.heartbeat(&key, &request.id)?;
         Ok(v1::HeartbeatResponse { ttl_ms })
     }
@@ -89,11 +102,12 @@ impl Registry {
     ///
     /// # Errors
     /// `InvalidArgument` if the service's name is wrong.
-    pub fn deregister(
+    pub async fn deregister(
         &self,
         request: &v1::DeregisterRequest,
     ) -> Result<v1::DeregisterResponse, Error> {
         let key = convert::service_key(request.service.as_ref())?;
+        self.plane.learn_of(&key, &request.id).await?;
         let id = request.id.as_bytes();
         let removed = self
             .plane
@@ -111,8 +125,12 @@ impl Registry {
     ///
     /// # Errors
     /// `InvalidArgument` if the service's name is wrong.
-    pub fn discover(&self, request: &v1::DiscoverRequest) -> Result<v1::DiscoverResponse, Error> {
+    pub async fn discover(
+        &self,
+        request: &v1::DiscoverRequest,
+    ) -> Result<v1::DiscoverResponse, Error> {
         let key = convert::service_key(request.service.as_ref())?;
+        self.plane.learn(&key).await?;
         Ok(v1::DiscoverResponse {
             snapshot: Some(self.plane.view(key).to_snapshot()),
         })
@@ -122,38 +140,22 @@ impl Registry {
     ///
     /// # Errors
     /// `InvalidArgument` if there is no id, or a name is wrong.
-    pub fn explain(&self, request: &v1::ExplainRequest) -> Result<v1::ExplainResponse, Error> {
-        self.plane.explain(request)
+    pub async fn explain(
+        &self,
+        request: &v1::ExplainRequest,
+    ) -> Result<v1::ExplainResponse, Error> {
+        self.plane.explain(request).await
     }
 
     /// One page of the services, in the order of their names.
     ///
     /// # Errors
     /// `InvalidArgument` if the namespace, or the name to start after, is wrong.
-    pub fn list_services(
+    pub async fn list_services(
         &self,
         request: &v1::ListServicesRequest,
     ) -> Result<v1::ListServicesResponse, Error> {
-        let any_name = |namespace| ServiceKey::new(namespace, "any");
-        let namespace = match request.namespace.as_str() {
-            "*" => None,
-            namespace => Some(any_name(namespace)?),
-        };
-        let after = match &request.after {
-            None => None,
-            after => Some(convert::service_key(after.as_ref())?),
-        };
-        let limit = match request.limit {
-            0 => DEFAULT_PAGE,
-            limit => limit.min(MAX_PAGE),
-        };
-        let (keys, more) = self.plane.slots.page(
-            namespace.as_ref().map(ServiceKey::namespace),
-            after.as_ref(),
-            limit as usize,
-        );
-        let services = keys.iter().map(|key| self.summary(key)).collect();
-        Ok(v1::ListServicesResponse { services, more })
+        self.plane.list(request).await
     }
 
     /// Follows one service without a session.
@@ -176,6 +178,37 @@ impl Registry {
     #[must_use]
     pub fn answer(&self, from: u64, request: v1::RegistryRequest) -> v1::RegistryAnswer {
         self.plane.answer(from, request)
+    }
+
+    /// Goes by a slot table that was agreed on, unless it knows a newer one. Until the first, all keep everything.
+    pub fn adopt(&self, table: v1::SlotTable) {
+        self.plane.adopt(table);
+    }
+
+    /// The table it goes by.
+    #[must_use]
+    pub fn table(&self) -> Arc<v1::SlotTable> {
+        self.plane.nodes.routes().table.clone()
+    }
+
+    /// This node and those it has a [`Replicator`] for, by id and without names: what a [`Planner`](crate::Planner) needs.
+    #[must_use]
+    pub fn members(&self) -> Vec<v1::NodeSighting> {
+        self.plane.sightings()
+    }
+
+    /// Whether this node leads a service's slot: it is the first of its replicas that answers. Across a partition two
+    /// may believe so.
+    #[must_use]
+    pub fn leads(&self, service: &ServiceKey) -> bool {
+        self.plane.nodes.routes().of(service.slot().number()).leader
+            == Some(self.plane.options.member_id)
+    }
+
+    /// What to tell a client before its session is refused, if this is no session node: where they are.
+    #[must_use]
+    pub fn referral(&self) -> Option<v1::SessionResponse> {
+        self.plane.referral()
     }
 
     /// Removes what has expired, and whatever else happens by the passing of time. Returns how
@@ -226,21 +259,6 @@ impl Registry {
     #[cfg(test)]
     pub(crate) fn deadlines(&self) -> usize {
         self.plane.deadlines.len()
-    }
-
-    fn summary(&self, key: &ServiceKey) -> v1::ServiceSummary {
-        let slot = self.plane.slots.lock(key);
-        let service = slot.get(key);
-        let count = |of: fn(&crate::service::Service) -> usize| {
-            service.map_or(0, |service| u32::try_from(of(service)).unwrap_or(u32::MAX))
-        };
-        v1::ServiceSummary {
-            service: Some(key.into()),
-            instances: count(|service| service.len()),
-            up: count(|service| service.up()),
-            subscribers: count(|service| service.subscriber_count()),
-            slot: key.slot().number().into(),
-        }
     }
 }
 

@@ -25,6 +25,11 @@ impl Revisions {
         above(last.unwrap_or_else(|last| last))
     }
 
+    /// The newest that was given or observed.
+    pub(crate) fn last(&self) -> u64 {
+        self.last.load(Ordering::Acquire)
+    }
+
     /// Another node has given this one: what happens here from now on comes after it, whatever the
     /// clocks say.
     pub(crate) fn observe(&self, revision: u64) {

@@ -1,9 +1,9 @@
 //! All services, divided into slots: each slot has a lock of its own, held only for as long as
 //! one service takes.
 //!
-//! Order of locks: a session's registrations, then a slot, then the directory or a mailbox.
+//! Order of locks: a session's registrations or what is known of nodes, then a slot, then anything else.
 
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 
 use parking_lot::{Mutex, MutexGuard};
@@ -12,13 +12,32 @@ use quorate_types::{Error, SLOTS, ServiceKey};
 use crate::directory::Directory;
 use crate::lease_clock::Moment;
 use crate::service::Service;
-use crate::subscription::Subscription;
+use crate::view::Freshness;
 
 /// The slots and the directory of what is in them.
 pub(crate) struct Slots {
     slots: Box<[Mutex<Slot>]>,
     directory: Mutex<Directory>,
     services_per_namespace: usize,
+    /// How the slots are held, once more: so that nobody has to lock them all to know.
+    overview: Mutex<Overview>,
+}
+
+struct Overview {
+    /// A bit for each.
+    whole: [u8; SLOTS as usize / 8],
+    filling: BTreeSet<u16>,
+}
+
+/// What this node has of a slot.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Holding {
+    /// Others keep it. Here is only what clients of this node registered, and mirrors.
+    Foreign,
+    /// It keeps it since then on the lease clock, and may not have heard of everything yet.
+    Filling { since: u64 },
+    /// Everything: absence means something.
+    Whole,
 }
 
 /// The services of one slot.
@@ -26,8 +45,8 @@ pub(crate) struct Slot {
     services: HashMap<Arc<ServiceKey>, Service>,
     /// No service that was ever forgotten had a later change: new ones start here.
     floor: u64,
-    /// Whether clients of the server's last run may still be missing.
-    pub(crate) warming: bool,
+    number: u16,
+    holding: Holding,
 }
 
 // === impl Slots ===
@@ -35,18 +54,49 @@ pub(crate) struct Slot {
 impl Slots {
     /// Empty slots, whose services' versions start above `floor`.
     pub(crate) fn new(floor: u64, warming: bool, services_per_namespace: usize) -> Self {
-        let slot = || {
+        let slot = |number| {
             Mutex::new(Slot {
                 services: HashMap::new(),
                 floor,
-                warming,
+                number,
+                holding: if warming {
+                    Holding::Filling { since: 0 }
+                } else {
+                    Holding::Whole
+                },
             })
         };
         Self {
-            slots: (0..SLOTS).map(|_| slot()).collect(),
+            slots: (0..SLOTS).map(slot).collect(),
             directory: Mutex::default(),
             services_per_namespace,
+            overview: Mutex::new(Overview {
+                whole: [if warming { 0 } else { u8::MAX }; _],
+                filling: (0..SLOTS).filter(|_| warming).collect(),
+            }),
         }
+    }
+
+    pub(crate) fn hold(&self, slot: &mut Slot, holding: Holding) {
+        slot.holding = holding;
+        let mut overview = self.overview.lock();
+        let (byte, bit) = (usize::from(slot.number / 8), 1 << (slot.number % 8));
+        overview.whole[byte] &= !bit;
+        overview.filling.remove(&slot.number);
+        match holding {
+            Holding::Foreign => {}
+            Holding::Filling { .. } => drop(overview.filling.insert(slot.number)),
+            Holding::Whole => overview.whole[byte] |= bit,
+        }
+    }
+
+    /// A bit for each slot, set if it is whole.
+    pub(crate) fn whole(&self) -> Vec<u8> {
+        self.overview.lock().whole.to_vec()
+    }
+
+    pub(crate) fn filling(&self) -> Vec<u16> {
+        self.overview.lock().filling.iter().copied().collect()
     }
 
     /// The slot of a service.
@@ -150,17 +200,30 @@ impl Slot {
         self.floor
     }
 
-    /// From now on absence means something. Everyone who was told otherwise gets a snapshot:
-    /// returns whom to wake, and for those who come back every version is a newer one.
-    pub(crate) fn end_warm_up(&mut self, moment: Moment) -> Vec<Arc<Vec<Arc<Subscription>>>> {
-        self.warming = false;
+    /// For those who come back to a service that is not here, every version is a newer one from now on.
+    pub(crate) fn raise_floor(&mut self, moment: Moment) {
         self.floor = (self.floor + 1).max(moment.unix.as_micros() as u64);
-        self.services
-            .values_mut()
-            .map(|service| {
-                service.restart_history(moment);
-                service.subscribers()
-            })
-            .collect()
+    }
+
+    pub(crate) fn holding(&self) -> Holding {
+        self.holding
+    }
+
+    pub(crate) fn is_kept(&self) -> bool {
+        self.holding != Holding::Foreign
+    }
+
+    pub(crate) fn is_whole(&self) -> bool {
+        self.holding == Holding::Whole
+    }
+
+    /// How well a service is known; `now` on the lease clock.
+    pub(crate) fn freshness(&self, key: &ServiceKey, now: u64) -> Freshness {
+        let mirror = self.get(key).and_then(|service| service.mirror.as_ref());
+        Freshness {
+            complete: self.is_whole() || mirror.is_some_and(|mirror| mirror.complete),
+            mirror_age: (!self.is_kept())
+                .then(|| now.saturating_sub(mirror.map_or(0, |mirror| mirror.confirmed))),
+        }
     }
 }

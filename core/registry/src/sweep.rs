@@ -7,6 +7,8 @@
 
 use std::cmp::Ordering;
 use std::collections::BinaryHeap;
+use std::sync::atomic::AtomicU64;
+use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
@@ -23,6 +25,9 @@ use crate::session::SessionState;
 /// others arrives meanwhile, and how soon a stall is noticed. In milliseconds.
 const MAX_WAIT: u64 = 500;
 
+/// The shortest time between two looks at other nodes, in milliseconds.
+const LOOK_AROUND: u64 = 250;
+
 /// Removals, or looks at a deadline, per call.
 const BUDGET: usize = 1_024;
 
@@ -34,6 +39,8 @@ const HORIZON: u64 = 60_000;
 #[derive(Default)]
 pub(crate) struct Deadlines {
     heap: Mutex<BinaryHeap<Deadline>>,
+    /// When that was done last, in units of [`LOOK_AROUND`].
+    looked_around: AtomicU64,
 }
 
 /// What a deadline is for.
@@ -45,6 +52,8 @@ pub(crate) enum Due {
     Pushes(Arc<ServiceKey>),
     /// What stays there in spite of its silence.
     Suspects(Arc<ServiceKey>),
+    /// A service that is followed at another node.
+    Mirror(Arc<ServiceKey>),
     /// Another node may be silent.
     Run(Weak<Run>),
 }
@@ -114,7 +123,7 @@ impl Plane {
     /// Does what is due and returns how long to wait before the next call.
     pub(crate) fn sweep(&self) -> Duration {
         let now = self.lease.now();
-        let warmed_up = self.sweep_warm_up(now);
+        self.look_around(now);
         let mut budget = BUDGET;
         while budget > 0 {
             let Some(Deadline { at, due }) = self.deadlines.take_due(now) else {
@@ -129,6 +138,7 @@ impl Plane {
                 Due::Tombstones(key) => self.trim_tombstones(&key, now),
                 Due::Pushes(key) => self.forget_pushes(&key),
                 Due::Suspects(key) => self.count_suspects(&key, now),
+                Due::Mirror(key) => self.tend_mirror(&key, at, now),
                 Due::Run(run) => match run.upgrade() {
                     Some(run) => self.expire_run(run, now, budget),
                     None => 1,
@@ -137,7 +147,7 @@ impl Plane {
             budget = budget.saturating_sub(done);
         }
         let late = self.catch_up(BUDGET).unwrap_or(MAX_WAIT);
-        let wait = if budget == 0 || !warmed_up {
+        let wait = if budget == 0 {
             0
         } else {
             let next = self.deadlines.next().unwrap_or(u64::MAX);
@@ -145,6 +155,17 @@ impl Plane {
         };
         self.lease.promise(wait);
         Duration::from_millis(wait)
+    }
+
+    /// What has no deadline of its own; not with every call, of which there may be a thousand a second.
+    fn look_around(&self, now: u64) {
+        let beat = now / LOOK_AROUND;
+        if self.deadlines.looked_around.swap(beat, Relaxed) != beat {
+            self.sweep_nodes(now);
+            self.sweep_receipts(now);
+            self.sweep_warm_up(now);
+            self.spread_sessions();
+        }
     }
 
     fn expire_lease(&self, key: &Arc<ServiceKey>, id: &[u8], at: u64, now: u64) -> usize {

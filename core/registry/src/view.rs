@@ -19,6 +19,8 @@ pub(crate) struct Tombstone {
     /// The claim it ends, and the node that made that: see [`Stamp`](crate::fact::Stamp).
     pub(crate) claim: u64,
     pub(crate) member: u64,
+    /// That node did not say so: another one has not heard it for too long.
+    pub(crate) presumed: bool,
     /// On the lease clock, for forgetting it in time.
     pub(crate) made: u64,
     /// Unix time, for people.
@@ -42,8 +44,16 @@ pub(crate) struct View {
     pub(crate) from: Option<u64>,
     pub(crate) instances: Vec<Arc<Record>>,
     pub(crate) removed: Vec<Tombstone>,
+    pub(crate) freshness: Freshness,
+}
+
+/// How well this node knows a service.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Freshness {
     /// Whether absence means anything.
     pub(crate) complete: bool,
+    /// If it is no replica: how many milliseconds ago it compared with one.
+    pub(crate) mirror_age: Option<u64>,
 }
 
 // === impl Tombstone ===
@@ -59,6 +69,7 @@ impl Tombstone {
             // It merges with nothing.
             claim: 0,
             member: 0,
+            presumed: false,
             made: moment.lease,
             at: moment.unix,
         }
@@ -122,8 +133,16 @@ impl View {
             version: Some(self.position.into()),
             instances: self.instances.iter().map(|r| r.to_wire()).collect(),
             removed: self.removed.iter().map(Into::into).collect(),
-            complete: self.complete,
-            absent_reason: if self.complete {
+            complete: self.freshness.complete,
+            source: match self.freshness.mirror_age {
+                Some(_) => v1::ViewSource::Mirror.into(),
+                None => v1::ViewSource::Replica.into(),
+            },
+            age_ms: self
+                .freshness
+                .mirror_age
+                .map_or(0, |age| u32::try_from(age).unwrap_or(u32::MAX)),
+            absent_reason: if self.freshness.complete {
                 v1::RemovalReason::SessionLost.into()
             } else {
                 v1::RemovalReason::Unspecified.into()

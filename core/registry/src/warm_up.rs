@@ -1,125 +1,142 @@
-//! After a start, absence means nothing until this node has heard what there is: from another one
-//! that knows, or, if there is none, until clients of its last run had time to come back.
+//! In a slot that this node has just begun to keep, absence means nothing until it has heard what there is: from another
+//! one that knows, or, if there is none, from the clients, once they have had their time and no more are coming.
 
-use std::collections::BTreeMap;
-use std::time::Duration;
-
-use quorate_types::SLOTS;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use crate::plane::{Plane, publish};
+use crate::service::What;
+use crate::slots::Holding;
 
-/// Slots per call when the warm-up ends.
-const SLOTS_PER_CALL: u16 = 64;
+/// The warm-up of slots that come to a node which needed none at its start, in milliseconds.
+const USUAL: u64 = 15_000;
+/// While clients still come back, it lasts up to so many times as long.
+const PROLONGED: u64 = 20;
 
-/// How far the warm-up has come.
 pub(crate) struct WarmUp {
-    /// On the lease clock; `None` when it is over.
-    ends: Option<u64>,
-    next_slot: u16,
-    /// The node that tells this one what there is.
-    teller: Option<u64>,
-    /// The other nodes, and whether they are known to run for the first time.
-    others: BTreeMap<u64, bool>,
+    /// This node has never run before, nor heard of one that has.
+    is_new: AtomicBool,
+    /// Until when more clients are expected back, on the lease clock.
+    refills_until: AtomicU64,
 }
-
-// === impl WarmUp ===
 
 impl WarmUp {
-    pub(crate) fn new(duration: Option<Duration>) -> Self {
+    pub(crate) fn new(is_new: bool) -> Self {
         Self {
-            ends: duration.map(|duration| duration.as_millis() as u64),
-            next_slot: 0,
-            teller: None,
-            others: BTreeMap::new(),
+            is_new: is_new.into(),
+            refills_until: AtomicU64::new(0),
         }
+    }
+
+    pub(crate) fn is_new(&self) -> bool {
+        self.is_new.load(Ordering::Relaxed)
     }
 }
 
-// === impl Plane ===
-
 impl Plane {
-    /// Whether absence means something everywhere.
-    pub(crate) fn is_complete(&self) -> bool {
-        self.warm_up.lock().ends.is_none()
+    /// In milliseconds.
+    fn warm_up_time(&self) -> u64 {
+        self.options
+            .warm_up
+            .map_or(USUAL, |time| time.as_millis() as u64)
     }
 
-    /// There is another node: this one is not complete before it has heard it.
-    pub(crate) fn expect(&self, member: u64) {
-        self.warm_up.lock().others.entry(member).or_insert(false);
+    /// A client is back with an instance that no node knows: others may be behind it.
+    pub(crate) fn prolong_warm_up(&self, now: u64) {
+        self.warm_up
+            .refills_until
+            .store(now + self.warm_up_time() / 3, Ordering::Relaxed);
     }
 
-    pub(crate) fn expect_no_more(&self, member: u64) {
-        self.warm_up.lock().others.remove(&member);
+    pub(crate) fn is_refilling(&self) -> bool {
+        self.lease.now() < self.warm_up.refills_until.load(Ordering::Relaxed)
     }
 
-    /// Another node has answered. Where all run for the first time there is nothing to wait for.
-    pub(crate) fn met(&self, member: u64, first_run: bool) {
-        let mut warm_up = self.warm_up.lock();
-        warm_up.others.insert(member, first_run);
-        let is_all_new = self.options.first_run && warm_up.others.values().all(|first| *first);
-        if warm_up.ends.is_some() && is_all_new {
-            warm_up.ends = Some(0);
-            drop(warm_up);
-            self.end_warm_up();
-        }
-    }
-
-    /// Whether this node still has to hear what there is, and nobody else tells it yet.
-    pub(crate) fn begin_catching_up(&self, teller: u64) -> bool {
-        let mut warm_up = self.warm_up.lock();
-        let begins = warm_up.ends.is_some() && warm_up.teller.is_none();
-        if begins {
-            warm_up.teller = Some(teller);
-        }
-        begins
-    }
-
-    /// It does not tell any more: another may.
-    pub(crate) fn stop_catching_up(&self, teller: u64) {
-        let mut warm_up = self.warm_up.lock();
-        warm_up.teller.take_if(|known| *known == teller);
-    }
-
-    /// This node knows what there is.
-    pub(crate) fn caught_up(&self, teller: u64) {
-        let mut warm_up = self.warm_up.lock();
-        if warm_up.ends.is_none() {
+    /// Where all run for the first time there is nothing to wait for.
+    pub(crate) fn skip_warm_up_if_all_are_new(&self) {
+        if !self.warm_up.is_new() {
             return;
         }
-        warm_up.ends = Some(0);
-        drop(warm_up);
-        tracing::info!(
-            from = format_args!("{teller:x}"),
-            instances = self.counters.instances.get(),
-            "heard from another node what there is"
-        );
-        self.end_warm_up();
+        let others = self.nodes.others();
+        let mut are_new = others
+            .values()
+            .map(|other| other.said.as_ref().map(|node| node.is_new));
+        if are_new.clone().any(|is_new| is_new == Some(false)) {
+            self.warm_up.is_new.store(false, Ordering::Relaxed);
+        } else if are_new.all(|is_new| is_new.is_some()) {
+            for slot in self.slots.filling() {
+                self.make_whole(slot, false);
+            }
+        }
     }
 
-    fn end_warm_up(&self) {
-        while !self.sweep_warm_up(self.lease.now()) {}
+    /// From now on absence means something in a slot. Whoever was told otherwise gets a snapshot.
+    pub(crate) fn make_whole(&self, number: u16, was_fetched: bool) {
+        let moment = self.lease.moment();
+        let mut slot = self.slots.lock_number(number);
+        let Holding::Filling { since } = slot.holding() else {
+            return;
+        };
+        self.slots.hold(&mut slot, Holding::Whole);
+        self.warm_up.is_new.store(false, Ordering::Relaxed);
+        slot.raise_floor(moment);
+        let what = if was_fetched && since > 0 {
+            What::SlotTaken
+        } else {
+            What::Complete
+        };
+        let (mut subscribers, mut idle) = (Vec::new(), Vec::new());
+        for service in slot.services_mut() {
+            service.timeline.add(moment.unix, "", what);
+            if !self.end_mirror(service) {
+                service.restart_history(moment);
+                subscribers.push(service.subscribers());
+            }
+            idle.extend(service.is_idle().then(|| service.key().clone()));
+        }
+        for key in idle {
+            self.counters
+                .services
+                .subtract(u64::from(self.slots.reap(&mut slot, &key)));
+        }
+        drop(slot);
+        publish(subscribers);
+        self.learnt.notify_waiters();
     }
 
-    /// Returns false while there are slots left to tell that the warm-up has ended.
-    pub(crate) fn sweep_warm_up(&self, now: u64) -> bool {
-        let mut warm_up = self.warm_up.lock();
-        if warm_up.ends.is_none_or(|ends| ends > now) {
-            return true;
+    /// Ends the warm-up of the slots that have waited long enough.
+    pub(crate) fn sweep_warm_up(&self, now: u64) {
+        let filling = self.slots.filling();
+        if filling.is_empty() {
+            return;
         }
-        let first = warm_up.next_slot;
-        let end = SLOTS.min(first + SLOTS_PER_CALL);
-        for number in first..end {
-            let subscribers = self
-                .slots
-                .lock_number(number)
-                .end_warm_up(self.lease.moment());
-            publish(subscribers);
+        let others = self
+            .nodes
+            .others()
+            .into_values()
+            .filter(|other| !other.is_down);
+        let are_coming = self.is_refilling()
+            || others
+                .filter_map(|other| other.said)
+                .any(|node| node.is_refilling);
+        let time = self.warm_up_time() * if are_coming { PROLONGED } else { 1 };
+        let (routes, mut slots) = (self.nodes.routes(), 0);
+        for number in filling {
+            let route = routes.of(number);
+            let holding = self.slots.lock_number(number).holding();
+            // Who stands in may be the one that is cut off, and never knows.
+            if matches!(holding, Holding::Filling { since } if since + time <= now)
+                && !route.is_whole_elsewhere
+                && !route.has_stand_in
+            {
+                self.make_whole(number, false);
+                slots += 1;
+            }
         }
-        warm_up.next_slot = end;
-        if end == SLOTS {
-            warm_up.ends = None;
-            tracing::info!("the warm-up has ended: views are complete from now on");
+        if slots > 0 {
+            tracing::info!(
+                slots,
+                "the warm-up has ended: views are complete from now on"
+            );
         }
-        end == SLOTS
     }
 }

@@ -360,6 +360,12 @@ impl ContentHash {
         self.0 = self.0.wrapping_sub(instance.hash());
     }
 
+    /// Reads what [`value`](Self::value) gives.
+    #[must_use]
+    pub const fn from_value(value: u64) -> Self {
+        Self(value)
+    }
+
     /// As the wire carries it.
     #[must_use]
     pub const fn value(self) -> u64 {

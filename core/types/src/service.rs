@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use serde::{Deserialize, Serialize};
+use serde::Serialize;
 use xxhash_rust::xxh3::xxh3_64;
 
 use crate::error::{Error, ErrorCode};
@@ -30,7 +30,7 @@ impl Slot {
 
 /// A namespace and a service name, both checked: 1 to 255 bytes of letters, digits, `.`, `_`, `-`,
 /// `:`, `/`, `@` or `+`, starting with a letter, a digit or `_`.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize)]
 pub struct ServiceKey {
     namespace: Box<str>,
     name: Box<str>,
@@ -70,11 +70,12 @@ impl ServiceKey {
     /// XXH3-64 of `namespace NUL name`: the same on every node and in every version.
     #[must_use]
     pub fn stable_hash(&self) -> u64 {
-        let mut bytes = Vec::with_capacity(self.namespace.len() + self.name.len() + 1);
-        bytes.extend_from_slice(self.namespace.as_bytes());
-        bytes.push(0);
-        bytes.extend_from_slice(self.name.as_bytes());
-        xxh3_64(&bytes)
+        let mut bytes = [0; 2 * MAX_NAME + 1];
+        let (namespace, name) = (self.namespace.as_bytes(), self.name.as_bytes());
+        let length = namespace.len() + 1 + name.len();
+        bytes[..namespace.len()].copy_from_slice(namespace);
+        bytes[namespace.len() + 1..length].copy_from_slice(name);
+        xxh3_64(&bytes[..length])
     }
 
     /// The slot: its [`stable_hash`](Self::stable_hash) modulo [`SLOTS`].

@@ -4,12 +4,13 @@
 //! Nothing here has a default: absence is how the layers know what to take from the next.
 
 use std::net::SocketAddr;
+use std::num::NonZeroU16;
 use std::path::PathBuf;
 
 use clap::{Args, Command};
 use serde::Deserialize;
 
-use super::cluster::{InitialClusterState, InitialMember, PeerUrl, Role};
+use super::cluster::{Duty, InitialClusterState, InitialMember, PeerUrl, Role};
 use super::discovery::Fallback;
 use super::retention::CompactionMode;
 use super::values::{ByteSize, ListenAddress, LogFormat, LogLevel, Origin, Percent, Period};
@@ -91,10 +92,35 @@ settings! {
           help_heading = "Cluster", hide_env_values = true)]
     join: Vec<PeerUrl>,
 
-    /// What this member is in the cluster it joins [default: voter]
+    /// What this member is to consensus in the cluster it joins; a proxy if --roles lacks voter [default: voter]
     #[arg(long, env = "QUORATE_ROLE", value_name = "ROLE", value_enum,
           help_heading = "Cluster", hide_env_values = true)]
     role: Role,
+
+    /// What this member does, separated by commas [default: all; session for a proxy]
+    #[arg(long, env = "QUORATE_ROLES", value_name = "ROLE", value_enum, value_delimiter = ',',
+          help_heading = "Cluster", hide_env_values = true)]
+    roles: Vec<Duty>,
+
+    /// Where this member runs: the replicas of a slot are spread over zones [default: none]
+    #[arg(long, env = "QUORATE_ZONE", value_name = "NAME",
+          help_heading = "Cluster", hide_env_values = true)]
+    zone: String,
+
+    /// This data node's share of the slots, relative to the others', 1 to 1000 [default: 100]
+    #[arg(long, env = "QUORATE_CAPACITY", value_name = "N",
+          help_heading = "Cluster", hide_env_values = true)]
+    capacity: u32,
+
+    /// Slots that are handed over at a time, of 1024. Counts on the member that leads [default: 128]
+    #[arg(long, env = "QUORATE_SLOT_MOVES", value_name = "N",
+          help_heading = "Limits", hide_env_values = true)]
+    slot_moves: NonZeroU16,
+
+    /// How long a data node may be down before others take its slots. Counts on the member that leads [default: 60s]
+    #[arg(long, env = "QUORATE_DATA_NODE_PATIENCE", value_name = "TIME",
+          help_heading = "Timing", hide_env_values = true)]
+    data_node_patience: Period,
 
     /// Give learners a vote once they have caught up, without waiting for 'quorate member promote'. Counts on the
     /// member that leads: set it on all [default: false]
@@ -189,8 +215,8 @@ settings! {
           help_heading = "Timing", hide_env_values = true)]
     corruption_check_interval: Period,
 
-    /// After a restart, how long absence of an instance means nothing at most; another member that knows what there
-    /// is ends it at once [default: 15s]
+    /// After a restart, how long absence of an instance means nothing; longer while clients are still coming back.
+    /// Another member that knows what there is ends it at once [default: 15s]
     #[arg(long, env = "QUORATE_REGISTRY_WARM_UP", value_name = "TIME",
           help_heading = "Timing", hide_env_values = true)]
     registry_warm_up: Period,

@@ -46,6 +46,24 @@ pub(crate) enum Role {
     ReadOnlyProxy,
 }
 
+/// One of `--roles`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) enum Duty {
+    /// It has a vote, or may get one
+    Voter,
+    /// It keeps a share of the registry's slots
+    Data,
+    /// Clients keep their sessions at it
+    Session,
+}
+
+impl Role {
+    pub(crate) fn may_vote(self) -> bool {
+        matches!(self, Self::Voter | Self::Learner)
+    }
+}
+
 impl PeerUrl {
     /// The address in it, `HOST:PORT`.
     pub(crate) fn address(&self) -> &str {

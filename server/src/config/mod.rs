@@ -8,15 +8,15 @@ mod file;
 mod retention;
 mod values;
 
-use std::num::NonZeroUsize;
+use std::num::{NonZeroU16, NonZeroUsize};
 use std::path::PathBuf;
 use std::time::Duration;
 
 use quorate_raft::Timing;
-use quorate_registry::EvictionBudget;
+use quorate_registry::{DEFAULT_CAPACITY, EvictionBudget, MAX_CAPACITY};
 
 pub(crate) use arguments::ServeArguments;
-pub(crate) use cluster::{InitialClusterState, InitialMember, PeerUrl, Role};
+pub(crate) use cluster::{Duty, InitialClusterState, InitialMember, PeerUrl, Role};
 pub(crate) use discovery::{SrvDiscovery, TokenDiscovery};
 pub(crate) use etcd::{EtcdRequest, help as etcd_help};
 pub(crate) use retention::Retention;
@@ -48,6 +48,12 @@ pub(crate) struct Config {
     /// Members of the cluster to join; empty: none.
     pub(crate) join: Vec<PeerUrl>,
     pub(crate) role: Role,
+    /// `None`: as `role` suggests.
+    pub(crate) duties: Option<Vec<Duty>>,
+    pub(crate) zone: String,
+    pub(crate) capacity: u32,
+    pub(crate) slot_moves: NonZeroU16,
+    pub(crate) data_node_patience: Duration,
     /// Whether it promotes learners by itself while it leads.
     pub(crate) auto_promote: bool,
     pub(crate) lease_reads: bool,
@@ -125,7 +131,19 @@ impl Config {
                 .initial_cluster_token
                 .unwrap_or_else(|| "quorate-cluster".to_owned()),
             join: settings.join.unwrap_or_default(),
-            role: settings.role.unwrap_or_default(),
+            role: settings.role.unwrap_or(match &settings.roles {
+                Some(duties) if !duties.contains(&Duty::Voter) => Role::Proxy,
+                _ => Role::Voter,
+            }),
+            duties: settings.roles,
+            zone: settings.zone.unwrap_or_default(),
+            capacity: settings.capacity.unwrap_or(DEFAULT_CAPACITY),
+            slot_moves: settings
+                .slot_moves
+                .unwrap_or(const { NonZeroU16::new(128).unwrap() }),
+            data_node_patience: settings
+                .data_node_patience
+                .map_or(Duration::from_secs(60), |period| period.0),
             auto_promote: settings.auto_promote.unwrap_or_default(),
             lease_reads: settings.lease_reads.unwrap_or_default(),
             force_new_cluster: settings.force_new_cluster,
@@ -175,6 +193,13 @@ impl Config {
         Ok(config)
     }
 
+    pub(crate) fn has_duty(&self, duty: Duty) -> bool {
+        match &self.duties {
+            Some(duties) => duties.contains(&duty),
+            None => duty == Duty::Session || self.role.may_vote(),
+        }
+    }
+
     /// What no single value shows: settings that parse but cannot work.
     fn check(&self) -> Result<(), String> {
         let at_least_one = [
@@ -189,6 +214,18 @@ impl Config {
         ];
         if let Some((name, _)) = at_least_one.iter().find(|(_, value)| *value == 0) {
             return Err(format!("'{name}' must be at least one"));
+        }
+        if self.has_duty(Duty::Voter) != self.role.may_vote() {
+            return Err(
+                "'role' and 'roles' differ in whether this member may vote; leave one out"
+                    .to_owned(),
+            );
+        }
+        if !(1..=MAX_CAPACITY).contains(&self.capacity) {
+            return Err(format!("'capacity' must be from 1 to {MAX_CAPACITY}"));
+        }
+        if self.zone.len() > 128 {
+            return Err("'zone' must have at most 128 bytes".to_owned());
         }
         let ways = [
             ("'join'", !self.join.is_empty()),

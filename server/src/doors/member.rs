@@ -14,10 +14,10 @@ use quorate_proto::etcdserverpb::{
     PutResponse, RangeRequest, RangeResponse, ResponseHeader, TxnRequest, TxnResponse,
 };
 use quorate_proto::log::command::Op;
-use quorate_proto::log::{Command, LeaseGrant, LeaseRevoke};
+use quorate_proto::log::{Amendment, Command, LeaseGrant, LeaseRevoke};
 use quorate_proto::v1::{HashAnswer, Refusal, RefusalReason};
 use quorate_raft::{MemberChange, Node, PeerAnswer, Peers, Reply, Suffrage, Timing};
-use quorate_store::Store;
+use quorate_store::{Catalog, Store};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use tonic::Status;
@@ -178,6 +178,19 @@ impl Member {
             .into_iter()
             .map(|answer| answer.map(drop).map_err(status::unanswered))
             .collect()
+    }
+
+    /// The catalog as it is applied here.
+    pub(crate) fn catalog(&self) -> Catalog {
+        self.0.store.catalog().borrow().clone()
+    }
+
+    /// Changes the catalog; `false` if somebody else was first.
+    pub(crate) async fn amend(&self, amendment: Amendment) -> Result<bool, Status> {
+        match self.propose(Op::Amend(amendment)).await? {
+            Reply::Amended(done) => Ok(done),
+            other => Err(mismatch(&other)),
+        }
     }
 
     /// Changes who is in the cluster, or who leads it.

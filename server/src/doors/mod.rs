@@ -3,12 +3,13 @@
 //! - `etcd_*`: etcd v3's services, on [`member`], this node's log and state;
 //! - `calls`: the small ones of those calls, many in one message;
 //! - `registry`: quorate.v1, on the available plane; `http`: the same in JSON;
-//! - `operations`: metrics and health, for monitoring;
+//! - `operations`: metrics and health, for monitoring; `admin`: what operators decide about the registry;
 //! - `peer`, `health`: for the other members, and for load balancers;
 //! - `lease_time`: how long leases have left, which only the leader knows;
 //! - `status`: every error's way to a client; `away`: what takes long; `queue`, `key_events`: what locks and elections
 //!   stand on.
 
+mod admin;
 mod away;
 mod calls;
 mod etcd_auth;
@@ -63,8 +64,9 @@ pub(crate) fn registry(registry: &Registry, origins: &Origins, routes: Routes) -
     http::add(registry, origins, routes)
 }
 
-/// Adds what monitoring asks for to a listener's.
+/// Adds what monitoring and operators ask for to a listener's.
 pub(crate) fn operations(member: &Member, registry: &Registry, routes: Routes) -> Routes {
+    let routes = routes.add_service(admin::service(member.clone(), registry.clone()));
     let router = operations::router(member, registry);
     routes.into_axum_router().merge(router).into()
 }

@@ -50,42 +50,42 @@ impl v1::registry_server::Registry for RegistryDoor {
         &self,
         request: Request<v1::RegisterRequest>,
     ) -> Result<Response<v1::RegisterResponse>, Status> {
-        answer(self.registry.register(request.into_inner()))
+        answer(self.registry.register(request.into_inner()).await)
     }
 
     async fn deregister(
         &self,
         request: Request<v1::DeregisterRequest>,
     ) -> Result<Response<v1::DeregisterResponse>, Status> {
-        answer(self.registry.deregister(request.get_ref()))
+        answer(self.registry.deregister(request.get_ref()).await)
     }
 
     async fn heartbeat(
         &self,
         request: Request<v1::HeartbeatRequest>,
     ) -> Result<Response<v1::HeartbeatResponse>, Status> {
-        answer(self.registry.heartbeat(request.get_ref()))
+        answer(self.registry.heartbeat(request.get_ref()).await)
     }
 
     async fn discover(
         &self,
         request: Request<v1::DiscoverRequest>,
     ) -> Result<Response<v1::DiscoverResponse>, Status> {
-        answer(self.registry.discover(request.get_ref()))
+        answer(self.registry.discover(request.get_ref()).await)
     }
 
     async fn list_services(
         &self,
         request: Request<v1::ListServicesRequest>,
     ) -> Result<Response<v1::ListServicesResponse>, Status> {
-        answer(self.registry.list_services(request.get_ref()))
+        answer(self.registry.list_services(request.get_ref()).await)
     }
 
     async fn explain(
         &self,
         request: Request<v1::ExplainRequest>,
     ) -> Result<Response<v1::ExplainResponse>, Status> {
-        answer(self.registry.explain(request.get_ref()))
+        answer(self.registry.explain(request.get_ref()).await)
     }
 
     type WatchServiceStream = BoxStream<'static, Result<v1::WatchServiceResponse, Status>>;
@@ -132,7 +132,13 @@ async fn converse(
     let Some(first) = first? else {
         return Ok(stream::empty().boxed());
     };
-    let session = Arc::new(registry.open(first).map_err(refused)?);
+    let session = match registry.open(first) {
+        Ok(session) => Arc::new(session),
+        Err(error) => {
+            let referral = registry.referral().into_iter().map(Ok);
+            return Ok(stream::iter(referral.chain([Err(refused(error))])).boxed());
+        }
+    };
     let listener = tokio::spawn(listen(session.clone(), requests));
     let conversation = Conversation {
         session,
@@ -173,7 +179,7 @@ fn answer<T>(result: Result<T, Error>) -> Result<Response<T>, Status> {
     result.map(Response::new).map_err(refused)
 }
 
-fn refused(error: Error) -> Status {
+pub(super) fn refused(error: Error) -> Status {
     status::from_code(error.code(), error.message())
 }
 

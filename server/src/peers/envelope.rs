@@ -4,7 +4,7 @@
 use quorate_proto::v1::Envelope;
 
 /// The protocol this version speaks between members.
-const PROTOCOL: u32 = 2;
+const PROTOCOL: u32 = 3;
 
 /// A member, as it signs its messages.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -21,6 +21,7 @@ mod rebuild;
 mod registry_replicators;
 mod registry_sweeper;
 mod signals;
+mod slot_keeper;
 mod space_keeper;
 mod state;
 
@@ -29,7 +30,7 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use quorate_raft::{Peers, Suffrage};
-use quorate_registry::{Registry, RegistryOptions, SystemClock};
+use quorate_registry::{NodeOptions, Planner, Registry, RegistryOptions, SystemClock};
 use sd_notify::NotifyState;
 use tokio::runtime::Handle;
 use tokio::task::JoinSet;
@@ -43,7 +44,7 @@ use self::listen::{Addresses, Listeners};
 use self::ready_file::{Ready, ReadyFile};
 use self::signals::StopSignals;
 use crate::bootstrap::{self, InitialCluster, joining};
-use crate::config::{self, Config, InitialClusterState, Role};
+use crate::config::{self, Config, Duty, InitialClusterState, Role};
 use crate::data_dir::{DataDir, Identity, Origin};
 use crate::doors::member::{Member, MemberOptions};
 use crate::doors::{self, Origins};
@@ -148,10 +149,19 @@ impl Server {
         let member = Member::new(node, store, peers, options, stopping.clone());
         let is_alone = matches!(&member.node().status().members[..], [_]);
         let registry = Registry::new(
-            registry_options(config, data_dir, is_alone),
+            registry_options(config, member.options(), data_dir, is_alone),
             Arc::new(SystemClock::new()),
         );
         let mut keepers = JoinSet::new();
+        keepers.spawn(registry_replicators::replicate(
+            member.clone(),
+            registry.clone(),
+        ));
+        // Before any client is answered.
+        slot_keeper::hand_over(&member.catalog(), &registry);
+        keepers.spawn(slot_keeper::follow(member.clone(), registry.clone()));
+        let planner = Planner::new(config.slot_moves, config.data_node_patience);
+        keepers.spawn(slot_keeper::plan(member.clone(), registry.clone(), planner));
         keepers.spawn(lease_keeper::keep(member.clone()));
         keepers.spawn(registry_sweeper::sweep(registry.clone()));
         keepers.spawn(members_watcher::watch(member.clone()));
@@ -160,10 +170,6 @@ impl Server {
             let comparing = agreement_keeper::compare_members(member.clone(), interval);
             keepers.spawn(comparing);
         }
-        keepers.spawn(registry_replicators::replicate(
-            member.clone(),
-            registry.clone(),
-        ));
         if let Some(retention) = config.auto_compaction {
             keepers.spawn(compactor::compact(member.clone(), retention));
         }
@@ -345,7 +351,12 @@ fn peer_urls(config: &Config, addresses: &Addresses) -> Vec<String> {
     urls.map(ToString::to_string).collect()
 }
 
-fn registry_options(config: &Config, data_dir: &DataDir, is_alone: bool) -> RegistryOptions {
+fn registry_options(
+    config: &Config,
+    member: &MemberOptions,
+    data_dir: &DataDir,
+    is_alone: bool,
+) -> RegistryOptions {
     let identity = data_dir.identity();
     let epoch = SystemTime::now()
         .duration_since(UNIX_EPOCH)
@@ -356,6 +367,24 @@ fn registry_options(config: &Config, data_dir: &DataDir, is_alone: bool) -> Regi
     // Alone on a fresh directory, there is nobody to come back.
     let is_needed = !(is_alone && options.first_run);
     options.warm_up = (is_needed && !warm_up.is_zero()).then_some(warm_up);
+    // Clients that are sent here write keys here, too.
+    let urls = member.client_urls.iter().filter(|_| !member.read_only);
+    let addresses = urls.map(|url| url.trim_start_matches("http://").trim_end_matches('/'));
+    let is_reachable = |address: &&str| {
+        !address
+            .parse()
+            .is_ok_and(|address: std::net::SocketAddr| address.ip().is_unspecified())
+    };
+    options.node = NodeOptions {
+        zone: config.zone.clone(),
+        capacity: if config.has_duty(Duty::Data) {
+            config.capacity
+        } else {
+            0
+        },
+        takes_sessions: config.has_duty(Duty::Session),
+        addresses: addresses.filter(is_reachable).map(str::to_owned).collect(),
+    };
     options.push_interval = config.push_interval;
     options.eviction_budget = config.eviction_budget;
     options

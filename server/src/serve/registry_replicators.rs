@@ -14,10 +14,11 @@ use crate::doors::member::Member;
 /// How long a member may take to answer.
 const ANSWER_WITHIN: Duration = Duration::from_secs(5);
 
-/// Tells every other member, until this future is dropped.
-pub(super) async fn replicate(member: Member, registry: Registry) {
+/// Tells every other member, from this call on and until its future is dropped.
+pub(super) fn replicate(member: Member, registry: Registry) -> impl Future<Output = ()> {
     let mut told: HashMap<u64, AbortOnDropHandle<()>> = HashMap::new();
-    loop {
+    let node = member.node().clone();
+    let mut meet = move || {
         let status = member.node().status();
         let others = status.members.iter().map(|other| other.id);
         let others: HashSet<u64> = others.filter(|id| *id != status.member_id).collect();
@@ -28,7 +29,14 @@ pub(super) async fn replicate(member: Member, registry: Registry) {
                 AbortOnDropHandle::new(tokio::spawn(telling))
             });
         }
-        member.node().members_change(status.members_since).await;
+        status.members_since
+    };
+    let mut since = meet();
+    async move {
+        loop {
+            node.members_change(since).await;
+            since = meet();
+        }
     }
 }
 

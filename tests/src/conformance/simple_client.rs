@@ -43,7 +43,11 @@ impl SimpleCall {
                     ..Instance::default()
                 };
                 let instance = Some(instance);
-                let request = RegisterRequest { service, instance };
+                let request = RegisterRequest {
+                    service,
+                    instance,
+                    ..Default::default()
+                };
                 registry.register(request).await?;
             }
             Self::Deregister(_) => {

@@ -137,7 +137,7 @@ impl Client {
                 limit: PAGE,
                 after: after.take(),
             };
-            let attempt = |connection: &Connection, time| {
+            let attempt = |connection: Arc<Connection>, time| {
                 let channel = connection.channel();
                 let request = timed(request.clone(), time);
                 async move {

@@ -89,8 +89,8 @@ impl Calls {
         repeat: Repeat,
         request: &R,
     ) -> Result<R::Answer, Error> {
-        self.call(operation, repeat, |connection, time| {
-            connection.send(request, time)
+        self.call(operation, repeat, |connection, time| async move {
+            connection.send(request, time).await
         })
         .await
     }
@@ -101,14 +101,14 @@ impl Calls {
     /// # Errors
     /// What the server answered; [`ErrorCode::Unavailable`] or [`ErrorCode::Timeout`] if none did
     /// in time; [`ErrorCode::Closed`].
-    pub(crate) async fn call<'a, T, F, A>(
-        &'a self,
+    pub(crate) async fn call<T, F, A>(
+        &self,
         operation: Operation<'_>,
         repeat: Repeat,
         attempt: F,
     ) -> Result<T, Error>
     where
-        F: FnMut(&'a Connection, Duration) -> A,
+        F: FnMut(Arc<Connection>, Duration) -> A,
         A: Future<Output = Result<tonic::Response<T>, Status>>,
     {
         tokio::select! {
@@ -118,14 +118,14 @@ impl Calls {
         }
     }
 
-    async fn attempts<'a, T, F, A>(
-        &'a self,
+    async fn attempts<T, F, A>(
+        &self,
         operation: Operation<'_>,
         repeat: Repeat,
         mut attempt: F,
     ) -> Result<T, Error>
     where
-        F: FnMut(&'a Connection, Duration) -> A,
+        F: FnMut(Arc<Connection>, Duration) -> A,
         A: Future<Output = Result<tonic::Response<T>, Status>>,
     {
         let deadline = now() + self.timeout;
@@ -164,7 +164,7 @@ impl Calls {
                     .is_some_and(|until| until >= deadline);
             if !may_repeat(repeat, failure.reach) || too_late {
                 let writes = repeat == Repeat::IfNotTaken;
-                let address = self.servers.address(server);
+                let address = &self.servers.address(server);
                 let error = failure.into_error(operation, address, writes);
                 return Err(after_attempts(error, tries));
             }

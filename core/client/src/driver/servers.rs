@@ -1,9 +1,11 @@
 //! The servers as channels: lazily connected, one HTTP/2 connection each.
 
+use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
-use parking_lot::Mutex;
+use parking_lot::{Mutex, RwLock};
+use quorate_proto::v1;
 use quorate_types::{Error, ErrorCode};
 use tokio::sync::Notify;
 use tonic::transport::{Channel, Endpoint};
@@ -21,6 +23,9 @@ const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(6);
 /// A ping unanswered this long ends the connection.
 const KEEPALIVE_TIMEOUT: Duration = Duration::from_secs(3);
 
+/// Most servers that are learnt.
+const MOST_LEARNT: usize = 64;
+
 /// All servers of the cluster; cheap to clone.
 #[derive(Clone, Debug)]
 pub(crate) struct Servers {
@@ -30,7 +35,10 @@ pub(crate) struct Servers {
 #[derive(Debug)]
 struct Shared {
     set: Mutex<ServerSet>,
-    servers: Vec<Server>,
+    /// Those that the program gave, then those that were learnt. Locked before `set`.
+    servers: RwLock<Vec<Server>>,
+    given: usize,
+    options: Dialling,
     /// Wakes those who wait out a pause when somebody got an answer.
     recovered: Notify,
     counters: Arc<Counters>,
@@ -40,7 +48,14 @@ struct Shared {
 struct Server {
     address: String,
     endpoint: Endpoint,
-    connection: OnceLock<Connection>,
+    connection: OnceLock<Arc<Connection>>,
+}
+
+/// What connections need of the options.
+#[derive(Debug)]
+struct Dialling {
+    client_name: String,
+    connect_timeout: Duration,
 }
 
 impl Servers {
@@ -53,15 +68,21 @@ impl Servers {
         rng: fastrand::Rng,
         counters: Arc<Counters>,
     ) -> Result<Self, Error> {
+        let dialling = Dialling {
+            client_name: options.client_name.clone(),
+            connect_timeout: options.connect_timeout,
+        };
         let servers = options
             .endpoints
             .iter()
-            .map(|address| Server::new(address, options))
+            .map(|address| Server::new(address, &dialling))
             .collect::<Result<Vec<_>, _>>()?;
         Ok(Self {
             shared: Arc::new(Shared {
                 set: Mutex::new(ServerSet::new(servers.len(), rng)),
-                servers,
+                given: servers.len(),
+                servers: RwLock::new(servers),
+                options: dialling,
                 recovered: Notify::new(),
                 counters,
             }),
@@ -70,7 +91,7 @@ impl Servers {
 
     /// The server to use now, for a first attempt on somebody's behalf: never waits. Must be called
     /// within a tokio runtime.
-    pub(crate) fn connection_now(&self) -> (ServerId, &Connection) {
+    pub(crate) fn connection_now(&self) -> (ServerId, Arc<Connection>) {
         let server = self.shared.set.lock().choose(now()).server;
         (server, self.open(server))
     }
@@ -86,7 +107,7 @@ impl Servers {
     pub(crate) async fn connection_after_backoff(
         &self,
         longest: Duration,
-    ) -> (ServerId, &Connection) {
+    ) -> (ServerId, Arc<Connection>) {
         let began = now();
         loop {
             // Created before the look, so that no wake-up falls between the look and the wait.
@@ -122,9 +143,64 @@ impl Servers {
         }
     }
 
-    /// Prefers another server from now on, though this one works: to spread the load.
-    pub(crate) fn leave(&self, server: ServerId) {
-        self.shared.set.lock().leave(server);
+    /// Prefers another server from now on, though this one works: that with one of these addresses, or the next.
+    pub(crate) fn leave(&self, server: ServerId, to: &[String]) {
+        let to = find(&self.shared.servers.read(), to);
+        let mut set = self.shared.set.lock();
+        set.leave(server);
+        if let Some(index) = to {
+            set.prefer(index);
+        }
+    }
+
+    /// Whether it knows the server with these addresses; without any, more than one server.
+    pub(crate) fn has_other(&self, addresses: &[String]) -> bool {
+        if addresses.is_empty() {
+            self.len() > 1
+        } else {
+            find(&self.shared.servers.read(), addresses).is_some()
+        }
+    }
+
+    /// Uses the session nodes that a server names, beside those the program gave and instead of those learnt before.
+    pub(crate) fn learn(&self, from: ServerId, said: &v1::SessionNodes) {
+        let mut servers = self.shared.servers.write();
+        // Behind a proxy or a translation of addresses, what servers believe theirs to be leads nowhere, or elsewhere.
+        let way = said
+            .here
+            .iter()
+            .position(|address| *address == servers[from.index].address);
+        let Some(way) = way.filter(|_| !said.nodes.is_empty()) else {
+            return;
+        };
+        let most = said
+            .nodes
+            .iter()
+            .map(|node| node.sessions)
+            .max()
+            .unwrap_or(0);
+        let staying = (0..self.shared.given).chain([from.index]);
+        let mut loads: BTreeMap<_, _> = staying.map(|index| (index, most)).collect();
+        let nodes = said.nodes.iter().take(MOST_LEARNT);
+        loads.extend(
+            nodes
+                .clone()
+                .filter_map(|node| Some((find(&servers, &node.addresses)?, node.sessions))),
+        );
+        for node in nodes {
+            if find(&servers, &node.addresses).is_none()
+                && let Some(address) = node.addresses.get(way).or(node.addresses.first())
+                && let Ok(server) = Server::new(address, &self.shared.options)
+            {
+                let free = (0..servers.len()).find(|index| !loads.contains_key(index));
+                loads.insert(free.unwrap_or(servers.len()), node.sessions);
+                match free {
+                    Some(index) => servers[index] = server,
+                    None => servers.push(server),
+                }
+            }
+        }
+        self.shared.set.lock().arrange(&loads);
     }
 
     /// This server answered.
@@ -136,29 +212,38 @@ impl Servers {
         }
     }
 
-    /// The address as the program gave it.
-    pub(crate) fn address(&self, server: ServerId) -> &str {
-        &self.shared.servers[server.index].address
+    /// Its `host:port`.
+    pub(crate) fn address(&self, server: ServerId) -> String {
+        self.shared.servers.read()[server.index].address.clone()
     }
 
     /// How many there are; at least one.
     pub(crate) fn len(&self) -> usize {
-        self.shared.servers.len()
+        self.shared.set.lock().indexes().len()
     }
 
-    /// Every server's address and channel, for questions to each of them.
-    pub(crate) fn each(&self) -> impl Iterator<Item = (&str, Channel)> {
-        let servers = self.shared.servers.iter();
-        servers.map(|server| (server.address.as_str(), server.open().channel()))
+    /// Address and channel of every server that the program gave, for questions to each of them.
+    pub(crate) fn each(&self) -> Vec<(String, Channel)> {
+        let given = &self.shared.servers.read()[..self.shared.given];
+        given
+            .iter()
+            .map(|server| (server.address.clone(), server.open().channel()))
+            .collect()
     }
 
-    fn open(&self, server: ServerId) -> &Connection {
-        self.shared.servers[server.index].open()
+    fn open(&self, server: ServerId) -> Arc<Connection> {
+        self.shared.servers.read()[server.index].open()
     }
 }
 
+fn find(servers: &[Server], addresses: &[String]) -> Option<usize> {
+    servers
+        .iter()
+        .position(|server| addresses.contains(&server.address))
+}
+
 impl Server {
-    fn new(address: &str, options: &Options) -> Result<Self, Error> {
+    fn new(address: &str, options: &Dialling) -> Result<Self, Error> {
         let invalid = |why: &str| {
             Error::new(
                 ErrorCode::InvalidArgument,
@@ -194,8 +279,9 @@ impl Server {
         })
     }
 
-    fn open(&self) -> &Connection {
+    fn open(&self) -> Arc<Connection> {
         self.connection
-            .get_or_init(|| Connection::new(self.endpoint.connect_lazy()))
+            .get_or_init(|| Arc::new(Connection::new(self.endpoint.connect_lazy())))
+            .clone()
     }
 }

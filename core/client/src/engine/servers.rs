@@ -6,6 +6,7 @@
 //! is down, is neither hammered nor given up. Waits back off with full jitter and start over only
 //! after an answer. A pause a server asks for itself is kept.
 
+use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use super::backoff::Backoff;
@@ -30,7 +31,7 @@ pub(crate) struct Choice {
 #[derive(Debug)]
 pub(crate) struct ServerSet {
     servers: Vec<Server>,
-    /// Indexes of `servers`, shuffled.
+    /// Indexes of those of `servers` that are in use, shuffled.
     order: Vec<usize>,
     /// Where in `order` to begin.
     current: usize,
@@ -71,6 +72,46 @@ impl ServerSet {
         }
     }
 
+    fn in_use(&self) -> impl Iterator<Item = &Server> {
+        self.order.iter().map(|index| &self.servers[*index])
+    }
+
+    /// The indexes of those in use.
+    pub(crate) fn indexes(&self) -> &[usize] {
+        &self.order
+    }
+
+    /// Uses these from now on, at least one: index and load. The present one stays; after it, one with less load tends to
+    /// come earlier (a weighted shuffle: Efraimidis and Spirakis, 2006). Only tends, since all clients hear the same.
+    pub(crate) fn arrange(&mut self, loads: &BTreeMap<usize, u32>) {
+        let mean = loads.values().copied().map(f64::from).sum::<f64>() / loads.len() as f64;
+        let mut drawn = Vec::new();
+        for (&index, &load) in loads {
+            self.servers
+                .resize_with(self.servers.len().max(index + 1), Server::default);
+            let place = -(1.0 - self.rng.f64()).ln() * (f64::from(load) + mean + 1.0);
+            drawn.push((
+                if index == self.order[self.current] {
+                    -1.0
+                } else {
+                    place
+                },
+                index,
+            ));
+        }
+        drawn.sort_by(|one, other| one.0.total_cmp(&other.0));
+        self.order = drawn.into_iter().map(|(_, index)| index).collect();
+        self.current = 0;
+    }
+
+    /// Goes on with this one, of which another server says that it works.
+    pub(crate) fn prefer(&mut self, index: usize) {
+        if let Some(place) = self.order.iter().position(|other| *other == index) {
+            self.current = place;
+            self.servers[index].quarantined_until = None;
+        }
+    }
+
     /// The server to use next.
     pub(crate) fn choose(&mut self, now: Instant) -> Choice {
         let pause = self.pause_until.map_or(now, |until| until.max(now));
@@ -84,7 +125,10 @@ impl ServerSet {
         }
         // All asked for a pause, or some did and the rest is in quarantine: the first to be free.
         let free_at = |server: &Server| server.quarantined_until.max(server.asked_until);
-        let index = (0..self.servers.len())
+        let index = self
+            .order
+            .iter()
+            .copied()
             .min_by_key(|&index| free_at(&self.servers[index]))
             .unwrap_or(0);
         let not_before = free_at(&self.servers[index]).map_or(pause, |until| until.max(pause));
@@ -93,7 +137,7 @@ impl ServerSet {
 
     /// If every server has asked for a pause: until when the shortest lasts.
     pub(crate) fn asked_until(&self, now: Instant) -> Option<Instant> {
-        let pauses = self.servers.iter().map(|server| server.asked_until);
+        let pauses = self.in_use().map(|server| server.asked_until);
         let free = pauses.min().flatten();
         free.filter(|&until| until > now)
     }
@@ -117,7 +161,7 @@ impl ServerSet {
         if let Some(pause) = retry_after {
             state.asked_until = Some(now + pause);
         }
-        if self.servers.iter().all(|server| !server.is_usable(now)) {
+        if self.in_use().all(|server| !server.is_usable(now)) {
             self.pause_until = Some(now + self.backoff.next(&mut self.rng));
             for server in &mut self.servers {
                 server.quarantined_until = None;

@@ -5,6 +5,7 @@ use quorate_proto::etcdserverpb::{
     CompactionRequest, DeleteRangeRequest, PutRequest, RangeRequest, TxnRequest,
 };
 use quorate_types::{Error, ErrorCode};
+use std::sync::Arc;
 
 use super::txn::delete_request;
 use super::{KeyValue, PutOptions, PutResult, RangeOptions, RangeResult, Txn, TxnResult};
@@ -114,7 +115,7 @@ impl Client {
             revision,
             physical: false,
         };
-        let attempt = |connection: &Connection, time| {
+        let attempt = |connection: Arc<Connection>, time| {
             let mut kv = KvClient::new(connection.channel());
             async move { kv.compact(timed(request, time)).await }
         };

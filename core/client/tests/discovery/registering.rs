@@ -188,7 +188,7 @@ async fn what_somebody_else_removed_stays_away() {
         service: Some(key("web")),
         id: "h:1".into(),
     };
-    assert!(server.registry.deregister(&request).unwrap().removed);
+    assert!(server.registry.deregister(&request).await.unwrap().removed);
     assert_eq!(
         soon(registered.eviction()).await,
         RemovalReason::Deregistered

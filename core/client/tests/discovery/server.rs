@@ -144,7 +144,12 @@ impl Server {
         let request = v1::DiscoverRequest {
             service: Some(key(service)),
         };
-        let snapshot = self.registry.discover(&request).unwrap().snapshot.unwrap();
+        let answer = futures::FutureExt::now_or_never(self.registry.discover(&request));
+        let snapshot = answer
+            .expect("a node that is alone waits for nobody")
+            .unwrap()
+            .snapshot
+            .unwrap();
         let mut ids: Vec<String> = snapshot.instances.into_iter().map(|i| i.id).collect();
         ids.sort();
         ids
@@ -251,7 +256,7 @@ impl Door for TestDoor {
         &self,
         request: Request<v1::RegisterRequest>,
     ) -> Result<Response<v1::RegisterResponse>, Status> {
-        let answer = self.registry.register(request.into_inner());
+        let answer = self.registry.register(request.into_inner()).await;
         answer.map(Response::new).map_err(status)
     }
 
@@ -259,7 +264,7 @@ impl Door for TestDoor {
         &self,
         request: Request<v1::DeregisterRequest>,
     ) -> Result<Response<v1::DeregisterResponse>, Status> {
-        let answer = self.registry.deregister(&request.into_inner());
+        let answer = self.registry.deregister(&request.into_inner()).await;
         answer.map(Response::new).map_err(status)
     }
 
@@ -267,7 +272,7 @@ impl Door for TestDoor {
         &self,
         request: Request<v1::HeartbeatRequest>,
     ) -> Result<Response<v1::HeartbeatResponse>, Status> {
-        let answer = self.registry.heartbeat(&request.into_inner());
+        let answer = self.registry.heartbeat(&request.into_inner()).await;
         answer.map(Response::new).map_err(status)
     }
 
@@ -275,7 +280,7 @@ impl Door for TestDoor {
         &self,
         request: Request<v1::DiscoverRequest>,
     ) -> Result<Response<v1::DiscoverResponse>, Status> {
-        let answer = self.registry.discover(&request.into_inner());
+        let answer = self.registry.discover(&request.into_inner()).await;
         answer.map(Response::new).map_err(status)
     }
 
@@ -283,7 +288,7 @@ impl Door for TestDoor {
         &self,
         request: Request<v1::ListServicesRequest>,
     ) -> Result<Response<v1::ListServicesResponse>, Status> {
-        let answer = self.registry.list_services(&request.into_inner());
+        let answer = self.registry.list_services(&request.into_inner()).await;
         answer.map(Response::new).map_err(status)
     }
 

@@ -10,6 +10,7 @@ use crate::fact::Fact;
 use crate::lease_clock::Moment;
 use crate::owner::{Keeper, Lease, Owner};
 use crate::record::{Draft, Record};
+use crate::replication::Telling;
 use crate::service::Service;
 use crate::session::SessionState;
 use crate::view::Tombstone;
@@ -22,31 +23,53 @@ pub(crate) struct Changes {
     pub(crate) metadata: Option<BTreeMap<String, String>>,
 }
 
-/// A registration that stands.
+/// A registration that stands here, and is yet to be [announced](Plane::announce).
 pub(crate) struct Standing {
     pub(crate) key: Arc<ServiceKey>,
     pub(crate) record: Arc<Record>,
     /// The session that held it before, if another.
     pub(crate) displaced: Option<Arc<SessionState>>,
+    pub(crate) fact: Fact,
+    pub(crate) is_news: bool,
+    /// The other node that kept it before.
+    pub(crate) former_keeper: Option<u64>,
+    /// Whether this node is one of its replicas.
+    pub(crate) is_kept: bool,
 }
 
 // === impl Plane ===
 
 impl Plane {
-    /// Registers an instance for a session, or on a lease of its own.
+    /// Registers an instance for a session, or on a lease of its own. `resumes` is the revision it had in an
+    /// earlier session, or 0.
     pub(crate) fn register(
         &self,
         key: ServiceKey,
         instance: Instance,
+        resumes: u64,
         session: Option<&Arc<SessionState>>,
     ) -> Result<Standing, Error> {
-        let draft = Draft::new(instance);
+        let mut draft = Draft::new(instance);
         let moment = self.lease.moment();
         let owner = match session {
             Some(session) => Owner::Session(session.clone()),
             None => new_lease(moment),
         };
         let mut slot = self.slots.lock(&key);
+        let is_kept = slot.is_kept();
+        if resumes > 0 && !slot.is_whole() {
+            // Only where a replica can object.
+            if self
+                .nodes
+                .routes()
+                .of(key.slot().number())
+                .is_whole_elsewhere
+            {
+                draft.resumes = Some(resumes);
+            } else {
+                self.prolong_warm_up(moment.lease);
+            }
+        }
         let (service, made) = self.slots.open(&mut slot, key)?;
         let key = service.key().clone();
         let registered = match service.register(draft, owner, self.context(moment)) {
@@ -60,9 +83,8 @@ impl Plane {
         };
         let subscribers = registered.changed.then(|| self.changed(service)).flatten();
         let record = registered.record;
-        let fact = registered
-            .claim
-            .map(|claim| self.fact(&record, claim, session.is_none()));
+        let fact = self.fact(&record, registered.claim, session.is_none());
+        let former_keeper = registered.previous.as_ref().and_then(Owner::other_node);
         if let Some(Owner::Lease(previous)) = &registered.previous
             && let Some(lease) = service.lease_mut(record.id())
         {
@@ -72,7 +94,6 @@ impl Plane {
         drop(slot);
 
         publish(subscribers);
-        self.tell(&key, fact);
         self.counters.services.add(u64::from(made));
         self.counters
             .instances
@@ -94,6 +115,10 @@ impl Plane {
             key,
             record,
             displaced,
+            fact,
+            is_news: registered.is_news,
+            former_keeper,
+            is_kept,
         })
     }
 
@@ -107,6 +132,7 @@ impl Plane {
     ) -> Result<Standing, Error> {
         let moment = self.lease.moment();
         let mut slot = self.slots.lock(key);
+        let is_kept = slot.is_kept();
         let Some(service) = slot.get_mut(key) else {
             return Err(no_such_instance(key, id));
         };
@@ -134,17 +160,16 @@ impl Plane {
 
         publish(subscribers);
         let record = registered.record;
-        self.tell(
-            &key,
-            registered
-                .claim
-                .map(|claim| self.fact(&record, claim, false)),
-        );
+        let fact = self.fact(&record, registered.claim, false);
         self.counters.updates.add(u64::from(registered.changed));
         Ok(Standing {
             key,
             record,
             displaced: None,
+            fact,
+            is_news: registered.is_news,
+            former_keeper: None,
+            is_kept,
         })
     }
 
@@ -174,7 +199,11 @@ impl Plane {
         drop(slot);
 
         publish(subscribers);
-        self.tell(&key, Some(Fact::Removal(removed.0.clone())));
+        self.tell(
+            &key,
+            &Fact::Removal(removed.0.clone()),
+            Telling::after(removed.1.other_node()),
+        );
         self.counters.removed(reason);
         Some(removed)
     }
@@ -214,8 +243,12 @@ impl Plane {
             self.schedule_new_lease(service, &record, moment);
             let key = service.key().clone();
             drop(slot);
-            let fact = |claim| self.fact(&record, claim, true);
-            self.tell(&key, registered.claim.map(fact));
+            let former_keeper = registered.previous.as_ref().and_then(Owner::other_node);
+            self.tell(
+                &key,
+                &self.fact(&record, registered.claim, true),
+                Telling::after(former_keeper),
+            );
         } else {
             return Err(Error::new(
                 ErrorCode::Conflict,
@@ -244,10 +277,21 @@ impl Plane {
         }
     }
 
-    /// Tells other nodes, if it is news to them.
-    fn tell(&self, key: &Arc<ServiceKey>, fact: Option<Fact>) {
-        if let Some(fact) = fact {
-            self.relay.push(key, fact);
+    /// As [`learn`](Self::learn), unless this node keeps the instance alive itself.
+    pub(crate) async fn learn_of(&self, key: &ServiceKey, id: &str) -> Result<(), Error> {
+        let is_own = |service: &Service| {
+            service
+                .get(id.as_bytes())
+                .is_some_and(|(_, owner)| owner.elsewhere().is_none())
+        };
+        let is_known = {
+            let slot = self.slots.lock(key);
+            slot.is_whole() || slot.get(key).is_some_and(is_own)
+        };
+        if is_known {
+            Ok(())
+        } else {
+            self.learn(key).await
         }
     }
 }

@@ -9,8 +9,8 @@ mod subscribers;
 
 use std::sync::Arc;
 
-use parking_lot::Mutex;
 use quorate_types::ServiceKey;
+use tokio::sync::Notify;
 
 use crate::clock::Clock;
 use crate::lease_clock::{LeaseClock, Moment};
@@ -20,10 +20,10 @@ use crate::owner::Lease;
 use crate::pace::Behind;
 use crate::preservation::Preservation;
 use crate::record::Record;
-use crate::replication::{Relay, Run, Runs};
+use crate::replication::{Nodes, Receipts, Relay, Run, Runs};
 use crate::revisions::Revisions;
 use crate::service::{Context, Service};
-use crate::session::Sessions;
+use crate::session::{Sessions, Spread};
 use crate::slots::Slots;
 use crate::sweep::{Deadlines, Due};
 use crate::warm_up::WarmUp;
@@ -41,13 +41,18 @@ pub(crate) struct Plane {
     pub(crate) runs: Runs,
     /// What other nodes have yet to be told.
     pub(crate) relay: Relay,
+    pub(crate) nodes: Nodes,
+    pub(crate) receipts: Receipts,
+    /// A mirror is no longer awaited.
+    pub(crate) learnt: Notify,
+    pub(crate) spread: Spread,
     pub(crate) sessions: Sessions,
     pub(crate) watches: Watches,
     pub(crate) deadlines: Deadlines,
     /// Whose subscribers are told in a moment.
     pub(crate) behind: Behind,
     pub(crate) preservation: Preservation,
-    pub(crate) warm_up: Mutex<WarmUp>,
+    pub(crate) warm_up: WarmUp,
     pub(crate) counters: Counters,
 }
 
@@ -67,7 +72,11 @@ impl Plane {
             ),
             // This node is never silent to itself.
             runs: Runs::new(Run::new(options.member_id, options.epoch, i64::MAX)),
-            relay: Relay::new(),
+            relay: Relay::default(),
+            nodes: Nodes::new(options.member_id),
+            receipts: Receipts::default(),
+            learnt: Notify::new(),
+            spread: Spread::default(),
             lease,
             revisions: Revisions::default(),
             sessions: Sessions::default(),
@@ -75,7 +84,7 @@ impl Plane {
             deadlines: Deadlines::default(),
             behind: Behind::default(),
             preservation: Preservation::default(),
-            warm_up: Mutex::new(WarmUp::new(warm_up)),
+            warm_up: WarmUp::new(options.first_run && warm_up.is_some()),
             counters: Counters::default(),
             options,
         }

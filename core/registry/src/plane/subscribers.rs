@@ -25,12 +25,11 @@ impl Plane {
         known: Option<Position>,
     ) -> Result<Arc<Subscription>, Error> {
         let mut slot = self.slots.lock(&key);
-        let (service, made) = self.slots.open(&mut slot, key)?;
+        let service = self.open_to_read(&mut slot, key)?;
         let subscription = Subscription::new(service.key().clone(), mailbox.clone(), known);
         service.subscribe(subscription.clone());
         drop(slot);
 
-        self.counters.services.add(u64::from(made));
         self.counters.subscriptions.add(1);
         subscription.mark();
         Ok(subscription)
@@ -62,9 +61,11 @@ impl Plane {
         }
         let mut sent = subscription.sent.lock();
         let mut slot = self.slots.lock(&subscription.key);
-        let complete = !slot.warming;
-        let service = slot.get_mut(&subscription.key)?;
-        let (push, must_forget) = service.push(*sent, self.options.epoch, complete)?;
+        let freshness = slot.freshness(&subscription.key, self.lease.now());
+        let service = slot
+            .get_mut(&subscription.key)
+            .filter(|service| !service.is_awaited())?;
+        let (push, must_forget) = service.push(*sent, self.options.epoch, freshness)?;
         drop(slot);
         if must_forget {
             let due = Due::Pushes(subscription.key.clone());
@@ -82,11 +83,11 @@ impl Plane {
     /// Everything of a service; of an unknown one, that there is nothing.
     pub(crate) fn view(&self, key: ServiceKey) -> View {
         let slot = self.slots.lock(&key);
-        let complete = !slot.warming;
+        let freshness = slot.freshness(&key, self.lease.now());
         let epoch = self.options.epoch;
         if let Some(view) = slot
             .get(&key)
-            .and_then(|service| service.since(None, epoch, complete))
+            .and_then(|service| service.since(None, epoch, freshness))
         {
             return view;
         }
@@ -96,7 +97,7 @@ impl Plane {
             from: None,
             instances: Vec::new(),
             removed: Vec::new(),
-            complete,
+            freshness,
         }
     }
 }

@@ -2,15 +2,21 @@
 
 use std::sync::Arc;
 
-use quorate_proto::v1;
+use prost::Message;
+use quorate_proto::v1::registry_answer::Body as Answer;
 use quorate_proto::v1::registry_request::Body;
+use quorate_proto::{convert, v1};
 use quorate_types::SLOTS;
 
 use super::Run;
 use super::merging::{is_in_part, slot_number};
-use super::wire::Parcel;
+use super::wire::{FULL, Parcel};
+use crate::fact::Fact;
 use crate::plane::Plane;
+use crate::revisions::LATEST;
 
+/// How long a follower is told of a service without asking again, in milliseconds.
+const FOLLOWED: u64 = 30_000;
 /// Parts of a slot have about this many bytes of instances.
 const PART: usize = 256 << 10;
 
@@ -26,45 +32,37 @@ pub(super) struct Part {
 impl Plane {
     /// Takes in what another node says, and answers what it asks.
     pub(crate) fn answer(&self, from: u64, request: v1::RegistryRequest) -> v1::RegistryAnswer {
-        let run = self.hear(from, request.epoch);
-        let mut answer = v1::RegistryAnswer {
-            epoch: self.runs.me.epoch,
-            complete: self.is_complete(),
-            first_run: self.options.first_run && !self.is_complete(),
-            ..Default::default()
-        };
-        match request.body {
-            Some(Body::Changes(facts)) => answer.newer = Some(self.take_in(facts)),
-            Some(Body::Digests(digests)) => {
-                self.read_runs(&digests.heard, self.lease.now());
-                answer.differing = differing(&run, &digests);
-            }
-            Some(Body::Part(part)) => answer.newer = Some(self.take_in_part(&run, part)),
-            Some(Body::Fetch(fetch)) => {
-                if let Some(slot) = slot_number(fetch.slot) {
-                    let part = Part {
-                        slot,
-                        part: fetch.part,
-                        parts: fetch.parts,
-                    };
-                    let mut parcel = Parcel::new(self.lease.now());
-                    let mut next = Some(part);
-                    // Not one slot at a time: far away, so many questions would outlast the warm-up, and what is still
-                    // missing by then would count as gone.
-                    while let Some(part) = next.filter(|_| !parcel.is_full()) {
-                        next = self.pack(part, |_| true, &mut parcel);
-                    }
-                    answer.fetched = Some(parcel.into_facts());
-                    answer.next = next.map(Into::into);
+        let run = self.hear(from, request.epoch, request.clock);
+        let body = request.body.and_then(|body| {
+            Some(match body {
+                Body::Pulse(pulse) => {
+                    let table = &self.nodes.routes().table;
+                    Answer::State(v1::RegistryState {
+                        node: Some(self.state()),
+                        table: (table.epoch > pulse.table_epoch).then(|| (**table).clone()),
+                    })
                 }
-            }
-            None => {}
+                Body::Changes(facts) => Answer::Objections(self.take_in(from, facts)),
+                Body::Part(part) => Answer::Objections(self.take_in_part(&run, part)),
+                Body::Digests(digests) => Answer::Differing(self.differing(&run, &digests)),
+                Body::Fetch(fetch) => Answer::Fetched(self.fetched(fetch)),
+                Body::Follow(follow) => Answer::Followed(self.feed(from, &follow)),
+                Body::List(request) => Answer::List(self.list_here(&request).ok()?),
+                Body::Explain(request) => Answer::Explain(self.explain_here(&request).ok()?),
+            })
+        });
+        v1::RegistryAnswer {
+            epoch: self.runs.me.epoch,
+            clock: self.revisions.last(),
+            body,
         }
-        answer
     }
 
-    /// Notes that a node lives.
-    pub(super) fn hear(&self, member: u64, epoch: u64) -> Arc<Run> {
+    /// Notes that a node lives, and how late it is there.
+    pub(super) fn hear(&self, member: u64, epoch: u64, clock: u64) -> Arc<Run> {
+        if clock < LATEST {
+            self.revisions.observe(clock);
+        }
         let alive = v1::RegistryRun {
             member_id: member,
             epoch,
@@ -74,23 +72,95 @@ impl Plane {
         runs.into_iter().next().expect("one for one")
     }
 
-    /// What is known of a part of a slot: instances that `whose` accepts, and all removals. And
-    /// the part after it, if there is one.
-    pub(super) fn facts(
-        &self,
-        part: Part,
-        whose: impl Fn(&Arc<Run>) -> bool,
-    ) -> (v1::RegistryFacts, Option<Part>) {
-        let mut parcel = Parcel::new(self.lease.now());
-        let next = self.pack(part, whose, &mut parcel);
-        (parcel.into_facts(), next)
+    /// The slots kept here in which a node's clients have registered something else than is known.
+    fn differing(&self, run: &Run, digests: &v1::RegistryDigests) -> v1::RegistryDiffering {
+        self.read_runs(&digests.heard, self.lease.now());
+        let routes = self.nodes.routes();
+        let slots = (0..SLOTS)
+            .zip(&digests.slots)
+            .filter(|(slot, digest)| run.digest(*slot) != **digest && routes.of(*slot).is_kept)
+            .map(|(slot, _)| slot.into())
+            .filter(|slot| digests.in_flux.binary_search(slot).is_err());
+        v1::RegistryDiffering {
+            slots: slots.collect(),
+        }
     }
 
-    /// As [`facts`](Self::facts), into a message with others.
-    fn pack(
+    /// As much of some slots as fits into a message; nothing of those that are not whole here.
+    fn fetched(&self, mut fetch: v1::RegistryFetch) -> v1::RegistryFetched {
+        let (mut parcel, mut whole) = (Parcel::new(self.lease.now()), Vec::new());
+        let is_whole = |slot: &u16| self.slots.lock_number(*slot).is_whole();
+        fetch.slots.truncate(SLOTS.into());
+        while let Some(&number) = fetch.slots.first().filter(|_| !parcel.is_full()) {
+            let slot = slot_number(number).filter(is_whole);
+            let part = slot.map(|slot| Part {
+                slot,
+                part: fetch.part,
+                parts: fetch.parts,
+            });
+            let next = part.and_then(|part| self.pack(part, |_| true, &mut parcel));
+            (fetch.part, fetch.parts) = next.map_or((0, 0), |next| (next.part, next.parts));
+            if next.is_none() {
+                fetch.slots.remove(0);
+                // It may have been let go of meanwhile.
+                whole.extend(slot.filter(is_whole).map(u32::from));
+            }
+        }
+        v1::RegistryFetched {
+            facts: Some(parcel.into_facts()),
+            whole,
+            rest: Some(fetch),
+        }
+    }
+
+    /// Has a node told of some services from now on, and tells it all of those where it has something else.
+    fn feed(&self, follower: u64, follow: &v1::RegistryFollow) -> v1::RegistryFollowed {
+        let (mut services, mut bytes) = (Vec::new(), 0);
+        for asked in &follow.services {
+            let answer = self.feed_one(follower, asked).unwrap_or_default();
+            bytes += answer.encoded_len();
+            services.push(answer);
+            if bytes >= FULL {
+                break;
+            }
+        }
+        v1::RegistryFollowed { services }
+    }
+
+    fn feed_one(
+        &self,
+        follower: u64,
+        asked: &v1::RegistryServiceDigest,
+    ) -> Option<v1::RegistryFollowedService> {
+        let key = Arc::new(convert::service_key(asked.service.as_ref()).ok()?);
+        let context = self.context(self.lease.moment());
+        let now = context.moment.lease;
+        let slot = Some(self.slots.lock(&key)).filter(|slot| slot.is_kept())?;
+        self.relay
+            .line(follower)?
+            .follows
+            .insert(key.stable_hash(), now + FOLLOWED);
+        let (service, complete) = (slot.get(&key), slot.is_whole());
+        // A follower that has nothing may not know why.
+        let is_same =
+            asked.digest != 0 && service.is_some_and(|service| service.digest() == asked.digest);
+        let known = service.filter(|_| !is_same).into_iter();
+        let known: Vec<_> = known.flat_map(|service| service.facts(context)).collect();
+        drop(slot);
+        let mut parcel = Parcel::new(now);
+        known.iter().for_each(|fact| parcel.add(&key, fact));
+        Some(v1::RegistryFollowedService {
+            is_kept: true,
+            complete,
+            facts: (!is_same).then(|| parcel.into_facts()),
+        })
+    }
+
+    /// Puts the facts of a part of a slot that are `wanted` into a message. Returns the slot's next part, if it has one.
+    pub(super) fn pack(
         &self,
         part: Part,
-        whose: impl Fn(&Arc<Run>) -> bool,
+        wanted: impl Fn(&Fact) -> bool,
         parcel: &mut Parcel,
     ) -> Option<Part> {
         let context = self.context(self.lease.moment());
@@ -101,7 +171,7 @@ impl Plane {
             parts => parts,
         };
         for service in slot.services() {
-            let known = service.facts(context, &whose);
+            let known = service.facts(context).filter(&wanted);
             let known = known.filter(|fact| is_in_part(fact.id(), part.part, parts));
             facts.extend(known.map(|fact| (service.key().clone(), fact)));
         }
@@ -110,47 +180,10 @@ impl Plane {
             parcel.add(key, fact);
         }
         let next = Part {
-            part: part.part + 1,
+            part: part.part.saturating_add(1),
             parts,
             ..part
         };
-        if next.part < parts {
-            Some(next)
-        } else {
-            Part::first_of(part.slot + 1)
-        }
-    }
-}
-
-/// The slots in which a node's clients have registered something else than is known here.
-fn differing(run: &Run, digests: &v1::RegistryDigests) -> Vec<u32> {
-    let slots = (0u16..SLOTS).zip(&digests.slots);
-    slots
-        .filter(|(slot, digest)| run.digest(*slot) != **digest)
-        .map(|(slot, _)| slot.into())
-        .filter(|slot| digests.in_flux.binary_search(slot).is_err())
-        .collect()
-}
-
-// === impl Part ===
-
-impl Part {
-    /// Where a slot begins, if there is one of that number.
-    pub(super) fn first_of(slot: u16) -> Option<Self> {
-        (slot < SLOTS).then_some(Self {
-            slot,
-            part: 0,
-            parts: 0,
-        })
-    }
-}
-
-impl From<Part> for v1::RegistryFetch {
-    fn from(part: Part) -> Self {
-        Self {
-            slot: part.slot.into(),
-            part: part.part,
-            parts: part.parts,
-        }
+        (next.part < parts).then_some(next)
     }
 }

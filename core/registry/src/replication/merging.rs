@@ -1,6 +1,5 @@
 //! What this node does with what others tell.
 
-use std::collections::HashSet;
 use std::sync::Arc;
 
 use quorate_proto::{convert, v1};
@@ -8,11 +7,11 @@ use quorate_types::{RemovalReason, SLOTS, ServiceKey};
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::wire::{self, Parcel};
-use super::{Run, Runs};
+use super::{Run, Runs, Telling};
 use crate::fact::Fact;
 use crate::owner::Owner;
 use crate::plane::{Plane, publish};
-use crate::service::Merged;
+use crate::service::{Hearing, Merged};
 use crate::sweep::Due;
 use crate::view::Tombstone;
 
@@ -27,8 +26,9 @@ pub(super) fn is_in_part(id: &[u8], part: u32, parts: u32) -> bool {
 }
 
 impl Plane {
-    /// Takes facts in, and returns what is known better here.
-    pub(super) fn take_in(&self, facts: v1::RegistryFacts) -> v1::RegistryFacts {
+    /// Takes facts in, and returns what was not taken.
+    pub(super) fn take_in(&self, from: u64, facts: v1::RegistryFacts) -> v1::RegistryObjections {
+        let mut objections = v1::RegistryObjections::default();
         let now = self.lease.now();
         let runs = self.read_runs(&facts.runs, now);
         let mut newer = Parcel::new(now);
@@ -44,9 +44,12 @@ impl Plane {
                         .ok()
                 })
                 .collect();
-            self.merge(key, facts, &mut newer);
+            self.merge(from, key, facts, &mut newer, &mut objections);
         }
-        newer.into_facts()
+        objections.newer = Some(newer.into_facts());
+        objections.foreign_slots.sort_unstable();
+        objections.foreign_slots.dedup();
+        objections
     }
 
     pub(super) fn read_runs(&self, runs: &[v1::RegistryRun], now: u64) -> Vec<Arc<Run>> {
@@ -55,61 +58,141 @@ impl Plane {
         })
     }
 
-    fn merge(&self, key: ServiceKey, facts: Vec<Fact>, newer: &mut Parcel) {
+    fn merge(
+        &self,
+        from: u64,
+        key: ServiceKey,
+        mut facts: Vec<Fact>,
+        newer: &mut Parcel,
+        objections: &mut v1::RegistryObjections,
+    ) {
         let context = self.context(self.lease.moment());
-        let mut bereft = Vec::new();
-        let mut defended = Vec::new();
-        let mut changes = 0;
-
         let mut slot = self.slots.lock(&key);
+        let hearing = Hearing {
+            from,
+            is_whole: slot.is_whole(),
+        };
+        let is_kept = slot.is_kept();
+        let is_followed = is_kept
+            || slot
+                .get(&key)
+                .is_some_and(|service| service.mirror.is_some());
+        if !is_kept {
+            objections.foreign_slots.push(key.slot().number().into());
+        }
+        if !is_followed {
+            // Only what happens to its own clients' instances is this node's business.
+            let Some(service) = slot.get(&key) else {
+                return;
+            };
+            facts.retain(|fact| service.get(fact.id()).is_some());
+        }
         let Ok((service, made)) = self.slots.open_for_others(&mut slot, key) else {
             return;
         };
         let key = service.key().clone();
         let before = service.len();
+        let (mut bereft, mut left, mut changes) = (Vec::new(), Vec::new(), 0);
         for fact in facts {
             let stamp = fact.stamp();
             self.revisions.observe(stamp.claim.max(stamp.revision));
-            let tombstone = match &fact {
-                Fact::Removal(tombstone) => Some(tombstone.clone()),
-                Fact::Instance { .. } => None,
-            };
-            match service.merge(fact, context) {
+            match service.merge(fact.clone(), hearing, context) {
                 Merged::Known => {}
-                Merged::Outdated(known) => newer.add(&key, &known),
+                Merged::Outdated(known) => {
+                    newer.add(&key, &known);
+                    // Only its keeper can undo a removal that was a mistake, or carry out one that was meant.
+                    if let (Some(keeper), Fact::Removal(_)) = (fact.keeper(), &known) {
+                        self.relay.tell(keeper, &key, known);
+                    }
+                }
+                Merged::Doubted(known) if fact.keeper() != Some(from) => {
+                    if let Some((keeper, known)) = fact.keeper().zip(known) {
+                        self.relay.tell(keeper, &key, known);
+                    }
+                }
+                Merged::Doubted(_) => objections.doubts.push(v1::RegistryDoubt {
+                    service: Some((&*key).into()),
+                    id: fact.id().to_vec(),
+                    revision: stamp.revision,
+                }),
                 Merged::Defended(fact) => {
                     changes += 1;
-                    defended.push(fact);
+                    self.tell(&key, &fact, Telling::default());
                 }
-                Merged::Taken {
-                    changed,
-                    bereft: owner,
-                } => {
+                Merged::Taken { changed, former } => {
                     changes += u64::from(changed);
-                    bereft.extend(tombstone.zip(owner));
+                    if is_kept {
+                        let former_keeper = former.as_ref().and_then(Owner::other_node);
+                        self.tell(
+                            &key,
+                            &fact,
+                            Telling {
+                                from: Some(from),
+                                ..Telling::after(former_keeper)
+                            },
+                        );
+                    }
+                    match (fact, former) {
+                        (Fact::Removal(tombstone), Some(owner)) => bereft.push((tombstone, owner)),
+                        (Fact::Instance { record, .. }, Some(owner)) if !is_followed => {
+                            left.push((record, owner))
+                        }
+                        _ => {}
+                    }
                 }
             }
         }
-        let after = service.len();
+        let counters = &self.counters;
+        counters
+            .instances
+            .add(service.len().saturating_sub(before) as u64);
+        counters
+            .instances
+            .subtract(before.saturating_sub(service.len()) as u64);
+        for (record, owner) in left {
+            if owner.session().is_some_and(|session| session.is_attached()) {
+                // Its client is still here, and wants to know what becomes of it.
+                self.mirror(service, false);
+            } else {
+                self.forget(service, record.id());
+            }
+        }
         let subscribers = (changes > 0).then(|| self.changed(service)).flatten();
         self.schedule_trim(service, context.moment);
         let reaped = self.slots.reap(&mut slot, &key);
         drop(slot);
 
         publish(subscribers);
-        let counters = &self.counters;
         counters.services.add(u64::from(made));
         counters.services.subtract(u64::from(reaped));
-        counters.instances.add(after.saturating_sub(before) as u64);
-        counters
-            .instances
-            .subtract(before.saturating_sub(after) as u64);
         counters.changes_elsewhere.add(changes);
-        for fact in defended {
-            self.relay.push(&key, fact);
-        }
         for (tombstone, owner) in bereft {
             self.bereave(&key, tombstone, &owner);
+        }
+    }
+
+    /// Gives an instance of this node's a new revision, if it still has this one.
+    pub(super) fn renew(&self, key: &ServiceKey, id: &[u8], revision: u64) {
+        let mut slot = self.slots.lock(key);
+        let Some(service) = slot.get_mut(key) else {
+            return;
+        };
+        let is_it = service
+            .get(id)
+            .is_some_and(|(record, _)| record.revision() == revision);
+        if is_it && let Some(fact) = service.defend(id, revision, self.context(self.lease.moment()))
+        {
+            self.tell(service.key(), &fact, Telling::default());
+            let subscribers = self.changed(service);
+            drop(slot);
+            publish(subscribers);
+        }
+    }
+
+    /// Gives an instance of this node's a claim above all that it has heard of.
+    pub(super) fn claim_again(&self, key: &ServiceKey, id: &[u8]) {
+        if let Some(service) = self.slots.lock(key).get_mut(key) {
+            service.claim_again(id, self.context(self.lease.moment()));
         }
     }
 
@@ -128,21 +211,16 @@ impl Plane {
     /// Takes in all that a node keeps of a part of a slot. What it had there before and does not
     /// name is nobody's: perhaps another node is about to say that it is there now, so it goes at
     /// its TTL only.
-    pub(super) fn take_in_part(&self, run: &Arc<Run>, part: v1::RegistryPart) -> v1::RegistryFacts {
-        let Some(facts) = part.facts else {
-            return v1::RegistryFacts::default();
-        };
-        let mut named = HashSet::new();
-        for service in &facts.services {
-            if let Ok(key) = convert::service_key(service.service.as_ref()) {
-                let key = Arc::new(key);
-                let ids = service.instances.iter().filter_map(|i| i.instance.as_ref());
-                named.extend(ids.map(|i| (key.clone(), i.id.as_bytes().to_vec())));
-            }
-        }
-        let newer = self.take_in(facts);
+    pub(super) fn take_in_part(
+        &self,
+        run: &Arc<Run>,
+        part: v1::RegistryPart,
+    ) -> v1::RegistryObjections {
+        let facts = part.facts.unwrap_or_default();
+        let named = wire::names(&facts, false);
+        let objections = self.take_in(run.member, facts);
         let Some(slot) = slot_number(part.slot) else {
-            return newer;
+            return objections;
         };
         let now = self.lease.now();
         let nobody = Run::new(run.member, 0, now as i64);
@@ -167,6 +245,6 @@ impl Plane {
         if nobody.instances() > 0 {
             self.deadlines.add(now, Due::Run(Arc::downgrade(&nobody)));
         }
-        newer
+        objections
     }
 }

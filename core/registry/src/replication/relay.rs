@@ -1,151 +1,187 @@
-//! What clients of this node did, until all other nodes have been told.
+//! What waits to be said to each other node.
 //!
-//! One log for all, and a place in it for each. It is only a short cut: whoever falls behind is
-//! taken off, and told by digests what it missed.
+//! For facts it is only a short cut: whoever falls behind is taken off, and told by digests what it missed.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use parking_lot::Mutex;
+use parking_lot::{MappedMutexGuard, Mutex, MutexGuard};
+use quorate_proto::v1::{registry_answer, registry_request};
 use quorate_types::ServiceKey;
-use tokio::sync::watch;
+use tokio::sync::{Notify, oneshot};
 
+use super::receipt::Receipt;
 use crate::fact::Fact;
+use crate::plane::Plane;
 
-/// Most facts that wait.
-const MOST: usize = 65_536;
-/// Facts read at a time.
-const AT_A_TIME: usize = 1_024;
-
-pub(crate) struct Relay {
-    log: Mutex<Log>,
-    /// Whether anybody reads it: a node that is alone takes no lock.
-    is_read: AtomicBool,
-    /// Where the log ends; wakes the readers.
-    end: watch::Sender<u64>,
-}
+/// Most facts that wait for one node.
+const MOST_FACTS: usize = 65_536;
+/// Most questions of clients that do.
+const MOST_QUESTIONS: usize = 256;
 
 #[derive(Default)]
-struct Log {
-    facts: VecDeque<(Arc<ServiceKey>, Fact)>,
-    /// The place of the first.
-    first: u64,
-    /// The next place of each reader, by member.
-    readers: BTreeMap<u64, u64>,
+pub(crate) struct Relay {
+    /// By member. Nothing else is locked under it.
+    lines: Mutex<BTreeMap<u64, Line>>,
+    /// A node that has always been alone takes no lock.
+    is_used: AtomicBool,
 }
 
-// === impl Relay ===
+/// What waits for one node.
+#[derive(Default)]
+pub(super) struct Line {
+    /// Whether it is told of changes as they happen, or must be compared with first.
+    pub(super) in_step: bool,
+    /// It may keep other slots than when it was compared with last.
+    pub(super) wants_comparing: bool,
+    pub(super) facts: VecDeque<Told>,
+    /// The services it follows here, by their hash, and until when on the lease clock.
+    pub(super) follows: HashMap<u64, u64>,
+    /// Services to follow there.
+    pub(super) mirrors: BTreeSet<Arc<ServiceKey>>,
+    pub(super) questions: VecDeque<(registry_request::Body, Asker)>,
+    /// Whose question is under way.
+    pub(super) asker: Option<Asker>,
+    wake: Arc<Notify>,
+}
+
+type Asker = oneshot::Sender<registry_answer::Body>;
+
+/// A fact on its way.
+pub(super) struct Told {
+    pub(super) key: Arc<ServiceKey>,
+    pub(super) fact: Fact,
+    pub(super) receipt: Option<Arc<Receipt>>,
+}
+
+/// Who is told of a fact, beside those who follow its service here.
+#[derive(Default)]
+pub(crate) struct Telling {
+    /// The node that told it, and has told the replicas. `None`: it happened here, and they are told.
+    pub(crate) from: Option<u64>,
+    /// The node that kept the instance until now.
+    pub(crate) former_keeper: Option<u64>,
+    pub(super) receipt: Option<Arc<Receipt>>,
+}
+
+impl Telling {
+    /// Of something that happened here.
+    pub(crate) fn after(former_keeper: Option<u64>) -> Self {
+        Self {
+            former_keeper,
+            ..Self::default()
+        }
+    }
+}
 
 impl Relay {
-    pub(crate) fn new() -> Self {
-        Self {
-            log: Mutex::default(),
-            is_read: AtomicBool::new(false),
-            end: watch::Sender::new(0),
+    /// What wakes whoever speaks to a member.
+    pub(super) fn open(&self, member: u64) -> Arc<Notify> {
+        self.is_used.store(true, Ordering::Release);
+        self.lines.lock().entry(member).or_default().wake.clone()
+    }
+
+    pub(super) fn close(&self, member: u64) {
+        self.lines.lock().remove(&member);
+    }
+
+    pub(super) fn line(&self, member: u64) -> Option<MappedMutexGuard<'_, Line>> {
+        MutexGuard::try_map(self.lines.lock(), |lines| lines.get_mut(&member)).ok()
+    }
+
+    pub(super) fn compare_all(&self) {
+        for line in self.lines.lock().values_mut() {
+            line.wants_comparing = true;
+            line.wake.notify_one();
         }
     }
 
-    /// Tells the others, if there are any.
-    pub(crate) fn push(&self, key: &Arc<ServiceKey>, fact: Fact) {
-        if !self.is_read.load(Ordering::Acquire) {
-            return;
+    pub(super) fn follow(&self, member: u64, key: &Arc<ServiceKey>) {
+        if let Some(mut line) = self.line(member) {
+            line.mirrors.insert(key.clone());
+            line.wake.notify_one();
         }
-        let mut log = self.log.lock();
-        if log.readers.is_empty() {
-            return;
+    }
+
+    /// Tells one node only.
+    pub(super) fn tell(&self, member: u64, key: &Arc<ServiceKey>, fact: Fact) {
+        if let Some(mut line) = self.line(member) {
+            line.push(Told {
+                key: key.clone(),
+                fact,
+                receipt: None,
+            });
         }
-        log.facts.push_back((key.clone(), fact));
-        if log.facts.len() > MOST {
-            log.drop_the_slow();
-        }
-        let end = log.end();
-        drop(log);
-        self.end.send_replace(end);
     }
 
-    pub(super) fn news(&self) -> watch::Receiver<u64> {
-        self.end.subscribe()
-    }
-
-    /// Has a member told of everything from here on, if it is not told already.
-    pub(super) fn enter(&self, member: u64) {
-        let mut log = self.log.lock();
-        let end = log.end();
-        log.readers.entry(member).or_insert(end);
-        self.is_read.store(true, Ordering::Release);
-    }
-
-    pub(super) fn leave(&self, member: u64) {
-        let mut log = self.log.lock();
-        log.readers.remove(&member);
-        log.trim();
-        self.is_read
-            .store(!log.readers.is_empty(), Ordering::Release);
-    }
-
-    /// Takes what a member is to be told, as long as `takes` does; `false` if it has fallen behind,
-    /// and must [`enter`](Self::enter) again.
-    pub(super) fn read(
+    /// Asks on a client's behalf. The sender is dropped if there will be no answer.
+    pub(crate) fn ask(
         &self,
         member: u64,
-        mut takes: impl FnMut(&Arc<ServiceKey>, &Fact) -> bool,
-    ) -> bool {
-        loop {
-            let facts: Vec<_> = {
-                let log = self.log.lock();
-                let Some(&place) = log.readers.get(&member) else {
-                    return false;
-                };
-                let from = (place - log.first) as usize;
-                log.facts.range(from..).take(AT_A_TIME).cloned().collect()
-            };
-            // Not under the lock: they are encoded here, and every registration needs it.
-            let taken = facts.iter().take_while(|(key, fact)| takes(key, fact));
-            let taken = taken.count();
-            let mut log = self.log.lock();
-            let Some(place) = log.readers.get_mut(&member) else {
-                return false;
-            };
-            *place += taken as u64;
-            log.trim();
-            if taken < AT_A_TIME {
-                return true;
-            }
+        question: registry_request::Body,
+    ) -> oneshot::Receiver<registry_answer::Body> {
+        let (asker, answer) = oneshot::channel();
+        if let Some(mut line) = self
+            .line(member)
+            .filter(|line| line.questions.len() < MOST_QUESTIONS)
+        {
+            line.questions.push_back((question, asker));
+            line.wake.notify_one();
         }
+        answer
     }
 
-    /// The slots of what a member has not been told yet.
-    pub(super) fn in_flux(&self, member: u64) -> BTreeSet<u16> {
-        let log = self.log.lock();
-        let place = log.readers.get(&member);
-        let from = place.map_or(log.facts.len(), |place| (place - log.first) as usize);
-        let waiting = log.facts.range(from..);
-        waiting.map(|(key, _)| key.slot().number()).collect()
+    pub(super) fn give_up_questions(&self, member: u64) {
+        if let Some(mut line) = self.line(member) {
+            line.questions.clear();
+            line.asker = None;
+        }
     }
 }
 
-// === impl Log ===
-
-impl Log {
-    fn end(&self) -> u64 {
-        self.first + self.facts.len() as u64
-    }
-
-    /// Forgets what all have been told.
-    fn trim(&mut self) {
-        let end = self.end();
-        let needed = self.readers.values().min().copied().unwrap_or(end);
-        self.facts.drain(..(needed - self.first) as usize);
-        self.first = needed;
-        if self.facts.is_empty() {
-            self.facts.shrink_to(MOST / 64);
+impl Line {
+    fn push(&mut self, told: Told) {
+        if self.facts.len() >= MOST_FACTS {
+            self.fall_behind();
+        }
+        if self.in_step {
+            if self.facts.is_empty() {
+                self.wake.notify_one();
+            }
+            self.facts.push_back(told);
         }
     }
 
-    fn drop_the_slow(&mut self) {
-        let least = self.first + (MOST / 2) as u64;
-        self.readers.retain(|_, place| *place >= least);
-        self.trim();
+    pub(super) fn fall_behind(&mut self) {
+        self.in_step = false;
+        self.facts = VecDeque::new();
+    }
+}
+
+impl Plane {
+    /// Tells the nodes that have to know.
+    pub(crate) fn tell(&self, key: &Arc<ServiceKey>, fact: &Fact, telling: Telling) {
+        if !self.relay.is_used.load(Ordering::Acquire) {
+            return;
+        }
+        let (routes, hash) = (self.nodes.routes(), key.stable_hash());
+        let replicas = &routes.of(key.slot().number()).replicas;
+        for (&member, line) in self.relay.lines.lock().iter_mut() {
+            let is_replica = replicas.contains(&member);
+            let is_concerned = if is_replica {
+                telling.from.is_none()
+            } else {
+                telling.former_keeper == Some(member)
+            };
+            if (is_concerned || line.follows.contains_key(&hash)) && telling.from != Some(member) {
+                let receipt = telling.receipt.clone().filter(|_| is_replica);
+                line.push(Told {
+                    key: key.clone(),
+                    fact: fact.clone(),
+                    receipt,
+                });
+            }
+        }
     }
 }

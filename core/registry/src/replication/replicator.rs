@@ -1,69 +1,83 @@
 //! What one other node is told, and asked.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_proto::v1;
+use quorate_proto::v1::registry_answer::Body as Answer;
 use quorate_proto::v1::registry_request::Body;
-use quorate_types::SLOTS;
-use tokio::sync::watch;
+use quorate_types::{SLOTS, ServiceKey};
+use tokio::sync::Notify;
 
+use super::ROUND;
 use super::answer::Part;
 use super::merging::slot_number;
+use super::receipt::Receipt;
 use super::wire::Parcel;
+use crate::fact::Fact;
 use crate::plane::Plane;
 
-/// Between two comparisons, in milliseconds.
-const ROUND: u64 = 3_000;
-/// Before a node is tried again that did not answer, in milliseconds.
-const PAUSE: u64 = 250;
+/// How often a node is asked how it is, in milliseconds.
+const PULSE: u64 = 500;
+/// The same while it does not answer, or slots move.
+const QUICK_PULSE: u64 = 250;
+/// Facts taken from the relay at a time: they are encoded without its lock.
+const FACTS_AT_A_TIME: usize = 128;
+/// Most services followed by one message.
+const SERVICES_AT_A_TIME: usize = 512;
 
-/// Tells one other node what this one's clients do, and sees to it that it knows.
+/// Tells one other node what it has to know, and asks it what this one has to.
 ///
 /// One question at a time: everything that happens meanwhile becomes the next message, so batches
 /// grow with the load, and a node that is slow is not pressed.
 pub struct Replicator {
     plane: Arc<Plane>,
     member: u64,
-    news: watch::Receiver<u64>,
-    /// Whether the other is told of changes as they happen, or must be compared with first.
-    in_step: bool,
+    news: Arc<Notify>,
+    /// Whether it answered the last question.
+    answers: bool,
     asked: Asked,
-    /// When to compare next, in milliseconds of this process.
+    /// When to ask how it is, and when to compare, in milliseconds of this process.
+    next_pulse: u64,
     next_round: u64,
+    /// Of the table it goes by.
+    table_epoch: u64,
     /// What is to be told again as a whole.
     differing: VecDeque<Part>,
-    /// What to ask next, of all that the other knows; for one that has just started.
-    fetching: Option<Part>,
-    /// Whether changes had their turn.
-    told_changes: bool,
+    /// What is left to fetch of the slots that this node has taken.
+    fetching: v1::RegistryFetch,
+    /// Services that it did not keep when asked: one of the two has an old table.
+    refused: Vec<Arc<ServiceKey>>,
+    /// Which kind of work had the last turn.
+    turn: usize,
 }
 
-/// The question under way.
-#[derive(Clone, Copy, Debug)]
-enum Asked {
-    Nothing,
-    Digests,
-    Changes,
-    Part(Option<Part>),
-    Fetch,
+/// What the answer to the question under way is needed for.
+#[derive(Default)]
+struct Asked {
+    receipts: Vec<Arc<Receipt>>,
+    mirrors: Vec<Arc<ServiceKey>>,
 }
 
 impl Replicator {
     pub(crate) fn new(plane: Arc<Plane>, member: u64) -> Self {
-        plane.expect(member);
+        let news = plane.relay.open(member);
+        plane.meet(member);
         Self {
-            news: plane.relay.news(),
             plane,
             member,
-            in_step: false,
-            asked: Asked::Nothing,
+            news,
+            answers: false,
+            asked: Asked::default(),
+            next_pulse: 0,
             next_round: 0,
+            table_epoch: 0,
             differing: VecDeque::new(),
-            fetching: None,
-            told_changes: false,
+            fetching: v1::RegistryFetch::default(),
+            refused: Vec::new(),
+            turn: 0,
         }
     }
 
@@ -73,152 +87,248 @@ impl Replicator {
     /// Nothing: how long to wait at most before asking again, unless there is [`news`](Self::news).
     pub fn next_request(&mut self) -> Result<v1::RegistryRequest, Duration> {
         let now = self.plane.lease.elapsed();
-        if now >= self.next_round {
-            self.next_round = now + ROUND;
-            return Ok(self.digests());
-        }
-        if !self.in_step {
-            return Err(Duration::from_millis(self.next_round - now));
-        }
-        let others_wait = !self.differing.is_empty() || self.fetching.is_some();
-        if !(self.told_changes && others_wait) {
-            let mut parcel = Parcel::new(self.plane.lease.now());
-            self.news.mark_unchanged();
-            let in_step = self.plane.relay.read(self.member, |key, fact| {
-                let takes = !parcel.is_full();
-                if takes {
-                    parcel.add(key, fact);
-                }
-                takes
-            });
-            if !in_step {
-                // It fell behind: comparing is faster than telling it all.
-                self.next_round = now + ROUND;
-                return Ok(self.digests());
-            }
-            if !parcel.is_empty() {
-                self.told_changes = true;
-                return Ok(self.ask(Asked::Changes, Body::Changes(parcel.into_facts())));
-            }
-        }
-        self.told_changes = false;
-        if let Some(part) = self.differing.pop_front() {
-            return Ok(self.part(part));
-        }
-        if let Some(part) = self.fetching {
-            return Ok(self.ask(Asked::Fetch, Body::Fetch(part.into())));
-        }
-        Err(Duration::from_millis(self.next_round - now))
+        let body = if now >= self.next_pulse {
+            Body::Pulse(v1::RegistryPulse {
+                table_epoch: self.plane.nodes.routes().table.epoch,
+            })
+        } else {
+            self.work()
+                .ok_or(Duration::from_millis(self.next_pulse - now))?
+        };
+        self.plane.asks(self.member);
+        Ok(v1::RegistryRequest {
+            epoch: self.plane.runs.me.epoch,
+            clock: self.plane.revisions.last(),
+            body: Some(body),
+        })
     }
 
     /// Resolves when there may be something to say.
     pub async fn news(&mut self) {
-        if !self.in_step {
-            // It is compared with first, and that has its time.
-            return std::future::pending().await;
-        }
-        // The sender lives as long as the registry, which this holds.
-        let _ = self.news.changed().await;
+        self.news.notified().await;
     }
 
     /// What the other node answered; `None` if it did not.
     pub fn answered(&mut self, answer: Option<v1::RegistryAnswer>) {
-        let asked = std::mem::replace(&mut self.asked, Asked::Nothing);
-        let Some(answer) = answer else {
-            self.lost();
-            return;
+        let (plane, member) = (self.plane.clone(), self.member);
+        let asked = std::mem::take(&mut self.asked);
+        let Some(v1::RegistryAnswer {
+            epoch,
+            clock,
+            body: Some(body),
+        }) = answer
+        else {
+            return self.lost();
         };
-        self.plane.hear(self.member, answer.epoch);
-        if let Some(newer) = answer.newer {
-            self.plane.take_in(newer);
+        self.answers = true;
+        plane.hear(member, epoch, clock);
+        if !matches!(body, Answer::State(_)) {
+            plane.reached(member, None);
         }
-        match asked {
-            Asked::Digests => {
-                self.in_step = true;
-                let slots = answer.differing.into_iter().filter_map(slot_number);
-                self.differing = slots.filter_map(Part::first_of).collect();
-                if answer.complete && self.plane.begin_catching_up(self.member) {
-                    self.fetching = Part::first_of(0);
-                } else {
-                    self.plane.met(self.member, answer.first_run);
+        match body {
+            Answer::State(state) => self.felt(state),
+            Answer::Objections(objections) => plane.heed(member, objections, &asked.receipts),
+            Answer::Differing(differing) => {
+                // A slot that is told in parts goes on where it is.
+                self.differing.retain(|part| part.part > 0);
+                let slots = differing.slots.into_iter().filter_map(slot_number);
+                self.differing.extend(slots.map(|slot| Part {
+                    slot,
+                    part: 0,
+                    parts: 0,
+                }));
+            }
+            Answer::Fetched(fetched) => {
+                plane.take_in(member, fetched.facts.unwrap_or_default());
+                for slot in fetched.whole.into_iter().filter_map(slot_number) {
+                    plane.make_whole(slot, true);
+                }
+                self.fetching = fetched.rest.unwrap_or_default();
+            }
+            Answer::Followed(followed) => {
+                let mut answers = followed.services.into_iter();
+                for key in asked.mirrors {
+                    match answers.next() {
+                        Some(answer) if answer.is_kept => plane.followed(member, &key, answer),
+                        Some(_) => self.refused.push(key),
+                        None => drop(plane.ask_source(&key)),
+                    }
+                }
+                plane.learnt.notify_waiters();
+            }
+            Answer::List(_) | Answer::Explain(_) => {
+                if let Some(asker) = plane
+                    .relay
+                    .line(member)
+                    .and_then(|mut line| line.asker.take())
+                {
+                    // It may have gone.
+                    drop(asker.send(body));
                 }
             }
-            Asked::Part(Some(next)) => self.differing.push_front(next),
-            Asked::Fetch => {
-                if let Some(facts) = answer.fetched {
-                    self.plane.take_in(facts);
-                }
-                self.fetching = answer.next.and_then(|next| {
-                    Some(Part {
-                        slot: slot_number(next.slot)?,
-                        part: next.part,
-                        parts: next.parts,
-                    })
-                });
-                if self.fetching.is_none() {
-                    self.plane.caught_up(self.member);
-                }
-            }
-            Asked::Nothing | Asked::Changes | Asked::Part(None) => {}
         }
+    }
+
+    fn felt(&mut self, state: v1::RegistryState) {
+        let (plane, node) = (&self.plane, state.node.unwrap_or_default());
+        if std::mem::replace(&mut self.table_epoch, node.table_epoch) != node.table_epoch {
+            self.next_round = 0;
+        }
+        plane.reached(self.member, Some(node));
+        if let Some(table) = state.table {
+            plane.adopt(table);
+        }
+        plane.skip_warm_up_if_all_are_new();
+        for key in self.refused.drain(..) {
+            plane.ask_source(&key);
+        }
+        let routes = plane.nodes.routes();
+        if self.fetching.slots.is_empty() {
+            let filling = plane.slots.filling().into_iter();
+            let from_it = filling.filter(|slot| routes.of(*slot).source == Some(self.member));
+            self.fetching.slots = from_it.map(Into::into).collect();
+        }
+        let wait = if routes.table.unsettled > 0 {
+            QUICK_PULSE
+        } else {
+            PULSE
+        };
+        self.next_pulse = plane.lease.elapsed() + wait;
     }
 
     /// Whatever was under way may have arrived, or not: comparing will tell.
     fn lost(&mut self) {
-        self.in_step = false;
+        self.answers = false;
         self.differing.clear();
-        self.plane.relay.leave(self.member);
-        if self.fetching.take().is_some() {
-            self.plane.stop_catching_up(self.member);
+        self.refused.clear();
+        self.fetching = v1::RegistryFetch::default();
+        self.plane.missed(self.member);
+        self.plane.relay.give_up_questions(self.member);
+        if let Some(mut line) = self.plane.relay.line(self.member) {
+            line.fall_behind();
+            line.mirrors.clear();
         }
-        self.next_round = self.plane.lease.elapsed() + PAUSE;
+        self.next_pulse = self.plane.lease.elapsed() + QUICK_PULSE;
     }
 
-    fn ask(&mut self, asked: Asked, body: Body) -> v1::RegistryRequest {
-        self.asked = asked;
-        v1::RegistryRequest {
-            epoch: self.plane.runs.me.epoch,
-            body: Some(body),
+    /// Each kind in its turn, so that none starves another.
+    fn work(&mut self) -> Option<Body> {
+        if !self.answers {
+            return None;
         }
+        let kinds = [
+            Self::digests,
+            Self::changes,
+            Self::follow,
+            Self::question,
+            Self::part,
+            Self::fetch,
+        ];
+        (0..kinds.len()).find_map(|_| {
+            let kind = kinds[self.turn];
+            self.turn = (self.turn + 1) % kinds.len();
+            kind(self)
+        })
     }
 
-    fn digests(&mut self) -> v1::RegistryRequest {
-        let plane = self.plane.clone();
-        // Before the digests are read: what changes from here on is told.
-        plane.relay.enter(self.member);
-        let me = &plane.runs.me;
-        let now = plane.lease.now();
-        let slots = (0..SLOTS).map(|slot| me.digest(slot)).collect();
-        // After the digests are read: what changes in between only puts a comparison off.
-        let in_flux = plane.relay.in_flux(self.member);
+    fn digests(&mut self) -> Option<Body> {
+        let plane = &self.plane;
+        let (now, elapsed) = (plane.lease.now(), plane.lease.elapsed());
+        let mut line = plane.relay.line(self.member)?;
+        if line.in_step && !line.wants_comparing && elapsed < self.next_round {
+            return None;
+        }
+        self.next_round = elapsed + ROUND;
+        // What changes from here on is told.
+        (line.in_step, line.wants_comparing) = (true, false);
+        line.follows.retain(|_, until| *until > now);
+        line.facts.shrink_to(FACTS_AT_A_TIME);
+        let slots = (0..SLOTS).map(|slot| plane.runs.me.digest(slot)).collect();
+        let in_flux: BTreeSet<_> = line
+            .facts
+            .iter()
+            .map(|told| told.key.slot().number())
+            .collect();
+        drop(line);
         let heard = plane.runs.others().into_iter();
         let heard = heard.filter(|run| run.member != self.member);
-        self.ask(
-            Asked::Digests,
-            Body::Digests(v1::RegistryDigests {
-                slots,
-                in_flux: in_flux.into_iter().map(Into::into).collect(),
-                heard: heard.map(|run| run.to_wire(now)).collect(),
-            }),
-        )
+        Some(Body::Digests(v1::RegistryDigests {
+            slots,
+            in_flux: in_flux.into_iter().map(Into::into).collect(),
+            heard: heard.map(|run| run.to_wire(now)).collect(),
+        }))
     }
 
-    /// All that this node's clients have registered of a part of a slot.
-    fn part(&mut self, part: Part) -> v1::RegistryRequest {
-        let plane = self.plane.clone();
+    fn changes(&mut self) -> Option<Body> {
+        let mut parcel = Parcel::new(self.plane.lease.now());
+        while !parcel.is_full() {
+            let mut line = self.plane.relay.line(self.member)?;
+            let count = line.facts.len().min(FACTS_AT_A_TIME);
+            let some: Vec<_> = line.facts.drain(..count).collect();
+            drop(line);
+            for told in some {
+                parcel.add(&told.key, &told.fact);
+                self.asked.receipts.extend(told.receipt);
+            }
+            if count < FACTS_AT_A_TIME {
+                break;
+            }
+        }
+        let facts = parcel.into_facts();
+        (!facts.services.is_empty()).then_some(Body::Changes(facts))
+    }
+
+    fn follow(&mut self) -> Option<Body> {
+        let mut line = self.plane.relay.line(self.member)?;
+        let keys = std::iter::from_fn(|| line.mirrors.pop_first());
+        self.asked.mirrors = keys.take(SERVICES_AT_A_TIME).collect();
+        drop(line);
+        let digest = |key: &Arc<ServiceKey>| v1::RegistryServiceDigest {
+            service: Some((&**key).into()),
+            digest: self
+                .plane
+                .slots
+                .lock(key)
+                .get(key)
+                .map_or(0, |service| service.digest()),
+        };
+        let services: Vec<_> = self.asked.mirrors.iter().map(digest).collect();
+        (!services.is_empty()).then_some(Body::Follow(v1::RegistryFollow { services }))
+    }
+
+    fn question(&mut self) -> Option<Body> {
+        let mut line = self.plane.relay.line(self.member)?;
+        let (question, asker) = line.questions.pop_front()?;
+        line.asker = Some(asker);
+        Some(question)
+    }
+
+    /// All that this node's clients have registered of a part of a slot, and the removals that it is sure of.
+    fn part(&mut self) -> Option<Body> {
+        let (part, plane) = (self.differing.pop_front()?, &self.plane);
         // Before it is read: what is registered from here on is newer.
         let as_of = plane.revisions.next(0, plane.lease.moment().unix);
-        let (facts, next) = plane.facts(part, |run| Arc::ptr_eq(run, &plane.runs.me));
-        let next = next.filter(|next| next.slot == part.slot);
+        let wanted = |fact: &Fact| match fact {
+            Fact::Instance { keeper, .. } => Arc::ptr_eq(&keeper.run, &plane.runs.me),
+            Fact::Removal(tombstone) => !tombstone.presumed,
+        };
+        let mut parcel = Parcel::new(plane.lease.now());
+        let next = plane.pack(part, wanted, &mut parcel);
+        if let Some(next) = next {
+            self.differing.push_front(next);
+        }
         plane.counters.repairs.add(1);
-        let body = v1::RegistryPart {
+        Some(Body::Part(v1::RegistryPart {
             slot: part.slot.into(),
             part: part.part,
             parts: next.map_or(part.parts.max(1), |next| next.parts),
             as_of,
-            facts: Some(facts),
-        };
-        self.ask(Asked::Part(next), Body::Part(body))
+            facts: Some(parcel.into_facts()),
+        }))
+    }
+
+    fn fetch(&mut self) -> Option<Body> {
+        (!self.fetching.slots.is_empty()).then(|| Body::Fetch(self.fetching.clone()))
     }
 }
 
@@ -226,14 +336,14 @@ impl fmt::Debug for Replicator {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Replicator")
             .field("member", &self.member)
-            .field("in_step", &self.in_step)
+            .field("answers", &self.answers)
             .finish_non_exhaustive()
     }
 }
 
 impl Drop for Replicator {
     fn drop(&mut self) {
-        self.lost();
-        self.plane.expect_no_more(self.member);
+        self.plane.relay.close(self.member);
+        self.plane.part(self.member);
     }
 }

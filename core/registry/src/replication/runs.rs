@@ -4,7 +4,7 @@
 //! alive here: one lease for a node, not one per instance. What a node kept before it restarted is
 //! nobody's until its clients are back, so a run has an epoch.
 
-use std::collections::HashMap;
+use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
@@ -31,7 +31,7 @@ pub(crate) struct Run {
 /// This node's run, and those of others that keep something.
 pub(crate) struct Runs {
     pub(crate) me: Arc<Run>,
-    others: Mutex<HashMap<(u64, u64), Arc<Run>>>,
+    others: Mutex<BTreeMap<(u64, u64), Arc<Run>>>,
 }
 
 // === impl Run ===

@@ -9,7 +9,8 @@ use std::sync::Arc;
 
 use quorate_types::SLOTS;
 
-use super::Run;
+use super::{Run, Telling};
+use crate::fact::Fact;
 use crate::lease_clock::WAY_BACK;
 use crate::plane::{Plane, publish};
 use crate::preservation::AGAIN;
@@ -97,6 +98,11 @@ impl Plane {
 
     /// Returns how many went, and notes what is left to do.
     fn expire_in_slot(&self, run: &Arc<Run>, slot: u16, now: u64, search: &mut Search) -> usize {
+        let routes = self.nodes.routes();
+        // That is for the replicas, unless all are gone that knew.
+        if !routes.of(slot).is_kept && !routes.of(slot).has_stand_in {
+            return 0;
+        }
         let context = self.context(self.lease.moment());
         let mut slot = self.slots.lock_number(slot);
         let mut removed = Vec::new();
@@ -133,6 +139,12 @@ impl Plane {
         let count = removed.len();
         for (key, (tombstone, owner)) in removed {
             self.counters.removed(tombstone.reason);
+            // To followers only: the other replicas judge by themselves.
+            let telling = Telling {
+                from: Some(self.options.member_id),
+                ..Telling::default()
+            };
+            self.tell(&key, &Fact::Removal(tombstone.clone()), telling);
             self.bereave(&key, tombstone, &owner);
         }
         count

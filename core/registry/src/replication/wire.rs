@@ -1,6 +1,6 @@
 //! Facts as messages, and back.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 
 use prost::Message;
@@ -11,12 +11,12 @@ use super::{Run, Runs};
 use crate::fact::Fact;
 use crate::lease_clock::Moment;
 use crate::owner::Keeper;
-use crate::record::Draft;
+use crate::record::{Record, packed_id};
 use crate::revisions::LATEST;
 use crate::view::Tombstone;
 
 /// A message of this many bytes is sent, and the rest follows.
-const FULL: usize = 512 << 10;
+pub(super) const FULL: usize = 512 << 10;
 
 /// Facts on their way into a message.
 pub(super) struct Parcel {
@@ -46,10 +46,6 @@ impl Parcel {
         self.bytes >= FULL
     }
 
-    pub(super) fn is_empty(&self) -> bool {
-        self.facts.services.is_empty()
-    }
-
     pub(super) fn add(&mut self, key: &Arc<ServiceKey>, fact: &Fact) {
         if self.last_key.as_ref().is_none_or(|last| last != key) {
             self.facts.services.push(v1::RegistryServiceFacts {
@@ -66,10 +62,10 @@ impl Parcel {
                 keeper,
             } => {
                 let instance = v1::RegistryInstance {
-                    instance: Some(record.to_wire()),
                     claim: *claim,
                     run: self.number(&keeper.run),
                     leased: keeper.leased,
+                    ..record.to_peer()
                 };
                 self.bytes += instance.encoded_len();
                 self.last().instances.push(instance);
@@ -79,6 +75,7 @@ impl Parcel {
                     removal: Some(tombstone.into()),
                     claim: tombstone.claim,
                     member_id: tombstone.member,
+                    presumed: tombstone.presumed,
                 };
                 self.bytes += removal.encoded_len();
                 self.last().removals.push(removal);
@@ -117,6 +114,23 @@ impl Run {
     }
 }
 
+/// Service and id of the instances among some facts; and of the removals, if they are wanted.
+pub(super) fn names(
+    facts: &v1::RegistryFacts,
+    with_removals: bool,
+) -> HashSet<(Arc<ServiceKey>, Vec<u8>)> {
+    let mut names = HashSet::new();
+    for service in &facts.services {
+        if let Ok(key) = convert::service_key(service.service.as_ref()).map(Arc::new) {
+            let there = service.instances.iter().map(|one| packed_id(&one.packed));
+            let removals = service.removals.iter().filter(|_| with_removals);
+            let gone = removals.filter_map(|one| Some(one.removal.as_ref()?.id.as_bytes()));
+            names.extend(there.chain(gone).map(|id| (key.clone(), id.to_vec())));
+        }
+    }
+    names
+}
+
 /// Reads the facts of one service.
 pub(super) fn read(
     service: v1::RegistryServiceFacts,
@@ -132,16 +146,14 @@ pub(super) fn read(
 fn instance(wire: v1::RegistryInstance, runs: &[Arc<Run>]) -> Result<Fact, Error> {
     let run = runs.get(wire.run as usize);
     let run = run.ok_or_else(|| invalid("names no run"))?.clone();
-    let instance = convert::instance(wire.instance)?;
-    let revision = instance.revision;
-    check_revisions(revision, wire.claim)?;
+    check_revisions(wire.revision, wire.claim)?;
     Ok(Fact::Instance {
-        record: Arc::new(Draft::new(instance).into_record(revision)),
         claim: wire.claim,
         keeper: Keeper {
             run,
             leased: wire.leased,
         },
+        record: Arc::new(Record::from_peer(wire)?),
     })
 }
 
@@ -155,6 +167,7 @@ fn removal(wire: v1::RegistryRemoval, moment: Moment) -> Result<Fact, Error> {
         revision: removal.revision,
         claim: wire.claim,
         member: wire.member_id,
+        presumed: wire.presumed,
         made: moment.lease,
         at: std::time::Duration::from_millis(removal.removed_at_ms),
     }))

@@ -30,8 +30,10 @@ pub(crate) struct Registered {
     pub(crate) previous: Option<Owner>,
     /// False: identical to what was there.
     pub(crate) changed: bool,
-    /// When this owner took it, if that is news to other nodes.
-    pub(crate) claim: Option<u64>,
+    /// When this owner took it.
+    pub(crate) claim: u64,
+    /// Whether it is news to other nodes.
+    pub(crate) is_news: bool,
 }
 
 // === impl Context ===
@@ -79,21 +81,27 @@ impl Service {
                 record: record.clone(),
                 previous: self.hand_over(id, owner, claim, context),
                 changed: false,
-                claim,
+                is_news: claim.is_some(),
+                claim: self.live.get(id).map_or(0, |entry| entry.claim),
             });
         }
         self.check_room(&draft, existing.as_deref(), context.limits)?;
         let previous = self.take(id, context).map(|(_, entry)| entry.owner);
         self.removed.take(draft.id());
         self.note(draft.id(), what, context);
-        let revision = context.revision_after(newest);
+        let claim = context.revision_after(newest);
+        let revision = draft
+            .resumes
+            .filter(|revision| newest == 0 && *revision < claim)
+            .unwrap_or(claim);
         let record = Arc::new(draft.into_record(revision));
-        self.put(record.clone(), owner, revision, context);
+        self.put(record.clone(), owner, claim, context);
         Ok(Registered {
             record,
             previous,
             changed: true,
-            claim: Some(revision),
+            claim,
+            is_news: true,
         })
     }
 
@@ -118,6 +126,7 @@ impl Service {
             revision,
             claim,
             member: context.me.member,
+            presumed: false,
             made: context.moment.lease,
             at: context.moment.unix,
         };
@@ -141,6 +150,7 @@ impl Service {
             revision: record.revision() + 1,
             claim: entry.claim,
             member: keeper.run.member,
+            presumed: true,
             made: context.moment.lease,
             at: context.moment.unix,
         };
@@ -159,6 +169,23 @@ impl Service {
         }
     }
 
+    /// Takes an instance out and leaves no tombstone.
+    pub(crate) fn forget(&mut self, id: &[u8], context: Context<'_>) -> Option<Owner> {
+        let (_, entry) = self.take(id, context)?;
+        self.restart_history(context.moment);
+        Some(entry.owner)
+    }
+
+    /// Gives an instance a new claim, if it is this node's.
+    pub(crate) fn claim_again(&mut self, id: &[u8], context: Context<'_>) {
+        if let Some((_, owner)) = self
+            .get(id)
+            .filter(|(_, owner)| owner.elsewhere().is_none())
+        {
+            self.hand_over(id, owner.clone(), Some(context.revision_after(0)), context);
+        }
+    }
+
     /// Forgets tombstones made until `until`; returns when the oldest left was made.
     pub(crate) fn trim(&mut self, until: u64) -> Option<u64> {
         while let Some(oldest) = self.removed.oldest() {
@@ -170,11 +197,9 @@ impl Service {
         None
     }
 
-    /// From now on the answer is complete: whoever was told otherwise needs a snapshot, so no
-    /// delta starts before here.
+    /// Something has changed that no delta can say, such as whether the answer is complete: none starts before here.
     pub(crate) fn restart_history(&mut self, moment: Moment) {
         self.floor = self.next_order(moment);
-        self.timeline.add(moment.unix, "", What::Complete);
     }
 
     fn check_room(
@@ -228,7 +253,9 @@ impl Service {
         let print = |claim| fingerprint(self.stable_hash, hash, claim);
         let before = context.run_of(&entry.owner);
         before.loses(self.slot, print(entry.claim));
+        self.digest ^= print(entry.claim);
         entry.claim = claim.unwrap_or(entry.claim);
+        self.digest ^= print(entry.claim);
         context.run_of(&owner).gains(self.slot, print(entry.claim));
         Some(mem::replace(&mut entry.owner, owner))
     }
@@ -246,6 +273,7 @@ impl Service {
         self.bytes += record.size();
         let print = fingerprint(self.stable_hash, record.hash(), claim);
         context.run_of(&owner).gains(self.slot, print);
+        self.digest ^= print;
         self.by_order.insert(order, record.clone());
         let entry = Entry {
             owner,
@@ -263,6 +291,7 @@ impl Service {
         self.bytes -= record.size();
         let print = fingerprint(self.stable_hash, record.hash(), entry.claim);
         context.run_of(&entry.owner).loses(self.slot, print);
+        self.digest ^= print;
         // Leave room to grow again, but do not keep that of a fleet that has gone.
         if self.live.capacity() > 64 && self.live.len() < self.live.capacity() / 8 {
             self.live.shrink_to(self.live.len() * 2);

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use super::{Context, Service, What};
 use crate::fact::{Fact, Stamp};
+use crate::lease_clock::WAY_BACK;
 use crate::owner::{Keeper, Owner};
 use crate::record::{Draft, Record};
 
@@ -18,13 +19,25 @@ pub(crate) enum Merged {
     /// A client of this node keeps the instance, whatever others say: its record has a newer
     /// revision now, which is news to all.
     Defended(Fact),
+    /// Nothing, until its keeper gives it a new revision: subscribers may know of a later one, and would not believe it.
+    /// With what is known instead.
+    Doubted(Option<Fact>),
     /// It counts from now on.
     Taken {
         /// False: only the owner is another.
         changed: bool,
-        /// Set: it removed the instance of this owner.
-        bereft: Option<Owner>,
+        /// Who kept the instance before.
+        former: Option<Owner>,
     },
+}
+
+/// How a fact is heard.
+#[derive(Clone, Copy)]
+pub(crate) struct Hearing {
+    /// The node that tells it.
+    pub(crate) from: u64,
+    /// Whether this one knows all of the slot.
+    pub(crate) is_whole: bool,
 }
 
 // === impl Service ===
@@ -44,19 +57,41 @@ impl Service {
     }
 
     /// Takes a fact in if it counts more than what is known here.
-    pub(crate) fn merge(&mut self, fact: Fact, context: Context<'_>) -> Merged {
+    pub(crate) fn merge(&mut self, fact: Fact, hearing: Hearing, context: Context<'_>) -> Merged {
+        let told = fact.stamp();
+
+        // A record from before its claim was taken over as it was: then it should be here.
+        let should_be_known =
+            fact.keeper() == Some(hearing.from) && hearing.is_whole && told.revision < told.claim;
         let Some(here) = self.fact(fact.id(), context) else {
-            return self.accept(fact, context);
+            return if should_be_known {
+                Merged::Doubted(None)
+            } else {
+                self.accept(fact, context)
+            };
         };
-        let (known, told) = (here.stamp(), fact.stamp());
+        let known = here.stamp();
         if self.must_defend(fact.id(), known, told, context) {
-            return Merged::Defended(self.defend(&here, told.revision, context));
+            return self
+                .defend(fact.id(), told.revision, context)
+                .map_or(Merged::Known, Merged::Defended);
         }
+        let is_doubtful =
+            told.hash != known.hash && (should_be_known || told.revision <= known.revision);
         match told.cmp(&known) {
             Ordering::Less => Merged::Outdated(here),
             Ordering::Equal => self.confirm(&fact, &here, context),
+            Ordering::Greater if !told.removed && is_doubtful => Merged::Doubted(Some(here)),
+            Ordering::Greater if self.knows_better(&fact, context) => Merged::Known,
             Ordering::Greater => self.accept(fact, context),
         }
+    }
+
+    /// Whether an instance is presumed gone with its node, which this one hears: who says so was cut off itself.
+    fn knows_better(&self, fact: &Fact, context: Context<'_>) -> bool {
+        let keeper = self.get(fact.id()).and_then(|(_, owner)| owner.elsewhere());
+        matches!(fact, Fact::Removal(tombstone) if tombstone.presumed)
+            && keeper.is_some_and(|keeper| keeper.run.silence(context.moment.lease) < WAY_BACK)
     }
 
     /// Whether a client of this node keeps the instance, and others were told something that its
@@ -70,27 +105,28 @@ impl Service {
         }
         if told < known {
             return (told.claim, told.member) < (known.claim, known.member)
-                && told.revision >= known.revision;
+                && told.revision >= known.revision
+                && told.hash != known.hash;
         }
         let given_up = told.removed && (told.claim, told.member) == (known.claim, known.member);
         let ttl = by_id.0.ttl().as_millis().into();
         given_up && entry.owner.is_present(context.moment.lease, ttl)
     }
 
-    /// Gives an instance of this node's a revision above `above`.
-    fn defend(&mut self, here: &Fact, above: u64, context: Context<'_>) -> Fact {
-        let Some((record, entry)) = self.take(here.id(), context) else {
-            return here.clone();
-        };
+    /// Gives an instance a revision above `above`, if it is this node's.
+    pub(crate) fn defend(&mut self, id: &[u8], above: u64, context: Context<'_>) -> Option<Fact> {
+        self.get(id)
+            .filter(|(_, owner)| owner.elsewhere().is_none())?;
+        let (record, entry) = self.take(id, context)?;
         let revision = context.revision_after(above.max(record.revision()));
         let record = Arc::new(Draft::new(record.to_instance()).into_record(revision));
         let keeper = entry.owner.keeper(context.me);
         self.put(record.clone(), entry.owner, entry.claim, context);
-        Fact::Instance {
+        Some(Fact::Instance {
             record,
             claim: entry.claim,
             keeper,
-        }
+        })
     }
 
     /// The same is known; but an instance that its owner seemed to have given up may be its again.
@@ -119,7 +155,7 @@ impl Service {
                 self.bury(tombstone, context);
                 Merged::Taken {
                     changed: taken.is_some(),
-                    bereft: taken.map(|(_, entry)| entry.owner),
+                    former: taken.map(|(_, entry)| entry.owner),
                 }
             }
         }
@@ -136,21 +172,20 @@ impl Service {
         let owner = self.successor(id, keeper);
         let is_same = |known: &Record| known.hash() == record.hash();
         if self.get(id).is_some_and(|(known, _)| is_same(known)) {
-            self.hand_over(id, owner, Some(claim), context);
             return Merged::Taken {
                 changed: false,
-                bereft: None,
+                former: self.hand_over(id, owner, Some(claim), context),
             };
         }
-        let is_new = self.take(id, context).is_none();
+        let former = self.take(id, context).map(|(_, entry)| entry.owner);
         if let Ok(id) = std::str::from_utf8(id) {
             self.removed.take(id);
-            self.note(id, is_new.then_some(What::Registered), context);
+            self.note(id, former.is_none().then_some(What::Registered), context);
         }
         self.put(record, owner, claim, context);
         Merged::Taken {
             changed: true,
-            bereft: None,
+            former,
         }
     }
 

@@ -31,12 +31,12 @@ use crate::pace::Pace;
 use crate::preservation::Allowance;
 use crate::push::{Push, Pushes};
 use crate::record::{ById, Record};
-use crate::replication::Run;
+use crate::replication::{Mirror, Run};
 use crate::subscription::Subscription;
-use crate::view::{Position, View};
+use crate::view::{Freshness, Position, View};
 
 pub(crate) use self::changes::Context;
-pub(crate) use self::merge::Merged;
+pub(crate) use self::merge::{Hearing, Merged};
 pub(crate) use self::timeline::What;
 
 /// The instances of one service.
@@ -49,6 +49,8 @@ pub(crate) struct Service {
     /// A delta can start here or later.
     floor: u64,
     hash: ContentHash,
+    /// Of records and claims: what a mirror is compared by.
+    digest: u64,
     /// Instances with status `Up`.
     up: usize,
     /// Bytes of all records' texts.
@@ -56,6 +58,8 @@ pub(crate) struct Service {
     live: HashMap<ById, Entry>,
     by_order: BTreeMap<u64, Arc<Record>>,
     removed: Removed,
+    /// If it is followed at another node.
+    pub(crate) mirror: Option<Box<Mirror>>,
     /// When subscribers are told.
     pub(crate) pace: Pace,
     pub(crate) pushes: Pushes,
@@ -89,6 +93,8 @@ impl Service {
             order,
             floor: order,
             hash: ContentHash::default(),
+            digest: 0,
+            mirror: None,
             up: 0,
             bytes: 0,
             live: HashMap::new(),
@@ -130,6 +136,35 @@ impl Service {
             && !self.has_tombstones()
             && self.subscribers.is_empty()
             && !self.trim_scheduled
+            && self.mirror.is_none()
+    }
+
+    /// Whether clients here want to know what happens to it: subscribers, or those whose instance another has taken.
+    pub(crate) fn is_wanted(&self) -> bool {
+        let taken = self
+            .live
+            .values()
+            .filter(|entry| entry.owner.elsewhere().is_some());
+        let mut bereft = taken.filter_map(|entry| entry.owner.session());
+        !self.subscribers.is_empty() || bereft.any(|session| session.is_attached())
+    }
+
+    /// Whether readers should wait: a replica is about to say what there is.
+    pub(crate) fn is_awaited(&self) -> bool {
+        self.mirror.as_ref().is_some_and(|mirror| mirror.is_awaited)
+    }
+
+    pub(crate) fn digest(&self) -> u64 {
+        self.digest
+    }
+
+    /// The instances that other nodes keep.
+    pub(crate) fn of_others(&self) -> Vec<Arc<Record>> {
+        let theirs = self
+            .live
+            .iter()
+            .filter(|(_, entry)| entry.owner.elsewhere().is_some());
+        theirs.map(|(by_id, _)| by_id.0.clone()).collect()
     }
 
     pub(crate) fn get(&self, id: &[u8]) -> Option<(&Arc<Record>, &Owner)> {
@@ -183,21 +218,12 @@ impl Service {
         events
     }
 
-    /// Everything other nodes may want to know: the instances that `whose` accepts, and all
-    /// removals.
-    pub(crate) fn facts(
-        &self,
-        context: Context<'_>,
-        whose: impl Fn(&Arc<Run>) -> bool,
-    ) -> impl Iterator<Item = Fact> {
+    /// Everything other nodes may want to know: instances and removals.
+    pub(crate) fn facts(&self, context: Context<'_>) -> impl Iterator<Item = Fact> {
         let live = self.live.iter().map(move |(by_id, entry)| Fact::Instance {
             record: by_id.0.clone(),
             claim: entry.claim,
             keeper: entry.owner.keeper(context.me),
-        });
-        let live = live.filter(move |fact| match fact {
-            Fact::Instance { keeper, .. } => whose(&keeper.run),
-            Fact::Removal(_) => true,
         });
         live.chain(self.removed.above(Unbounded).cloned().map(Fact::Removal))
     }
@@ -212,7 +238,7 @@ impl Service {
         &self,
         known: Option<Position>,
         epoch: u64,
-        complete: bool,
+        freshness: Freshness,
     ) -> Option<View> {
         let position = self.position(epoch);
         if known == Some(position) {
@@ -227,7 +253,7 @@ impl Service {
             from,
             instances: newer.map(|(_, record)| record.clone()).collect(),
             removed: self.removed.above(above).cloned().collect(),
-            complete,
+            freshness,
         })
     }
 
@@ -237,7 +263,7 @@ impl Service {
         &mut self,
         known: Option<Position>,
         epoch: u64,
-        complete: bool,
+        freshness: Freshness,
     ) -> Option<(Arc<Push>, bool)> {
         let position = self.position(epoch);
         if known == Some(position) {
@@ -246,7 +272,7 @@ impl Service {
         if let Some(push) = self.pushes.find(self.delta_from(known, epoch), position) {
             return Some((push.clone(), false));
         }
-        let push = Arc::new(Push::new(self.since(known, epoch, complete)?));
+        let push = Arc::new(Push::new(self.since(known, epoch, freshness)?));
         let must_forget = self.subscribers.len() > 1 && self.pushes.keep(&push);
         Some((push, must_forget))
     }

@@ -35,6 +35,8 @@ pub(crate) enum What {
     Preserved,
     /// The warm-up is over: absence means something.
     Complete,
+    /// The slot was handed over to this node.
+    SlotTaken,
 }
 
 // === impl Timeline ===
@@ -88,6 +90,7 @@ impl From<&Event> for v1::InstanceEvent {
             What::Removed(reason) => (Kind::Removed, Some(reason)),
             What::Preserved => (Kind::Preserved, None),
             What::Complete => (Kind::Complete, None),
+            What::SlotTaken => (Kind::SlotTaken, None),
         };
         Self {
             at_ms: event.at.as_millis() as u64,

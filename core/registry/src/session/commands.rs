@@ -1,5 +1,6 @@
 //! What a client can say in a session.
 
+use parking_lot::MutexGuard;
 use quorate_proto::convert;
 use quorate_proto::v1;
 use quorate_proto::v1::session_command::Body as Command;
@@ -10,6 +11,7 @@ use quorate_types::{Error, ErrorCode, RemovalReason, ServiceKey};
 use super::held::Held;
 use super::{Session, SessionEnd};
 use crate::plane::{Changes, Standing};
+use crate::record::Record;
 use crate::view::{Position, Tombstone};
 
 // === impl Session ===
@@ -60,24 +62,24 @@ impl Session {
         let v1::SessionCommand { request_id, body } = command;
         // Held until the answer is queued, so that news of the same instance come after it.
         let mut held = self.lock_held();
-        let mut standing = None;
         let result = match body {
-            Some(Command::Register(register)) => self.register(&mut held, register).map(|it| {
-                let ack = v1::SessionAck {
-                    id: String::from_utf8_lossy(it.record.id()).into_owned(),
-                    ttl_ms: it.record.ttl().as_millis(),
-                    revision: it.record.revision(),
-                    ..Default::default()
-                };
-                standing = Some(it);
-                ack
-            }),
-            Some(Command::Update(update)) => {
-                self.update(&mut held, update).map(|it| v1::SessionAck {
-                    revision: it.record.revision(),
-                    ..Default::default()
-                })
+            Some(Command::Register(register)) => {
+                let majority = register.majority;
+                match self.register(&mut held, register) {
+                    Ok(standing) => {
+                        self.acknowledge(held, request_id, standing, majority);
+                        return Ok(());
+                    }
+                    Err(error) => Err(error),
+                }
             }
+            Some(Command::Update(update)) => match self.update(&mut held, update) {
+                Ok(standing) => {
+                    self.acknowledge(held, request_id, standing, false);
+                    return Ok(());
+                }
+                Err(error) => Err(error),
+            },
             Some(Command::Deregister(deregister)) => self.deregister(&mut held, &deregister),
             Some(Command::Subscribe(subscribe)) => self.subscribe(&subscribe),
             Some(Command::Unsubscribe(unsubscribe)) => self.unsubscribe(&unsubscribe),
@@ -105,17 +107,42 @@ impl Session {
             )),
         };
         self.answer(request_id, result);
-        drop(held);
-        if let Some(Standing {
-            key,
-            record,
-            displaced: Some(previous),
-        }) = standing
-        {
-            let replaced = Tombstone::replaced(&record, self.plane.lease.moment());
-            self.plane.displace(&previous, &key, replaced);
-        }
         Ok(())
+    }
+
+    /// Tells the replicas, and the client when enough of them have it.
+    fn acknowledge(
+        &self,
+        held: MutexGuard<'_, Held>,
+        request_id: u64,
+        standing: Standing,
+        majority: bool,
+    ) {
+        let Standing { key, record, .. } = &standing;
+        let announced = self.plane.announce(&standing, majority, || {
+            let (state, mailbox) = (self.state.clone(), self.mailbox.clone());
+            let (key, record) = (key.clone(), record.clone());
+            move |outcome: Result<u64, Error>| {
+                let held = state.held.lock();
+                let ack = ack_event(
+                    request_id,
+                    outcome.map(|revision| ack_of(&record, revision)),
+                );
+                // If it was lost meanwhile, that has to be the last word.
+                mailbox.push(ack.into_iter().chain(held.eviction(&key, record.id())));
+            }
+        });
+        if announced != Ok(false) {
+            self.answer(
+                request_id,
+                announced.map(|_| ack_of(record, record.revision())),
+            );
+        }
+        drop(held);
+        if let Some(previous) = &standing.displaced {
+            let replaced = Tombstone::replaced(record, self.plane.lease.moment());
+            self.plane.displace(previous, key, replaced);
+        }
     }
 
     fn register(&self, held: &mut Held, register: v1::SessionRegister) -> Result<Standing, Error> {
@@ -129,7 +156,9 @@ impl Session {
                 format!("the session has {limit} instances, the limit"),
             ));
         }
-        let standing = self.plane.register(key, instance, Some(&self.state))?;
+        let standing = self
+            .plane
+            .register(key, instance, register.resumes, Some(&self.state))?;
         held.put(standing.key.clone(), standing.record.clone());
         self.plane
             .schedule_session(&self.state, held, self.state.last_sign());
@@ -213,22 +242,33 @@ impl Session {
     }
 
     fn answer(&self, request_id: u64, result: Result<v1::SessionAck, Error>) {
-        if request_id == 0 {
-            return;
-        }
-        let ack = match result {
-            Ok(ack) => v1::SessionAck { request_id, ..ack },
-            Err(error) => v1::SessionAck {
-                request_id,
-                code: error.code().number().into(),
-                message: error.message().to_owned(),
-                ..Default::default()
-            },
-        };
-        self.mailbox.add([v1::SessionEvent {
-            body: Some(Event::Ack(ack)),
-        }]);
+        self.mailbox.add(ack_event(request_id, result));
     }
+}
+
+fn ack_of(record: &Record, revision: u64) -> v1::SessionAck {
+    v1::SessionAck {
+        id: String::from_utf8_lossy(record.id()).into_owned(),
+        ttl_ms: record.ttl().as_millis(),
+        revision,
+        ..Default::default()
+    }
+}
+
+/// `None` if none is wanted.
+fn ack_event(request_id: u64, result: Result<v1::SessionAck, Error>) -> Option<v1::SessionEvent> {
+    let ack = match result {
+        Ok(ack) => v1::SessionAck { request_id, ..ack },
+        Err(error) => v1::SessionAck {
+            request_id,
+            code: error.code().number().into(),
+            message: error.message().to_owned(),
+            ..Default::default()
+        },
+    };
+    (request_id != 0).then_some(v1::SessionEvent {
+        body: Some(Event::Ack(ack)),
+    })
 }
 
 fn check_not_ended(held: &Held) -> Result<(), Error> {

@@ -139,6 +139,12 @@ impl Held {
         }
     }
 
+    /// The event for one registration, if it is lost.
+    pub(super) fn eviction(&self, key: &Arc<ServiceKey>, id: &[u8]) -> Option<v1::SessionEvent> {
+        let tombstone = self.evicted.get(&(key.clone(), id.into()))?;
+        Some(evicted_event(key, tombstone))
+    }
+
     /// One event for each registration lost.
     pub(super) fn evictions(&self) -> Vec<v1::SessionEvent> {
         self.evicted

@@ -6,12 +6,14 @@
 //! - `held`: what the session registered, by which TTLs, and what it must be told on resuming;
 //! - `commands`: what a client can say;
 //! - `open`: beginning, resuming, detaching, closing;
-//! - `loss`: how registrations go without its asking: by silence, or to others.
+//! - `loss`: how registrations go without its asking: by silence, or to others;
+//! - `spread`: which node a client is best at.
 
 mod commands;
 mod held;
 mod loss;
 mod open;
+mod spread;
 
 use std::collections::HashMap;
 use std::fmt;
@@ -26,6 +28,7 @@ use crate::plane::Plane;
 use crate::subscription::{Mailbox, Subscription, Taken};
 use held::Held;
 pub(crate) use open::Sessions;
+pub(crate) use spread::Spread;
 
 /// Events in one message, beside views: enough for any batch, small enough to be sent at once.
 const EVENTS_PER_MESSAGE: usize = 4_096;
@@ -39,6 +42,8 @@ pub(crate) struct SessionState {
     last_sign: AtomicU64,
     /// Whether a connection is there: the same as whether `held` has its mailbox, without the lock.
     attached: AtomicBool,
+    /// What it registered may not all stand, and it was not told.
+    is_out_of_step: AtomicBool,
     /// Locked before any slot.
     held: Mutex<Held>,
 }
@@ -109,6 +114,10 @@ impl SessionState {
 
     pub(crate) fn is_attached(&self) -> bool {
         self.attached.load(Ordering::Acquire)
+    }
+
+    pub(crate) fn register_again_on_resuming(&self) {
+        self.is_out_of_step.store(true, Ordering::Release);
     }
 
     fn set_attached(&self, attached: bool) {
@@ -194,5 +203,6 @@ impl fmt::Debug for Session {
 impl Drop for Session {
     fn drop(&mut self) {
         self.detach();
+        self.plane.counters.sessions_connected.subtract(1);
     }
 }

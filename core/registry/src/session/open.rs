@@ -12,7 +12,7 @@ use quorate_proto::v1::session_event::Body as Event;
 use quorate_types::{Error, ErrorCode, RemovalReason};
 
 use super::held::Held;
-use super::{Session, SessionEnd, SessionState};
+use super::{EVENTS_PER_MESSAGE, Session, SessionEnd, SessionState};
 use crate::plane::Plane;
 use crate::subscription::Mailbox;
 use crate::sweep::{Deadlines, Due};
@@ -45,6 +45,20 @@ impl Sessions {
         known.by_token.values().cloned().collect()
     }
 
+    /// Those with a connection, the oldest first.
+    pub(super) fn attached(&self) -> Vec<Arc<SessionState>> {
+        let mut all: Vec<_> = self
+            .known
+            .lock()
+            .by_token
+            .values()
+            .filter(|state| state.is_attached())
+            .cloned()
+            .collect();
+        all.sort_unstable_by_key(|state| state.id);
+        all
+    }
+
     #[cfg(test)]
     pub(crate) fn ids(&self) -> Vec<u64> {
         let known = self.known.lock();
@@ -66,6 +80,15 @@ impl SessionState {
                 reconnect_after_ms: u32::try_from(reconnect_after.as_millis()).unwrap_or(u32::MAX),
                 reason: reason.to_owned(),
             }))]);
+        }
+    }
+
+    /// Tells the attached connection something that it can do without, unless it does not read.
+    pub(super) fn advise(&self, advice: v1::SessionEvent) {
+        if let Some(mailbox) = &self.held.lock().mailbox
+            && mailbox.waiting() < EVENTS_PER_MESSAGE
+        {
+            mailbox.push([advice]);
         }
     }
 
@@ -94,6 +117,12 @@ impl Session {
                 "the first command of a session must be Open",
             ));
         };
+        if !plane.options.node.takes_sessions {
+            return Err(Error::new(
+                ErrorCode::Unavailable,
+                "this server takes no sessions: it was started without that role",
+            ));
+        }
         check_client_text("client id", &open.client_id, 1)?;
         check_client_text("client name", &open.client_name, 0)?;
         let session = Self::attach(plane, &open, request_id)?;
@@ -128,7 +157,8 @@ impl Session {
                 if let Some(older) = held.mailbox.replace(mailbox.clone()) {
                     older.end(SessionEnd::Superseded);
                 }
-                let resumed = !held.evictions_lost;
+                let resumed =
+                    !state.is_out_of_step.swap(false, Ordering::AcqRel) && !held.evictions_lost;
                 let evictions = held.evictions();
                 if !resumed {
                     held.forget_evictions();
@@ -155,6 +185,7 @@ impl Session {
             client_id: open.client_id.as_str().into(),
             last_sign: AtomicU64::new(now),
             attached: AtomicBool::new(true),
+            is_out_of_step: AtomicBool::new(false),
             held: Mutex::new(Held::new()),
         });
         known.by_token.insert(state.token, state.clone());
@@ -172,6 +203,7 @@ impl Session {
     }
 
     fn new(plane: &Arc<Plane>, state: Arc<SessionState>, mailbox: Arc<Mailbox>) -> Self {
+        plane.counters.sessions_connected.add(1);
         Self {
             plane: plane.clone(),
             state,
@@ -272,11 +304,12 @@ impl Plane {
             cluster_id: self.options.cluster_id,
             member_id: self.options.member_id,
             epoch: self.options.epoch,
+            nodes: Some(self.session_nodes()),
         }))
     }
 }
 
-fn event(body: Event) -> v1::SessionEvent {
+pub(super) fn event(body: Event) -> v1::SessionEvent {
     v1::SessionEvent { body: Some(body) }
 }
 

@@ -1,14 +1,18 @@
-//! Nodes die, start, are cut off and heal, messages are lost, late and said twice, while programs
+//! Slots move, nodes die, start, are cut off and heal, messages are lost, late and said twice, while programs
 //! come, move and go. Afterwards all nodes know exactly what the living programs registered.
 
 use std::collections::BTreeSet;
 
 use proptest::prelude::*;
+use quorate_proto::v1::WatchServiceRequest;
+use quorate_proto::v1::change_slots_request::Change;
 
-use super::clients::instance;
-use super::replicas::{Cluster, Program, Weather};
+use super::clients::{instance, key};
+use super::cluster::{Cluster, Program, Weather};
 
-const NODES: usize = 3;
+/// The others are session nodes.
+const DATA_NODES: usize = 5;
+const NODES: usize = 7;
 const PROGRAMS: usize = 4;
 const SERVICES: [&str; 2] = ["web", "api"];
 
@@ -25,6 +29,8 @@ enum Step {
     Start(usize),
     Isolate(usize),
     Heal,
+    Slots(Change),
+    Quorum(bool),
     /// How many percent are lost, late, said twice.
     Weather(u32, u32, u32),
     Pass(u64),
@@ -43,6 +49,10 @@ fn steps() -> impl Strategy<Value = Vec<Step>> {
         2 => node.clone().prop_map(Start),
         1 => node.prop_map(Isolate),
         2 => Just(Heal),
+        2 => (1..=DATA_NODES as u64).prop_map(|id| Slots(Change::Drain(id))),
+        1 => (1..=DATA_NODES as u64).prop_map(|id| Slots(Change::Fill(id))),
+        1 => (1..4u32).prop_map(|replicas| Slots(Change::Replicas(replicas))),
+        1 => any::<bool>().prop_map(Quorum),
         2 => (0..30u32, 0..30u32, 0..30u32).prop_map(|(l, d, t)| Weather(l, d, t)),
         8 => prop_oneof![100..2_000u64, 2_000..30_000u64].prop_map(Pass),
     ];
@@ -58,7 +68,7 @@ struct Run {
 impl Run {
     fn new(seed: u64) -> Self {
         let mut run = Self {
-            cluster: Cluster::new(NODES, seed),
+            cluster: Cluster::divided(DATA_NODES, NODES - DATA_NODES, seed),
             programs: Vec::new(),
             born: 0,
         };
@@ -106,6 +116,8 @@ impl Run {
             Step::Isolate(n) => {
                 self.cluster.isolated.insert(n);
             }
+            Step::Slots(change) => self.cluster.change(change),
+            Step::Quorum(has) => self.cluster.has_quorum = has,
             Step::Heal => self.cluster.isolated.clear(),
             Step::Weather(lost, late, twice) => {
                 self.cluster.weather = Weather { lost, late, twice };
@@ -120,9 +132,19 @@ impl Run {
             let step = left.min(500);
             self.cluster.pass(step);
             left -= step;
+            // Every other node has readers, and so mirrors.
+            for n in (0..NODES).step_by(2).filter(|n| self.cluster.is_up(*n)) {
+                for service in SERVICES {
+                    let request = WatchServiceRequest {
+                        service: key(service),
+                        ..Default::default()
+                    };
+                    drop(self.cluster.world(n).registry.watch(&request));
+                }
+            }
             for (number, program) in self.programs.iter_mut().enumerate() {
                 program.beat();
-                let nodes = (0..NODES).map(|n| (n + number) % NODES);
+                let nodes = (0..NODES).map(|n| (n + 2 * number) % NODES);
                 let up = nodes.into_iter().find(|n| self.cluster.is_up(*n));
                 if let Some(node) = up.filter(|_| !program.is_connected()) {
                     program.connect(&self.cluster, node);
@@ -137,8 +159,9 @@ impl Run {
         for n in 0..NODES {
             self.step(&Step::Start(n));
         }
+        self.cluster.has_quorum = true;
         // Longer than any TTL here, and the way back.
-        self.pass(40_000);
+        self.pass(50_000);
         for service in SERVICES {
             let wanted: BTreeSet<String> = self
                 .programs
@@ -159,13 +182,13 @@ impl Run {
     }
 }
 
-/// Each plays minutes of three nodes' lives: a few will do, and more when asked for.
+/// Each plays minutes of seven nodes' lives: a few will do, and more when asked for.
 fn config() -> ProptestConfig {
     let asked = std::env::var("PROPTEST_CASES").is_ok();
     let cases = if asked {
         ProptestConfig::default().cases
     } else {
-        20
+        4
     };
     ProptestConfig::with_cases(cases)
 }

@@ -2,8 +2,10 @@
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
+use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
+use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
 use prost::Message;
@@ -16,6 +18,22 @@ use quorate_types::{ContentHash, ErrorCode};
 use crate::{Clock, Registry, RegistryOptions, Session, SessionEnd};
 
 pub(crate) const EPOCH: u64 = 1_700_000_000_000;
+
+/// For what has nothing to wait for.
+pub(crate) trait AtOnce: Future + Sized {
+    fn at_once(self) -> Self::Output {
+        poll(std::pin::pin!(self)).expect("it does not wait")
+    }
+}
+
+impl<F: Future> AtOnce for F {}
+
+pub(crate) fn poll<F: Future>(future: Pin<&mut F>) -> Option<F::Output> {
+    match future.poll(&mut Context::from_waker(Waker::noop())) {
+        Poll::Ready(output) => Some(output),
+        Poll::Pending => None,
+    }
+}
 
 /// Moves when told.
 pub(crate) struct FakeClock {
@@ -133,7 +151,12 @@ impl World {
 
     pub(crate) fn discover(&self, name: &str) -> v1::ServiceSnapshot {
         let request = v1::DiscoverRequest { service: key(name) };
-        self.registry.discover(&request).unwrap().snapshot.unwrap()
+        self.registry
+            .discover(&request)
+            .at_once()
+            .unwrap()
+            .snapshot
+            .unwrap()
     }
 
     /// The ids of a service's instances, in order.
@@ -154,7 +177,9 @@ impl World {
             .register(v1::RegisterRequest {
                 service: key(name),
                 instance: Some(instance),
+                ..Default::default()
             })
+            .at_once()
             .unwrap()
     }
 
@@ -163,7 +188,11 @@ impl World {
             service: key(name),
             id: id.into(),
         };
-        self.registry.deregister(&request).unwrap().removed
+        self.registry
+            .deregister(&request)
+            .at_once()
+            .unwrap()
+            .removed
     }
 
     pub(crate) fn heartbeat(&self, name: &str, id: &str) -> Result<u32, ErrorCode> {
@@ -173,6 +202,7 @@ impl World {
         };
         self.registry
             .heartbeat(&request)
+            .at_once()
             .map(|response| response.ttl_ms)
             .map_err(|error| error.code())
     }
@@ -212,6 +242,7 @@ pub(crate) fn register(name: &str, instance: v1::Instance) -> Command {
     Command::Register(v1::SessionRegister {
         service: key(name),
         instance: Some(instance),
+        ..Default::default()
     })
 }
 

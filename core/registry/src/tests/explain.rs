@@ -15,7 +15,7 @@ fn explain(world: &World, service: &str, id: &str) -> Vec<v1::InstanceStory> {
         service: service.into(),
         id: id.into(),
     };
-    world.registry.explain(&request).unwrap().stories
+    world.registry.explain(&request).at_once().unwrap().stories
 }
 
 fn kinds(story: &v1::InstanceStory) -> Vec<Kind> {
@@ -98,7 +98,7 @@ fn a_question_needs_an_id_and_right_names() {
             id: id.into(),
             ..Default::default()
         };
-        let error = world.registry.explain(&request).unwrap_err();
+        let error = world.registry.explain(&request).at_once().unwrap_err();
         assert_eq!(error.code(), ErrorCode::InvalidArgument);
     }
 }

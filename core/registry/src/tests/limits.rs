@@ -116,6 +116,7 @@ fn subscriptions_sessions_services_and_watches_are_limited() {
             name: "api".into(),
         }),
         instance: Some(instance("i", 10)),
+        ..Default::default()
     }));
 
     let watch = |name| {

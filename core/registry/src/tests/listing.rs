@@ -18,6 +18,7 @@ fn list(
             limit,
             after,
         })
+        .at_once()
         .unwrap()
 }
 
@@ -72,7 +73,9 @@ fn a_summary_counts() {
         .register(v1::RegisterRequest {
             service: Some(other.clone()),
             instance: Some(instance("i", 10)),
+            ..Default::default()
         })
+        .at_once()
         .unwrap();
     let all = list(&world, "*", 0, None);
     assert!(!all.more);
@@ -97,7 +100,12 @@ fn wrong_names_are_refused() {
             limit: 0,
             after,
         };
-        world.registry.list_services(&request).unwrap_err().code()
+        world
+            .registry
+            .list_services(&request)
+            .at_once()
+            .unwrap_err()
+            .code()
     };
     assert_eq!(code("no good", None), ErrorCode::InvalidArgument);
     assert_eq!(

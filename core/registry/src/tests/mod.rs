@@ -2,11 +2,14 @@
 
 mod chaos;
 mod clients;
+mod cluster;
 mod concurrency;
+mod divided;
 mod expiry;
 mod explain;
 mod limits;
 mod listing;
+mod merging;
 mod model;
 mod ownership;
 mod preservation;

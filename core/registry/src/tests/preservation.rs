@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::clients::*;
-use super::replicas::{Cluster, Program};
+use super::cluster::{Cluster, Program};
 use crate::EvictionBudget;
 
 const BUDGET: EvictionBudget = EvictionBudget {

@@ -115,6 +115,7 @@ fn errors_come_as_acks_and_change_nothing() {
     let no_service = Command::Register(v1::SessionRegister {
         service: None,
         instance: Some(instance("i", 3)),
+        ..Default::default()
     });
     assert_eq!(client.fails(no_service), ErrorCode::InvalidArgument);
     let wrong = v1::Instance {
@@ -128,6 +129,7 @@ fn errors_come_as_acks_and_change_nothing() {
     let no_instance = Command::Register(v1::SessionRegister {
         service: key("web"),
         instance: None,
+        ..Default::default()
     });
     assert_eq!(client.fails(no_instance), ErrorCode::InvalidArgument);
     assert_eq!(

@@ -34,8 +34,17 @@ fn register_answers_what_it_chose() {
 fn bad_arguments_are_refused() {
     let world = World::new();
     let code = |service, instance| {
-        let request = v1::RegisterRequest { service, instance };
-        world.registry.register(request).unwrap_err().code()
+        let request = v1::RegisterRequest {
+            service,
+            instance,
+            ..Default::default()
+        };
+        world
+            .registry
+            .register(request)
+            .at_once()
+            .unwrap_err()
+            .code()
     };
     assert_eq!(
         code(None, Some(instance("i", 3))),
@@ -47,7 +56,7 @@ fn bad_arguments_are_refused() {
         ErrorCode::InvalidArgument
     );
     let no_service = v1::DiscoverRequest { service: None };
-    assert!(world.registry.discover(&no_service).is_err());
+    assert!(world.registry.discover(&no_service).at_once().is_err());
     assert!(
         world
             .registry
@@ -58,12 +67,14 @@ fn bad_arguments_are_refused() {
         world
             .registry
             .heartbeat(&v1::HeartbeatRequest::default())
+            .at_once()
             .is_err()
     );
     assert!(
         world
             .registry
             .deregister(&v1::DeregisterRequest::default())
+            .at_once()
             .is_err()
     );
     assert_eq!(world.registry.metrics().services, 0);

@@ -80,3 +80,23 @@ fn a_stall_prolongs_the_warm_up() {
     world.pass(30_000);
     assert!(world.discover("web").complete);
 }
+
+#[test]
+fn it_lasts_while_clients_are_still_coming_back() {
+    let world = world();
+    for number in 0..12 {
+        let register = v1::SessionRegister {
+            service: key("web"),
+            instance: Some(instance(&number.to_string(), 600)),
+            majority: false,
+            resumes: 1,
+        };
+        world
+            .open("a")
+            .ok(v1::session_command::Body::Register(register));
+        world.pass(5_000);
+        assert!(!world.discover("web").complete);
+    }
+    world.pass(6_000);
+    assert!(world.discover("web").complete);
+}

@@ -161,6 +161,27 @@ pub(super) async fn run(arguments: MemberArguments) -> Ending {
     Ok(0.into())
 }
 
+/// Among ids and names, the id of a member by either.
+pub(super) fn find<'a>(
+    members: impl Iterator<Item = (u64, &'a str)> + Clone,
+    wanted: &str,
+) -> Result<u64, Failure> {
+    let id = u64::from_str_radix(wanted, 16).ok();
+    let by_id = members.clone().find(|member| Some(member.0) == id);
+    let mut by_name = members.filter(|member| member.1 == wanted);
+    match (by_id, by_name.next(), by_name.next()) {
+        (Some(member), _, _) | (None, Some(member), None) => Ok(member.0),
+        (None, Some(_), Some(_)) => Err(Failure::new(
+            Exit::Usage,
+            format!("several members are called '{wanted}'; name its id ('quorate member list')"),
+        )),
+        (None, None, _) => Err(Failure::new(
+            Exit::NotFound,
+            format!("there is no member '{wanted}'; 'quorate member list' shows them"),
+        )),
+    }
+}
+
 /// A cluster, through one of its members.
 struct Cluster {
     channel: Channel,
@@ -188,22 +209,10 @@ impl Cluster {
 
     /// The id of a member by its name or id.
     fn find(&self, wanted: &str) -> Result<u64, Failure> {
-        let id = u64::from_str_radix(wanted, 16).ok();
-        let by_id = self.members.iter().find(|member| Some(member.id) == id);
-        let mut by_name = self.members.iter().filter(|member| member.name == wanted);
-        match (by_id, by_name.next(), by_name.next()) {
-            (Some(member), _, _) | (None, Some(member), None) => Ok(member.id),
-            (None, Some(_), Some(_)) => Err(Failure::new(
-                Exit::Usage,
-                format!(
-                    "several members are called '{wanted}'; name its id ('quorate member list')"
-                ),
-            )),
-            (None, None, _) => Err(Failure::new(
-                Exit::NotFound,
-                format!("there is no member '{wanted}'; 'quorate member list' shows them"),
-            )),
-        }
+        find(
+            self.members.iter().map(|member| (member.id, &*member.name)),
+            wanted,
+        )
     }
 
     /// Removes a member, and goes on with one that stays.

@@ -2,6 +2,7 @@
 //!
 //! One module per subject; each is its arguments and a function from them to an [`Ending`].
 
+mod admin;
 mod command;
 mod defrag;
 mod elect;
@@ -12,6 +13,7 @@ mod output;
 mod reach;
 mod register;
 mod services;
+mod slots;
 mod snapshot;
 mod status;
 mod why;
@@ -33,6 +35,7 @@ pub(crate) struct Connection {
     /// Servers to try, in any order
     #[arg(
         long = "endpoints",
+        global = true,
         env = "QUORATE_ENDPOINTS",
         value_name = "HOST:PORT",
         value_delimiter = ',',
@@ -42,6 +45,7 @@ pub(crate) struct Connection {
     /// The namespace of services
     #[arg(
         long,
+        global = true,
         env = "QUORATE_NAMESPACE",
         value_name = "NAME",
         default_value = "default"
@@ -50,6 +54,7 @@ pub(crate) struct Connection {
     /// How long to try, in seconds
     #[arg(
         long,
+        global = true,
         env = "QUORATE_REQUEST_TIMEOUT",
         value_name = "SECONDS",
         default_value = "5",
@@ -59,6 +64,7 @@ pub(crate) struct Connection {
     /// A table for people, or JSON for programs (one object per line for what goes on)
     #[arg(
         long,
+        global = true,
         env = "QUORATE_OUTPUT",
         value_name = "FORMAT",
         value_enum,
@@ -126,6 +132,9 @@ pub(crate) enum ClientCommand {
     /// List, add, remove or replace the members of a cluster, or choose who leads
     #[command(after_help = member::EXAMPLES)]
     Member(member::MemberArguments),
+    /// Show which data nodes keep the registry, or drain one
+    #[command(after_help = slots::EXAMPLES)]
+    Slots(slots::SlotsArguments),
 }
 
 /// How a client command ends.
@@ -163,6 +172,7 @@ async fn answer(command: ClientCommand) -> Ending {
         ClientCommand::Snapshot(arguments) => snapshot::run(arguments).await,
         ClientCommand::Defrag(connection) => defrag::run(connection).await,
         ClientCommand::Status(with) => with.run(status::run).await,
+        ClientCommand::Slots(arguments) => slots::run(arguments).await,
         ClientCommand::Member(arguments) => member::run(arguments).await,
     }
 }

@@ -21,7 +21,7 @@ Examples:
       What happened to this instance, in any service of the namespace
   quorate why 10.0.0.5:8080 --service web --output json
 
-The server that answers tells what it remembers: the newest events of each service, and removals for ten minutes.";
+The replicas tell what they remember: the newest events of each service, and removals for ten minutes.";
 
 #[derive(Args, Debug)]
 pub(crate) struct WhyArguments {
@@ -139,6 +139,10 @@ fn told(event: &InstanceEvent) -> (&'static str, &'static str) {
             "too many were silent at once: some stay until they are back or their turn comes",
         ),
         InstanceEventKind::Complete => ("complete", "the server had started, and knew all again"),
+        InstanceEventKind::SlotTaken => (
+            "slot_moved",
+            "its slot was handed over to the server that tells this",
+        ),
         // Of a newer server.
         InstanceEventKind::Unspecified => ("unknown", ""),
     }

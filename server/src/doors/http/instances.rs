@@ -21,6 +21,14 @@ pub(super) struct Place {
     namespace: String,
 }
 
+/// The same, and whether to wait for most of its replicas.
+#[derive(Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub(super) struct Registering {
+    namespace: String,
+    majority: bool,
+}
+
 #[derive(Serialize)]
 pub(super) struct Registered {
     id: String,
@@ -44,13 +52,17 @@ type ServiceAndInstance = Names<(String, String)>;
 pub(super) async fn register(
     State(door): State<Door>,
     Names((service, id)): ServiceAndInstance,
-    Asked(place): Asked<Place>,
+    Asked(place): Asked<Registering>,
     Given(instance): Given<GivenInstance>,
 ) -> Result<Json<Registered>, HttpError> {
-    let registered = door.registry.register(v1::RegisterRequest {
-        service: Some(key(&place.namespace, &service)),
-        instance: Some(instance.named(id)?),
-    })?;
+    let registered = door
+        .registry
+        .register(v1::RegisterRequest {
+            service: Some(key(&place.namespace, &service)),
+            instance: Some(instance.named(id)?),
+            majority: place.majority,
+        })
+        .await?;
     Ok(Json(Registered {
         id: registered.id,
         revision: registered.revision,
@@ -65,7 +77,7 @@ pub(super) async fn heartbeat(
 ) -> Result<Json<Alive>, HttpError> {
     let service = Some(key(&place.namespace, &service));
     let request = v1::HeartbeatRequest { service, id };
-    let v1::HeartbeatResponse { ttl_ms } = door.registry.heartbeat(&request)?;
+    let v1::HeartbeatResponse { ttl_ms } = door.registry.heartbeat(&request).await?;
     Ok(Json(Alive { ttl_ms }))
 }
 
@@ -76,7 +88,7 @@ pub(super) async fn deregister(
 ) -> Result<Json<Removed>, HttpError> {
     let service = Some(key(&place.namespace, &service));
     let request = v1::DeregisterRequest { service, id };
-    let v1::DeregisterResponse { removed } = door.registry.deregister(&request)?;
+    let v1::DeregisterResponse { removed } = door.registry.deregister(&request).await?;
     Ok(Json(Removed { removed }))
 }
 
@@ -86,7 +98,7 @@ pub(super) async fn get(
     Names((service, id)): ServiceAndInstance,
     Asked(place): Asked<Place>,
 ) -> Result<Json<Instance>, HttpError> {
-    let known = snapshot(&door, key(&place.namespace, &service))?;
+    let known = snapshot(&door, key(&place.namespace, &service)).await?;
     let instance = known.instances.into_iter().find(|one| one.id == id);
     instance.map(Json).ok_or_else(|| {
         let gone = known.removed.iter().find(|one| one.id == id);

@@ -55,6 +55,8 @@ pub(super) struct Service {
     key: Key,
     index: String,
     complete: bool,
+    source: &'static str,
+    age_ms: u32,
     pub(super) instances: Vec<Instance>,
     pub(super) removed: Vec<Removal>,
 }
@@ -168,6 +170,11 @@ impl From<v1::ServiceSummary> for Summary {
 impl From<v1::ServiceSnapshot> for Service {
     fn from(wire: v1::ServiceSnapshot) -> Self {
         Self {
+            source: match wire.source() {
+                v1::ViewSource::Mirror => "mirror",
+                v1::ViewSource::Replica | v1::ViewSource::Unspecified => "replica",
+            },
+            age_ms: wire.age_ms,
             key: wire.service.unwrap_or_default().into(),
             index: index::write(&wire.version.unwrap_or_default()),
             complete: wire.complete,

@@ -47,11 +47,14 @@ pub(super) async fn list(
             Some((namespace, name)) => key(namespace, name),
             None => key(&listing.namespace, &after),
         });
-    let page = door.registry.list_services(&v1::ListServicesRequest {
-        namespace: listing.namespace,
-        limit: listing.limit,
-        after,
-    })?;
+    let page = door
+        .registry
+        .list_services(&v1::ListServicesRequest {
+            namespace: listing.namespace,
+            limit: listing.limit,
+            after,
+        })
+        .await?;
     let last = page.services.last().filter(|_| page.more);
     let next = last.and_then(|last| last.service.as_ref());
     Ok(Json(Services {
@@ -98,7 +101,7 @@ pub(super) async fn get(
         }
         None => {}
     }
-    snapshot(&door, service).map(Json)
+    snapshot(&door, service).await.map(Json)
 }
 
 /// Returns when there is something newer, or after a while.
@@ -121,9 +124,12 @@ async fn news(
 }
 
 /// Everything known of a service now.
-pub(super) fn snapshot(door: &Door, service: v1::ServiceKey) -> Result<Service, HttpError> {
+pub(super) async fn snapshot(door: &Door, service: v1::ServiceKey) -> Result<Service, HttpError> {
     let service = Some(service);
-    let answer = door.registry.discover(&v1::DiscoverRequest { service })?;
+    let answer = door
+        .registry
+        .discover(&v1::DiscoverRequest { service })
+        .await?;
     Ok(answer.snapshot.unwrap_or_default().into())
 }
 

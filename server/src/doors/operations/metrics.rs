@@ -38,6 +38,7 @@ impl Collector for Watched {
     fn encode(&self, encoder: DescriptorEncoder<'_>) -> fmt::Result {
         let mut sheet = Sheet(encoder);
         self.available_plane(&mut sheet)?;
+        self.slots(&mut sheet)?;
         self.consensus(&mut sheet)?;
         self.store(&mut sheet)?;
         process(&mut sheet)
@@ -117,12 +118,12 @@ impl Watched {
         )?;
         to.counters(
             "quorate_registry_session_events",
-            "Sessions that began, were found again after their connection broke, or ended in silence",
+            "Sessions that began, were found again after their connection broke, ended in silence, or were advised to move",
             "event",
             &[
                 ("opened", now.sessions_opened),
                 ("resumed", now.sessions_resumed),
-                ("expired", now.sessions_expired),
+                ("expired", now.sessions_expired), ("sent_away", now.sessions_sent_away),
             ],
         )?;
         to.counter(
@@ -134,6 +135,55 @@ impl Watched {
             "quorate_registry_stall_credit_seconds",
             "Time given to every instance and session for stalls",
             now.stall_credited_ms as f64 / 1e3,
+        )
+    }
+
+    fn slots(&self, to: &mut Sheet<'_>) -> fmt::Result {
+        let (now, table) = (self.registry.metrics(), self.registry.table());
+        let me = self.member.options().member_id;
+        to.gauge(
+            "quorate_registry_table_epoch",
+            "The epoch of the slot table that this member goes by",
+            table.epoch,
+        )?;
+        to.gauge(
+            "quorate_registry_slots_held",
+            "Slots of which this member is a replica",
+            table
+                .slots
+                .iter()
+                .filter(|slot| slot.holders.contains(&me))
+                .count(),
+        )?;
+        to.gauge(
+            "quorate_registry_slots_moving",
+            "Slots that are being handed over, anywhere",
+            table
+                .slots
+                .iter()
+                .filter(|slot| !slot.joining.is_empty())
+                .count(),
+        )?;
+        to.gauge(
+            "quorate_registry_slots_unsettled",
+            "Slots that are not yet where they belong, those included",
+            table.unsettled,
+        )?;
+        to.counters(
+            "quorate_registry_slot_events",
+            "Slots that this member began to keep, or let go of",
+            "event",
+            &[("taken", now.slots_taken), ("left", now.slots_left)],
+        )?;
+        to.gauge(
+            "quorate_registry_mirrors",
+            "Services followed at other members now",
+            now.mirrors,
+        )?;
+        to.counter(
+            "quorate_registry_repairs",
+            "Parts of slots told again because a replica had something else",
+            now.repairs,
         )
     }
 

@@ -105,6 +105,7 @@ fn register() -> v1::SessionRequest {
                 address: "10.0.0.1:80".into(),
                 ..Default::default()
             }),
+            ..Default::default()
         }),
     )
 }
@@ -312,6 +313,7 @@ async fn simple_clients_call_and_get_codes_for_their_mistakes() {
     let register = v1::RegisterRequest {
         service: service_key(),
         instance,
+        ..Default::default()
     };
     let registered = soon(client.register(register.clone())).await.unwrap();
     let id = registered.into_inner().id;

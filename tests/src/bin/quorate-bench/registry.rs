@@ -100,6 +100,7 @@ pub(crate) async fn unary(side: &Side, load: Load) -> Result<Measure> {
                         weight: 100,
                         ..Default::default()
                     }),
+                    ..Default::default()
                 };
                 client.register(request).await?;
                 Ok(())

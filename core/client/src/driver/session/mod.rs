@@ -98,6 +98,7 @@ impl SessionDriver {
             client_name: options.client_name.clone(),
             request_timeout: options.request_timeout,
             rotate_after: (servers.len() > 1).then_some(ROTATE_AFTER),
+            majority: options.majority,
         };
         let configured = options
             .static_instances

@@ -35,6 +35,8 @@ pub(crate) struct Task {
     close_within: Duration,
     random: fastrand::Rng,
     link: Link,
+    /// The addresses of the server to go to when this one is left; none: any.
+    destination: Vec<String>,
     /// Files being read.
     loads: JoinSet<(ServiceKey, Option<Kept>)>,
     /// Those not read yet at the last tick.
@@ -66,6 +68,7 @@ impl Task {
             close_within,
             random,
             link: Link::None,
+            destination: Vec::new(),
             loads: JoinSet::new(),
             slow_loads: BTreeSet::new(),
             written: BTreeMap::new(),
@@ -169,11 +172,23 @@ impl Task {
                     match parting {
                         Parting::Failed => self.servers.failed(server, None),
                         Parting::Drained(after) => self.servers.failed(server, Some(after)),
-                        Parting::Rotated => self.servers.leave(server),
+                        Parting::Rotated => self.servers.leave(server, &self.destination),
                         Parting::Closed => {}
                     }
                 }
                 self.link = Link::None;
+                self.destination.clear();
+            }
+            Output::Nodes(nodes) => {
+                if let Some(server) = self.link.server() {
+                    self.servers.learn(server, &nodes);
+                }
+            }
+            Output::Move(advice) => {
+                if self.servers.has_other(&advice.to) {
+                    self.shared.core.lock().engine.take_turn(now(), &advice);
+                    self.destination = advice.to;
+                }
             }
             Output::Closed => self.closed = true,
             // Published, or answered, before.
@@ -194,7 +209,7 @@ impl Task {
                     .link
                     .server()
                     .map(|server| self.servers.address(server));
-                let address = address.unwrap_or("the server");
+                let address = address.as_deref().unwrap_or("the server");
                 let why = match status {
                     Some(status) => Failure::from_status(&status).cause,
                     None => "the server ended the session".to_owned(),

@@ -16,6 +16,7 @@ use crate::builder::Options;
 /// Of a client whose server nobody runs.
 pub(super) fn options() -> Options {
     Options {
+        majority: false,
         endpoints: vec!["127.0.0.1:1".to_owned()],
         namespace: "default".to_owned(),
         cache_dir: None,

@@ -16,7 +16,9 @@ impl Session {
     pub(super) fn event(&mut self, now: Instant, event: session_event::Body) {
         match event {
             session_event::Body::Opened(opened) => self.opened(now, opened),
+            session_event::Body::Nodes(nodes) => self.outputs.push(Output::Nodes(nodes)),
             _ if !matches!(self.phase, Phase::Live(_)) => {}
+            session_event::Body::Move(advice) => self.outputs.push(Output::Move(advice)),
             session_event::Body::Ack(ack) => self.answered(now, ack),
             session_event::Body::Snapshot(snapshot) => {
                 if let Some(service) = read_service(snapshot.service.as_ref()) {
@@ -80,6 +82,7 @@ impl Session {
         self.registrations.session_opened(opened.resumed);
         self.subscriptions.session_opened(opened.cluster_id);
         self.outputs.push(Output::Opened);
+        self.outputs.extend(opened.nodes.map(Output::Nodes));
         tracing::debug!(
             session = opened.session_id,
             resumed = opened.resumed,

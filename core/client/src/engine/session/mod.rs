@@ -55,6 +55,8 @@ pub(crate) struct Settings {
     pub(crate) request_timeout: Duration,
     /// Mean age at which a session moves to another server; `None` with a single one.
     pub(crate) rotate_after: Option<Duration>,
+    /// Whether registrations count when most replicas have them.
+    pub(crate) majority: bool,
 }
 
 /// Why a stream is left.
@@ -71,7 +73,7 @@ pub(crate) enum Parting {
 }
 
 /// What the driver must do.
-#[derive(Debug, PartialEq, Eq)]
+#[derive(Debug, PartialEq)]
 pub(crate) enum Output {
     /// Find a server, then call [`Session::dialled`].
     Connect,
@@ -83,6 +85,10 @@ pub(crate) enum Output {
     Changed(ServiceKey),
     /// The server has answered: it works.
     Opened,
+    /// The server says which others there are.
+    Nodes(v1::SessionNodes),
+    /// It advises to go to another: call [`Session::take_turn`] if that can be reached.
+    Move(v1::SessionMove),
     /// Nothing more will come.
     Closed,
 }
@@ -170,6 +176,14 @@ impl Session {
             self.phase = Phase::Opening {
                 deadline: now + self.settings.request_timeout,
             };
+        }
+    }
+
+    /// Leaves the server at a random moment of the turn that it has given.
+    pub(crate) fn take_turn(&mut self, now: Instant, turn: &v1::SessionMove) {
+        if let Phase::Live(live) = &mut self.phase {
+            let wait = u64::from(turn.after_ms) + self.random.u64(..=u64::from(turn.within_ms));
+            live.rotate_at(now + Duration::from_millis(wait));
         }
     }
 
@@ -351,7 +365,9 @@ impl Session {
     fn collect(&mut self, now: Instant, commands: &mut Vec<v1::SessionCommand>) {
         let mut bytes = 0;
         while commands.len() < BATCH && bytes < BATCH_BYTES {
-            let next = if let Some((name, version, body)) = self.registrations.next_to_send() {
+            let next = if let Some((name, version, body)) =
+                self.registrations.next_to_send(self.settings.majority)
+            {
                 let id = self.request(now, Request::Registration(name, version));
                 command(id, body)
             } else if let Some(service) = self.subscriptions.next_ended() {

@@ -243,6 +243,7 @@ impl View {
             removed: Vec::new(),
             complete: self.complete() && self.version.is_some(),
             absent_reason: 0,
+            ..Default::default()
         }
     }
 

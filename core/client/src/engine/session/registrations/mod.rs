@@ -240,7 +240,10 @@ impl Registrations {
     }
 
     /// What should be said to the server next; `id` becomes its request id.
-    pub(crate) fn next_to_send(&mut self) -> Option<(Name, u64, v1::session_command::Body)> {
+    pub(crate) fn next_to_send(
+        &mut self,
+        majority: bool,
+    ) -> Option<(Name, u64, v1::session_command::Body)> {
         while let Some(name) = self.unsent.pop_first() {
             let Some(entry) = self.entries.get_mut(&name) else {
                 continue;
@@ -259,6 +262,13 @@ impl Registrations {
                 Some(instance) => v1::session_command::Body::Register(v1::SessionRegister {
                     service,
                     instance: Some((&**instance).into()),
+                    majority,
+                    resumes: match &entry.accepted {
+                        Some((accepted, _, revision)) if Arc::ptr_eq(accepted, instance) => {
+                            *revision
+                        }
+                        _ => 0,
+                    },
                 }),
                 None => v1::session_command::Body::Deregister(v1::SessionDeregister {
                     service,

@@ -31,6 +31,7 @@ impl Bench {
             client_name: "test".to_owned(),
             request_timeout: REQUEST_TIMEOUT,
             rotate_after: None,
+            majority: false,
         };
         change(&mut settings);
         Self {

@@ -180,6 +180,7 @@ impl Server {
                 } else {
                     v1::RemovalReason::SessionLost as i32
                 },
+                ..Default::default()
             }),
         });
     }

@@ -66,6 +66,7 @@ impl Server {
             removed: Vec::new(),
             complete: true,
             absent_reason: v1::RemovalReason::SessionLost as i32,
+            ..Default::default()
         }
     }
 

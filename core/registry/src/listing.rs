@@ -1,0 +1,127 @@
+//! Which services there are. A node that does not keep them all asks the others.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use quorate_proto::v1::registry_answer::Body as Answer;
+use quorate_proto::v1::registry_request::Body as Question;
+use quorate_proto::{convert, v1};
+use quorate_types::{Error, ErrorCode, SLOTS, ServiceKey};
+
+use crate::plane::Plane;
+use crate::service::Service;
+
+/// Services in one `ListServices` answer if the request does not say.
+const DEFAULT_PAGE: u32 = 1_000;
+/// Most services in one `ListServices` answer.
+const MAX_PAGE: u32 = 10_000;
+
+impl Plane {
+    /// Asks other nodes, so that with what this one knows every slot is answered for.
+    ///
+    /// # Errors
+    /// `Unavailable` if one is not.
+    pub(crate) async fn gather(&self, question: Question) -> Result<Vec<Answer>, Error> {
+        // A node that fails is no source the next time.
+        for _ in 0..3 {
+            let routes = self.nodes.routes();
+            if routes.is_cut_off() {
+                break;
+            }
+            let lacking = (0..SLOTS).filter(|slot| !self.slots.lock_number(*slot).is_whole());
+            let sources: BTreeSet<u64> =
+                lacking.filter_map(|slot| routes.of(slot).source).collect();
+            let asked: Vec<_> = sources
+                .iter()
+                .map(|node| self.relay.ask(*node, question.clone()))
+                .collect();
+            let mut answers = Vec::new();
+            for answer in asked {
+                answers.extend(answer.await);
+            }
+            if answers.len() == sources.len() {
+                return Ok(answers);
+            }
+        }
+        Err(Error::new(
+            ErrorCode::Unavailable,
+            "data nodes do not answer this server",
+        ))
+    }
+
+    /// One page of the services of all nodes.
+    pub(crate) async fn list(
+        &self,
+        request: &v1::ListServicesRequest,
+    ) -> Result<v1::ListServicesResponse, Error> {
+        let here = self.list_here(request)?;
+        let name = |summary: &v1::ServiceSummary| {
+            summary.service.clone().map(|key| (key.namespace, key.name))
+        };
+        let mut more = here.more;
+        let mut all: BTreeMap<_, _> = here
+            .services
+            .into_iter()
+            .map(|one| (name(&one), one))
+            .collect();
+        for answer in self.gather(Question::List(request.clone())).await? {
+            let Answer::List(page) = answer else { continue };
+            more |= page.more;
+            for theirs in page.services {
+                let counts = (theirs.instances, theirs.up);
+                let known = all.entry(name(&theirs)).or_insert(v1::ServiceSummary {
+                    subscribers: 0,
+                    ..theirs
+                });
+                (known.instances, known.up) = counts.max((known.instances, known.up));
+            }
+        }
+        Ok(v1::ListServicesResponse {
+            more: more || all.len() > limit(request),
+            services: all.into_values().take(limit(request)).collect(),
+        })
+    }
+
+    /// One page of the services in this node's memory. Instances are counted of those that it keeps.
+    pub(crate) fn list_here(
+        &self,
+        request: &v1::ListServicesRequest,
+    ) -> Result<v1::ListServicesResponse, Error> {
+        let any_name = |namespace| ServiceKey::new(namespace, "any");
+        let namespace = match request.namespace.as_str() {
+            "*" => None,
+            namespace => Some(any_name(namespace)?),
+        };
+        let after = match &request.after {
+            None => None,
+            after => Some(convert::service_key(after.as_ref())?),
+        };
+
+        let (keys, more) = self.slots.page(
+            namespace.as_ref().map(ServiceKey::namespace),
+            after.as_ref(),
+            limit(request),
+        );
+        let services = keys.iter().map(|key| self.summary(key)).collect();
+        Ok(v1::ListServicesResponse { services, more })
+    }
+
+    fn summary(&self, key: &ServiceKey) -> v1::ServiceSummary {
+        let slot = self.slots.lock(key);
+        let service = slot.get(key);
+        let kept = service.filter(|_| slot.is_kept());
+        v1::ServiceSummary {
+            service: Some(key.into()),
+            instances: kept.map_or(0, Service::len) as u32,
+            up: kept.map_or(0, Service::up) as u32,
+            subscribers: service.map_or(0, Service::subscriber_count) as u32,
+            slot: key.slot().number().into(),
+        }
+    }
+}
+
+fn limit(request: &v1::ListServicesRequest) -> usize {
+    match request.limit {
+        0 => DEFAULT_PAGE as usize,
+        limit => limit.min(MAX_PAGE) as usize,
+    }
+}

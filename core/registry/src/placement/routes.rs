@@ -1,0 +1,109 @@
+//! What one node makes of the table, and of who answers it: whom to tell, and whom to ask.
+//!
+//! If all replicas of a slot are down, another data node *stands in*, as in Dynamo's sloppy quorums. All who miss the
+//! same nodes choose the same, without agreeing on it: a new table needs a quorum, which may have gone with them.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use quorate_proto::v1::{RegistryNode, SlotTable};
+
+use super::{has_whole, ring};
+
+/// How another node is reached.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Reach {
+    /// What it said of itself last.
+    pub(crate) said: Option<RegistryNode>,
+    /// The last question failed.
+    pub(crate) has_failed: bool,
+    /// It has not answered for a while.
+    pub(crate) is_down: bool,
+}
+
+/// A route for each slot.
+#[derive(Debug)]
+pub(crate) struct Routes {
+    pub(crate) table: Arc<SlotTable>,
+    slots: Vec<Route>,
+}
+
+/// Who keeps one slot.
+#[derive(Debug)]
+pub(crate) struct Route {
+    /// Who is told of changes: holders, those that join them, and who stands in.
+    pub(crate) replicas: Vec<u64>,
+    /// The first of them that is not down.
+    pub(crate) leader: Option<u64>,
+    /// Whether this node is one of them.
+    pub(crate) is_kept: bool,
+    pub(crate) has_stand_in: bool,
+    /// Where this node follows services while it does not know all of the slot.
+    pub(crate) source: Option<u64>,
+    /// Whether another node that is not down knows all of it.
+    pub(crate) is_whole_elsewhere: bool,
+}
+
+impl Routes {
+    pub(crate) fn new(me: u64, table: Arc<SlotTable>, others: &BTreeMap<u64, Reach>) -> Self {
+        let is_up = |id: &u64| *id == me || others.get(id).is_some_and(|other| !other.is_down);
+        let answers = |id: &u64| {
+            others
+                .get(id)
+                .is_some_and(|other| !other.is_down && !other.has_failed)
+        };
+        let route = |number: u16| {
+            let slot = &table.slots[usize::from(number)];
+            let mut replicas = [&slot.holders[..], &slot.joining].concat();
+            let stand_in = (!replicas.iter().any(is_up)).then(|| {
+                let candidates = table.nodes.iter().map(|node| node.id).filter(is_up);
+                candidates.max_by_key(|id| ring::point(*id, number.into()))
+            });
+            replicas.extend(stand_in.flatten());
+            let is_kept = replicas.contains(&me);
+            let is_whole = |id: &u64| {
+                let said = others.get(id).and_then(|other| other.said.as_ref());
+                said.is_some_and(|node| has_whole(node, number))
+            };
+            let mut sources = replicas.iter().copied().filter(answers);
+            Route {
+                leader: replicas.iter().copied().find(is_up),
+                is_kept,
+                has_stand_in: stand_in.flatten().is_some(),
+                source: sources
+                    .clone()
+                    .find(is_whole)
+                    .or_else(|| sources.next().filter(|_| !is_kept)),
+                is_whole_elsewhere: replicas.iter().any(|id| is_whole(id) && is_up(id)),
+                replicas,
+            }
+        };
+        Self {
+            slots: (0..quorate_types::SLOTS).map(route).collect(),
+            table,
+        }
+    }
+
+    pub(crate) fn of(&self, slot: u16) -> &Route {
+        &self.slots[usize::from(slot)]
+    }
+
+    /// Whether these are most of a slot's holders.
+    pub(crate) fn are_majority(&self, slot: u16, nodes: &[u64]) -> bool {
+        let holders = &self.table.slots[usize::from(slot)].holders;
+        2 * holders.iter().filter(|id| nodes.contains(id)).count() > holders.len()
+    }
+
+    /// Whether no data node is reached, nor is this one.
+    pub(crate) fn is_cut_off(&self) -> bool {
+        self.slots.iter().all(|route| route.leader.is_none())
+    }
+
+    /// Whether the same nodes are told of the same slots.
+    pub(crate) fn tell_the_same(&self, other: &Self) -> bool {
+        self.slots
+            .iter()
+            .zip(&other.slots)
+            .all(|(one, other)| one.replicas == other.replicas)
+    }
+}

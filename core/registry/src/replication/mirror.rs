@@ -1,0 +1,240 @@
+//! Services that clients of this node want to know, and that other nodes keep.
+//!
+//! A mirror is the service like any other, with the same facts merged by the same rule: so it can change its source, or
+//! become a replica, and subscribers notice nothing. It removes nothing for anybody's silence; the replicas do. Without
+//! a source it stays as it is, and says that it is not complete.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+
+use quorate_proto::v1;
+use quorate_types::{Error, ErrorCode, ServiceKey};
+
+use super::{ROUND, wire};
+use crate::plane::{Plane, publish};
+use crate::service::Service;
+use crate::slots::Slot;
+use crate::sweep::Due;
+
+/// How long readers wait for the first answer of a replica, in milliseconds.
+const AWAITED: u64 = 2_000;
+/// How long a mirror stays after its last reader.
+const LINGER: u64 = 30_000;
+/// What a replica has not mended after so long is not about to be.
+const SURE: u64 = 2 * ROUND + 1_000;
+
+/// How a service is followed. Times are on the lease clock.
+pub(crate) struct Mirror {
+    /// Readers are told nothing yet.
+    pub(crate) is_awaited: bool,
+    /// Whether absence means something.
+    pub(crate) complete: bool,
+    /// When a replica that knows everything was last compared with.
+    pub(crate) confirmed: u64,
+    wanted_until: u64,
+    /// When the sweeper comes next.
+    scheduled: u64,
+    /// Instances that the source does not have, nor a removal of them, and since when. It may be the one that is behind.
+    missing: HashMap<Box<[u8]>, u64>,
+}
+
+impl Plane {
+    /// Follows a service of a slot that is not whole here, for a while and as long as it has subscribers.
+    pub(crate) fn mirror(&self, service: &mut Service, complete: bool) {
+        let now = self.lease.now();
+        if let Some(mirror) = &mut service.mirror {
+            mirror.wanted_until = now + LINGER;
+            return;
+        }
+        service.mirror = Some(Box::new(Mirror {
+            is_awaited: self.ask_source(service.key())
+                && service.subscriber_count() == 0
+                && !complete,
+            complete,
+            confirmed: now,
+            wanted_until: now + LINGER,
+            scheduled: now + AWAITED,
+            missing: HashMap::new(),
+        }));
+        self.counters.mirrors.add(1);
+        self.deadlines
+            .add(now + AWAITED, Due::Mirror(service.key().clone()));
+    }
+
+    /// Whether there is one.
+    pub(super) fn ask_source(&self, key: &Arc<ServiceKey>) -> bool {
+        let source = self.nodes.routes().of(key.slot().number()).source;
+        source
+            .inspect(|source| self.relay.follow(*source, key))
+            .is_some()
+    }
+
+    /// Returns when this node knows what replicas know of a service, or they don't answer.
+    ///
+    /// # Errors
+    /// `ResourceExhausted` if too many are followed.
+    pub(crate) async fn learn(&self, key: &ServiceKey) -> Result<(), Error> {
+        loop {
+            let learnt = self.learnt.notified();
+            {
+                let mut slot = self.slots.lock(key);
+                if slot.is_whole() || self.nodes.routes().of(key.slot().number()).source.is_none() {
+                    return Ok(());
+                }
+                if !self.open_to_read(&mut slot, key.clone())?.is_awaited() {
+                    return Ok(());
+                }
+            }
+            learnt.await;
+        }
+    }
+
+    /// A service that somebody wants to know, mirrored if need be.
+    pub(crate) fn open_to_read<'a>(
+        &self,
+        slot: &'a mut Slot,
+        key: ServiceKey,
+    ) -> Result<&'a mut Service, Error> {
+        let (is_whole, limit) = (slot.is_whole(), self.options.limits.mirrors);
+        if !is_whole && slot.get(&key).is_none() && self.counters.mirrors.get() >= limit as u64 {
+            let why = format!("the server follows {limit} services of other nodes, the limit");
+            return Err(Error::new(ErrorCode::ResourceExhausted, why));
+        }
+        let (service, made) = self.slots.open(slot, key)?;
+        self.counters.services.add(u64::from(made));
+        if !is_whole {
+            self.mirror(service, false);
+        }
+        Ok(service)
+    }
+
+    /// Takes in what a source has answered.
+    pub(super) fn followed(
+        &self,
+        source: u64,
+        key: &Arc<ServiceKey>,
+        answer: v1::RegistryFollowedService,
+    ) {
+        let listed = answer.facts.as_ref().map(|facts| wire::names(facts, false));
+        if let Some(facts) = answer.facts {
+            self.take_in(source, facts);
+        }
+        let context = self.context(self.lease.moment());
+        let now = context.moment.lease;
+        let mut slot = self.slots.lock(key);
+        let is_kept = slot.is_kept();
+        let Some(service) = slot.get_mut(key) else {
+            return;
+        };
+        let Some(mut mirror) = service.mirror.take() else {
+            return;
+        };
+        let mut is_news = std::mem::take(&mut mirror.is_awaited);
+        if answer.complete {
+            mirror.confirmed = now;
+            let before = std::mem::take(&mut mirror.missing);
+            let mut has_forgotten = false;
+            if let Some(listed) = listed.filter(|_| !is_kept) {
+                for record in service.of_others() {
+                    let id = record.id();
+                    match before.get(id).copied().unwrap_or(now) {
+                        _ if listed.contains(&(key.clone(), id.to_vec())) => {}
+                        since if now < since + SURE => {
+                            mirror.missing.insert(id.into(), since);
+                        }
+                        _ => {
+                            self.forget(service, id);
+                            has_forgotten = true;
+                        }
+                    }
+                }
+            }
+            if !std::mem::replace(&mut mirror.complete, true) || has_forgotten {
+                service.restart_history(context.moment);
+                is_news = true;
+            }
+        }
+        service.mirror = Some(mirror);
+        let subscribers = is_news.then(|| service.subscribers());
+        drop(slot);
+        publish(subscribers);
+    }
+
+    /// Has a mirror compared with its source, or ends it. `at` is when this was scheduled.
+    pub(crate) fn tend_mirror(&self, key: &Arc<ServiceKey>, at: u64, now: u64) -> usize {
+        let mut slot = self.slots.lock(key);
+        let Some(service) = slot.get_mut(key) else {
+            return 1;
+        };
+        let is_wanted = service.is_wanted();
+        let Some(mirror) = service
+            .mirror
+            .as_mut()
+            .filter(|mirror| mirror.scheduled == at)
+        else {
+            return 1;
+        };
+        if is_wanted {
+            mirror.wanted_until = now + LINGER;
+        } else if mirror.wanted_until <= now && !mirror.is_awaited {
+            self.end_mirror(service);
+            self.let_go(&mut slot, key, false);
+            return 1;
+        }
+        // On whole seconds, so that many are one message.
+        mirror.scheduled = (now + ROUND) / 1_000 * 1_000;
+        self.deadlines
+            .add(mirror.scheduled, Due::Mirror(key.clone()));
+        let was_awaited = std::mem::take(&mut mirror.is_awaited);
+        let has_aged = mirror.complete && mirror.confirmed + SURE <= now;
+        if has_aged {
+            mirror.complete = false;
+            service.restart_history(self.lease.moment());
+        }
+        let subscribers = (was_awaited || has_aged).then(|| service.subscribers());
+        drop(slot);
+        self.ask_source(key);
+        publish(subscribers);
+        if was_awaited {
+            self.learnt.notify_waiters();
+        }
+        1
+    }
+
+    /// Whether there was one, and it was complete.
+    pub(crate) fn end_mirror(&self, service: &mut Service) -> bool {
+        let mirror = service.mirror.take();
+        self.counters.mirrors.subtract(u64::from(mirror.is_some()));
+        mirror.is_some_and(|mirror| mirror.complete)
+    }
+
+    /// Keeps of a service only what this node still needs: its own clients' instances, or a mirror.
+    pub(super) fn let_go(&self, slot: &mut Slot, key: &ServiceKey, complete: bool) {
+        let is_kept = slot.is_kept();
+        let Some(service) = slot.get_mut(key) else {
+            return;
+        };
+        if service.mirror.is_some() || service.is_wanted() {
+            return self.mirror(service, complete);
+        }
+        if !is_kept {
+            for record in service.of_others() {
+                self.forget(service, record.id());
+            }
+        }
+        service.restart_history(self.lease.moment());
+        self.counters
+            .services
+            .subtract(u64::from(self.slots.reap(slot, key)));
+    }
+
+    /// Lets go of another node's instance, and says nothing about whether it lives.
+    pub(super) fn forget(&self, service: &mut Service, id: &[u8]) {
+        if let Some(owner) = service.forget(id, self.context(self.lease.moment())) {
+            self.counters.instances.subtract(1);
+            if let Some(session) = owner.session() {
+                session.register_again_on_resuming();
+            }
+        }
+    }
+}

@@ -1,0 +1,222 @@
+//! Who else is there, whether they answer, and which slots this node keeps therefore.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use parking_lot::{Mutex, RwLock};
+use quorate_proto::v1;
+use quorate_types::SLOTS;
+
+use crate::placement::{Reach, Routes, provisional};
+use crate::plane::Plane;
+use crate::slots::Holding;
+
+/// A node that leaves a question unanswered for so long is done without, in milliseconds.
+const DOWN_AFTER: u64 = 1_000;
+
+pub(crate) struct Nodes {
+    /// Locked before any slot, and for as long as slots change hands.
+    known: Mutex<Known>,
+    routes: RwLock<Arc<Routes>>,
+}
+
+#[derive(Default)]
+struct Known {
+    /// The newest that was agreed on.
+    table: Option<Arc<v1::SlotTable>>,
+    others: BTreeMap<u64, Reach>,
+    /// When the first question left that a node has not answered, on the lease clock.
+    unanswered: BTreeMap<u64, u64>,
+}
+
+impl Nodes {
+    pub(crate) fn new(me: u64) -> Self {
+        let known = Known::default();
+        Self {
+            routes: RwLock::new(known.routes(me)),
+            known: Mutex::new(known),
+        }
+    }
+
+    pub(crate) fn routes(&self) -> Arc<Routes> {
+        self.routes.read().clone()
+    }
+
+    pub(crate) fn others(&self) -> BTreeMap<u64, Reach> {
+        self.known.lock().others.clone()
+    }
+}
+
+impl Known {
+    fn routes(&self, me: u64) -> Arc<Routes> {
+        let all = || Arc::new(provisional(self.others.keys().copied().chain([me])));
+        Arc::new(Routes::new(
+            me,
+            self.table.clone().unwrap_or_else(all),
+            &self.others,
+        ))
+    }
+}
+
+impl Plane {
+    /// Goes by a table from now on, unless a newer one is known.
+    pub(crate) fn adopt(&self, table: v1::SlotTable) {
+        self.reroute_if(|known| {
+            let epoch = known.table.as_ref().map_or(0, |table| table.epoch);
+            let counts = table.epoch > epoch && table.slots.len() == usize::from(SLOTS);
+            if counts {
+                known.table = Some(Arc::new(table));
+            }
+            counts
+        });
+    }
+
+    pub(super) fn meet(&self, member: u64) {
+        self.reroute_if(|known| known.others.insert(member, Reach::default()).is_none());
+    }
+
+    pub(super) fn part(&self, member: u64) {
+        self.reroute_if(|known| {
+            known.unanswered.remove(&member);
+            known.others.remove(&member).is_some()
+        });
+    }
+
+    pub(super) fn asks(&self, member: u64) {
+        let now = self.lease.now();
+        self.nodes
+            .known
+            .lock()
+            .unanswered
+            .entry(member)
+            .or_insert(now);
+    }
+
+    /// A node has answered, perhaps with how it is.
+    pub(super) fn reached(&self, member: u64, said: Option<v1::RegistryNode>) {
+        self.reroute_if(|known| {
+            known.unanswered.remove(&member);
+            let other = known.others.entry(member).or_default();
+            let mut is_news =
+                std::mem::take(&mut other.has_failed) | std::mem::take(&mut other.is_down);
+            if let Some(said) = said {
+                is_news |= other
+                    .said
+                    .as_ref()
+                    .is_none_or(|before| before.whole != said.whole);
+                other.said = Some(said);
+            }
+            is_news
+        });
+    }
+
+    pub(super) fn missed(&self, member: u64) {
+        self.reroute_if(|known| {
+            let other = known.others.entry(member).or_default();
+            !std::mem::replace(&mut other.has_failed, true)
+        });
+    }
+
+    /// Does without those that have not answered in time.
+    pub(crate) fn sweep_nodes(&self, now: u64) {
+        self.reroute_if(|known| {
+            let mut is_news = false;
+            for (member, other) in &mut known.others {
+                if known
+                    .unanswered
+                    .get(member)
+                    .is_some_and(|since| since + DOWN_AFTER <= now)
+                {
+                    is_news |= !std::mem::replace(&mut other.is_down, true);
+                    self.relay.give_up_questions(*member);
+                }
+            }
+            is_news
+        });
+    }
+
+    /// What this node says of itself.
+    pub(crate) fn state(&self) -> v1::RegistryNode {
+        // Not between a table and what it does to the slots.
+        let _settled = self.nodes.known.lock();
+        let (options, routes) = (&self.options.node, self.nodes.routes());
+        v1::RegistryNode {
+            zone: options.zone.clone(),
+            capacity: options.capacity,
+            session_addresses: options.session_addresses().to_vec(),
+            sessions: self.counters.sessions_connected.get() as u32,
+            instances: self.counters.instances.get(),
+            table_epoch: routes.table.epoch,
+            whole: self.slots.whole(),
+            is_new: self.warm_up.is_new(),
+            is_refilling: self.is_refilling(),
+            is_cut_off: routes.is_cut_off(),
+        }
+    }
+
+    /// All members as this one sees them, by id.
+    pub(crate) fn sightings(&self) -> Vec<v1::NodeSighting> {
+        let sighting = |id, node, down_ms| v1::NodeSighting {
+            id,
+            name: String::new(),
+            node,
+            down_ms,
+        };
+        let mut all = vec![sighting(self.options.member_id, Some(self.state()), 0)];
+        let (known, now) = (self.nodes.known.lock(), self.lease.now());
+        for (id, other) in &known.others {
+            let since = known
+                .unanswered
+                .get(id)
+                .filter(|_| other.is_down || other.has_failed);
+            let down_ms = since.map_or(0, |since| now.saturating_sub(*since).max(1));
+            all.push(sighting(*id, other.said.clone(), down_ms));
+        }
+        all.sort_by_key(|member| member.id);
+        all
+    }
+
+    /// Changes what is known; and if that says it matters, takes slots, lets go of others, and has mirrors fed by who can.
+    fn reroute_if(&self, change: impl FnOnce(&mut Known) -> bool) {
+        let mut known = self.nodes.known.lock();
+        if !change(&mut known) {
+            return;
+        }
+        let routes = known.routes(self.options.member_id);
+        let before = std::mem::replace(&mut *self.nodes.routes.write(), routes.clone());
+        for number in 0..SLOTS {
+            let (route, was) = (routes.of(number), before.of(number));
+            if route.is_kept != was.is_kept {
+                self.change_hands(number, route.is_kept);
+            }
+            if (route.source, route.is_whole_elsewhere) != (was.source, was.is_whole_elsewhere) {
+                let slot = self.slots.lock_number(number);
+                for service in slot.services().filter(|service| service.mirror.is_some()) {
+                    self.ask_source(service.key());
+                }
+            }
+        }
+        if !routes.tell_the_same(&before) {
+            self.relay.compare_all();
+        }
+    }
+
+    fn change_hands(&self, number: u16, is_kept: bool) {
+        let mut slot = self.slots.lock_number(number);
+        if is_kept {
+            let since = self.lease.now();
+            self.slots.hold(&mut slot, Holding::Filling { since });
+            return self.counters.slots_taken.add(1);
+        }
+        let was_whole = slot.is_whole();
+        self.slots.hold(&mut slot, Holding::Foreign);
+        let keys: Vec<_> = slot
+            .services()
+            .map(|service| service.key().clone())
+            .collect();
+        for key in keys {
+            self.let_go(&mut slot, &key, was_whole);
+        }
+        self.counters.slots_left.add(1);
+    }
+}

@@ -1,0 +1,172 @@
+//! `quorate slots`: which data nodes keep the registry, and changing that.
+
+use std::time::Duration;
+
+use clap::{Args, Subcommand};
+use quorate_proto::v1::change_slots_request::Change;
+use quorate_proto::v1::{ChangeSlotsRequest, NodeSighting, SlotTable, SlotsResponse};
+use serde_json::Value;
+
+use super::admin::{answer, reach};
+use super::output::Printer;
+use super::{Connection, Ending, member};
+
+pub(super) const EXAMPLES: &str = "\
+Examples:
+  quorate slots
+      The members, and how many of the 1024 slots each keeps, leads and is being handed
+  quorate serve --join 10.0.0.1:2380 --roles data --zone b …; quorate slots --wait
+      Add a data node, and watch it get its share
+  quorate slots drain four --wait && quorate member remove four
+      Take one out without any slot having a replica less";
+
+/// Between two looks while it waits.
+const EVERY: Duration = Duration::from_millis(250);
+
+#[derive(Args, Debug)]
+pub(crate) struct SlotsArguments {
+    #[command(subcommand)]
+    change: Option<SlotsCommand>,
+    /// Show the progress until all slots are where they belong
+    #[arg(long, global = true)]
+    wait: bool,
+    /// A row for each slot, not for each member
+    #[arg(long, global = true)]
+    each: bool,
+    #[command(flatten)]
+    connection: Connection,
+}
+
+#[derive(Debug, Subcommand)]
+enum SlotsCommand {
+    /// Have a data node hand over all its slots
+    Drain {
+        /// Its name or id
+        member: String,
+    },
+    /// Give a drained one its share again
+    Fill {
+        /// Its name or id
+        member: String,
+    },
+    /// Say how many data nodes keep each slot; 3 at first
+    Replicas {
+        /// 1 to 7
+        count: u32,
+    },
+}
+
+pub(super) async fn run(arguments: SlotsArguments) -> Ending {
+    let connection = &arguments.connection;
+    let (mut admin, mut slots) = reach(connection).await?;
+    if let Some(command) = &arguments.change {
+        let find =
+            |wanted| member::find(slots.members.iter().map(|one| (one.id, &*one.name)), wanted);
+        let change = Some(match command {
+            SlotsCommand::Drain { member } => Change::Drain(find(member)?),
+            SlotsCommand::Fill { member } => Change::Fill(find(member)?),
+            SlotsCommand::Replicas { count } => Change::Replicas(*count),
+        });
+        slots = answer(admin.change_slots(ChangeSlotsRequest { change }).await)?;
+    }
+    let mut told = None;
+    let (table, members) = loop {
+        let SlotsResponse { table, members } = slots;
+        let table = table.unwrap_or_default();
+        let SlotTable {
+            epoch,
+            replicas,
+            unsettled,
+            ..
+        } = table;
+        if told < Some(epoch) {
+            told = Some(epoch);
+            eprintln!("epoch {epoch}: up to {replicas} replicas, {unsettled} slots still to move");
+        }
+        let is_settled = unsettled == 0 && members.iter().all(|member| is_placed(member, &table));
+        if !arguments.wait || (is_settled && told == Some(epoch)) {
+            break (table, members);
+        }
+        tokio::time::sleep(EVERY).await;
+        slots = reach(connection).await?.1;
+    };
+    let printer = Printer::new(connection.output);
+    if arguments.each {
+        let names = |ids: &[u64]| -> Value {
+            let found = ids
+                .iter()
+                .filter_map(|id| members.iter().find(|member| member.id == *id));
+            found.map(|member| &*member.name).collect()
+        };
+        let rows = table.slots.iter().enumerate();
+        let rows = rows
+            .map(|(number, slot)| vec![number.into(), names(&slot.holders), names(&slot.joining)]);
+        printer.rows(&["slot", "holders", "joining"], rows.collect())?;
+    } else {
+        printer.rows(
+            &COLUMNS,
+            members.iter().map(|member| row(member, &table)).collect(),
+        )?;
+    }
+    Ok(0.into())
+}
+
+/// Whether the table has taken notice of a member, which may have just come.
+fn is_placed(member: &NodeSighting, table: &SlotTable) -> bool {
+    let capacity = table
+        .nodes
+        .iter()
+        .find(|node| node.id == member.id)
+        .map_or(0, |node| node.capacity);
+    member.down_ms > 2_000
+        || member
+            .node
+            .as_ref()
+            .is_some_and(|said| said.capacity == capacity)
+}
+
+const COLUMNS: [&str; 10] = [
+    "name",
+    "id",
+    "state",
+    "zone",
+    "capacity",
+    "holds",
+    "leads",
+    "joining",
+    "instances",
+    "sessions",
+];
+
+fn row(member: &NodeSighting, table: &SlotTable) -> Vec<Value> {
+    let data = table.nodes.iter().find(|node| node.id == member.id);
+    let (id, slots) = (&member.id, || table.slots.iter());
+    let holds = slots().filter(|slot| slot.holders.contains(id)).count();
+    let said = member.node.as_ref().filter(|_| member.down_ms == 0);
+    let state = match data {
+        _ if said.is_none() => "down",
+        Some(node) if node.draining && holds > 0 => "draining",
+        Some(node) if node.draining => "drained",
+        _ => "up",
+    };
+    vec![
+        member.name.as_str().into(),
+        format!("{id:x}").into(),
+        state.into(),
+        data.map(|node| &*node.zone)
+            .filter(|zone| !zone.is_empty())
+            .into(),
+        data.map(|node| node.capacity).into(),
+        holds.into(),
+        slots()
+            .filter(|slot| slot.holders.first() == Some(id))
+            .count()
+            .into(),
+        slots()
+            .filter(|slot| slot.joining.contains(id))
+            .count()
+            .into(),
+        said.map(|node| node.instances).into(),
+        said.map(|node| node.sessions).into(),
+    ]
+}
