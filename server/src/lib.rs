@@ -10,6 +10,7 @@
 //! - `compaction_schedule`: when history is compacted by itself;
 //! - `documents`: what the registry keeps in the consistent plane;
 //! - `doors`: one module per front door, etcd's and our own;
+//! - `probe`: finding out whether a persistent instance is up;
 //! - `pulse`: noticing that this process stood still;
 //! - `logging`, `failure`: what a person or a program is told, and the exit code.
 
@@ -24,6 +25,7 @@ mod doors;
 mod failure;
 mod logging;
 mod peers;
+mod probe;
 mod pulse;
 mod serve;
 mod space;

@@ -53,6 +53,8 @@ pub enum quorate_reason_t {
     QUORATE_REASON_MOVED = 5,
     /// Another program registered the same id: it is there, but no longer this one's.
     QUORATE_REASON_REPLACED = 6,
+    /// It is no longer among those that the selector of its service selects.
+    QUORATE_REASON_UNSELECTED = 7,
 }
 
 impl From<RemovalReason> for quorate_reason_t {
@@ -64,6 +66,7 @@ impl From<RemovalReason> for quorate_reason_t {
             RemovalReason::Operator => Self::QUORATE_REASON_OPERATOR,
             RemovalReason::Moved => Self::QUORATE_REASON_MOVED,
             RemovalReason::Replaced => Self::QUORATE_REASON_REPLACED,
+            RemovalReason::Unselected => Self::QUORATE_REASON_UNSELECTED,
         }
     }
 }

@@ -14,6 +14,7 @@ export type RemovalReason =
   | 'session_lost'
   | 'operator'
   | 'moved'
+  | 'unselected'
   | 'replaced';
 /** What records are sorted by. */
 export type SortBy = 'key' | 'version' | 'create_revision' | 'mod_revision' | 'value';

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use quorate_balance::{Algorithm, BalancerConfig};
-use quorate_types::{DEFAULT_NAMESPACE, Error, ErrorCode, Instance, ServiceKey};
+use quorate_types::{DEFAULT_NAMESPACE, Error, ErrorCode, Instance, Selector, ServiceKey};
 
 use crate::Client;
 
@@ -37,6 +37,8 @@ pub(crate) struct Options {
     pub(crate) request_timeout: Duration,
     pub(crate) connect_timeout: Duration,
     pub(crate) majority: bool,
+    /// By service.
+    pub(crate) selectors: HashMap<String, String>,
     /// How instances are picked.
     pub(crate) balancer: BalancerConfig,
     /// What this program calls itself: in the servers' logs and in `user-agent`.
@@ -51,6 +53,7 @@ impl Default for Builder {
                 namespace: DEFAULT_NAMESPACE.to_owned(),
                 cache_dir: None,
                 majority: false,
+                selectors: HashMap::new(),
                 static_instances: HashMap::new(),
                 request_timeout: Self::REQUEST_TIMEOUT,
                 connect_timeout: Self::CONNECT_TIMEOUT,
@@ -103,6 +106,15 @@ impl Builder {
         self.options
             .static_instances
             .insert(service.into(), instances);
+        self
+    }
+
+    /// Follows only some instances of a service: the servers send no others. Such as `zone=fra-1,subset=20`; see
+    /// [`Selector`]. Without `consumer=`, each client gets a subset of its own.
+    pub fn selector(mut self, service: impl Into<String>, selector: impl Into<String>) -> Self {
+        self.options
+            .selectors
+            .insert(service.into(), selector.into());
         self
     }
 
@@ -195,6 +207,10 @@ impl Options {
         }
         // The name is only there because a key needs one; the namespace is what is checked.
         ServiceKey::new(&self.namespace, "service")?;
+        for (service, selector) in &self.selectors {
+            ServiceKey::new(&self.namespace, service)?;
+            selector.parse::<Selector>()?;
+        }
         for (service, instances) in &self.static_instances {
             ServiceKey::new(&self.namespace, service)?;
             for instance in instances {

@@ -57,7 +57,7 @@ pub use quorate_balance::{
     Algorithm, BalancerConfig, BreakerConfig, MAX_REPICKS, Outcome, OutlierConfig,
     RetryBudgetConfig, Setting, SettingError, SlowStartConfig, UnknownAlgorithm, Why,
 };
-pub use quorate_types::{Instance, InstanceStatus, RemovalReason, ServiceKey};
+pub use quorate_types::{Instance, InstanceStatus, RemovalReason, Selector, ServiceKey};
 pub use registration::{Registered, Registration};
 pub use status::{ServerInfo, ServerStatus};
 

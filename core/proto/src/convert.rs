@@ -107,6 +107,7 @@ pub fn removal_reason(wire: i32) -> Option<RemovalReason> {
         v1::RemovalReason::Operator => Some(RemovalReason::Operator),
         v1::RemovalReason::Moved => Some(RemovalReason::Moved),
         v1::RemovalReason::Replaced => Some(RemovalReason::Replaced),
+        v1::RemovalReason::Unselected => Some(RemovalReason::Unselected),
     }
 }
 
@@ -119,6 +120,7 @@ impl From<RemovalReason> for v1::RemovalReason {
             RemovalReason::Operator => Self::Operator,
             RemovalReason::Moved => Self::Moved,
             RemovalReason::Replaced => Self::Replaced,
+            RemovalReason::Unselected => Self::Unselected,
         }
     }
 }

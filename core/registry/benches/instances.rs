@@ -46,6 +46,7 @@ fn run(instances: usize, services: usize, clients: usize) {
         session.handle(message([Command::Subscribe(v1::SessionSubscribe {
             service,
             known: None,
+            ..Default::default()
         })]))
     };
     let start = Instant::now();

@@ -5,6 +5,7 @@ use quorate_proto::v1::registry_answer::Body as Answer;
 use quorate_proto::v1::registry_request::Body as Question;
 use quorate_types::{Error, ErrorCode, ServiceKey};
 
+use crate::overrides::Rules;
 use crate::plane::Plane;
 
 /// Most services in one answer.
@@ -80,6 +81,12 @@ impl Plane {
             instance: instance.map(|(record, _)| record.to_wire()),
             silent: instance.is_some_and(|(record, owner)| {
                 owner.is_silent(now, record.ttl().as_millis().into())
+            }),
+            overrides: instance.map_or_else(Vec::new, |(record, _)| {
+                Rules::of(&slot.overrides, key)
+                    .about(record)
+                    .cloned()
+                    .collect()
             }),
             events: events.iter().map(Into::into).collect(),
         })

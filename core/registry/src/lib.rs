@@ -15,7 +15,7 @@
 //! - `explain`: why an instance is there, or is not; `listing`: which services there are;
 //! - `warm_up`: how long absence means nothing after a start;
 //! - `sweep`, `lease_clock`: what time does, and what it must not do while this server stalls;
-//! - `preservation`: how much silence takes at a time;
+//! - `preservation`: how much silence takes at a time; `overrides`: what operators have decided;
 //! - `placement`: which nodes keep which slot; `replication`: one registry on many nodes;
 //! - `registry`: the front of it all.
 //!
@@ -29,7 +29,7 @@
 //! let service = Some(v1::ServiceKey { name: "web".into(), ..Default::default() });
 //! let instance = Some(v1::Instance { address: "10.0.0.1:80".into(), ..Default::default() });
 //! registry.register(v1::RegisterRequest { service: service.clone(), instance, majority: false }).await?;
-//! let snapshot = registry.discover(&v1::DiscoverRequest { service }).await?.snapshot;
+//! let snapshot = registry.discover(&v1::DiscoverRequest { service, selector: String::new() }).await?.snapshot;
 //! assert_eq!(snapshot.unwrap().instances[0].address, "10.0.0.1:80");
 //! # Ok(()) }
 //! ```
@@ -42,6 +42,7 @@ mod lease_clock;
 mod listing;
 mod metrics;
 mod options;
+mod overrides;
 mod owner;
 mod pace;
 mod placement;

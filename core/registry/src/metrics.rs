@@ -119,7 +119,9 @@ impl Counters {
             RemovalReason::LeaseExpired => &self.removed_lease_expired,
             RemovalReason::SessionLost => &self.removed_session_lost,
             RemovalReason::Operator => &self.removed_operator,
-            RemovalReason::Moved | RemovalReason::Replaced => &self.removed_moved,
+            RemovalReason::Moved | RemovalReason::Replaced | RemovalReason::Unselected => {
+                &self.removed_moved
+            }
         }
         .add(1);
     }

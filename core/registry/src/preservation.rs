@@ -11,11 +11,13 @@
 
 use std::collections::HashMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use parking_lot::Mutex;
 use quorate_types::ServiceKey;
 
 use crate::options::EvictionBudget;
+use crate::overrides::{Overrides, eviction_percent};
 use crate::plane::Plane;
 use crate::service::{Service, What};
 use crate::sweep::Due;
@@ -24,6 +26,8 @@ use crate::sweep::Due;
 const LEAST_OF_SERVICE: usize = 5;
 /// The same for all services together.
 const LEAST_OF_NODE: usize = 100;
+/// In which time an operator's budget grows back where the server has none.
+const REFILL: Duration = Duration::from_secs(60);
 /// After which time suspects are looked at again, in milliseconds.
 pub(crate) const AGAIN: u64 = 5_000;
 
@@ -72,8 +76,16 @@ impl Allowance {
 
 impl Plane {
     /// Whether an instance may go for its silence; it counts as gone then. `now` on the lease clock.
-    pub(crate) fn may_evict(&self, service: &mut Service, now: u64) -> bool {
-        let Some(budget) = self.options.eviction_budget else {
+    pub(crate) fn may_evict(&self, service: &mut Service, overrides: &Overrides, now: u64) -> bool {
+        let (usual, given) = (
+            self.options.eviction_budget,
+            eviction_percent(overrides, service.key()),
+        );
+        let refill = usual.map_or(REFILL, |usual| usual.refill);
+        let budget = given
+            .map(|percent| EvictionBudget { percent, refill })
+            .or(usual);
+        let Some(budget) = budget.filter(|_| given != Some(100)) else {
             return true;
         };
         let size = service.len();
@@ -82,7 +94,11 @@ impl Plane {
         let mut state = self.preservation.state.lock();
         let costs = (
             of_service.cost(now, size, LEAST_OF_SERVICE, budget),
-            state.of_node.cost(now, all, LEAST_OF_NODE, budget),
+            match given {
+                None => state.of_node.cost(now, all, LEAST_OF_NODE, budget),
+                Some(0) => None,
+                Some(_) => Some(0),
+            },
         );
         if let (Some(of_service_cost), Some(of_node_cost)) = costs {
             of_service.whole_at += of_service_cost;

@@ -8,8 +8,8 @@ use prost::bytes::Bytes;
 use crate::metrics::Counters;
 use crate::view::{Position, View};
 
-/// Most that are kept of one service: for those who were told at different times.
-const MOST: usize = 8;
+/// Most that are kept of one service: for those who were told at different times, or select differently.
+const MOST: usize = 16;
 
 /// News of a service, for one or for thousands.
 #[derive(Debug)]
@@ -60,7 +60,8 @@ impl Pushes {
     /// while, since it holds as much memory as the service.
     pub(crate) fn keep(&mut self, push: &Arc<Push>) -> bool {
         let to = push.view.position;
-        self.latest.retain(|other| other.view.position == to);
+        self.latest
+            .retain(|other| other.view.position.revision == to.revision);
         if self.latest.len() >= MOST {
             self.latest.remove(0);
         }

@@ -9,7 +9,7 @@ use std::hash::{Hash, Hasher};
 use std::sync::Arc;
 
 use quorate_proto::{convert, v1};
-use quorate_types::{ContentHash, Error, Instance, InstanceStatus, Ttl};
+use quorate_types::{ContentHash, Error, Instance, InstanceStatus, Selector, Ttl};
 
 /// An immutable version of an instance.
 #[derive(Debug)]
@@ -55,6 +55,40 @@ impl Record {
 
     pub(crate) fn is_up(&self) -> bool {
         self.status == InstanceStatus::Up
+    }
+
+    /// Whether a balancer would call it.
+    pub(crate) fn takes_calls(&self) -> bool {
+        self.is_up() && self.weight > 0
+    }
+
+    /// Its address's host, and its zone.
+    pub(crate) fn place(&self) -> (&[u8], &[u8]) {
+        let mut fields = Fields(&self.packed);
+        let (id, address) = (fields.text(), fields.text());
+        let address = if address.is_empty() { id } else { address };
+        let port = address.iter().rposition(|byte| *byte == b':');
+        (&address[..port.unwrap_or(0)], fields.text())
+    }
+
+    pub(crate) fn passes(&self, selector: &Selector) -> bool {
+        let mut fields = Fields(&self.packed);
+        let [_id, _address, zone, version] = [(); 4].map(|()| fields.text());
+        selector.admits(zone, version, |key, value| {
+            let mut rest = Fields(fields.0);
+            let mut labels =
+                std::iter::from_fn(|| (!rest.0.is_empty()).then(|| (rest.text(), rest.text())));
+            labels.any(|label| label == (key.as_bytes(), value.as_bytes()))
+        })
+    }
+
+    /// As it is shown with an operator's weight.
+    pub(crate) fn weighing(&self, weight: u16) -> Self {
+        Draft::new(Instance {
+            weight,
+            ..self.to_instance()
+        })
+        .into_record(self.revision)
     }
 
     /// Bytes of its texts: what the size limit of a service counts.

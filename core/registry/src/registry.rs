@@ -15,6 +15,7 @@ use crate::options::RegistryOptions;
 use crate::owner::Owner;
 use crate::plane::{Plane, Standing};
 use crate::replication::Replicator;
+use crate::service::Reading;
 use crate::session::{Session, SessionEnd};
 use crate::view::Tombstone;
 use crate::watch::ServiceWatch;
@@ -130,10 +131,28 @@ impl Registry {
         request: &v1::DiscoverRequest,
     ) -> Result<v1::DiscoverResponse, Error> {
         let key = convert::service_key(request.service.as_ref())?;
+        let reading = Reading::new(&request.selector, None)?;
         self.plane.learn(&key).await?;
         Ok(v1::DiscoverResponse {
-            snapshot: Some(self.plane.view(key).to_snapshot()),
+            snapshot: self
+                .plane
+                .view(&key, reading)
+                .map(|push| push.view.to_snapshot()),
         })
+    }
+
+    /// One instance as it is registered, whatever operators have decided.
+    pub async fn instance(&self, service: &ServiceKey, id: &str) -> Option<v1::Instance> {
+        self.plane.learn_of(service, id).await.ok()?;
+        Some(
+            self.plane
+                .slots
+                .lock(service)
+                .get(service)?
+                .get(id.as_bytes())?
+                .0
+                .to_wire(),
+        )
     }
 
     /// Why an instance is there, or is not: what is remembered of it.
@@ -183,6 +202,12 @@ impl Registry {
     /// Goes by a slot table that was agreed on, unless it knows a newer one. Until the first, all keep everything.
     pub fn adopt(&self, table: v1::SlotTable) {
         self.plane.adopt(table);
+    }
+
+    /// These hold from now on, the oldest first. Looks at every instance that a change may be about, so call it where
+    /// that may take a moment, and one at a time.
+    pub fn set_overrides(&self, overrides: Vec<v1::Override>) {
+        self.plane.set_overrides(&overrides.into());
     }
 
     /// The table it goes by.

@@ -11,6 +11,7 @@ use quorate_types::{Error, SLOTS, ServiceKey};
 
 use crate::directory::Directory;
 use crate::lease_clock::Moment;
+use crate::overrides::Overrides;
 use crate::service::Service;
 use crate::view::Freshness;
 
@@ -47,6 +48,8 @@ pub(crate) struct Slot {
     floor: u64,
     number: u16,
     holding: Holding,
+    /// The same in all slots: here they change together with the versions of the services.
+    pub(crate) overrides: Overrides,
 }
 
 // === impl Slots ===
@@ -58,6 +61,7 @@ impl Slots {
             Mutex::new(Slot {
                 services: HashMap::new(),
                 floor,
+                overrides: Overrides::default(),
                 number,
                 holding: if warming {
                     Holding::Filling { since: 0 }

@@ -13,8 +13,8 @@ use quorate_proto::v1;
 use quorate_types::ServiceKey;
 use tokio::sync::Notify;
 
+use crate::service::Reading;
 use crate::session::SessionEnd;
-use crate::view::Position;
 
 /// One receiver's interest in one service.
 #[derive(Debug)]
@@ -25,8 +25,8 @@ pub(crate) struct Subscription {
     queued: AtomicBool,
     /// Cleared by unsubscribing: nothing is sent any more.
     active: AtomicBool,
-    /// What was sent last, or what the receiver said it has. Locked before a slot.
-    pub(crate) sent: Mutex<Option<Position>>,
+    /// Locked before a slot.
+    pub(crate) reading: Mutex<Reading>,
 }
 
 /// What waits for one receiver: a session's connection, or a watch.
@@ -59,17 +59,13 @@ pub(crate) enum Taken {
 // === impl Subscription ===
 
 impl Subscription {
-    pub(crate) fn new(
-        key: Arc<ServiceKey>,
-        mailbox: Arc<Mailbox>,
-        known: Option<Position>,
-    ) -> Arc<Self> {
+    pub(crate) fn new(key: Arc<ServiceKey>, mailbox: Arc<Mailbox>, reading: Reading) -> Arc<Self> {
         Arc::new(Self {
             key,
             mailbox,
             queued: AtomicBool::new(false),
             active: AtomicBool::new(true),
-            sent: Mutex::new(known),
+            reading: Mutex::new(reading),
         })
     }
 

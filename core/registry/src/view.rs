@@ -45,6 +45,8 @@ pub(crate) struct View {
     pub(crate) instances: Vec<Arc<Record>>,
     pub(crate) removed: Vec<Tombstone>,
     pub(crate) freshness: Freshness,
+    /// Why what a complete snapshot lacks is gone.
+    pub(crate) absent: RemovalReason,
 }
 
 /// How well this node knows a service.
@@ -62,10 +64,20 @@ impl Tombstone {
     /// For who held an instance that another has registered since. It is there, so this is told to
     /// nobody else.
     pub(crate) fn replaced(by: &Record, moment: Moment) -> Self {
+        Self::notice(
+            &String::from_utf8_lossy(by.id()),
+            RemovalReason::Replaced,
+            by.revision(),
+            moment,
+        )
+    }
+
+    /// One that is only told to a client, and kept nowhere.
+    pub(crate) fn notice(id: &str, reason: RemovalReason, revision: u64, moment: Moment) -> Self {
         Self {
-            id: String::from_utf8_lossy(by.id()).into(),
-            reason: RemovalReason::Replaced,
-            revision: by.revision(),
+            id: id.into(),
+            reason,
+            revision,
             // It merges with nothing.
             claim: 0,
             member: 0,
@@ -143,7 +155,7 @@ impl View {
                 .mirror_age
                 .map_or(0, |age| u32::try_from(age).unwrap_or(u32::MAX)),
             absent_reason: if self.freshness.complete {
-                v1::RemovalReason::SessionLost.into()
+                v1::RemovalReason::from(self.absent).into()
             } else {
                 v1::RemovalReason::Unspecified.into()
             },

@@ -10,6 +10,7 @@ use quorate_proto::v1;
 use quorate_types::{Error, ErrorCode};
 
 use crate::plane::Plane;
+use crate::service::Reading;
 use crate::session::SessionEnd;
 use crate::subscription::{Mailbox, Subscription, Taken};
 use crate::view::Position;
@@ -77,11 +78,12 @@ impl ServiceWatch {
         request: &v1::WatchServiceRequest,
     ) -> Result<Self, Error> {
         let key = convert::service_key(request.service.as_ref())?;
+        let reading = Reading::new(&request.selector, request.known.map(Position::from))?;
         let mailbox = Arc::new(Mailbox::default());
         let number = plane
             .watches
             .add(mailbox.clone(), plane.options.limits.watches)?;
-        match plane.subscribe(key, &mailbox, request.known.map(Position::from)) {
+        match plane.subscribe(key, &mailbox, reading) {
             Ok(subscription) => Ok(Self {
                 plane: plane.clone(),
                 number,

@@ -266,6 +266,8 @@ pub enum RemovalReason {
     Moved,
     /// Another client registered the same id: the instance is there, but no longer this one's.
     Replaced,
+    /// It is no longer among those that a [`Selector`](crate::Selector) selects.
+    Unselected,
 }
 
 impl RemovalReason {
@@ -279,6 +281,7 @@ impl RemovalReason {
             Self::Operator => "operator",
             Self::Moved => "moved",
             Self::Replaced => "replaced",
+            Self::Unselected => "unselected",
         }
     }
 

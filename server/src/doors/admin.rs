@@ -1,7 +1,10 @@
 //! `quorate.v1.RegistryAdmin`: what operators decide, into the catalog.
 
+use std::time::{SystemTime, UNIX_EPOCH};
+
 use quorate_proto::log::Amendment;
 use quorate_proto::v1;
+use quorate_proto::v1::change_slots_request::Change;
 use quorate_proto::v1::registry_admin_server::{RegistryAdmin, RegistryAdminServer};
 use quorate_registry::{Registry, change_slots};
 use quorate_store::Catalog;
@@ -79,6 +82,30 @@ impl RegistryAdmin for AdminDoor {
         Ok(Response::new(self.placement()))
     }
 
+    async fn decide(
+        &self,
+        request: Request<v1::Decision>,
+    ) -> Result<Response<v1::Decided>, Status> {
+        let v1::Decision { what, signature } = request.into_inner();
+        let what = what.ok_or_else(|| Status::invalid_argument("nothing is decided"))?;
+        let signature = dated(signature);
+        self.amend(|catalog| documents::decide(catalog, what.clone(), &signature))
+            .await?;
+        Ok(Response::new(v1::Decided {}))
+    }
+
+    async fn decisions(
+        &self,
+        _: Request<v1::DecisionsRequest>,
+    ) -> Result<Response<v1::DecisionsResponse>, Status> {
+        let catalog = self.member.catalog();
+        Ok(Response::new(v1::DecisionsResponse {
+            overrides: documents::overrides(&catalog),
+            instances: documents::persistent_instances(&catalog),
+            audit: documents::audit(&catalog),
+        }))
+    }
+
     async fn change_slots(
         &self,
         request: Request<v1::ChangeSlotsRequest>,
@@ -87,17 +114,31 @@ impl RegistryAdmin for AdminDoor {
             .get_ref()
             .change
             .ok_or_else(|| Status::invalid_argument("no change is named"))?;
+        let signature = dated(request.into_inner().signature);
+        let action = match change {
+            Change::Drain(id) => format!("drain member {id:x}"),
+            Change::Fill(id) => format!("fill member {id:x}"),
+            Change::Replicas(count) => format!("keep {count} replicas"),
+        };
         self.amend(|catalog| {
             let table =
                 documents::slot_table(catalog).unwrap_or_else(|| (*self.registry.table()).clone());
-            Ok(documents::set_slot_table(
-                catalog,
-                &change_slots(table, change)?,
-            ))
+            let amendment = documents::set_slot_table(catalog, &change_slots(table, change)?);
+            documents::audited(catalog, amendment, action.clone(), &signature)
         })
         .await?;
         self.registry
             .adopt(documents::slot_table(&self.member.catalog()).unwrap_or_default());
         Ok(Response::new(self.placement()))
+    }
+}
+
+fn dated(signature: Option<v1::Signature>) -> v1::Signature {
+    let now = SystemTime::now()
+        .duration_since(UNIX_EPOCH)
+        .unwrap_or_default();
+    v1::Signature {
+        at_ms: now.as_millis() as u64,
+        ..signature.unwrap_or_default()
     }
 }

@@ -16,6 +16,7 @@ mod http;
 mod lease_keeper;
 mod listen;
 mod members_watcher;
+mod persistent_keeper;
 mod ready_file;
 mod rebuild;
 mod registry_replicators;
@@ -160,6 +161,7 @@ impl Server {
         // Before any client is answered.
         slot_keeper::hand_over(&member.catalog(), &registry);
         keepers.spawn(slot_keeper::follow(member.clone(), registry.clone()));
+        keepers.spawn(persistent_keeper::keep(member.clone(), registry.clone()));
         let planner = Planner::new(config.slot_moves, config.data_node_patience);
         keepers.spawn(slot_keeper::plan(member.clone(), registry.clone(), planner));
         keepers.spawn(lease_keeper::keep(member.clone()));

@@ -16,6 +16,7 @@ pub(super) fn hand_over(catalog: &Catalog, registry: &Registry) {
     if let Some(table) = documents::slot_table(catalog) {
         registry.adopt(table);
     }
+    registry.set_overrides(documents::overrides(catalog));
 }
 
 /// Does that with every change, until this future is dropped.
@@ -23,7 +24,9 @@ pub(super) async fn follow(member: Member, registry: Registry) {
     let mut changes = member.store().catalog();
     changes.mark_changed();
     while changes.changed().await.is_ok() {
-        hand_over(&member.catalog(), &registry);
+        let (catalog, registry) = (member.catalog(), registry.clone());
+        // It may look at a million instances. It fails only when this process ends.
+        drop(tokio::task::spawn_blocking(move || hand_over(&catalog, &registry)).await);
     }
 }
 

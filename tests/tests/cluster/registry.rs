@@ -29,6 +29,7 @@ async fn seen(member: &Server, service: &str) -> Result<v1::ServiceSnapshot> {
             name: service.into(),
             ..Default::default()
         }),
+        ..Default::default()
     };
     let mut client = RegistryClient::new(connect(member).await?);
     let answer = client.discover(request).await?.into_inner();

@@ -8,7 +8,7 @@ from typing import Literal, Protocol
 CacheState = Literal["live", "stale", "snapshot", "static"]
 InstanceStatus = Literal["up", "starting", "draining", "down"]
 RemovalReason = Literal[
-    "deregistered", "lease_expired", "session_lost", "operator", "moved", "replaced"
+    "deregistered", "lease_expired", "session_lost", "operator", "moved", "replaced", "unselected"
 ]
 
 

@@ -143,6 +143,7 @@ impl Server {
     pub(crate) fn ids(&self, service: &str) -> Vec<String> {
         let request = v1::DiscoverRequest {
             service: Some(key(service)),
+            ..Default::default()
         };
         let answer = futures::FutureExt::now_or_never(self.registry.discover(&request));
         let snapshot = answer

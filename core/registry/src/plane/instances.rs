@@ -184,12 +184,13 @@ impl Plane {
     ) -> Option<(Tombstone, Owner)> {
         let moment = self.lease.moment();
         let mut slot = self.slots.lock(key);
+        let overrides = slot.overrides.clone();
         let service = slot.get_mut(key)?;
         let (record, owner) = service.get(id)?;
         if !whose(record, owner) {
             return None;
         }
-        if reason.is_silence() && !self.may_evict(service, moment.lease) {
+        if reason.is_silence() && !self.may_evict(service, &overrides, moment.lease) {
             return None;
         }
         let removed = service.remove(id, reason, self.context(moment))?;

@@ -5,10 +5,11 @@ use std::sync::Arc;
 use quorate_types::{Error, ServiceKey};
 
 use super::Plane;
+use crate::overrides::Rules;
 use crate::push::Push;
+use crate::service::{Conditions, Reading, Service};
 use crate::subscription::{Mailbox, Subscription};
 use crate::sweep::Due;
-use crate::view::{Position, View};
 
 /// How long what one subscriber was sent is kept for others, in milliseconds.
 const PUSHES_KEPT: u64 = 1_000;
@@ -17,16 +18,16 @@ const PUSHES_KEPT: u64 = 1_000;
 
 impl Plane {
     /// Lets a mailbox be woken by a service's changes; it is marked at once, so that it learns
-    /// what is newer than `known`.
+    /// what is new to it.
     pub(crate) fn subscribe(
         &self,
         key: ServiceKey,
         mailbox: &Arc<Mailbox>,
-        known: Option<Position>,
+        reading: Reading,
     ) -> Result<Arc<Subscription>, Error> {
         let mut slot = self.slots.lock(&key);
         let service = self.open_to_read(&mut slot, key)?;
-        let subscription = Subscription::new(service.key().clone(), mailbox.clone(), known);
+        let subscription = Subscription::new(service.key().clone(), mailbox.clone(), reading);
         service.subscribe(subscription.clone());
         drop(slot);
 
@@ -35,11 +36,35 @@ impl Plane {
         Ok(subscription)
     }
 
-    /// Where the service stands if one who stands at `known` has everything.
-    pub(crate) fn newest(&self, key: &ServiceKey, known: Position) -> Option<u64> {
-        let slot = self.slots.lock(key);
-        let service = slot.get(key)?;
-        (service.position(self.options.epoch) == known).then(|| service.order())
+    /// Reads a service; an unknown one is empty.
+    fn read<T>(
+        &self,
+        key: &ServiceKey,
+        read: impl FnOnce(&mut Service, &Conditions<'_>) -> T,
+    ) -> T {
+        let moment = self.lease.moment();
+        let mut slot = self.slots.lock(key);
+        let overrides = slot.overrides.clone();
+        let conditions = Conditions {
+            epoch: self.options.epoch,
+            freshness: slot.freshness(key, moment.lease),
+            rules: Rules::of(&overrides, key),
+            moment,
+        };
+        match slot.get_mut(key) {
+            Some(service) => read(service, &conditions),
+            None => read(
+                &mut Service::new(key.clone().into(), slot.floor()),
+                &conditions,
+            ),
+        }
+    }
+
+    /// The revision at which a reader stands, if it has everything.
+    pub(crate) fn newest(&self, key: &ServiceKey, reading: &mut Reading) -> Option<u64> {
+        self.read(key, |service, conditions| {
+            service.has_no_news(reading, conditions)
+        })
     }
 
     pub(crate) fn unsubscribe(&self, subscription: &Arc<Subscription>) {
@@ -56,22 +81,11 @@ impl Plane {
 
     /// What a subscriber has to be told, if anything; it counts as told.
     pub(crate) fn news(&self, subscription: &Subscription) -> Option<Arc<Push>> {
-        if !subscription.is_active() {
-            return None;
-        }
-        let mut sent = subscription.sent.lock();
-        let mut slot = self.slots.lock(&subscription.key);
-        let freshness = slot.freshness(&subscription.key, self.lease.now());
-        let service = slot
-            .get_mut(&subscription.key)
-            .filter(|service| !service.is_awaited())?;
-        let (push, must_forget) = service.push(*sent, self.options.epoch, freshness)?;
-        drop(slot);
-        if must_forget {
-            let due = Due::Pushes(subscription.key.clone());
-            self.deadlines.add(self.lease.now() + PUSHES_KEPT, due);
-        }
-        *sent = Some(push.view.position);
+        let mut reading = subscription.reading.lock();
+        let push = self.read(&subscription.key, |service, conditions| {
+            let is_due = subscription.is_active() && !service.is_awaited();
+            is_due.then(|| self.push(service, &mut reading, conditions))?
+        })?;
         if push.view.is_delta() {
             self.counters.deltas.add(1);
         } else {
@@ -81,24 +95,26 @@ impl Plane {
     }
 
     /// Everything of a service; of an unknown one, that there is nothing.
-    pub(crate) fn view(&self, key: ServiceKey) -> View {
-        let slot = self.slots.lock(&key);
-        let freshness = slot.freshness(&key, self.lease.now());
-        let epoch = self.options.epoch;
-        if let Some(view) = slot
-            .get(&key)
-            .and_then(|service| service.since(None, epoch, freshness))
-        {
-            return view;
+    pub(crate) fn view(&self, key: &ServiceKey, mut reading: Reading) -> Option<Arc<Push>> {
+        self.read(key, |service, conditions| {
+            self.push(service, &mut reading, conditions)
+        })
+    }
+
+    fn push(
+        &self,
+        service: &mut Service,
+        reading: &mut Reading,
+        conditions: &Conditions<'_>,
+    ) -> Option<Arc<Push>> {
+        let (push, must_forget) = service.read(reading, conditions)?;
+        if must_forget {
+            self.deadlines.add(
+                conditions.moment.lease + PUSHES_KEPT,
+                Due::Pushes(service.key().clone()),
+            );
         }
-        View {
-            position: Position::new(epoch, slot.floor(), Default::default()),
-            key: Arc::new(key),
-            from: None,
-            instances: Vec::new(),
-            removed: Vec::new(),
-            freshness,
-        }
+        Some(push)
     }
 }
 

@@ -105,6 +105,7 @@ impl Plane {
         }
         let context = self.context(self.lease.moment());
         let mut slot = self.slots.lock_number(slot);
+        let overrides = slot.overrides.clone();
         let mut removed = Vec::new();
         let mut subscribers = Vec::new();
         for service in slot.services_mut() {
@@ -121,7 +122,9 @@ impl Plane {
             // Where not all may go, the same go on every node.
             due.sort_unstable_by(|a, b| a.id().cmp(b.id()));
             let may_go = due.iter();
-            let may_go = may_go.take_while(|_| self.may_evict(service, now)).count();
+            let may_go = may_go
+                .take_while(|_| self.may_evict(service, &overrides, now))
+                .count();
             search.has_suspects |= may_go < due.len();
             due.truncate(may_go);
             if due.is_empty() {

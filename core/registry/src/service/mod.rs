@@ -10,9 +10,10 @@
 //! what happened since `o` is whatever stands above `o`, each id once. Only forgetting tombstones
 //! loses history; `floor` is where that begins.
 //!
-//! `changes` is what clients of this node and time do, `merge` what other nodes say.
+//! `changes` is what clients of this node and time do, `merge` what other nodes say, `cut` what readers are told.
 
 mod changes;
+mod cut;
 mod merge;
 mod removed;
 mod timeline;
@@ -23,19 +24,21 @@ use std::sync::Arc;
 
 use quorate_types::{ContentHash, ServiceKey};
 
+use self::cut::Cuts;
 use self::removed::Removed;
 use self::timeline::{Event, Timeline};
 use crate::fact::Fact;
 use crate::owner::{Lease, Owner};
 use crate::pace::Pace;
 use crate::preservation::Allowance;
-use crate::push::{Push, Pushes};
+use crate::push::Pushes;
 use crate::record::{ById, Record};
 use crate::replication::{Mirror, Run};
 use crate::subscription::Subscription;
-use crate::view::{Freshness, Position, View};
+use crate::view::{Position, Tombstone};
 
 pub(crate) use self::changes::Context;
+pub(crate) use self::cut::{Conditions, Reading};
 pub(crate) use self::merge::{Hearing, Merged};
 pub(crate) use self::timeline::What;
 
@@ -63,6 +66,7 @@ pub(crate) struct Service {
     /// When subscribers are told.
     pub(crate) pace: Pace,
     pub(crate) pushes: Pushes,
+    cuts: Cuts,
     /// How many more may go for their silence.
     pub(crate) allowance: Allowance,
     pub(crate) timeline: Timeline,
@@ -102,6 +106,7 @@ impl Service {
             removed: Removed::default(),
             pace: Pace::default(),
             pushes: Pushes::default(),
+            cuts: Cuts::default(),
             allowance: Allowance::default(),
             timeline: Timeline::default(),
             trim_scheduled: false,
@@ -233,48 +238,14 @@ impl Service {
         self.bytes
     }
 
-    /// What someone at `known` has to be told; `None` if nothing is newer.
-    pub(crate) fn since(
-        &self,
-        known: Option<Position>,
-        epoch: u64,
-        freshness: Freshness,
-    ) -> Option<View> {
-        let position = self.position(epoch);
-        if known == Some(position) {
-            return None;
-        }
-        let from = self.delta_from(known, epoch);
+    /// The records and tombstones above a place in the order; all without one.
+    fn since(&self, from: Option<u64>) -> (Vec<Arc<Record>>, Vec<Tombstone>) {
         let above = from.map_or(Unbounded, Excluded);
         let newer = self.by_order.range((above, Unbounded));
-        Some(View {
-            key: self.key.clone(),
-            position,
-            from,
-            instances: newer.map(|(_, record)| record.clone()).collect(),
-            removed: self.removed.above(above).cloned().collect(),
-            freshness,
-        })
-    }
-
-    /// As [`since`](Self::since), but made once for all subscribers who stand there; and whether
-    /// somebody has to forget that in a while.
-    pub(crate) fn push(
-        &mut self,
-        known: Option<Position>,
-        epoch: u64,
-        freshness: Freshness,
-    ) -> Option<(Arc<Push>, bool)> {
-        let position = self.position(epoch);
-        if known == Some(position) {
-            return None;
-        }
-        if let Some(push) = self.pushes.find(self.delta_from(known, epoch), position) {
-            return Some((push.clone(), false));
-        }
-        let push = Arc::new(Push::new(self.since(known, epoch, freshness)?));
-        let must_forget = self.subscribers.len() > 1 && self.pushes.keep(&push);
-        Some((push, must_forget))
+        (
+            newer.map(|(_, record)| record.clone()).collect(),
+            self.removed.above(above).cloned().collect(),
+        )
     }
 
     /// Where a delta starts: only for one who stands at a change of this epoch that history still

@@ -37,6 +37,9 @@ pub(crate) enum What {
     Complete,
     /// The slot was handed over to this node.
     SlotTaken,
+    /// An operator has decided something about it, or ended that.
+    Overridden,
+    Restored,
 }
 
 // === impl Timeline ===
@@ -91,6 +94,8 @@ impl From<&Event> for v1::InstanceEvent {
             What::Preserved => (Kind::Preserved, None),
             What::Complete => (Kind::Complete, None),
             What::SlotTaken => (Kind::SlotTaken, None),
+            What::Overridden => (Kind::Overridden, None),
+            What::Restored => (Kind::Restored, None),
         };
         Self {
             at_ms: event.at.as_millis() as u64,

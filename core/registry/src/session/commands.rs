@@ -12,6 +12,7 @@ use super::held::Held;
 use super::{Session, SessionEnd};
 use crate::plane::{Changes, Standing};
 use crate::record::Record;
+use crate::service::Reading;
 use crate::view::{Position, Tombstone};
 
 // === impl Session ===
@@ -204,20 +205,17 @@ impl Session {
 
     fn subscribe(&self, subscribe: &v1::SessionSubscribe) -> Result<v1::SessionAck, Error> {
         let key = convert::service_key(subscribe.service.as_ref())?;
-        let known = subscribe.known.map(Position::from);
-        let ack = |key: &ServiceKey| {
-            // A change right after this is news like any other.
-            let newest = known.and_then(|known| self.plane.newest(key, known));
-            v1::SessionAck {
-                revision: newest.unwrap_or(0),
-                ..Default::default()
-            }
+        let mut reading = Reading::new(&subscribe.selector, subscribe.known.map(Position::from))?;
+        // A change right after this is news like any other.
+        let ack = v1::SessionAck {
+            revision: self.plane.newest(&key, &mut reading).unwrap_or(0),
+            ..Default::default()
         };
         let mut subscriptions = self.subscriptions.lock();
         if let Some(subscription) = subscriptions.get(&key) {
-            *subscription.sent.lock() = known;
+            *subscription.reading.lock() = reading;
             subscription.mark();
-            return Ok(ack(&key));
+            return Ok(ack);
         }
         let limit = self.plane.options.limits.subscriptions_per_session;
         if subscriptions.len() >= limit {
@@ -226,8 +224,7 @@ impl Session {
                 format!("the session has {limit} subscriptions, the limit"),
             ));
         }
-        let subscription = self.plane.subscribe(key, &self.mailbox, known)?;
-        let ack = ack(&subscription.key);
+        let subscription = self.plane.subscribe(key, &self.mailbox, reading)?;
         subscriptions.insert(subscription.key.clone(), subscription);
         Ok(ack)
     }

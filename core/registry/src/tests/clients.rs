@@ -150,7 +150,10 @@ impl World {
     }
 
     pub(crate) fn discover(&self, name: &str) -> v1::ServiceSnapshot {
-        let request = v1::DiscoverRequest { service: key(name) };
+        let request = v1::DiscoverRequest {
+            service: key(name),
+            ..Default::default()
+        };
         self.registry
             .discover(&request)
             .at_once()
@@ -257,6 +260,7 @@ pub(crate) fn subscribe(name: &str, known: Option<v1::ViewVersion>) -> Command {
     Command::Subscribe(v1::SessionSubscribe {
         service: key(name),
         known,
+        ..Default::default()
     })
 }
 

@@ -284,6 +284,7 @@ impl Cluster {
     pub(super) fn discover(&mut self, n: usize, service: &str) -> v1::ServiceSnapshot {
         let request = v1::DiscoverRequest {
             service: key(service),
+            ..Default::default()
         };
         self.call(n, async |registry| registry.discover(&request).await)
             .unwrap()

@@ -88,6 +88,7 @@ fn watch(world: &World, over: &AtomicBool) -> View {
     let request = v1::WatchServiceRequest {
         service: key("web"),
         known: None,
+        ..Default::default()
     };
     let watch = world.registry.watch(&request).unwrap();
     let mut views = Views::default();

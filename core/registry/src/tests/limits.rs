@@ -123,6 +123,7 @@ fn subscriptions_sessions_services_and_watches_are_limited() {
         world.registry.watch(&v1::WatchServiceRequest {
             service: key(name),
             known: None,
+            ..Default::default()
         })
     };
     let code = |name| watch(name).map(|_| ()).map_err(|error| error.code());

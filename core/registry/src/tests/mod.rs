@@ -17,6 +17,7 @@ mod protocol;
 mod push;
 mod replicas;
 mod resume;
+mod selecting;
 mod stopping;
 mod unary;
 mod warm_up;

@@ -55,7 +55,10 @@ fn bad_arguments_are_refused() {
         code(key("web"), Some(v1::Instance::default())),
         ErrorCode::InvalidArgument
     );
-    let no_service = v1::DiscoverRequest { service: None };
+    let no_service = v1::DiscoverRequest {
+        service: None,
+        ..Default::default()
+    };
     assert!(world.registry.discover(&no_service).at_once().is_err());
     assert!(
         world
@@ -96,6 +99,7 @@ async fn a_watch_gives_a_snapshot_then_deltas() {
     let request = v1::WatchServiceRequest {
         service: key("web"),
         known: None,
+        ..Default::default()
     };
     let watch = world.registry.watch(&request).unwrap();
     let mut views = Views::default();
@@ -124,6 +128,7 @@ async fn a_watch_gives_a_snapshot_then_deltas() {
         .watch(&v1::WatchServiceRequest {
             service: key("web"),
             known,
+            ..Default::default()
         })
         .unwrap();
     assert_eq!(second.try_next(), Ok(None));

@@ -1,13 +1,103 @@
-//! What the commands for operators share: the way to `quorate.v1.RegistryAdmin`.
+//! What the commands for operators share: the way to `quorate.v1.RegistryAdmin`, and the record they leave.
 
+use std::time::{SystemTime, UNIX_EPOCH};
+
+use clap::Args;
+use quorate_proto::v1::decision::What;
 use quorate_proto::v1::registry_admin_client::RegistryAdminClient;
-use quorate_proto::v1::{SlotsRequest, SlotsResponse};
+use quorate_proto::v1::{
+    Decision, DecisionsRequest, DecisionsResponse, Signature, SlotsRequest, SlotsResponse,
+};
+use serde_json::Value;
 use tonic::transport::Channel;
 use tonic::{Code, Response, Status};
 
-use super::Connection;
+use super::output::Printer;
 use super::reach::first;
+use super::{Connection, Ending};
 use crate::failure::{Exit, Failure};
+
+/// What is noted with a change.
+#[derive(Args, Debug)]
+pub(super) struct Signing {
+    /// Why, for 'quorate audit'
+    #[arg(long, global = true, value_name = "TEXT")]
+    why: Option<String>,
+    /// Who, for 'quorate audit'
+    #[arg(
+        long,
+        global = true,
+        env = "USER",
+        hide_env_values = true,
+        value_name = "NAME"
+    )]
+    by: Option<String>,
+}
+
+impl From<Signing> for Signature {
+    fn from(signing: Signing) -> Self {
+        Self {
+            by: signing.by.unwrap_or_default(),
+            why: signing.why.unwrap_or_default(),
+            at_ms: 0,
+        }
+    }
+}
+
+/// The columns of a signature.
+pub(super) const SIGNED: [&str; 4] = ["seconds_ago", "at_ms", "by", "why"];
+
+/// A row with these at its end.
+pub(super) fn signed(mut row: Vec<Value>, signature: Option<Signature>) -> Vec<Value> {
+    let Signature { by, why, at_ms } = signature.unwrap_or_default();
+    let now = SystemTime::now()
+        .duration_since(UNIX_EPOCH)
+        .unwrap_or_default();
+    row.extend([
+        now.as_secs().saturating_sub(at_ms / 1_000).into(),
+        at_ms.into(),
+        by.into(),
+        why.into(),
+    ]);
+    row
+}
+
+/// Decides something, if there is anything; and what holds then.
+pub(super) async fn decide(
+    connection: &Connection,
+    what: Option<What>,
+    signing: Signing,
+) -> Result<DecisionsResponse, Failure> {
+    let (mut admin, _) = reach(connection).await?;
+    if what.is_some() {
+        answer(
+            admin
+                .decide(Decision {
+                    what,
+                    signature: Some(signing.into()),
+                })
+                .await,
+        )?;
+    }
+    answer(admin.decisions(DecisionsRequest {}).await)
+}
+
+/// `quorate audit`.
+pub(super) async fn audit(connection: Connection) -> Ending {
+    let records = answer(
+        reach(&connection)
+            .await?
+            .0
+            .decisions(DecisionsRequest {})
+            .await,
+    )?
+    .audit;
+    let rows = records
+        .into_iter()
+        .map(|record| signed(vec![record.action.into()], record.signature));
+    Printer::new(connection.output).rows(&[&["action"], &SIGNED[..]].concat(), rows.collect())?;
+    Ok(0.into())
+}
 
 /// A server that answers, and where it says that slots are.
 pub(super) async fn reach(

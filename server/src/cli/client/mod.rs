@@ -10,6 +10,8 @@ mod kv;
 mod lock;
 mod member;
 mod output;
+mod overrides;
+mod persistent;
 mod reach;
 mod register;
 mod services;
@@ -107,6 +109,14 @@ pub(crate) enum ClientCommand {
     /// Register an instance while a command runs, or until interrupted
     #[command(after_help = register::EXAMPLES)]
     Register(With<register::RegisterArguments>),
+    /// List, add or remove instances that have no client of their own, and that the servers probe
+    #[command(after_help = persistent::EXAMPLES)]
+    Persistent(persistent::PersistentArguments),
+    /// Take instances, hosts or zones out of service, or give them a weight
+    #[command(after_help = overrides::EXAMPLES)]
+    Override(overrides::OverrideArguments),
+    /// Show the last changes of overrides, persistent instances and slots, and who made them
+    Audit(Connection),
     /// Print the value of a key, or the keys under a prefix
     Get(With<kv::GetArguments>),
     /// Set a key
@@ -163,6 +173,9 @@ async fn answer(command: ClientCommand) -> Ending {
         ClientCommand::Instances(with) => with.run(services::instances).await,
         ClientCommand::Why(arguments) => why::run(arguments).await,
         ClientCommand::Register(with) => with.run(register::run).await,
+        ClientCommand::Persistent(arguments) => persistent::run(arguments).await,
+        ClientCommand::Override(arguments) => overrides::run(arguments).await,
+        ClientCommand::Audit(connection) => admin::audit(connection).await,
         ClientCommand::Get(with) => with.run(kv::get).await,
         ClientCommand::Put(with) => with.run(kv::put).await,
         ClientCommand::Del(with) => with.run(kv::del).await,

@@ -18,32 +18,38 @@ Examples:
 
 #[derive(Args, Debug)]
 pub(crate) struct RegisterArguments {
-    /// The service
-    service: String,
-    /// Where the instance listens
-    #[arg(value_name = "HOST:PORT")]
-    address: String,
-    /// Its name within the service [default: the address]
-    #[arg(long)]
-    id: Option<String>,
-    /// Its share of the calls, relative to the others, 0 to 65535
-    #[arg(long, default_value_t = 100)]
-    weight: u16,
-    /// Where it runs: a rack, a data centre
-    #[arg(long, default_value = "")]
-    zone: String,
-    /// The version of the program that runs there
-    #[arg(long = "instance-version", value_name = "VERSION", default_value = "")]
-    version: String,
-    /// A label; may be repeated
-    #[arg(long, value_name = "KEY=VALUE", value_parser = pair)]
-    metadata: Vec<(String, String)>,
+    #[command(flatten)]
+    instance: InstanceArguments,
     /// How long it stays if this process dies, in seconds
     #[arg(long, value_name = "SECONDS", default_value = "10", value_parser = seconds)]
     ttl: Duration,
     /// The command and its arguments
     #[arg(last = true, value_name = "COMMAND")]
     command: Vec<String>,
+}
+
+#[derive(Args, Debug)]
+pub(super) struct InstanceArguments {
+    /// The service
+    pub(super) service: String,
+    /// Where the instance listens
+    #[arg(value_name = "HOST:PORT")]
+    pub(super) address: String,
+    /// Its name within the service [default: the address]
+    #[arg(long)]
+    pub(super) id: Option<String>,
+    /// Its share of the calls, relative to the others, 0 to 65535
+    #[arg(long, default_value_t = 100)]
+    pub(super) weight: u16,
+    /// Where it runs: a rack, a data centre
+    #[arg(long, default_value = "")]
+    pub(super) zone: String,
+    /// The version of the program that runs there
+    #[arg(long = "instance-version", value_name = "VERSION", default_value = "")]
+    pub(super) version: String,
+    /// A label; may be repeated
+    #[arg(long, value_name = "KEY=VALUE", value_parser = pair)]
+    pub(super) metadata: Vec<(String, String)>,
 }
 
 fn pair(text: &str) -> Result<(String, String), String> {
@@ -55,22 +61,23 @@ fn pair(text: &str) -> Result<(String, String), String> {
 
 pub(super) async fn run(context: &Context, arguments: RegisterArguments) -> Ending {
     let mut signals = Signals::catch()?;
-    let mut registration = Registration::new(&arguments.service, &arguments.address)
-        .weight(arguments.weight)
-        .zone(&arguments.zone)
-        .version(&arguments.version)
+    let instance = &arguments.instance;
+    let mut registration = Registration::new(&instance.service, &instance.address)
+        .weight(instance.weight)
+        .zone(&instance.zone)
+        .version(&instance.version)
         .ttl(arguments.ttl);
-    if let Some(id) = &arguments.id {
+    if let Some(id) = &instance.id {
         registration = registration.id(id);
     }
-    for (key, value) in &arguments.metadata {
+    for (key, value) in &instance.metadata {
         registration = registration.metadata(key, value);
     }
     let registered = context.call(context.client.register(registration)).await?;
     let (eviction, id, service) = (
         registered.eviction(),
         registered.id().to_owned(),
-        arguments.service.clone(),
+        instance.service.clone(),
     );
     // The command goes on: whoever took it away may have meant just that.
     tokio::spawn(async move {
@@ -79,8 +86,8 @@ pub(super) async fn run(context: &Context, arguments: RegisterArguments) -> Endi
     });
     let code = if arguments.command.is_empty() {
         context.printer.step(
-            &format!("registered {} in {}", registered.id(), arguments.service),
-            &json!({ "id": registered.id(), "service": arguments.service }),
+            &format!("registered {} in {}", registered.id(), instance.service),
+            &json!({ "id": registered.id(), "service": instance.service }),
         )?;
         signals.next().await;
         0.into()

@@ -7,7 +7,7 @@ use quorate_proto::v1::change_slots_request::Change;
 use quorate_proto::v1::{ChangeSlotsRequest, NodeSighting, SlotTable, SlotsResponse};
 use serde_json::Value;
 
-use super::admin::{answer, reach};
+use super::admin::{Signing, answer, reach};
 use super::output::Printer;
 use super::{Connection, Ending, member};
 
@@ -33,6 +33,8 @@ pub(crate) struct SlotsArguments {
     /// A row for each slot, not for each member
     #[arg(long, global = true)]
     each: bool,
+    #[command(flatten)]
+    signing: Signing,
     #[command(flatten)]
     connection: Connection,
 }
@@ -67,7 +69,14 @@ pub(super) async fn run(arguments: SlotsArguments) -> Ending {
             SlotsCommand::Fill { member } => Change::Fill(find(member)?),
             SlotsCommand::Replicas { count } => Change::Replicas(*count),
         });
-        slots = answer(admin.change_slots(ChangeSlotsRequest { change }).await)?;
+        slots = answer(
+            admin
+                .change_slots(ChangeSlotsRequest {
+                    change,
+                    signature: Some(arguments.signing.into()),
+                })
+                .await,
+        )?;
     }
     let mut told = None;
     let (table, members) = loop {

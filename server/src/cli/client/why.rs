@@ -5,7 +5,9 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use clap::Args;
 use quorate_proto::convert;
 use quorate_proto::v1::registry_client::RegistryClient;
-use quorate_proto::v1::{ExplainRequest, InstanceEvent, InstanceEventKind, InstanceStory};
+use quorate_proto::v1::{
+    ExplainRequest, InstanceEvent, InstanceEventKind, InstanceStory, Signature,
+};
 use serde_json::Value;
 use tonic::Response;
 use tonic::transport::Channel;
@@ -13,6 +15,7 @@ use tonic::transport::Channel;
 use super::output::Printer;
 use super::reach::first;
 use super::{Connection, Ending};
+use crate::documents::{effect_text, target_text};
 use crate::failure::{Exit, Failure};
 
 pub(super) const EXAMPLES: &str = "\
@@ -114,6 +117,19 @@ fn rows(story: &InstanceStory, now: u64) -> Vec<Vec<Value>> {
         ),
     };
     rows.push(row(now, state, None, meaning));
+    for one in story.overrides.iter().cloned() {
+        let Signature { by, why, at_ms } = one.signature.unwrap_or_default();
+        let (effect, target) = (
+            effect_text(one.effect),
+            target_text(&one.target.unwrap_or_default()),
+        );
+        rows.push(row(
+            at_ms,
+            "override",
+            Some("operator"),
+            &format!("but to consumers: {effect} ({target}, by {by:?}: {why:?})"),
+        ));
+    }
     rows
 }
 
@@ -130,7 +146,7 @@ fn told(event: &InstanceEvent) -> (&'static str, &'static str) {
                 Reason::Operator => "a person took it out",
                 Reason::Moved => "another server is responsible for it",
                 Reason::Replaced => "another client registered the same id",
-                Reason::Unspecified => "",
+                Reason::Unselected | Reason::Unspecified => "",
             };
             ("removed", meaning)
         }
@@ -143,6 +159,11 @@ fn told(event: &InstanceEvent) -> (&'static str, &'static str) {
             "slot_moved",
             "its slot was handed over to the server that tells this",
         ),
+        InstanceEventKind::Overridden => (
+            "overridden",
+            "an operator decided about it: see 'quorate audit'",
+        ),
+        InstanceEventKind::Restored => ("restored", "an operator ended an override"),
         // Of a newer server.
         InstanceEventKind::Unspecified => ("unknown", ""),
     }

@@ -36,6 +36,7 @@ const LARGEST_MESSAGE: usize = 4 << 10;
 #[serde(default, deny_unknown_fields)]
 pub(super) struct Following {
     namespace: String,
+    select: String,
     index: Option<String>,
 }
 
@@ -66,6 +67,7 @@ pub(super) async fn follow(
     let watch = door.registry.watch(&v1::WatchServiceRequest {
         service: Some(key(&following.namespace, &name)),
         known,
+        selector: following.select,
     })?;
     if !wants_socket {
         let alive = KeepAlive::new().interval(SIGN_OF_LIFE);

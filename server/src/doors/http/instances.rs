@@ -98,7 +98,7 @@ pub(super) async fn get(
     Names((service, id)): ServiceAndInstance,
     Asked(place): Asked<Place>,
 ) -> Result<Json<Instance>, HttpError> {
-    let known = snapshot(&door, key(&place.namespace, &service)).await?;
+    let known = snapshot(&door, key(&place.namespace, &service), String::new()).await?;
     let instance = known.instances.into_iter().find(|one| one.id == id);
     instance.map(Json).ok_or_else(|| {
         let gone = known.removed.iter().find(|one| one.id == id);

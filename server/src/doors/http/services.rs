@@ -71,6 +71,7 @@ const SEPARATOR: char = '~';
 #[serde(default, deny_unknown_fields)]
 pub(super) struct Reading {
     namespace: String,
+    select: String,
     index: Option<String>,
     wait: Option<Period>,
 }
@@ -91,7 +92,7 @@ pub(super) async fn get(
     match reading.index {
         Some(index) => {
             if let Some(known) = index::read(&index)? {
-                news(&door, &service, known, wait).await?;
+                news(&door, &service, &reading.select, known, wait).await?;
             }
         }
         None if reading.wait.is_some() => {
@@ -101,19 +102,21 @@ pub(super) async fn get(
         }
         None => {}
     }
-    snapshot(&door, service).await.map(Json)
+    snapshot(&door, service, reading.select).await.map(Json)
 }
 
 /// Returns when there is something newer, or after a while.
 async fn news(
     door: &Door,
     service: &v1::ServiceKey,
+    selector: &str,
     known: v1::ViewVersion,
     wait: Duration,
 ) -> Result<(), HttpError> {
     let watch = door.registry.watch(&v1::WatchServiceRequest {
         service: Some(service.clone()),
         known: Some(known),
+        selector: selector.to_owned(),
     })?;
     // All who are told of a change together would otherwise come back together for good.
     let wait = wait + wait.mul_f64(fastrand::f64() / 16.0);
@@ -124,11 +127,15 @@ async fn news(
 }
 
 /// Everything known of a service now.
-pub(super) async fn snapshot(door: &Door, service: v1::ServiceKey) -> Result<Service, HttpError> {
+pub(super) async fn snapshot(
+    door: &Door,
+    service: v1::ServiceKey,
+    selector: String,
+) -> Result<Service, HttpError> {
     let service = Some(service);
     let answer = door
         .registry
-        .discover(&v1::DiscoverRequest { service })
+        .discover(&v1::DiscoverRequest { service, selector })
         .await?;
     Ok(answer.snapshot.unwrap_or_default().into())
 }

@@ -116,6 +116,7 @@ fn subscribe() -> v1::SessionRequest {
         Command::Subscribe(v1::SessionSubscribe {
             service: service_key(),
             known: None,
+            ..Default::default()
         }),
     )
 }
@@ -226,6 +227,7 @@ async fn a_client_that_does_not_read_is_not_read_either_and_loses_nothing() {
             ..Default::default()
         }),
         known: None,
+        ..Default::default()
     });
     let sent = Arc::new(std::sync::atomic::AtomicU64::new(0));
     let sending = {
@@ -279,6 +281,7 @@ async fn draining_is_told_and_stopping_ends_every_stream() {
     let request = v1::WatchServiceRequest {
         service: service_key(),
         known: None,
+        ..Default::default()
     };
     let watch = soon(running.client.clone().watch_service(request.clone())).await;
     let mut watch = watch.unwrap().into_inner();
@@ -331,6 +334,7 @@ async fn simple_clients_call_and_get_codes_for_their_mistakes() {
     );
     let discover = v1::DiscoverRequest {
         service: service_key(),
+        ..Default::default()
     };
     let snapshot = soon(client.discover(discover)).await.unwrap().into_inner();
     assert_eq!(snapshot.snapshot.unwrap().instances[0].id, id);

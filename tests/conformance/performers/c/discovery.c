@@ -12,7 +12,7 @@ static const char *const STATUSES[] = {"up", "starting", "draining", "down", NUL
 static const char *const STATES[] = {"live", "stale", "snapshot", "static", NULL};
 static const char *const REASONS[] = {"none",         "deregistered", "lease_expired",
                                       "session_lost", "operator",     "moved",
-                                      "replaced"};
+                                      "replaced",     "unselected"};
 static const char *const WHYS[] = {"normal", "slow_start", "excluded_fallback", "panic", "probe"};
 static const char *const OUTCOMES[] = {"ok",           "fail",       "timeout",
                                        "connect_fail", "overloaded", "cancelled", NULL};

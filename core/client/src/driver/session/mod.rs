@@ -99,6 +99,7 @@ impl SessionDriver {
             request_timeout: options.request_timeout,
             rotate_after: (servers.len() > 1).then_some(ROTATE_AFTER),
             majority: options.majority,
+            selectors: options.selectors.clone(),
         };
         let configured = options
             .static_instances

@@ -17,6 +17,7 @@ use crate::builder::Options;
 pub(super) fn options() -> Options {
     Options {
         majority: false,
+        selectors: Default::default(),
         endpoints: vec!["127.0.0.1:1".to_owned()],
         namespace: "default".to_owned(),
         cache_dir: None,

@@ -88,8 +88,17 @@ impl Session {
     pub(crate) fn loaded(
         &mut self,
         service: &ServiceKey,
-        found: Option<(u64, v1::ServiceSnapshot)>,
+        mut found: Option<(u64, v1::ServiceSnapshot)>,
     ) {
+        if let Some((_, snapshot)) = &mut found {
+            // It may have been written under another selector.
+            let (selector, _) = self.settings.selector(service);
+            snapshot.instances.retain(|one| {
+                selector.admits(one.zone.as_bytes(), one.version.as_bytes(), |key, value| {
+                    one.metadata.get(key).is_some_and(|found| found == value)
+                })
+            });
+        }
         self.subscriptions.loaded(service, found, self.cluster);
         self.settle();
     }

@@ -14,13 +14,13 @@
 //! What is queued is therefore never a list of calls but the difference between what is wanted and
 //! what the server acknowledged, and bounded by it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashMap};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use prost::Message;
 use quorate_proto::v1::{self, session_command::Body};
-use quorate_types::{Error, ErrorCode, ServiceKey};
+use quorate_types::{Error, ErrorCode, Selector, ServiceKey};
 
 use self::connection::{Phase, Verdict};
 use self::deadlines::Deadlines;
@@ -57,6 +57,24 @@ pub(crate) struct Settings {
     pub(crate) rotate_after: Option<Duration>,
     /// Whether registrations count when most replicas have them.
     pub(crate) majority: bool,
+    /// By the service's name; all are valid.
+    pub(crate) selectors: HashMap<String, String>,
+}
+
+impl Settings {
+    /// A service's selector, read, and as servers are told it.
+    fn selector(&self, service: &ServiceKey) -> (Selector, String) {
+        let mut text = self
+            .selectors
+            .get(service.name())
+            .cloned()
+            .unwrap_or_default();
+        let selector: Selector = text.parse().unwrap_or_default();
+        if selector.subset.is_some() && selector.consumer.is_none() {
+            text = format!("{text},consumer={}", self.client_id);
+        }
+        (selector, text)
+    }
 }
 
 /// Why a stream is left.
@@ -373,7 +391,8 @@ impl Session {
             } else if let Some(service) = self.subscriptions.next_ended() {
                 let service = Some((&service).into());
                 command(0, Body::Unsubscribe(v1::SessionUnsubscribe { service }))
-            } else if let Some((service, body)) = self.subscriptions.next_to_send(now) {
+            } else if let Some((service, mut body)) = self.subscriptions.next_to_send(now) {
+                body.selector = self.settings.selector(&service).1;
                 let id = self.request(now, Request::Subscription(service));
                 command(id, Body::Subscribe(body))
             } else {

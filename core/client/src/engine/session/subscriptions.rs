@@ -160,6 +160,7 @@ impl Subscriptions {
         let subscribe = v1::SessionSubscribe {
             service: Some((&service).into()),
             known,
+            ..Default::default()
         };
         Some((service, subscribe))
     }

@@ -1,5 +1,6 @@
 //! Taking messages in: what they list becomes the mirror, what they no longer list is judged.
 
+use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Instant;
 
@@ -63,8 +64,20 @@ impl View {
         self.add_tombstones(now, &snapshot.removed, &listed);
         let absent = convert::removal_reason(snapshot.absent_reason);
         let complete = snapshot.complete;
+        // They have only left this view, and may be back as they were.
+        let left = snapshot
+            .removed
+            .iter()
+            .filter(|removal| removal.revision == 0);
+        let left: HashMap<_, _> = left
+            .filter_map(|removal| Some((&removal.id, convert::removal_reason(removal.reason)?)))
+            .collect();
         let departing = self.departing(&listed, |view, instance, said| {
-            match view.tombstones.covers(instance) {
+            match view
+                .tombstones
+                .covers(instance)
+                .or(left.get(&instance.id).copied())
+            {
                 Some(reason) => Verdict::Gone(Some(reason)),
                 None if complete => Verdict::Gone(said.or(absent)),
                 None => Verdict::Unknown,
@@ -178,7 +191,10 @@ impl View {
 
     /// Only tombstones with a reason count, and none against what the same message lists.
     fn add_tombstones(&mut self, now: Instant, removed: &[v1::Removal], listed: &Instances) {
-        for removal in removed.iter().filter(|r| !listed.contains_key(&r.id)) {
+        for removal in removed
+            .iter()
+            .filter(|r| r.revision > 0 && !listed.contains_key(&r.id))
+        {
             if let Some(reason) = convert::removal_reason(removal.reason) {
                 self.tombstones
                     .add(&removal.id, removal.revision, reason, now);

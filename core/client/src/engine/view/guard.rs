@@ -71,7 +71,9 @@ impl Departing {
     /// Gone, and neither meant by someone nor merely configured: a sign of trouble if many.
     fn is_suspect(&self) -> bool {
         match self.verdict {
-            Verdict::Gone(Some(RemovalReason::Deregistered | RemovalReason::Operator)) => false,
+            Verdict::Gone(Some(
+                RemovalReason::Deregistered | RemovalReason::Operator | RemovalReason::Unselected,
+            )) => false,
             Verdict::Gone(_) => !self.configured,
             Verdict::Unknown => false,
         }

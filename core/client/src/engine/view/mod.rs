@@ -12,7 +12,7 @@
 //! 2. A view never becomes empty without a reason: tombstones with a reason, or a complete
 //!    snapshot that says why absent instances are gone.
 //! 3. When more than 70 % of at least three instances go in one message, other than by
-//!    `Deregistered` or `Operator`, they are held for a second and the service is fetched whole;
+//!    `Deregistered`, `Operator` or `Unselected`, they are held for a second and the service is fetched whole;
 //!    what that says is believed.
 //! 4. A record older than a known tombstone is not offered, whoever lists it.
 //! 5. Nothing expires while no server can be reached.

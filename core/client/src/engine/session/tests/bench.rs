@@ -32,6 +32,7 @@ impl Bench {
             request_timeout: REQUEST_TIMEOUT,
             rotate_after: None,
             majority: false,
+            selectors: Default::default(),
         };
         change(&mut settings);
         Self {

@@ -1,0 +1,294 @@
+//! A service as somebody sees it who does not see it as it is: through a selector, or with overrides.
+//!
+//! The order of a service's changes does not tell what has changed for such a subscriber. So it holds on to the *cut* it
+//! was sent last, a pointer for each instance, and its delta is the difference to the next. Subscribers with the same
+//! selector share their cuts, and the deltas between them.
+
+use std::collections::HashSet;
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
+use std::ops::Bound::Unbounded;
+use std::sync::{Arc, Weak};
+
+use quorate_types::{ContentHash, Error, ErrorCode, RemovalReason, Selector};
+use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
+
+use super::Service;
+use crate::lease_clock::Moment;
+use crate::overrides::Rules;
+use crate::push::Push;
+use crate::record::{ById, Record};
+use crate::view::{Freshness, Position, Tombstone, View};
+
+/// Most cuts of one service that are shared at a time.
+const SHARED: usize = 16;
+
+/// Some instances of a service at one version.
+#[derive(Debug)]
+pub(crate) struct Cut {
+    selector: Option<Arc<Selector>>,
+    position: Position,
+    complete: bool,
+    records: HashSet<ById>,
+}
+
+/// What was worked out for a service's newest version.
+#[derive(Default)]
+pub(super) struct Cuts {
+    order: u64,
+    is_overridden: Option<bool>,
+    shared: Vec<Weak<Cut>>,
+}
+
+/// What a reader wants, and has.
+#[derive(Debug, Default)]
+pub(crate) struct Reading {
+    selector: Option<Arc<Selector>>,
+    /// What it was sent last, or said it has.
+    position: Option<Position>,
+    cut: Option<Arc<Cut>>,
+}
+
+/// What a reading needs from outside of the service.
+pub(crate) struct Conditions<'a> {
+    pub(crate) epoch: u64,
+    pub(crate) freshness: Freshness,
+    pub(crate) rules: Rules<'a>,
+    pub(crate) moment: Moment,
+}
+
+impl Reading {
+    /// # Errors
+    /// `InvalidArgument` if the selector is wrong.
+    pub(crate) fn new(selector: &str, known: Option<Position>) -> Result<Self, Error> {
+        let selector: Selector = selector.parse()?;
+        if selector.subset.is_some() && selector.consumer.is_none() {
+            return Err(Error::new(
+                ErrorCode::InvalidArgument,
+                "a subset needs consumer=NAME in its selector, or all would get the same",
+            ));
+        }
+        let selector = (selector != Selector::default()).then(|| selector.into());
+        Ok(Self {
+            selector,
+            position: known,
+            cut: None,
+        })
+    }
+}
+
+impl Service {
+    /// The instances that some rules are about.
+    pub(crate) fn touched_by(&self, rules: &Rules<'_>) -> impl Iterator<Item = &Arc<Record>> {
+        let all = self.by_order.values().take_while(|_| !rules.is_empty());
+        all.filter(|record| rules.about(record).next().is_some())
+    }
+
+    /// The revision at which a reader stands, if there is nothing to tell it.
+    pub(crate) fn has_no_news(
+        &mut self,
+        reading: &mut Reading,
+        conditions: &Conditions<'_>,
+    ) -> Option<u64> {
+        let known = reading.position?;
+        if reading.cut.is_none() && self.is_seen_as_it_is(reading, conditions) {
+            return (known == self.position(conditions.epoch)).then_some(known.revision);
+        }
+        let cut = self.cut(reading, conditions);
+        self.has_seen(reading, cut).then_some(known.revision)
+    }
+
+    /// What a reader has to be told, which it counts as having then; and whether somebody has to forget that in a while.
+    pub(crate) fn read(
+        &mut self,
+        reading: &mut Reading,
+        conditions: &Conditions<'_>,
+    ) -> Option<(Arc<Push>, bool)> {
+        let is_plain = self.is_seen_as_it_is(reading, conditions);
+        let (from, to, cuts) = if is_plain && reading.cut.is_none() {
+            let to =
+                Some(self.position(conditions.epoch)).filter(|to| reading.position != Some(*to))?;
+            (
+                self.delta_from(reading.position, conditions.epoch),
+                to,
+                None,
+            )
+        } else {
+            let cut = self.cut(reading, conditions);
+            if self.has_seen(reading, cut.clone()) {
+                return None;
+            }
+            let before = reading
+                .cut
+                .take()
+                .filter(|before| before.complete == cut.complete);
+            reading.cut = (!is_plain).then(|| cut.clone());
+            let from = reading.position.filter(|_| before.is_some());
+            (
+                from.map(|from| from.revision),
+                cut.position,
+                Some((before, cut)),
+            )
+        };
+        reading.position = Some(to);
+        let is_shared = self.subscribers.len() > 1 && !has_subset(reading);
+        if is_shared && let Some(push) = self.pushes.find(from, to) {
+            return Some((push.clone(), false));
+        }
+        let (instances, removed) = match cuts {
+            None => self.since(from),
+            Some((before, cut)) => self.between(before.as_deref(), &cut, conditions),
+        };
+        let absent = match reading.selector {
+            Some(_) => RemovalReason::Unselected,
+            None => RemovalReason::SessionLost,
+        };
+        let view = View {
+            key: self.key.clone(),
+            position: to,
+            from,
+            instances,
+            removed,
+            freshness: conditions.freshness,
+            absent,
+        };
+        let push = Arc::new(Push::new(view));
+        let must_forget = is_shared && self.pushes.keep(&push);
+        Some((push, must_forget))
+    }
+
+    fn cuts(&mut self) -> &mut Cuts {
+        if self.cuts.order != self.order {
+            self.cuts = Cuts {
+                order: self.order,
+                ..Cuts::default()
+            };
+        }
+        &mut self.cuts
+    }
+
+    fn is_seen_as_it_is(&mut self, reading: &Reading, conditions: &Conditions<'_>) -> bool {
+        if self.cuts().is_overridden.is_none() {
+            let is_overridden = self.touched_by(&conditions.rules).next().is_some();
+            self.cuts.is_overridden = Some(is_overridden);
+        }
+        reading.selector.is_none() && self.cuts.is_overridden == Some(false)
+    }
+
+    /// Whether a reader has what is in a cut; it holds on to this one then.
+    fn has_seen(&self, reading: &mut Reading, cut: Arc<Cut>) -> bool {
+        let has_seen = reading.position.is_some_and(|known| {
+            let is_as_complete = match &reading.cut {
+                Some(before) => before.complete == cut.complete,
+                None => (self.floor..=self.order).contains(&known.revision),
+            };
+            is_as_complete && (known.epoch, known.hash) == (cut.position.epoch, cut.position.hash)
+        });
+        if has_seen {
+            reading.cut = Some(cut);
+        }
+        has_seen
+    }
+
+    fn cut(&mut self, reading: &Reading, conditions: &Conditions<'_>) -> Arc<Cut> {
+        let mut shared = self.cuts().shared.iter().filter_map(Weak::upgrade);
+        if let Some(cut) = shared.find(|cut| cut.selector == reading.selector) {
+            return cut;
+        }
+        let selector = reading.selector.as_deref();
+        let passed = self
+            .by_order
+            .values()
+            .filter(|record| selector.is_none_or(|selector| record.passes(selector)));
+        let mut records: Vec<_> = passed
+            .filter_map(|record| conditions.rules.show(record))
+            .collect();
+        if let Some(Selector {
+            subset: Some(size),
+            consumer: Some(consumer),
+            ..
+        }) = selector
+            && records.len() > size.get()
+        {
+            // Rendezvous hashing (Thaler and Ravishankar, 1998).
+            let seed = xxh3_64(consumer.as_bytes());
+            records.select_nth_unstable_by_key(size.get(), |record| {
+                (!record.takes_calls(), xxh3_64_with_seed(record.id(), seed))
+            });
+            records.truncate(size.get());
+        }
+        let mut hash = ContentHash::default();
+        records.iter().for_each(|record| hash += record.hash());
+        // Versions under different selectors do not compare.
+        let mark = selector.map_or(0, |selector| {
+            BuildHasherDefault::<DefaultHasher>::new().hash_one(selector) >> 16
+        });
+        let cut = Arc::new(Cut {
+            selector: reading.selector.clone(),
+            position: Position::new(conditions.epoch ^ mark, self.order, hash),
+            complete: conditions.freshness.complete,
+            records: records.into_iter().map(ById).collect(),
+        });
+        self.cuts.shared.retain(|cut| cut.strong_count() > 0);
+        if !has_subset(reading) && self.cuts.shared.len() < SHARED {
+            self.cuts.shared.push(Arc::downgrade(&cut));
+        }
+        cut
+    }
+
+    /// What is new in a cut, and what is not in it and why.
+    fn between(
+        &self,
+        before: Option<&Cut>,
+        cut: &Cut,
+        conditions: &Conditions<'_>,
+    ) -> (Vec<Arc<Record>>, Vec<Tombstone>) {
+        let is_new = |one: &&ById| {
+            before
+                .and_then(|before| before.records.get(*one))
+                .is_none_or(|old| old.0.hash() != one.0.hash())
+        };
+        let is_out = |record: &Arc<Record>| conditions.rules.show(record).is_none();
+        let why = |record: &Arc<Record>| {
+            let id = String::from_utf8_lossy(record.id());
+            let reason = match self.get(record.id()) {
+                Some((now, _)) if is_out(now) => RemovalReason::Operator,
+                Some(_) => RemovalReason::Unselected,
+                None => RemovalReason::SessionLost,
+            };
+            self.removed
+                .get(&id)
+                .cloned()
+                .unwrap_or_else(|| Tombstone::notice(&id, reason, 0, conditions.moment))
+        };
+        let removed = match before {
+            Some(before) => before
+                .records
+                .difference(&cut.records)
+                .map(|one| why(&one.0))
+                .collect(),
+            None => {
+                let out = self
+                    .touched_by(&conditions.rules)
+                    .filter(|record| is_out(record));
+                out.map(why)
+                    .chain(self.removed.above(Unbounded).cloned())
+                    .collect()
+            }
+        };
+        (
+            cut.records
+                .iter()
+                .filter(is_new)
+                .map(|one| one.0.clone())
+                .collect(),
+            removed,
+        )
+    }
+}
+
+fn has_subset(reading: &Reading) -> bool {
+    reading
+        .selector
+        .as_ref()
+        .is_some_and(|selector| selector.subset.is_some())
+}

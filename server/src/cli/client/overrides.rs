@@ -1,0 +1,118 @@
+//! `quorate override`: an operator's word over what instances report.
+
+use clap::{Args, Subcommand};
+use quorate_proto::v1::decision::What;
+use quorate_proto::v1::r#override::Effect;
+use quorate_proto::v1::{Override, OverrideTarget};
+
+use super::admin::{SIGNED, Signing, decide, signed};
+use super::output::Printer;
+use super::{Connection, Ending};
+use crate::documents::{effect_text, target_text};
+
+pub(super) const EXAMPLES: &str = "\
+Examples:
+  quorate override out --host 10.0.0.5 --why 'bad disk'
+      No consumer sees any instance on this host, however often they register
+  quorate override weight 10 --service web --zone fra-2
+  quorate override budget 0
+      While the network is worked on, nothing goes for its silence
+  quorate override clear --host 10.0.0.5
+
+Each prints the overrides that hold; 'quorate audit' tells who changed them.";
+
+#[derive(Args, Debug)]
+pub(crate) struct OverrideArguments {
+    #[command(subcommand)]
+    command: Option<OverrideCommand>,
+    #[command(flatten)]
+    signing: Signing,
+    #[command(flatten)]
+    connection: Connection,
+}
+
+#[derive(Debug, Subcommand)]
+enum OverrideCommand {
+    /// Take instances out of service
+    Out(Target),
+    /// Give instances a weight
+    Weight {
+        /// 0 to 65535
+        weight: u16,
+        #[command(flatten)]
+        target: Target,
+    },
+    /// Say how many of a service's instances may go for their silence at a time
+    Budget {
+        /// 0 keeps all, 100 lets all go
+        percent: u32,
+        /// Only this service [default: each, in all namespaces]
+        #[arg(long, value_name = "NAME")]
+        service: Option<String>,
+    },
+    /// End the overrides that were given with exactly these flags
+    Clear(Target),
+}
+
+#[derive(Args, Debug, Default)]
+struct Target {
+    /// Only in this service [default: in all, of all namespaces]
+    #[arg(long, value_name = "NAME")]
+    service: Option<String>,
+    /// Those with this id
+    #[arg(long, value_name = "ID")]
+    instance: Option<String>,
+    /// Those with this host in their address
+    #[arg(long)]
+    host: Option<String>,
+    /// Those in this zone
+    #[arg(long)]
+    zone: Option<String>,
+}
+
+pub(super) async fn run(arguments: OverrideArguments) -> Ending {
+    let connection = &arguments.connection;
+    let read = |target: Target| OverrideTarget {
+        namespace: target
+            .service
+            .as_ref()
+            .map(|_| connection.namespace.clone())
+            .unwrap_or_default(),
+        service: target.service.unwrap_or_default(),
+        id: target.instance.unwrap_or_default(),
+        host: target.host.unwrap_or_default(),
+        zone: target.zone.unwrap_or_default(),
+    };
+    let set = |target, effect| {
+        What::SetOverride(Override {
+            target: Some(read(target)),
+            effect: Some(effect),
+            signature: None,
+        })
+    };
+    let what = arguments.command.map(|command| match command {
+        OverrideCommand::Out(target) => set(target, Effect::OutOfService(true)),
+        OverrideCommand::Weight { weight, target } => set(target, Effect::Weight(weight.into())),
+        OverrideCommand::Budget { percent, service } => set(
+            Target {
+                service,
+                ..Target::default()
+            },
+            Effect::EvictionPercent(percent),
+        ),
+        OverrideCommand::Clear(target) => What::ClearOverrides(read(target)),
+    });
+    let all = decide(connection, what, arguments.signing).await?.overrides;
+    let rows = all.into_iter().map(|one| {
+        let target = target_text(&one.target.unwrap_or_default());
+        signed(
+            vec![target.into(), effect_text(one.effect).into()],
+            one.signature,
+        )
+    });
+    Printer::new(connection.output).rows(
+        &[&["target", "effect"], &SIGNED[..]].concat(),
+        rows.collect(),
+    )?;
+    Ok(0.into())
+}
