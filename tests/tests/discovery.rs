@@ -311,3 +311,32 @@ async fn services_are_listed_by_namespace() -> Result<()> {
     ensure!(other.discover("web").await?.instances.is_empty());
     Ok(())
 }
+
+#[tokio::test]
+async fn a_check_sets_the_status_and_the_next_takes_its_place() -> Result<()> {
+    use quorate::InstanceStatus::{Down, Starting, Up};
+    let server = Server::start()?;
+    let client = client(server.address()).await?;
+    let registered = client
+        .register(Registration::new("web", "h:1").status(Starting))
+        .await?;
+    let mut watch = client.watch_service("web")?;
+    for status in [Up, Down, Up] {
+        registered.check(
+            Duration::from_millis(20),
+            move || async move { status == Up },
+        )?;
+        until(
+            &mut watch,
+            |_| (),
+            |view| view.instances[0].status == status,
+        )
+        .await?;
+    }
+    let questions = registered.checks(Duration::from_millis(20))?;
+    drop(registered);
+    timeout(PATIENCE, questions.count())
+        .await
+        .context("they go on")?;
+    Ok(())
+}

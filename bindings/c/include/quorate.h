@@ -261,6 +261,10 @@ enum quorate_event_kind_t
    * Nothing more comes from this watch: see `error`. NULL if its client was closed.
    */
   QUORATE_EVENT_END = 7,
+  /**
+   * A registered instance is to be checked: answer with quorate_registration_report().
+   */
+  QUORATE_EVENT_CHECK = 8,
 };
 #ifndef __cplusplus
 #if __STDC_VERSION__ >= 202311L
@@ -306,6 +310,10 @@ enum quorate_reason_t
    * Another program registered the same id: it is there, but no longer this one's.
    */
   QUORATE_REASON_REPLACED = 6,
+  /**
+   * It is no longer among those that the selector of its service selects.
+   */
+  QUORATE_REASON_UNSELECTED = 7,
 };
 #ifndef __cplusplus
 #if __STDC_VERSION__ >= 202311L
@@ -919,6 +927,18 @@ typedef struct quorate_client_options_t {
    * A quorate_algorithm_t. Default: QUORATE_P2C.
    */
   int32_t algorithm;
+  /**
+   * Which instances the servers are to send: the key is a service, the value such as `zone=fra-1,subset=20`.
+   */
+  const struct quorate_label_t *selectors;
+  /**
+   * How many selectors there are.
+   */
+  size_t selector_count;
+  /**
+   * Not 0: registering returns when most replicas have the instance, not when the first has.
+   */
+  int32_t majority;
 } quorate_client_options_t;
 
 /**
@@ -2616,6 +2636,27 @@ quorate_code_t quorate_registration_notify(const struct quorate_registration_t *
                                            void *user_data,
                                            struct quorate_watch_t **watch,
                                            struct quorate_error_t **error);
+
+/**
+ * Has the instance's health checked, in the place of any check before: puts a QUORATE_EVENT_CHECK
+ * with `user_data` into the queue now, and `interval_ms` (10 ms to 1 h) after each
+ * quorate_registration_report(). No report within the interval (at least 2 s) counts as unhealthy.
+ * When the instance is gone, QUORATE_EVENT_END. Free the watch with quorate_watch_free().
+ *
+ * Errors: QUORATE_INVALID_ARGUMENT, QUORATE_NOT_FOUND, QUORATE_CLOSED.
+ */
+quorate_code_t quorate_registration_check(struct quorate_registration_t *registration,
+                                          int64_t interval_ms,
+                                          struct quorate_queue_t *queue,
+                                          void *user_data,
+                                          struct quorate_watch_t **watch,
+                                          struct quorate_error_t **error);
+
+/**
+ * Answers a QUORATE_EVENT_CHECK; never waits. Healthy makes the instance up; unhealthy makes one
+ * down that is up. One that is draining stays so. Does nothing if nothing was asked.
+ */
+void quorate_registration_report(struct quorate_registration_t *registration, bool healthy);
 
 /**
  * Frees a registration and sets the program's pointer to NULL. If it was not deregistered, it is

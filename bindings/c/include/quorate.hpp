@@ -353,6 +353,16 @@ class Registration {
     });
     return watch;
   }
+  /* Asks through the queue whether it is healthy; answer with report(). */
+  Watch check(milliseconds interval, const Queue &queue, void *user_data = nullptr) {
+    Watch watch;
+    detail::call([&](auto error) {
+      return quorate_registration_check(handle_.get(), interval.count(), queue.get(), user_data,
+                                        detail::Into(watch.handle_), error);
+    });
+    return watch;
+  }
+  void report(bool healthy) { quorate_registration_report(handle_.get(), healthy); }
 
  private:
   friend class Client;
@@ -773,6 +783,8 @@ struct Options {
   std::vector<StaticInstance> static_instances;
   std::map<std::string, double> balancer;
   std::optional<quorate_algorithm_t> algorithm;
+  std::map<std::string, std::string> selectors;
+  bool majority = false;
 };
 
 struct ServerStatus {
@@ -799,6 +811,10 @@ class Client {
     if (given.request_timeout) options.request_timeout_ms = given.request_timeout->count();
     if (given.connect_timeout) options.connect_timeout_ms = given.connect_timeout->count();
     if (given.algorithm) options.algorithm = *given.algorithm;
+    detail::Labels selectors = detail::labels(given.selectors);
+    options.selectors = selectors.data();
+    options.selector_count = selectors.size();
+    options.majority = given.majority;
     std::vector<quorate_setting_t> settings;
     for (const auto &[name, value] : given.balancer) settings.push_back({detail::text(name), value});
     options.balancer = settings.data();

@@ -22,6 +22,7 @@ pub(crate) enum Event {
     Keys(WatchBatch),
     Leader(Leader),
     Lost,
+    Check,
     Evicted(RemovalReason),
     /// A record, and how many were dropped before it.
     Log(LogRecord, u64),
@@ -47,6 +48,8 @@ pub enum quorate_event_kind_t {
     QUORATE_EVENT_LOG = 6,
     /// Nothing more comes from this watch: see `error`. NULL if its client was closed.
     QUORATE_EVENT_END = 7,
+    /// A registered instance is to be checked: answer with quorate_registration_report().
+    QUORATE_EVENT_CHECK = 8,
 }
 
 /// What happened to a key.
@@ -180,6 +183,7 @@ impl Event {
                 event.leader = one(memory, election::leader(memory, leader));
                 Kind::QUORATE_EVENT_LEADER
             }
+            Self::Check => Kind::QUORATE_EVENT_CHECK,
             Self::Lost => Kind::QUORATE_EVENT_LOST,
             Self::Evicted(reason) => {
                 event.reason = (*reason).into();

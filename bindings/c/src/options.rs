@@ -172,6 +172,12 @@ pub struct quorate_client_options_t {
     pub balancer_count: usize,
     /// A quorate_algorithm_t. Default: QUORATE_P2C.
     pub algorithm: i32,
+    /// Which instances the servers are to send: the key is a service, the value such as `zone=fra-1,subset=20`.
+    pub selectors: *const quorate_label_t,
+    /// How many selectors there are.
+    pub selector_count: usize,
+    /// Not 0: registering returns when most replicas have the instance, not when the first has.
+    pub majority: i32,
 }
 
 // SAFETY: pointers and numbers, any bytes are a value; it starts with its size.
@@ -192,6 +198,9 @@ unsafe impl Options for quorate_client_options_t {
             static_instance_count: 0,
             balancer: ptr::null(),
             balancer_count: 0,
+            selectors: ptr::null(),
+            selector_count: 0,
+            majority: 0,
             algorithm: quorate_algorithm_t::QUORATE_P2C as i32,
         }
     }
@@ -229,7 +238,11 @@ pub(crate) unsafe fn builder(options: *const quorate_client_options_t) -> Result
                 options.connect_timeout_ms,
                 "connect_timeout_ms",
             )?)
-            .algorithm(algorithm(options.algorithm)?);
+            .algorithm(algorithm(options.algorithm)?)
+            .majority(options.majority != 0);
+        for (service, selector) in labels(options.selectors, options.selector_count)? {
+            builder = builder.selector(service, selector);
+        }
         if let Some(namespace) = optional_text(options.default_namespace, "default_namespace")? {
             builder = builder.namespace(namespace);
         }

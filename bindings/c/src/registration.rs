@@ -2,10 +2,12 @@
 
 use std::ffi::{CString, c_char, c_void};
 use std::ptr;
+use std::sync::Arc;
 
-use futures::FutureExt;
-use quorate::{Error, ErrorCode, InstanceUpdate, Registered, Registration};
-use quorate_bridge::Holding;
+use futures::{FutureExt, StreamExt};
+use parking_lot::Mutex;
+use quorate::{Check, Error, ErrorCode, InstanceUpdate, Registered, Registration};
+use quorate_bridge::{Holding, Inherited};
 
 use crate::arguments::{
     self, Options, initialise, labels, milliseconds, optional_text, place, quorate_label_t, text,
@@ -29,6 +31,8 @@ opaque!(quorate_registration_t, State, "registration", b"QUregist");
 
 pub(crate) struct State {
     holding: Holding<Registered>,
+    /// What the program was asked last.
+    question: Inherited<Arc<Mutex<Option<Check>>>>,
     id: CString,
     namespace: CString,
     service: CString,
@@ -80,6 +84,7 @@ pub unsafe extern "C" fn quorate_register(
             }
             let registered = block(client.register(wanted), timeout_ms, cancel)?;
             place.put(give(State {
+                question: Inherited::new(Arc::default()),
                 id: c_text(registered.id()),
                 namespace: c_text(registered.service().namespace()),
                 service: c_text(registered.service().name()),
@@ -301,6 +306,61 @@ pub unsafe extern "C" fn quorate_registration_notify(
             Ok(())
         })
     }
+}
+
+/// Has the instance's health checked, in the place of any check before: puts a QUORATE_EVENT_CHECK
+/// with `user_data` into the queue now, and `interval_ms` (10 ms to 1 h) after each
+/// quorate_registration_report(). No report within the interval (at least 2 s) counts as unhealthy.
+/// When the instance is gone, QUORATE_EVENT_END. Free the watch with quorate_watch_free().
+///
+/// Errors: QUORATE_INVALID_ARGUMENT, QUORATE_NOT_FOUND, QUORATE_CLOSED.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn quorate_registration_check(
+    registration: *mut quorate_registration_t,
+    interval_ms: i64,
+    queue: *mut quorate_queue_t,
+    user_data: *mut c_void,
+    watch: *mut *mut quorate_watch_t,
+    error: *mut *mut quorate_error_t,
+) -> quorate_code_t {
+    // SAFETY: as the crate's page asks of every caller.
+    unsafe {
+        entry(error, || {
+            let place = place(watch, "watch")?;
+            let state = borrow(registration)?;
+            let queue = queue::queue(queue)?;
+            let interval = milliseconds(interval_ms, "interval_ms")?;
+            let checks = state
+                .holding
+                .ask(|registered| registered.checks(interval))?;
+            let checks = checks.ok_or_else(|| {
+                Error::new(ErrorCode::NotFound, "the instance was deregistered before")
+            })??;
+            let question = Arc::clone(state.question.get()?);
+            let events = checks.map(move |check| {
+                *question.lock() = Some(check);
+                Ok(Event::Check)
+            });
+            place.put(give(Source::follow(queue, user_data, events)?));
+            Ok(())
+        })
+    }
+}
+
+/// Answers a QUORATE_EVENT_CHECK; never waits. Healthy makes the instance up; unhealthy makes one
+/// down that is up. One that is draining stays so. Does nothing if nothing was asked.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn quorate_registration_report(
+    registration: *mut quorate_registration_t,
+    healthy: bool,
+) {
+    plain((), || {
+        // SAFETY: as the crate's page asks of every caller.
+        let question = unsafe { borrow(registration) }.and_then(|state| state.question.get());
+        if let Some(check) = question.ok().and_then(|question| question.lock().take()) {
+            check.report(healthy);
+        }
+    });
 }
 
 /// Frees a registration and sets the program's pointer to NULL. If it was not deregistered, it is

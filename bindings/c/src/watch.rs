@@ -64,7 +64,7 @@ impl Origin {
 
 impl Source {
     /// Puts everything that comes into the queue.
-    fn follow(
+    pub(crate) fn follow(
         queue: Arc<Queue>,
         user_data: *mut c_void,
         events: impl Stream<Item = Result<Event, Error>> + Send + 'static,

@@ -48,6 +48,10 @@ export interface ClientOptions {
   clientName?: string | undefined;
   /** What a service falls back on while neither a server nor the cache knows it. */
   staticInstances?: Record<string, InstanceDescription[]> | undefined;
+  /** By service, which of its instances the servers are to send, such as `zone=fra-1,subset=20`. */
+  selectors?: Record<string, string> | undefined;
+  /** Registering returns when most replicas have the instance, not when the first has. */
+  majority?: boolean | undefined;
 }
 
 const OPTIONS = [
@@ -59,6 +63,8 @@ const OPTIONS = [
   'balancer',
   'clientName',
   'staticInstances',
+  'selectors',
+  'majority',
 ] as const;
 
 /** What callers of an instance should know. */

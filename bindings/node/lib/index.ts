@@ -45,7 +45,7 @@ export type { Waiting } from './native.js';
 export { Pick, Service } from './pick.js';
 export type { PickOptions, ReportOptions } from './pick.js';
 export { Registration } from './registration.js';
-export type { RegistrationEvents, UpdateOptions } from './registration.js';
+export type { CheckOptions, RegistrationEvents, UpdateOptions } from './registration.js';
 export { Stream } from './stream.js';
 export type { StreamEvents } from './stream.js';
 export { Compare, Op } from './txn.js';

@@ -1,11 +1,13 @@
 /** A registration that is kept alive. */
 
 import type { InstanceStatus, RemovalReason } from '../native/index.js';
+import { InvalidArgumentError } from './errors.js';
 import { Kept } from './held.js';
 import type { Keeper } from './held.js';
 import { call, native, run } from './native.js';
 import type { Waiting } from './native.js';
 import { known } from './options.js';
+import { Stream } from './stream.js';
 
 /** The events of a registration. */
 export interface RegistrationEvents {
@@ -19,6 +21,12 @@ export interface UpdateOptions extends Waiting {
   weight?: number | undefined;
   /** Replaces all of it. */
   metadata?: Record<string, string> | undefined;
+}
+
+/** How health is checked. */
+export interface CheckOptions {
+  /** Milliseconds from an answer to the next call; 3,000 by default. */
+  intervalMs?: number | undefined;
 }
 
 /**
@@ -55,6 +63,24 @@ export class Registration extends Kept<RegistrationEvents> implements AsyncDispo
   async update(options: UpdateOptions): Promise<void> {
     const { signal, ...change } = known(options, ['status', 'weight', 'metadata', 'signal']);
     await run((cancel) => this.#native.update(change as native.InstanceChange, cancel), signal);
+  }
+
+  /**
+   * Calls `healthy` now and again, for as long as the instance is registered, in the place of any check
+   * before. `true` makes the instance up. `false`, an error, or no answer within the interval (at least
+   * 2 s) make one down that is up; so does a blocked event loop. One that is draining stays so.
+   */
+  check(healthy: () => boolean | Promise<boolean>, options?: CheckOptions): void {
+    const { intervalMs = 3_000 } = known(options, ['intervalMs']);
+    if (typeof healthy !== 'function') throw new InvalidArgumentError('a check is a function');
+    const questions = call(() => this.#native.checks(intervalMs));
+    new Stream<native.Check>(questions, undefined).on('data', async (question) => {
+      try {
+        question.report(Boolean(await healthy()));
+      } catch {
+        question.report(false);
+      }
+    });
   }
 
   /** Removes the instance; does nothing the second time. */

@@ -33,6 +33,12 @@ export declare class Cancel {
   cancel(): void
 }
 
+/** The question whether an instance is healthy. */
+export declare class Check {
+  /** Answers it. */
+  report(healthy: boolean): void
+}
+
 /** A client. */
 export declare class Core {
   /** Registers an instance. */
@@ -170,6 +176,8 @@ export declare class Registration {
   revision(): number
   /** Why somebody else removed it, if so. */
   evicted(): RemovalReason | null
+  /** The questions whether it is healthy. */
+  checks(intervalMs: number): Stream
   /** Changes what is given. */
   update(change: InstanceChange, cancel?: Cancel | undefined | null): Promise<undefined>
 }
@@ -242,6 +250,10 @@ export interface CoreOptions {
   clientName?: string
   /** What a service falls back on while neither a server nor the cache knows it. */
   staticInstances?: Record<string, Array<InstanceDescription>>
+  /** By service, which of its instances the servers are to send, such as `zone=fra-1,subset=20`. */
+  selectors?: Record<string, string>
+  /** Registering returns when most replicas have the instance, not when the first has. */
+  majority?: boolean
 }
 
 /** Deletes a key. */

@@ -31,11 +31,20 @@ pub struct CoreOptions {
     pub client_name: Option<String>,
     /// What a service falls back on while neither a server nor the cache knows it.
     pub static_instances: Option<HashMap<String, Vec<InstanceDescription>>>,
+    /// By service, which of its instances the servers are to send, such as `zone=fra-1,subset=20`.
+    pub selectors: Option<HashMap<String, String>>,
+    /// Registering returns when most replicas have the instance, not when the first has.
+    pub majority: Option<bool>,
 }
 
 impl CoreOptions {
     pub(crate) fn builder(self) -> Result<Builder> {
-        let mut builder = Client::builder().endpoints(self.endpoints);
+        let mut builder = Client::builder()
+            .endpoints(self.endpoints)
+            .majority(self.majority.unwrap_or_default());
+        for (service, selector) in self.selectors.unwrap_or_default() {
+            builder = builder.selector(service, selector);
+        }
         if let Some(namespace) = self.namespace {
             builder = builder.namespace(namespace);
         }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
-use futures::FutureExt;
+use futures::{FutureExt, StreamExt};
 use napi::bindgen_prelude::PromiseRaw;
 use napi::{Env, sys};
 use napi_derive::napi;
@@ -15,6 +15,7 @@ use crate::delivery::{Cancel, Deliveries, IntoJs, Pending, give};
 use crate::errors::{Result, raise};
 use crate::held::held;
 use crate::options::texts;
+use crate::stream::Stream;
 
 /// What changes of a registered instance.
 #[napi(object, object_to_js = false)]
@@ -105,6 +106,25 @@ impl Registration {
         Ok(reason.flatten().map(|reason| reason.name()))
     }
 
+    /// The questions whether it is healthy.
+    #[napi]
+    pub fn checks(&self, interval_ms: f64) -> Result<Stream> {
+        let interval = arguments::milliseconds(interval_ms)?;
+        let checks = self.holding.ask(|registered| registered.checks(interval));
+        let checks = checks.and_then(|checks| {
+            checks.unwrap_or_else(|| {
+                Err(Error::new(
+                    ErrorCode::NotFound,
+                    "the instance was deregistered before",
+                ))
+            })
+        });
+        Ok(Stream::new(
+            &self.deliveries,
+            checks.map_err(|error| raise(&error))?.map(Ok),
+        ))
+    }
+
     /// Changes what is given.
     #[napi]
     pub fn update<'env>(
@@ -132,5 +152,33 @@ impl Registration {
         let updated = updated.map_err(|error| raise(&error))?;
         self.deliveries
             .start(env, Pending::KeepsAlive, cancel, updated)
+    }
+}
+
+/// The question whether an instance is healthy.
+#[napi]
+pub struct Check {
+    question: Option<quorate::Check>,
+}
+
+impl IntoJs for quorate::Check {
+    fn into_js(self, env: &Env) -> Result<sys::napi_value> {
+        give(
+            env,
+            Check {
+                question: Some(self),
+            },
+        )
+    }
+}
+
+#[napi]
+impl Check {
+    /// Answers it.
+    #[napi]
+    pub fn report(&mut self, healthy: bool) {
+        if let Some(question) = self.question.take() {
+            question.report(healthy);
+        }
     }
 }

@@ -264,3 +264,26 @@ test('the server says how it is', async () => {
   assert.equal(status.info.leader, status.info.memberId);
   assert.ok(status.info.dbSize > 0);
 });
+
+test('a selector leaves the other instances at the server', async () => {
+  const service = name();
+  const choosy = new Client(address, { selectors: { [service]: 'zone=a,subset=2' }, majority: true });
+  for (let n = 1; n <= 6; n++) await choosy.register(service, `h:${n}`, { zone: 'ab'[n % 2] });
+  const { instances } = await choosy.discover(service);
+  assert.deepEqual(instances.map((one) => one.zone), ['a', 'a']);
+  await choosy.close();
+  assert.throws(() => new Client(address, { selectors: { [service]: 'zones=a' } }), InvalidArgumentError);
+});
+
+test('a check sets the status', async () => {
+  const service = name();
+  const registration = await client.register(service, 'h:1', { status: 'starting' });
+  const watch = client.watchService(service);
+  let database = { answers: true };
+  registration.check(async () => database.answers, { intervalMs: 20 });
+  await until(watch, (event) => event.view.instances[0].status === 'up');
+  database = null; // It throws from now on.
+  await until(watch, (event) => event.view.instances[0].status === 'down');
+  watch.close();
+  await registration.deregister();
+});

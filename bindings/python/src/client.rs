@@ -67,10 +67,13 @@ impl Core {
         balancer: HashMap<String, f64>,
         client_name: Option<String>,
         static_instances: HashMap<String, Vec<StaticInstance>>,
+        selectors: HashMap<String, String>,
+        majority: bool,
     ) -> PyResult<Self> {
         let mut builder = Client::builder()
             .endpoints(endpoints)
             .namespace(namespace)
+            .majority(majority)
             .request_timeout(duration(request_timeout)?)
             .connect_timeout(duration(connect_timeout)?)
             .algorithm(arguments::algorithm(algorithm)?);
@@ -79,6 +82,9 @@ impl Core {
         }
         if let Some(name) = client_name {
             builder = builder.client_name(name);
+        }
+        for (service, selector) in selectors {
+            builder = builder.selector(service, selector);
         }
         for (name, number) in balancer {
             builder = builder.balancer_setting(name, number);

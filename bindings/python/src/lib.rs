@@ -48,7 +48,7 @@ mod _quorate {
     #[pymodule_export]
     use crate::pick::{Pick, Service, http_outcome};
     #[pymodule_export]
-    use crate::registration::Registration;
+    use crate::registration::{Check, Registration};
     #[pymodule_export]
     use crate::runtime::{close_all, shut_down};
     #[pymodule_export]

@@ -2,13 +2,16 @@
 
 use std::collections::BTreeMap;
 
-use futures::FutureExt;
+use futures::{FutureExt, StreamExt};
 use pyo3::prelude::*;
 use quorate::{Error, ErrorCode, InstanceUpdate, Registered};
+use quorate_bridge::Inherited;
 
 use crate::arguments;
+use crate::errors::raise;
 use crate::holding::Holding;
 use crate::operation::Operation;
+use crate::stream::Stream;
 
 /// A registered instance.
 #[pyclass(frozen, module = "quorate._quorate")]
@@ -78,7 +81,38 @@ impl Registration {
         )
     }
 
+    /// The questions whether it is healthy.
+    fn checks(&self, interval: f64) -> PyResult<Stream> {
+        let interval = arguments::duration(interval)?;
+        let checks = self.holding.ask(|registered| registered.checks(interval))?;
+        let checks = checks
+            .unwrap_or_else(|| {
+                Err(Error::new(
+                    ErrorCode::NotFound,
+                    "the instance was deregistered before",
+                ))
+            })
+            .map_err(|error| raise(&error))?;
+        Ok(Stream::new(checks.map(Ok), |py, check| {
+            Ok(Py::new(py, Check(Inherited::new(Some(check).into())))?.into_any())
+        }))
+    }
+
     fn deregister(&self) -> PyResult<Operation> {
         self.holding.give_up(Registered::deregister)
+    }
+}
+
+/// The question whether an instance is healthy.
+#[pyclass(frozen, module = "quorate._quorate")]
+pub(crate) struct Check(Inherited<parking_lot::Mutex<Option<quorate::Check>>>);
+
+#[pymethods]
+impl Check {
+    fn report(&self, healthy: bool) -> PyResult<()> {
+        if let Some(check) = self.0.get().map_err(|error| raise(&error))?.lock().take() {
+            check.report(healthy);
+        }
+        Ok(())
     }
 }

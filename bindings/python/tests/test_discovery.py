@@ -264,3 +264,42 @@ def test_waiting_for_an_eviction_ends(server: Server, client: Client, name: str)
             assert await asyncio.wait_for(waiting, 20) is None
 
     asyncio.run(main())
+
+
+def test_a_selector_leaves_the_other_instances_at_the_server(server: Server, name: str) -> None:
+    with Client(server.address, selectors={name: "zone=a,subset=2"}, majority=True) as client:
+        kept = [client.register(name, f"h:{n}", zone="ab"[n % 2]) for n in range(1, 7)]
+        assert [one.zone for one in client.discover(name).instances] == ["a", "a"]
+        del kept
+    with pytest.raises(quorate.InvalidArgumentError):
+        Client(server.address, selectors={name: "zones=a"})
+
+
+def test_a_check_sets_the_status(client: Client, name: str) -> None:
+    answers = [True]
+    with client.register(name, "h:1", status="starting") as registration:
+        with client.watch_service(name) as events:
+            registration.check(lambda: answers[0], interval=0.02)
+            statuses = (event.view.instances[0].status for event in events)
+            assert "up" in statuses
+            answers.clear()  # It raises from now on.
+            assert "down" in statuses
+    for thread in threading.enumerate():
+        if thread.name == "quorate-check":
+            thread.join()
+
+
+def test_a_check_may_be_awaited(server: Server, name: str) -> None:
+    async def unwell() -> bool:
+        return False
+
+    async def main() -> None:
+        async with AsyncClient(server.address) as client:
+            registration = await client.register(name, "h:1")
+            registration.check(unwell)
+            async for event in client.watch_service(name):
+                if event.view.instances[0].status == "down":
+                    return
+            pytest.fail("the watch has ended")
+
+    asyncio.run(main())

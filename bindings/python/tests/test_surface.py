@@ -45,6 +45,10 @@ def test_both_faces_have_the_same_members(sync: type, async_: type) -> None:
         there = dict(inspect.signature(other).parameters)
         # Only a task can be cancelled.
         there.pop("cancel_on_loss", None)
+        # A callback is awaited where all is.
+        for key, parameter in there.items():
+            if parameter.annotation == "Callable[[], Awaitable[bool]]":
+                there[key] = parameter.replace(annotation="Callable[[], bool]")
         assert list(here.values()) == list(there.values()), f"{sync.__name__}.{name}"
 
 

@@ -38,6 +38,8 @@ pub struct Client {
 /// What all clones and handles share.
 pub(crate) struct Inner {
     pub(crate) options: Options,
+    /// The one it was built in.
+    pub(crate) runtime: Handle,
     pub(crate) calls: Calls,
     pub(crate) counters: Arc<Counters>,
     pub(crate) leases: LeaseKeeper,
@@ -67,7 +69,7 @@ impl Client {
         let counters = Arc::new(Counters::default());
         let mut rng = fastrand::Rng::with_seed(seed());
         let servers = Servers::new(&options, rng.fork(), counters.clone())?;
-        Handle::try_current().map_err(|_| {
+        let runtime = Handle::try_current().map_err(|_| {
             Error::new(
                 ErrorCode::FailedPrecondition,
                 "a client must be built inside a tokio runtime",
@@ -97,6 +99,7 @@ impl Client {
         Ok(Self {
             inner: Arc::new(Inner {
                 options,
+                runtime,
                 calls,
                 counters,
                 leases,

@@ -34,6 +34,7 @@ mod driver;
 pub mod election;
 mod engine;
 mod error;
+mod health;
 mod holding;
 pub mod kv;
 pub mod lease;
@@ -52,6 +53,7 @@ pub use discovery::{
 pub use engine::session::registrations::InstanceUpdate;
 pub use engine::view::CacheState;
 pub use error::{Error, ErrorCode};
+pub use health::Check;
 pub use metrics::{Metrics, ServiceCounts};
 pub use quorate_balance::{
     Algorithm, BalancerConfig, BreakerConfig, MAX_REPICKS, Outcome, OutlierConfig,

@@ -5,8 +5,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use quorate_types::{Error, Instance, InstanceStatus, RemovalReason, ServiceKey, Ttl};
-use tokio::sync::watch;
+use tokio::sync::{oneshot, watch};
 
 use crate::client::{Client, Inner};
 use crate::engine::session::registrations::{InstanceUpdate, Name, Owner};
@@ -101,6 +102,8 @@ pub(crate) struct Standing {
     pub(crate) owner: Owner,
     pub(crate) revision: AtomicU64,
     pub(crate) evicted: watch::Sender<Option<RemovalReason>>,
+    /// Its health is checked until this is dropped.
+    pub(crate) checking: Mutex<Option<oneshot::Sender<()>>>,
 }
 
 impl Standing {
@@ -110,6 +113,7 @@ impl Standing {
             owner,
             revision: AtomicU64::new(0),
             evicted: watch::Sender::new(None),
+            checking: Mutex::default(),
         }
     }
 }
@@ -118,8 +122,8 @@ impl Standing {
 /// reconnect, until this is dropped: then it is deregistered in the background.
 #[must_use = "dropping it deregisters the instance"]
 pub struct Registered {
-    standing: Arc<Standing>,
-    client: Arc<Inner>,
+    pub(crate) standing: Arc<Standing>,
+    pub(crate) client: Arc<Inner>,
     /// Whether dropping it still has something to do.
     armed: bool,
 }

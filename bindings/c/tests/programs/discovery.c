@@ -303,6 +303,47 @@ static void logging(void) {
   quorate_queue_free(&queue);
 }
 
+/* Of two instances it is sent one, and that is down when its check says so. */
+static void checking(const char *server) {
+  quorate_client_options_t options;
+  quorate_client_options_init(&options, sizeof options);
+  options.endpoints = &server;
+  options.endpoint_count = 1;
+  options.request_timeout_ms = SOON;
+  quorate_label_t selector = {"checked", "zone=a"};
+  options.selectors = &selector;
+  options.selector_count = 1;
+  options.majority = 1;
+  quorate_client_t *client = NULL;
+  OK(quorate_client_open(&options, &client, &error));
+  quorate_instance_options_t near;
+  quorate_instance_options_init(&near, sizeof near);
+  near.zone = "a";
+  quorate_registration_t *one = NULL, *other = NULL;
+  OK(quorate_register(client, "checked", "h:1", &near, SOON, NULL, &one, &error));
+  OK(quorate_register(client, "checked", "h:2", NULL, SOON, NULL, &other, &error));
+  quorate_queue_t *queue = open_queue();
+  quorate_watch_t *checks = NULL;
+  FAILS(QUORATE_INVALID_ARGUMENT, quorate_registration_check(one, 1, queue, NULL, &checks, &error));
+  OK(quorate_registration_check(one, 20, queue, NULL, &checks, &error));
+  for (int healthy = 0; healthy < 2;) {
+    quorate_event_t *event = next_event(queue);
+    CHECK(event->kind == QUORATE_EVENT_CHECK);
+    quorate_event_free(&event);
+    quorate_registration_report(one, healthy);
+    quorate_view_t *view = NULL;
+    OK(quorate_discover(client, "checked", SOON, NULL, &view, &error));
+    CHECK(view->instance_count == 1);
+    healthy += view->instances[0]->status == (healthy ? QUORATE_STATUS_UP : QUORATE_STATUS_DOWN);
+    quorate_view_free(&view);
+  }
+  quorate_watch_free(&checks);
+  quorate_queue_free(&queue);
+  quorate_registration_free(&one);
+  quorate_registration_free(&other);
+  close_client(&client);
+}
+
 int main(int argc, char **argv) {
   CHECK(argc == 2);
   quorate_client_t *client = open_client(argv[1]);
@@ -311,6 +352,7 @@ int main(int argc, char **argv) {
   asking(client, argv[1]);
   close_client(&client);
   sticking(argv[1]);
+  checking(argv[1]);
   outage();
   logging();
   return 0;

@@ -5,12 +5,14 @@ from __future__ import annotations
 import asyncio
 import sys
 from collections.abc import Awaitable, Callable, Generator, Mapping
+from contextlib import suppress
 from types import TracebackType
 from typing import Any, Generic, TypeVar
 
 from quorate import _loop, _quorate
 from quorate._errors import ForkedClientError, LockLostError, QuorateError
 from quorate._handles import Fenced, Leased, Losable, Registered, Renewed, not_given_up
+from quorate._logging import logger
 from quorate._values import InstanceStatus, Leader, LeaseInfo, RemovalReason
 
 T = TypeVar("T")
@@ -339,8 +341,35 @@ class AsyncRegistration(Registered, _AsyncHeld):
         changed = None if metadata is None else dict(metadata)
         await _loop.run(self._registration.update(status, weight, changed))
 
+    def check(self, healthy: Callable[[], Awaitable[bool]], *, interval: float = 3.0) -> None:
+        """Awaits ``healthy()`` in a task, now and every ``interval`` seconds, for as long as the
+        instance is registered, in the place of any check before. ``True`` makes the instance up.
+        ``False``, an exception, or no answer within the interval (at least 2 s) make one down that
+        is up. One that is draining stays so."""
+        loop = asyncio.get_running_loop()
+        task = loop.create_task(_answer(AsyncStream(self._registration.checks(interval)), healthy))
+        _checking.add(task)
+        task.add_done_callback(_checking.discard)
+
     async def deregister(self) -> None:
         """Removes the instance; does nothing the second time."""
         await _loop.run(self._registration.deregister())
 
     _give_up = deregister
+
+
+#: A loop does not keep its tasks alive.
+_checking: set[asyncio.Task[None]] = set()
+
+
+async def _answer(
+    questions: AsyncStream[_quorate.Check], healthy: Callable[[], Awaitable[bool]]
+) -> None:
+    # Only the end of the program, or a fork, fails it.
+    with suppress(QuorateError):
+        async for question in questions:
+            try:
+                question.report(bool(await healthy()))
+            except Exception:
+                logger.exception("a health check has failed")
+                question.report(False)

@@ -28,6 +28,8 @@ class BaseClient:
         balancer: Mapping[str, float] | None = None,
         client_name: str | None = None,
         static_instances: Mapping[str, Iterable[Instance]] | None = None,
+        selectors: Mapping[str, str] | None = None,
+        majority: bool = False,
     ) -> None:
         """Does not connect yet: see ``connected``.
 
@@ -41,6 +43,9 @@ class BaseClient:
         ``client_name``: for people who read the servers' logs.
         ``static_instances``: what a service falls back on while neither a server nor the cache
         knows it.
+        ``selectors``: by service, which of its instances the servers are to send, such as
+        ``{"web": "zone=fra-1,version=2,metadata.tier=gold,subset=20"}``.
+        ``majority``: registering returns when most replicas have the instance, not the first.
         """
         static = static_instances or {}
         self._core = _quorate.Core(
@@ -53,6 +58,8 @@ class BaseClient:
             dict(balancer or {}),
             client_name,
             {service: list(instances) for service, instances in static.items()},
+            dict(selectors or {}),
+            majority,
         )
         _logging.start()
         _exit.close_at_exit(self._core)

@@ -3,13 +3,15 @@
 from __future__ import annotations
 
 import threading
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
+from contextlib import suppress
 from types import TracebackType
 from typing import Generic, TypeVar
 
 from quorate import _quorate
 from quorate._errors import ForkedClientError, QuorateError
 from quorate._handles import Fenced, Leased, Losable, Registered, Renewed, not_given_up
+from quorate._logging import logger
 from quorate._values import InstanceStatus, Leader, LeaseInfo, RemovalReason
 
 T = TypeVar("T")
@@ -212,8 +214,27 @@ class Registration(Registered, _Held):
         changed = None if metadata is None else dict(metadata)
         self._registration.update(status, weight, changed).wait()
 
+    def check(self, healthy: Callable[[], bool], *, interval: float = 3.0) -> None:
+        """Calls ``healthy`` on a thread, now and every ``interval`` seconds, for as long as the
+        instance is registered, in the place of any check before. ``True`` makes the instance up.
+        ``False``, an exception, or no answer within the interval (at least 2 s) make one down that
+        is up. One that is draining stays so."""
+        arguments = (Stream(self._registration.checks(interval)), healthy)
+        threading.Thread(target=_answer, args=arguments, name="quorate-check", daemon=True).start()
+
     def deregister(self) -> None:
         """Removes the instance; does nothing the second time."""
         self._registration.deregister().wait()
 
     _give_up = deregister
+
+
+def _answer(questions: Stream[_quorate.Check], healthy: Callable[[], bool]) -> None:
+    # Only the end of the program, or a fork, fails it.
+    with suppress(QuorateError):
+        for question in questions:
+            try:
+                question.report(bool(healthy()))
+            except Exception:
+                logger.exception("a health check has failed")
+                question.report(False)

@@ -221,6 +221,16 @@ impl SessionDriver {
         Ok(())
     }
 
+    /// What a check has found.
+    pub(crate) fn set_health(&self, name: &Name, owner: Owner, healthy: bool) {
+        self.shared
+            .core
+            .lock()
+            .engine
+            .set_health(name, owner, healthy);
+        self.shared.wake.notify_one();
+    }
+
     /// Ends a registration without waiting.
     pub(crate) fn deregister_in_background(&self, name: &Name, owner: Owner) {
         let mut core = self.shared.core.lock();

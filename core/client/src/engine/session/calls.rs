@@ -41,6 +41,11 @@ impl Session {
         self.settle();
     }
 
+    /// What a check of a registration has found.
+    pub(crate) fn set_health(&mut self, name: &Name, owner: Owner, healthy: bool) {
+        self.registrations.set_health(name, owner, healthy);
+    }
+
     /// Ends a registration.
     pub(crate) fn deregister(
         &mut self,

@@ -15,7 +15,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use quorate_proto::v1;
-use quorate_types::{Error, ErrorCode, Instance, RemovalReason, ServiceKey};
+use quorate_types::{Error, ErrorCode, Instance, InstanceStatus, RemovalReason, ServiceKey};
 
 use super::Ticket;
 use super::deadlines::Deadlines;
@@ -37,7 +37,7 @@ pub(crate) type Name = Arc<(ServiceKey, String)>;
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct InstanceUpdate {
     /// The new status.
-    pub status: Option<quorate_types::InstanceStatus>,
+    pub status: Option<InstanceStatus>,
     /// The new weight.
     pub weight: Option<u16>,
     /// Replaces all metadata.
@@ -194,6 +194,29 @@ impl Registrations {
         entry.want(Some(Arc::new(instance)));
         entry.waiting.push((entry.version, ticket));
         self.tickets.insert(ticket, Caller::of_change(name, owner));
+        self.enqueue(name);
+    }
+
+    /// Changes the status of what `owner` registered, if a check says so. Nobody waits for that.
+    pub(crate) fn set_health(&mut self, name: &Name, owner: Owner, healthy: bool) {
+        let entry = self
+            .entries
+            .get_mut(name)
+            .filter(|entry| entry.owner == owner);
+        let Some((wanted, entry)) = entry.and_then(|entry| Some((entry.wanted.clone()?, entry)))
+        else {
+            return;
+        };
+        let status = match (wanted.status, healthy) {
+            (InstanceStatus::Starting | InstanceStatus::Down, true) => InstanceStatus::Up,
+            (InstanceStatus::Up, false) => InstanceStatus::Down,
+            _ => return,
+        };
+        tracing::info!(service = %name.0, instance = name.1, %status, "its check has changed an instance's status");
+        entry.want(Some(Arc::new(Instance {
+            status,
+            ..Instance::clone(&wanted)
+        })));
         self.enqueue(name);
     }
 

@@ -1,0 +1,132 @@
+//! An instance's own health checks: the client asks the program now and then, and tells the servers when that changes.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::{Stream, StreamExt};
+use quorate_types::{Error, ErrorCode};
+use tokio::sync::{mpsc, oneshot};
+use tokio::time::{sleep, timeout};
+use tokio_stream::wrappers::ReceiverStream;
+
+use crate::Registered;
+
+/// How long a check may take, unless the interval is longer.
+const PATIENCE: Duration = Duration::from_secs(2);
+
+/// The question whether an instance is healthy. Dropping it means no.
+#[derive(Debug)]
+pub struct Check(oneshot::Sender<bool>);
+
+impl Check {
+    /// Answers it.
+    pub fn report(self, healthy: bool) {
+        // Nobody listens if the instance is gone.
+        let _ = self.0.send(healthy);
+    }
+}
+
+impl Registered {
+    /// Calls `check` now, and `interval` after each answer, for as long as the instance is registered, in the place of
+    /// any check before. `true` makes the instance up. `false`, a panic, or no answer within the interval (at least 2 s)
+    /// make one down that is up. One that is draining stays so. Servers are told of changes only.
+    ///
+    /// # Errors
+    /// [`ErrorCode::InvalidArgument`] unless the interval is 10 ms to 1 h.
+    pub fn check<F>(
+        &self,
+        interval: Duration,
+        check: impl Fn() -> F + Send + Sync + 'static,
+    ) -> Result<(), Error>
+    where
+        F: Future<Output = bool> + Send,
+    {
+        let check = Arc::new(check);
+        self.client
+            .runtime
+            .spawn(self.checks(interval)?.for_each(move |question| {
+                let check = Arc::clone(&check);
+                tokio::spawn(async move { question.report(check().await) });
+                std::future::ready(())
+            }));
+        Ok(())
+    }
+
+    /// The same, for who answers on a thread of their own choice. Dropping the stream ends the checks, and leaves the
+    /// status as it is.
+    ///
+    /// # Errors
+    /// As [`check`](Self::check).
+    pub fn checks(
+        &self,
+        interval: Duration,
+    ) -> Result<impl Stream<Item = Check> + Send + Unpin + use<>, Error> {
+        if !(Duration::from_millis(10)..=Duration::from_secs(3600)).contains(&interval) {
+            return Err(Error::new(
+                ErrorCode::InvalidArgument,
+                "the interval of a check must be 10 ms to 1 h",
+            ));
+        }
+        let (questions, stream) = mpsc::channel(1);
+        let (session, closing) = (self.client.session.clone(), self.client.closing.clone());
+        let (name, owner) = (Arc::clone(&self.standing.name), self.standing.owner);
+        let mut evicted = self.standing.evicted.subscribe();
+        let (keeping, ended) = oneshot::channel();
+        *self.standing.checking.lock() = Some(keeping);
+        self.client.runtime.spawn(async move {
+            let checking = ask(&questions, interval, |healthy| {
+                session.set_health(&name, owner, healthy)
+            });
+            tokio::select! {
+                biased;
+                () = closing.cancelled() => {}
+                () = questions.closed() => {}
+                _ = ended => {}
+                _ = evicted.wait_for(Option::is_some) => {}
+                () = checking => {}
+            }
+        });
+        Ok(ReceiverStream::new(stream))
+    }
+}
+
+/// Asks again and again, one question at a time.
+async fn ask(questions: &mpsc::Sender<Check>, interval: Duration, mut found: impl FnMut(bool)) {
+    loop {
+        let (question, mut answer) = oneshot::channel();
+        if questions.send(Check(question)).await.is_err() {
+            return;
+        }
+        let in_time = timeout(interval.max(PATIENCE), &mut answer).await;
+        found(in_time == Ok(Ok(true)));
+        if in_time.is_err() {
+            // What it says by now is about the past.
+            let _ = answer.await;
+        }
+        sleep(interval).await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_check_that_hangs_has_failed_and_is_not_begun_again_meanwhile() {
+        let (questions, mut asked) = mpsc::channel::<Check>(1);
+        let mut found = Vec::new();
+        let answering = async move {
+            asked.recv().await.unwrap().report(true);
+            let slow = asked.recv().await.unwrap();
+            assert!(timeout(10 * PATIENCE, asked.recv()).await.is_err());
+            slow.report(true);
+            drop(asked.recv().await);
+            asked.recv().await.unwrap().report(true);
+        };
+        tokio::join!(
+            ask(&questions, PATIENCE, |healthy| found.push(healthy)),
+            answering
+        );
+        assert_eq!(found, [true, false, false, true]);
+    }
+}
