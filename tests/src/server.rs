@@ -242,6 +242,25 @@ impl Server {
         self.extra = extra.iter().map(|flag| (*flag).to_owned()).collect();
     }
 
+    /// Runs a client command of `quorate` against it, given as words; what that prints as JSON.
+    ///
+    /// # Errors
+    /// When it fails, or takes too long.
+    pub async fn command(&self, line: &str) -> Result<serde_json::Value> {
+        let mut command = tokio::process::Command::new(binary()?);
+        command
+            .args(line.split(' '))
+            .args(["--endpoints", self.address(), "--output", "json"]);
+        let output = tokio::time::timeout(PATIENCE, command.kill_on_drop(true).output()).await;
+        let output = output.with_context(|| format!("{line} does not end\n{}", self.log()))??;
+        anyhow::ensure!(
+            output.status.success(),
+            "{line}: {}",
+            String::from_utf8_lossy(&output.stderr)
+        );
+        Ok(serde_json::from_slice(&output.stdout)?)
+    }
+
     /// Sends it a signal, for instance STOP and CONT.
     ///
     /// # Errors

@@ -40,7 +40,7 @@ pub(crate) fn is_inside() -> bool {
 }
 
 /// Whether this machine allows all that it takes; why not.
-pub(crate) fn are_possible() -> Result<()> {
+fn are_possible() -> Result<()> {
     let script = r#"python3 "$0" 0 10.0.0.1 10.0.0.2 && nsenter --net=/proc/self/ns/net mount -t tmpfs none /tmp"#;
     let tried = unshare()
         .args(["sh", "-c", script, ROUTER])
@@ -54,8 +54,24 @@ pub(crate) fn are_possible() -> Result<()> {
     Ok(())
 }
 
+/// Whether the test of this thread has passed in the namespaces. If not, it is for the caller to run: this is inside of
+/// them, or there are none.
+pub(crate) fn has_run_inside() -> Result<bool> {
+    if !is_inside() {
+        match are_possible() {
+            Ok(()) => return run_inside().map(|()| true),
+            // Past the capture of a test's output: it is to be seen.
+            Err(why) => writeln!(
+                std::io::stderr(),
+                "chaos: no namespaces, so only processes are struck: {why:#}"
+            )?,
+        }
+    }
+    Ok(false)
+}
+
 /// Runs the test of this thread in the namespaces.
-pub(crate) fn run_inside() -> Result<()> {
+fn run_inside() -> Result<()> {
     // Removed from out here, where nothing is mounted on it.
     let files = tempfile::tempdir()?;
     let ended = unshare()

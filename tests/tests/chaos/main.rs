@@ -12,11 +12,11 @@ mod locks;
 mod plan;
 mod preload;
 mod registers;
+mod registry;
 mod simulation;
 mod watches;
 
 use std::ffi::OsString;
-use std::io::Write as _;
 use std::str::FromStr;
 use std::time::Duration;
 
@@ -55,15 +55,8 @@ fn this_test() -> Result<[OsString; 4]> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn promises_are_kept_under_fire() -> Result<()> {
-    if !hosts::is_inside() {
-        match hosts::are_possible() {
-            Ok(()) => return hosts::run_inside(),
-            // Past the capture of a test's output: it is to be seen.
-            Err(why) => writeln!(
-                std::io::stderr(),
-                "chaos: no namespaces, so only processes are struck: {why:#}"
-            )?,
-        }
+    if hosts::has_run_inside()? {
+        return Ok(());
     }
     let seed: u64 = setting("CHAOS_SEED", USUAL_SEED)?;
     let seconds: u64 = setting("CHAOS_SECONDS", USUAL_SECONDS)?;

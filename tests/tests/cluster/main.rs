@@ -7,6 +7,7 @@ mod faults;
 mod leases;
 mod maintenance;
 mod members;
+mod operators;
 mod registry;
 
 use anyhow::{Context, Result, ensure};
