@@ -1,7 +1,7 @@
 //! Several `quorate serve` processes that found a cluster or join it, on addresses that stay theirs.
 
 use std::net::SocketAddr;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail};
@@ -21,6 +21,7 @@ const STATUS_WITHIN: Duration = Duration::from_secs(1);
 #[derive(Debug)]
 pub struct Cluster {
     members: Vec<Server>,
+    binary: PathBuf,
     /// What founds it.
     initial: String,
     /// Bound and not listened on, so that nobody else gets a member's port while it is down.
@@ -131,6 +132,7 @@ impl Cluster {
         }
         Ok(Self {
             members,
+            binary: binary.to_owned(),
             initial,
             _ports: ports.into_iter().map(|(socket, _)| socket).collect(),
         })
@@ -177,7 +179,7 @@ impl Cluster {
         let flags = flags(&format!("{name}={address}"));
         let mut flags: Vec<&str> = flags.iter().map(String::as_str).collect();
         flags.extend(["--name", &name]);
-        let member = Server::prepare(&binary()?, &address.to_string(), &flags)?;
+        let member = Server::prepare(&self.binary, &address.to_string(), &flags)?;
         self.members.push(member);
         self._ports.push(socket);
         Ok(number)

@@ -102,7 +102,7 @@ fn spawn(
 }
 
 /// etcd cannot be asked to choose its ports, so one is chosen for it: free a moment ago.
-fn free_url() -> Result<String> {
+pub(crate) fn free_url() -> Result<String> {
     let address = TcpListener::bind("127.0.0.1:0")?.local_addr()?;
     Ok(format!("http://{address}"))
 }

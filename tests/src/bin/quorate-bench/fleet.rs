@@ -19,11 +19,13 @@ use crate::load::sequence;
 use crate::registry::address;
 
 /// Instances of a client, and of a service.
-const EACH: u64 = 100;
+pub(crate) const EACH: u64 = 100;
+pub(crate) const CLIENTS: u64 = 10_000;
+pub(crate) const ALL: u64 = CLIENTS * EACH;
 /// Clients send a heartbeat after a third of it.
-const TTL: Duration = Duration::from_secs(15);
+pub(crate) const TTL: Duration = Duration::from_secs(15);
 /// How long a steady state is measured.
-const WINDOW: Duration = Duration::from_secs(10);
+pub(crate) const WINDOW: Duration = Duration::from_secs(10);
 const CHANGES_PER_SECOND: u64 = 2_000;
 const PATIENCE: Duration = Duration::from_secs(120);
 const FLAGS: &[&str] = &["--max-connections", "15000"];
@@ -36,7 +38,7 @@ fn service(number: u64) -> String {
 }
 
 /// About 200 bytes on the wire.
-fn instance(of: u64, number: u64) -> Registration {
+pub(crate) fn instance(of: u64, number: u64) -> Registration {
     Registration::new(service(of), address(number))
         .zone("eu-central-1a")
         .version("2026.12.1")
@@ -45,15 +47,21 @@ fn instance(of: u64, number: u64) -> Registration {
         .ttl(TTL)
 }
 
+/// Lets this process, and those it starts, have so many.
+pub(crate) fn allow_connections(clients: u64) -> Result<()> {
+    let mut files = getrlimit(Resource::Nofile);
+    files.current = files.maximum;
+    setrlimit(Resource::Nofile, files)?;
+    ensure!(
+        files.current.is_none_or(|most| most > clients + 500),
+        "{clients} clients need more open files (ulimit -Hn)"
+    );
+    Ok(())
+}
+
 impl Fleet {
     async fn start(servers: &[Server], clients: u64, each: u64) -> Result<Self> {
-        let mut files = getrlimit(Resource::Nofile);
-        files.current = files.maximum;
-        setrlimit(Resource::Nofile, files)?;
-        ensure!(
-            files.current.is_none_or(|most| most > clients + 500),
-            "{clients} clients need more open files (ulimit -Hn)"
-        );
+        allow_connections(clients)?;
         let start = |number| async move {
             let builder = Client::builder().endpoints(servers.iter().map(Server::address));
             let client = builder.request_timeout(PATIENCE).build()?;
@@ -121,31 +129,27 @@ async fn until_counted(servers: &[Server], of: fn(&ServiceSummary) -> u32, all: 
         .context("not all have come")
 }
 
-/// A million instances on one server: loading them, keeping them, changing them, and getting them back.
-pub(crate) async fn on_one_server(binary: &Path) -> Result<()> {
-    const CLIENTS: u64 = 10_000;
-    const ALL: u64 = CLIENTS * EACH;
-    println!("\nA million instances of 200 bytes, in 10,000 services, from 10,000 clients:");
-    let mut servers = [Server::start_binary(binary, FLAGS)?];
+/// Loads a million instances through some servers, keeps them, and adds to them; says what that costs each of `all`.
+async fn load_and_change(
+    through: &[Server],
+    all: &[(&str, &Server)],
+) -> Result<(Fleet, Vec<Registered>)> {
     let begin = Instant::now();
-    let fleet = Fleet::start(&servers, CLIENTS, EACH).await?;
-    let loaded = servers[0].usage()?;
-    println!(
-        "  registered in {:.1?}, with {:.1?} of the server's CPU",
-        begin.elapsed(),
-        loaded.cpu
-    );
+    let fleet = Fleet::start(through, CLIENTS, EACH).await?;
+    println!("  registered in {:.1?}", begin.elapsed());
+    let loaded: Vec<_> = all
+        .iter()
+        .map(|(_, server)| server.usage())
+        .collect::<Result<_>>()?;
     sleep(WINDOW).await;
-    let kept = servers[0].usage()?;
-    let share = (kept.cpu - loaded.cpu).div_duration_f64(WINDOW);
-    println!(
-        "  kept alive by {:.1} % of a core, in {} resident bytes each",
-        100.0 * share,
-        kept.resident / ALL
-    );
-
+    for ((name, server), loaded) in all.iter().zip(loaded) {
+        let kept = server.usage()?;
+        print_cost(name, loaded.cpu, kept.cpu, kept.resident);
+    }
     let mut changes = fleet.follow().await?;
-    let (begin, cpu) = (Instant::now(), servers[0].usage()?.cpu);
+    let cpu =
+        || -> Result<Duration> { all.iter().map(|(_, server)| Ok(server.usage()?.cpu)).sum() };
+    let (begin, before) = (Instant::now(), cpu()?);
     let mut added = Vec::new();
     for number in 0..CHANGES_PER_SECOND * WINDOW.as_secs() {
         sleep_until(
@@ -173,7 +177,7 @@ pub(crate) async fn on_one_server(binary: &Path) -> Result<()> {
             }
         }
     }
-    let seen = sequence(&latencies, servers[0].usage()?.cpu - cpu);
+    let seen = sequence(&latencies, cpu()? - before);
     let share = seen.server_cpu.div_duration_f64(begin.elapsed());
     println!(
         "  2,000 more a second, until in a subscriber's cache: p50 {:.1?}, p99 {:.1?}, {:.0} % of a core",
@@ -182,6 +186,24 @@ pub(crate) async fn on_one_server(binary: &Path) -> Result<()> {
         100.0 * share
     );
 
+    let added = try_join_all(added.into_iter().map(|(_, registering)| registering)).await?;
+    Ok((fleet, added.into_iter().collect::<Result<_, _>>()?))
+}
+
+/// Of a server's CPU time when all were loaded and a [`WINDOW`] later, and its resident bytes then.
+pub(crate) fn print_cost(name: &str, loaded: Duration, kept: Duration, resident: u64) {
+    println!(
+        "  {name}: loaded with {loaded:.1?} of CPU, kept alive by {:.1} % of a core, in {} resident bytes each",
+        100.0 * (kept - loaded).div_duration_f64(WINDOW),
+        resident / ALL
+    );
+}
+
+/// A million instances on one server: loading them, keeping them, changing them, and getting them back.
+pub(crate) async fn on_one_server(binary: &Path) -> Result<()> {
+    println!("\nA million instances of 200 bytes, in 10,000 services, from 10,000 clients:");
+    let mut servers = [Server::start_binary(binary, FLAGS)?];
+    let (fleet, added) = load_and_change(&servers, &[("server", &servers[0])]).await?;
     let begin = Instant::now();
     servers[0].restart()?;
     until_counted(
@@ -198,28 +220,62 @@ pub(crate) async fn on_one_server(binary: &Path) -> Result<()> {
     Ok(())
 }
 
-/// One of three members is killed, with all clients on it.
-pub(crate) async fn without_its_member(binary: &Path) -> Result<()> {
-    const CLIENTS: u64 = 5_000;
-    println!("\nOne of three members is killed, with 5,000 clients on it:");
-    let mut cluster = Cluster::start_binary(binary, 3, FLAGS)?;
-    cluster.leader().await?;
-    // That leaves the clients no choice.
-    (1..3).for_each(|other| cluster.member(other).kill());
-    let fleet = Fleet::start(cluster.members(), CLIENTS, 1).await?;
-    let changes = fleet.follow().await?;
-    (1..3).try_for_each(|other| cluster.member(other).restart())?;
-    until_counted(cluster.members(), |service| service.instances, 3 * CLIENTS).await?;
-    // For the clients to forget that the others were away.
-    sleep(WINDOW).await;
+/// A data node, and so many session nodes after it.
+async fn split(binary: &Path, session_nodes: usize) -> Result<Cluster> {
+    let mut cluster = Cluster::start_binary(binary, 1, &["--roles", "voter,data"])?;
+    for _ in 0..session_nodes {
+        cluster.join(&[FLAGS, &["--roles", "session"]].concat())?;
+    }
+    // For all to hear of each other.
+    sleep(Duration::from_secs(2)).await;
+    Ok(cluster)
+}
+
+/// The same with the connections at a session node.
+pub(crate) async fn on_a_data_node(binary: &Path) -> Result<()> {
+    println!("\nThe same on a data node behind a session node:");
+    let mut cluster = split(binary, 1).await?;
+    let (data, sessions) = cluster.members().split_at(1);
+    let (fleet, added) = load_and_change(
+        sessions,
+        &[("data node", &data[0]), ("session node", &sessions[0])],
+    )
+    .await?;
     let begin = Instant::now();
-    cluster.member(0).kill();
-    let others = &cluster.members()[1..];
-    until_counted(others, |service| service.subscribers, CLIENTS).await?;
+    cluster.member(0).restart()?;
+    until_counted(
+        &cluster.members()[..1],
+        |service| service.instances,
+        ALL + added.len() as u64,
+    )
+    .await?;
+    println!(
+        "  the data node is killed: all are there again after {:.1?}",
+        begin.elapsed()
+    );
+    fleet.close().await;
+    Ok(())
+}
+
+/// One of two session nodes is killed, with half of the clients on it.
+pub(crate) async fn without_its_session_node(binary: &Path) -> Result<()> {
+    let mut cluster = split(binary, 2).await?;
+    let fleet = Fleet::start(&cluster.members()[1..], CLIENTS, 1).await?;
+    let changes = fleet.follow().await?;
+    let there = count(&cluster.members()[1..2], |service| service.subscribers).await?;
+    println!("\nOne of two session nodes is killed, with {there} clients on it:");
+    let begin = Instant::now();
+    cluster.member(1).kill();
+    until_counted(
+        &cluster.members()[2..],
+        |service| service.subscribers,
+        CLIENTS,
+    )
+    .await?;
     let back = begin.elapsed();
     // By then, what nobody has come back for is gone.
     sleep_until((begin + 2 * TTL).into()).await;
-    let lost = CLIENTS - count(&others[..1], |service| service.instances).await?;
+    let lost = CLIENTS - count(&cluster.members()[..1], |service| service.instances).await?;
     println!(
         "  all are elsewhere after {back:.1?}; programs are told of {} changes; {lost} instances are lost",
         changes.len()

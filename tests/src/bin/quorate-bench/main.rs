@@ -4,16 +4,19 @@
 //! figures depend on the machine and on its other load; the ratios, and above all those of CPU, carry over.
 
 mod etcd;
+mod etcd_fleet;
 mod fleet;
 mod kv;
 mod leases;
 mod load;
 mod lock;
 mod memory;
+mod nacos;
 mod outage;
 mod pick;
 mod programs;
 mod registry;
+mod rollout;
 mod rows;
 mod side;
 mod state;
@@ -40,6 +43,9 @@ struct Arguments {
     /// The etcd binary.
     #[arg(long, required = true)]
     etcd: Option<PathBuf>,
+    /// The r-nacos binary (cargo install rnacos --locked); without it, no rows beside that.
+    #[arg(long)]
+    rnacos: Option<PathBuf>,
     /// A Python interpreter that has the quorate package; without it, no row for Python.
     #[arg(long)]
     python: Option<PathBuf>,
@@ -136,9 +142,15 @@ async fn main() -> Result<()> {
     }
     if wanted(Part::Registry) {
         registrations(&arguments, &ours, &theirs).await?;
+        let binary = arguments.quorate.as_deref().context("--quorate")?;
+        rollout::of_a_thousand(binary).await?;
+        if let Some(rnacos) = &arguments.rnacos {
+            nacos::beside(binary, rnacos, &arguments.plan()?).await?;
+        }
     }
     if wanted(Part::Picks) {
         picks(&programs).await?;
+        pick::under_updates(arguments.quorate.as_deref().context("--quorate")?).await?;
     }
     if wanted(Part::Locks) {
         locks(&programs, &ours, &theirs, arguments.in_line).await?;
@@ -149,8 +161,10 @@ async fn main() -> Result<()> {
     if wanted(Part::Fleet) {
         drop((ours, theirs));
         let binary = arguments.quorate.as_deref().context("--quorate")?;
-        fleet::without_its_member(binary).await?;
+        fleet::without_its_session_node(binary).await?;
         fleet::on_one_server(binary).await?;
+        fleet::on_a_data_node(binary).await?;
+        etcd_fleet::on_one_server(arguments.etcd.as_deref().context("--etcd")?).await?;
     }
     Ok(())
 }
@@ -181,10 +195,12 @@ async fn three(arguments: &Arguments) -> Result<()> {
     heading("Three servers, callers");
     let plan = arguments.plan()?;
     plan.measure(rows::together(), &ours, &theirs)?;
+    if plan.only.as_ref().is_none_or(|row| row == "register") {
+        registrations(arguments, &ours, &theirs).await?;
+    }
     if plan.only.is_some() {
         return Ok(());
     }
-    registrations(arguments, &ours, &theirs).await?;
     println!(
         "\nThe leader is killed: until the first write elsewhere, median and longest of {}:",
         plan.turns
@@ -219,6 +235,10 @@ async fn registrations(arguments: &Arguments, ours: &Side, theirs: &Side) -> Res
     };
     let turns = arguments.turns.max(1);
     heading("Registrations");
+    let mut batched = Vec::new();
+    for _ in 0..turns {
+        batched.push(registry::batched(ours).await?);
+    }
     let (mut sdk, mut unary, mut leased) = (Vec::new(), Vec::new(), Vec::new());
     for _ in 0..turns {
         leased.push(registry::etcd(theirs, load).await?);
@@ -226,6 +246,7 @@ async fn registrations(arguments: &Arguments, ours: &Side, theirs: &Side) -> Res
         unary.push(registry::unary(ours, load).await?);
     }
     let leased = median(leased);
+    rows::print("register, 256 at once, 16", &median(batched), &leased);
     rows::print("register, SDK session, 64", &median(sdk), &leased);
     rows::print("register, unary call, 64", &median(unary), &leased);
     let (mut first, mut second) = (Vec::new(), Vec::new());

@@ -1,9 +1,12 @@
-//! What a pick costs: 1,000 endpoints, one thread, no server.
+//! What a pick costs: 1,000 endpoints, one thread.
 
-use std::time::Instant;
+use std::path::Path;
+use std::time::{Duration, Instant};
 
 use anyhow::Result;
-use quorate::{Algorithm, Client, Instance, Outcome, PickOptions};
+use futures::future::try_join_all;
+use quorate::{Algorithm, Client, Instance, InstanceUpdate, Outcome, PickOptions, Registration};
+use quorate_tests::server::Server;
 
 const ENDPOINTS: u16 = 1_000;
 const PICKS: u32 = 1_000_000;
@@ -56,4 +59,63 @@ pub(crate) async fn rust() -> Result<Vec<(&'static str, f64)>> {
         client.close().await;
     }
     Ok(figures)
+}
+
+/// The pick by itself, while a server pushes a hundred changes a second, each at once.
+pub(crate) async fn under_updates(binary: &Path) -> Result<()> {
+    /// Picks timed together, and then reported.
+    const BATCH: usize = 200;
+    const TIME: Duration = Duration::from_secs(2);
+    println!(
+        "\nA pick alone, 1,000 endpoints, while 100 changes a second arrive; median and p99 of batches of {BATCH}:"
+    );
+    let server = Server::start_binary(binary, &["--push-interval", "0s"])?;
+    let builder = Client::builder().endpoints([server.address()]);
+    let program = builder.clone().build()?;
+    let all = (1..=ENDPOINTS)
+        .map(|port| program.register(Registration::new("bench", format!("h:{port}"))));
+    let all = try_join_all(all).await?;
+    let changing = tokio::spawn(async move {
+        let mut pace = tokio::time::interval(Duration::from_millis(10));
+        for (number, one) in all.iter().cycle().enumerate() {
+            pace.tick().await;
+            one.update(InstanceUpdate {
+                weight: Some(101 + (number % 7) as u16),
+                ..Default::default()
+            })
+            .await?;
+        }
+        anyhow::Ok(())
+    });
+    for algorithm in Algorithm::ALL {
+        let client = builder.clone().algorithm(algorithm).build()?;
+        client.discover("bench").await?;
+        let service = client.service("bench")?;
+        let (mut picks, mut times) = (Vec::with_capacity(BATCH), Vec::new());
+        let (end, mut random) = (Instant::now() + TIME, fastrand::Rng::new());
+        while Instant::now() < end {
+            let begin = Instant::now();
+            for _ in 0..BATCH {
+                picks.push(service.pick(&PickOptions {
+                    hash: Some(random.u64(..)),
+                    ..PickOptions::default()
+                })?);
+            }
+            times.push(begin.elapsed() / BATCH as u32);
+            picks
+                .drain(..)
+                .for_each(|pick| pick.report(Outcome::Ok, None));
+        }
+        times.sort_unstable();
+        println!(
+            "  {algorithm:<38} {:>8?} {:>8?}",
+            times[times.len() / 2],
+            times[times.len() * 99 / 100]
+        );
+        client.close().await;
+    }
+    anyhow::ensure!(!changing.is_finished(), "the changes have stopped");
+    changing.abort();
+    program.close().await;
+    Ok(())
 }

@@ -3,10 +3,11 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
 use futures::StreamExt;
+use futures::future::try_join_all;
 use quorate::{Client, Registration, ServiceEvent};
 use quorate_proto::etcdserverpb::kv_client::KvClient;
 use quorate_proto::etcdserverpb::lease_client::LeaseClient;
@@ -16,10 +17,12 @@ use quorate_proto::etcdserverpb::{
     LeaseGrantRequest, PutRequest, WatchCreateRequest, WatchRequest,
 };
 use quorate_proto::v1::registry_client::RegistryClient;
-use quorate_proto::v1::{Instance, RegisterRequest, ServiceKey};
+use quorate_proto::v1::{Instance, ListServicesRequest, RegisterRequest, ServiceKey};
 use tokio::sync::mpsc;
+use tokio::task::JoinSet;
 use tokio_stream::wrappers::ReceiverStream;
 
+use crate::fleet::instance;
 use crate::load::{Load, Measure, closed_loop, sequence};
 use crate::side::{CONNECTIONS, Side};
 
@@ -72,6 +75,74 @@ pub(crate) async fn sdk(side: &Side, load: Load) -> Result<Measure> {
     }
     kept.close();
     Ok(measured)
+}
+
+/// Programs that register many instances at once, which the SDK sends together. Latencies are those of a batch.
+pub(crate) async fn batched(side: &Side) -> Result<Measure> {
+    const PROGRAMS: u64 = 16;
+    const BATCHES: u64 = 32;
+    const BATCH: u64 = 256;
+    let (begin, cpu) = (Instant::now(), side.cpu()?);
+    let mut programs = JoinSet::new();
+    for program in 0..PROGRAMS {
+        let client = Client::builder().endpoints([side.address()]).build()?;
+        programs.spawn(async move {
+            let (mut kept, mut latencies) = (Vec::new(), Vec::new());
+            for batch in program * BATCHES..(program + 1) * BATCHES {
+                let began = Instant::now();
+                kept.push(
+                    try_join_all((0..BATCH).map(|one| client.register(instance(batch, one))))
+                        .await?,
+                );
+                latencies.push(began.elapsed());
+            }
+            anyhow::Ok(((client, kept), latencies))
+        });
+    }
+    let (programs, latencies): (Vec<_>, Vec<_>) = programs
+        .join_all()
+        .await
+        .into_iter()
+        .collect::<Result<_>>()?;
+    let operations = PROGRAMS * BATCHES * BATCH;
+    side.until_all_have(|instances| instances >= operations)
+        .await?;
+    let measured = Measure {
+        operations,
+        elapsed: begin.elapsed(),
+        ..sequence(&latencies.concat(), side.cpu()? - cpu)
+    };
+    for (client, _) in &programs {
+        client.close().await;
+    }
+    side.until_all_have(|instances| instances == 0).await?;
+    Ok(measured)
+}
+
+impl Side {
+    /// Waits until every member has such a number of instances.
+    async fn until_all_have(&self, enough: impl Fn(u64) -> bool) -> Result<()> {
+        for url in self.urls() {
+            let mut member = RegistryClient::connect(url.clone()).await?;
+            loop {
+                let listed = member
+                    .list_services(ListServicesRequest::default())
+                    .await?
+                    .into_inner();
+                if enough(
+                    listed
+                        .services
+                        .iter()
+                        .map(|one| u64::from(one.instances))
+                        .sum(),
+                ) {
+                    break;
+                }
+                tokio::time::sleep(Duration::from_millis(10)).await;
+            }
+        }
+        Ok(())
+    }
 }
 
 /// Registrations by one unary call each.

@@ -138,9 +138,14 @@ impl Plan {
 
 /// What the columns are.
 pub(crate) fn heading(what: &str) {
+    heading_beside("etcd", what);
+}
+
+/// The same, with another peer.
+pub(crate) fn heading_beside(peer: &str, what: &str) {
     println!(
         "\n{what:<36} {:>9} {:>15} {:>7}   {:>9} {:>15} {:>7}   {:>6} {:>6}",
-        "ops/s", "p50/p99 ms", "CPU", "etcd", "p50/p99 ms", "CPU", "ops", "CPU"
+        "ops/s", "p50/p99 ms", "CPU", peer, "p50/p99 ms", "CPU", "ops", "CPU"
     );
 }
 

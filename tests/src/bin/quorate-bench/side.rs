@@ -68,6 +68,11 @@ impl Side {
         !matches!(self.servers, Servers::Etcd(_))
     }
 
+    /// Where each member serves clients.
+    pub(crate) fn urls(&self) -> &[String] {
+        &self.urls
+    }
+
     /// Where the leader serves clients.
     pub(crate) fn url(&self) -> &str {
         &self.urls[self.leader]
