@@ -24,7 +24,10 @@ impl Plane {
         // A node that fails is no source the next time.
         for _ in 0..3 {
             let routes = self.nodes.routes();
-            if routes.is_cut_off() {
+            if (0..SLOTS)
+                .map(|slot| routes.of(slot))
+                .any(|route| !route.is_kept && route.source.is_none())
+            {
                 break;
             }
             let lacking = (0..SLOTS).filter(|slot| !self.slots.lock_number(*slot).is_whole());

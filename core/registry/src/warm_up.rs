@@ -9,7 +9,7 @@ use crate::slots::Holding;
 
 /// The warm-up of slots that come to a node which needed none at its start, in milliseconds.
 const USUAL: u64 = 15_000;
-/// While clients still come back, it lasts up to so many times as long.
+/// While clients still come back, or a replica that may know more is not reached, it lasts up to so many times as long.
 const PROLONGED: u64 = 20;
 
 pub(crate) struct WarmUp {
@@ -118,10 +118,15 @@ impl Plane {
             || others
                 .filter_map(|other| other.said)
                 .any(|node| node.is_refilling);
-        let time = self.warm_up_time() * if are_coming { PROLONGED } else { 1 };
         let (routes, mut slots) = (self.nodes.routes(), 0);
         for number in filling {
             let route = routes.of(number);
+            let time = self.warm_up_time()
+                * if are_coming || route.misses_holder {
+                    PROLONGED
+                } else {
+                    1
+                };
             let holding = self.slots.lock_number(number).holding();
             // Who stands in may be the one that is cut off, and never knows.
             if matches!(holding, Holding::Filling { since } if since + time <= now)

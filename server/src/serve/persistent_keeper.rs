@@ -31,6 +31,8 @@ type Name = (ServiceKey, String);
 
 /// Keeps those of the slots that this node leads, until this future is dropped.
 pub(super) async fn keep(member: Member, registry: Registry) {
+    // What is on the disk may have been deleted since. Without a quorum it has to do.
+    drop(member.read_barrier().await);
     let mut changes = member.store().catalog();
     changes.mark_changed();
     let probes = Arc::new(Semaphore::new(AT_A_TIME));

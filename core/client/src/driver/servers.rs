@@ -5,6 +5,8 @@ use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use parking_lot::{Mutex, RwLock};
+use quorate_proto::etcdserverpb::StatusRequest;
+use quorate_proto::etcdserverpb::maintenance_client::MaintenanceClient;
 use quorate_proto::v1;
 use quorate_types::{Error, ErrorCode};
 use tokio::sync::Notify;
@@ -143,23 +145,38 @@ impl Servers {
         }
     }
 
-    /// Prefers another server from now on, though this one works: that with one of these addresses, or the next.
-    pub(crate) fn leave(&self, server: ServerId, to: &[String]) {
-        let to = find(&self.shared.servers.read(), to);
-        let mut set = self.shared.set.lock();
-        set.leave(server);
-        if let Some(index) = to {
-            set.prefer(index);
-        }
+    /// Prefers another server from now on, though this one works: to spread the load.
+    pub(crate) fn leave(&self, server: ServerId) {
+        self.shared.set.lock().leave(server);
     }
 
-    /// Whether it knows the server with these addresses; without any, more than one server.
-    pub(crate) fn has_other(&self, addresses: &[String]) -> bool {
-        if addresses.is_empty() {
-            self.len() > 1
-        } else {
-            find(&self.shared.servers.read(), addresses).is_some()
+    /// The index of another server that answers: the one with these addresses; without any, the first that does. One that
+    /// works is not left for one that may not.
+    pub(crate) async fn reach_other(&self, than: ServerId, addresses: &[String]) -> Option<usize> {
+        let others = self.shared.set.lock().indexes().to_vec();
+        for index in others.into_iter().filter(|index| *index != than.index) {
+            let channel = {
+                let server = &self.shared.servers.read()[index];
+                if !addresses.is_empty() && !addresses.contains(&server.address) {
+                    continue;
+                }
+                server.open().channel()
+            };
+            let mut server = MaintenanceClient::new(channel);
+            let asked = tokio::time::timeout(
+                self.shared.options.connect_timeout,
+                server.status(StatusRequest {}),
+            );
+            if matches!(asked.await, Ok(Ok(_))) {
+                return Some(index);
+            }
         }
+        None
+    }
+
+    /// Goes on with one that was [reached](Self::reach_other).
+    pub(crate) fn prefer(&self, index: usize) {
+        self.shared.set.lock().prefer(index);
     }
 
     /// Uses the session nodes that a server names, beside those the program gave and instead of those learnt before.

@@ -104,7 +104,7 @@ impl ServerSet {
         self.current = 0;
     }
 
-    /// Goes on with this one, of which another server says that it works.
+    /// Goes on with this one, which has just answered.
     pub(crate) fn prefer(&mut self, index: usize) {
         if let Some(place) = self.order.iter().position(|other| *other == index) {
             self.current = place;

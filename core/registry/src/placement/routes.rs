@@ -37,7 +37,10 @@ pub(crate) struct Route {
     pub(crate) leader: Option<u64>,
     /// Whether this node is one of them.
     pub(crate) is_kept: bool,
+    pub(crate) is_joined: bool,
     pub(crate) has_stand_in: bool,
+    /// A holder is down, and is still expected back: it may be this node that is cut off.
+    pub(crate) misses_holder: bool,
     /// Where this node follows services while it does not know all of the slot.
     pub(crate) source: Option<u64>,
     /// Whether another node that is not down knows all of it.
@@ -52,6 +55,7 @@ impl Routes {
                 .get(id)
                 .is_some_and(|other| !other.is_down && !other.has_failed)
         };
+        let is_away = |id: &u64| table.nodes.iter().any(|node| node.id == *id && node.away);
         let route = |number: u16| {
             let slot = &table.slots[usize::from(number)];
             let mut replicas = [&slot.holders[..], &slot.joining].concat();
@@ -69,6 +73,8 @@ impl Routes {
             Route {
                 leader: replicas.iter().copied().find(is_up),
                 is_kept,
+                is_joined: slot.joining.contains(&me),
+                misses_holder: slot.holders.iter().any(|id| !is_up(id) && !is_away(id)),
                 has_stand_in: stand_in.flatten().is_some(),
                 source: sources
                     .clone()

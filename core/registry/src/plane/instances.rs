@@ -174,7 +174,7 @@ impl Plane {
     }
 
     /// Removes an instance if `whose` agrees with its owner, who is not told; but not for its silence
-    /// if too many others went for theirs.
+    /// if too many others went for theirs, or its client may be at another node.
     pub(crate) fn remove(
         &self,
         key: &ServiceKey,
@@ -190,7 +190,10 @@ impl Plane {
         if !whose(record, owner) {
             return None;
         }
-        if reason.is_silence() && !self.may_evict(service, &overrides, moment.lease) {
+        if reason.is_silence()
+            && (self.nodes.is_blind(moment.lease)
+                || !self.may_evict(service, &overrides, moment.lease))
+        {
             return None;
         }
         let removed = service.remove(id, reason, self.context(moment))?;

@@ -94,6 +94,15 @@ impl Plane {
         let before = service.len();
         let (mut bereft, mut left, mut changes) = (Vec::new(), Vec::new(), 0);
         for fact in facts {
+            // Or nodes would give each other back for ever what each forgets.
+            let is_history = |gone: &Tombstone| {
+                context.moment.unix.saturating_sub(gone.at) > self.options.tombstone_retention
+            };
+            if matches!(&fact, Fact::Removal(gone) if is_history(gone))
+                && service.get(fact.id()).is_none()
+            {
+                continue;
+            }
             let stamp = fact.stamp();
             self.revisions.observe(stamp.claim.max(stamp.revision));
             match service.merge(fact.clone(), hearing, context) {
@@ -105,16 +114,16 @@ impl Plane {
                         self.relay.tell(keeper, &key, known);
                     }
                 }
-                Merged::Doubted(known) if fact.keeper() != Some(from) => {
+                Merged::Doubted(known) => {
                     if let Some((keeper, known)) = fact.keeper().zip(known) {
                         self.relay.tell(keeper, &key, known);
                     }
+                    objections.doubts.push(v1::RegistryDoubt {
+                        service: Some((&*key).into()),
+                        id: fact.id().to_vec(),
+                        revision: stamp.revision,
+                    });
                 }
-                Merged::Doubted(_) => objections.doubts.push(v1::RegistryDoubt {
-                    service: Some((&*key).into()),
-                    id: fact.id().to_vec(),
-                    revision: stamp.revision,
-                }),
                 Merged::Defended(fact) => {
                     changes += 1;
                     self.tell(&key, &fact, Telling::default());

@@ -2,11 +2,13 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use parking_lot::{Mutex, RwLock};
 use quorate_proto::v1;
 use quorate_types::SLOTS;
 
+use super::ROUND;
 use crate::placement::{Reach, Routes, provisional};
 use crate::plane::Plane;
 use crate::slots::Holding;
@@ -18,6 +20,8 @@ pub(crate) struct Nodes {
     /// Locked before any slot, and for as long as slots change hands.
     known: Mutex<Known>,
     routes: RwLock<Arc<Routes>>,
+    /// On the lease clock.
+    blind_until: AtomicU64,
 }
 
 #[derive(Default)]
@@ -35,11 +39,29 @@ impl Nodes {
         Self {
             routes: RwLock::new(known.routes(me)),
             known: Mutex::new(known),
+            blind_until: AtomicU64::new(0),
         }
     }
 
     pub(crate) fn routes(&self) -> Arc<Routes> {
         self.routes.read().clone()
+    }
+
+    /// Whether this node would not have heard if a silent client of its own had gone to another.
+    pub(crate) fn is_blind(&self, now: u64) -> bool {
+        now < self.blind_until.load(Ordering::Relaxed)
+    }
+
+    /// Whether all that answer go by this table or a newer one, and so tell its replicas.
+    pub(super) fn all_know(&self, epoch: u64) -> bool {
+        let known = self.known.lock();
+        let answering = known
+            .others
+            .values()
+            .filter(|other| !other.is_down && !other.has_failed);
+        answering
+            .filter_map(|other| other.said.as_ref())
+            .all(|said| said.table_epoch >= epoch)
     }
 
     pub(crate) fn others(&self) -> BTreeMap<u64, Reach> {
@@ -133,6 +155,9 @@ impl Plane {
             }
             is_news
         });
+        if self.nodes.routes().is_cut_off() {
+            self.nodes.blind_until.store(now + ROUND, Ordering::Relaxed);
+        }
     }
 
     /// What this node says of itself.
@@ -188,6 +213,10 @@ impl Plane {
             let (route, was) = (routes.of(number), before.of(number));
             if route.is_kept != was.is_kept {
                 self.change_hands(number, route.is_kept);
+            } else if route.is_joined && !was.is_joined {
+                // It has missed the table in which it lost the slot, and what happened since.
+                self.change_hands(number, false);
+                self.change_hands(number, true);
             }
             if (route.source, route.is_whole_elsewhere) != (was.source, was.is_whole_elsewhere) {
                 let slot = self.slots.lock_number(number);

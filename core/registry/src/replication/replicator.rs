@@ -183,7 +183,7 @@ impl Replicator {
             plane.ask_source(&key);
         }
         let routes = plane.nodes.routes();
-        if self.fetching.slots.is_empty() {
+        if self.fetching.slots.is_empty() && plane.nodes.all_know(routes.table.epoch) {
             let filling = plane.slots.filling().into_iter();
             let from_it = filling.filter(|slot| routes.of(*slot).source == Some(self.member));
             self.fetching.slots = from_it.map(Into::into).collect();

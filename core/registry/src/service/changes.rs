@@ -176,12 +176,11 @@ impl Service {
         Some(entry.owner)
     }
 
-    /// Gives an instance a new claim, if it is this node's.
+    /// Gives an instance a new claim, if its client is here.
     pub(crate) fn claim_again(&mut self, id: &[u8], context: Context<'_>) {
-        if let Some((_, owner)) = self
-            .get(id)
-            .filter(|(_, owner)| owner.elsewhere().is_none())
-        {
+        if let Some((_, owner)) = self.get(id).filter(|(record, owner)| {
+            owner.is_present(context.moment.lease, record.ttl().as_millis().into())
+        }) {
             self.hand_over(id, owner.clone(), Some(context.revision_after(0)), context);
         }
     }

@@ -1,7 +1,8 @@
 //! Clients over the session nodes: they are told which there are, and some are advised to go to another.
 //!
 //! Each node judges by itself, by what the others say of their load, and sends away only what it has too much. Each
-//! of those clients gets a turn of its own, so that a node that has just started is not run over.
+//! of those clients gets a turn of its own, so that a node that has just started is not run over. A node that is
+//! cut off advises all to go; they do if they reach another.
 
 use parking_lot::Mutex;
 use quorate_proto::v1;
@@ -70,6 +71,11 @@ impl Plane {
         if members.len() == 1 {
             return self.spread.0.lock().nodes.clear();
         }
+        let is_alone = members
+            .iter()
+            .filter(|member| member.down_ms < EVERY / 2)
+            .count()
+            == 1;
         let (mut nodes, mut open) = (Vec::new(), Vec::new());
         let mut are_all_heard = true;
         for member in members {
@@ -109,13 +115,13 @@ impl Plane {
             }
         }
         if is_due {
-            self.send_away(&open, are_all_heard);
+            self.send_away(&open, is_alone, are_all_heard);
         }
     }
 
-    fn send_away(&self, open: &[v1::SessionNode], are_all_heard: bool) {
+    fn send_away(&self, open: &[v1::SessionNode], is_alone: bool, are_all_heard: bool) {
         let own = self.counters.sessions_connected.get();
-        let mut targets: Vec<&[String]> = if !self.nodes.routes().is_cut_off() {
+        let mut targets: Vec<&[String]> = if !is_alone && !self.nodes.routes().is_cut_off() {
             let loads: Vec<u64> = open.iter().map(|node| node.sessions.into()).collect();
             shed(own, &loads)
                 .into_iter()

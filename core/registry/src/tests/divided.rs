@@ -141,7 +141,7 @@ fn nobody_notices_that_slots_move() {
         Change::Replicas(3),
     ] {
         fleet.cluster.change(change);
-        assert_eq!(fleet.pass(5), []);
+        assert_eq!(fleet.pass(7), []);
         assert!(fleet.cluster.is_settled());
         fleet.assert_pushes(&format!("{change:?}"));
     }
@@ -228,12 +228,20 @@ fn what_a_data_node_presumed_while_it_was_cut_off_is_not_believed() {
     assert_eq!(fleet.pass(2), []);
 }
 
-/// Twelve nodes, one fault after the other, while programs come and go. `QUORATE_SEED` chooses another story.
+/// Twelve nodes, one fault after the other, while programs come and go. `SIMULATION_SEEDS` names a seed, or some
+/// as `0..50`.
 #[test]
 fn simulation_no_live_instance_is_ever_missing_and_no_removed_one_comes_back() {
+    let seeds = std::env::var("SIMULATION_SEEDS").unwrap_or_else(|_| "0".into());
+    let ends: Vec<u64> = seeds.split("..").map(|end| end.parse().unwrap()).collect();
+    for seed in ends[0]..ends.get(1).copied().unwrap_or(ends[0] + 1) {
+        println!("the registry: SIMULATION_SEEDS={seed}");
+        simulate(seed);
+    }
+}
+
+fn simulate(seed: u64) {
     const NODES: usize = 12;
-    let seed = std::env::var("QUORATE_SEED").map_or(0, |seed| seed.parse().unwrap());
-    println!("QUORATE_SEED={seed}");
     let mut random = fastrand::Rng::with_seed(seed);
     let mut cluster = Cluster::divided(8, NODES - 8, seed);
     let mut programs: Vec<_> = (0..6).map(|n| Program::new(&n.to_string())).collect();
@@ -297,4 +305,42 @@ fn simulation_no_live_instance_is_ever_missing_and_no_removed_one_comes_back() {
         watchers[struck] = (watcher(&cluster, struck), Views::default());
         cluster.pass(1_000);
     }
+}
+
+#[test]
+fn a_replica_that_starts_cut_off_does_not_say_that_there_is_nothing() {
+    let mut fleet = Fleet::new(&[]);
+    let holder = fleet.cluster.holders("a")[0];
+    fleet.cluster.isolated.insert(holder);
+    fleet.cluster.start(holder, false);
+    fleet.pass(20);
+    assert!(!fleet.cluster.discover(holder, "a").complete);
+}
+
+#[test]
+fn a_session_node_that_is_cut_off_does_not_take_those_who_left_it_for_dead() {
+    let mut fleet = Fleet::new(&[5]);
+    fleet.cluster.isolated.insert(5);
+    fleet.program.connect(&fleet.cluster, 6);
+    let mut told = fleet.pass(15);
+    fleet.cluster.isolated.clear();
+    told.extend(fleet.pass(10));
+    assert!(
+        !told.iter().any(|event| matches!(event, Event::Delta(_))),
+        "{told:?}"
+    );
+}
+
+#[test]
+fn a_registration_that_its_client_has_given_up_does_not_undo_what_it_did_elsewhere() {
+    let mut fleet = Fleet::new(&[]);
+    fleet.program.register("a", instance("j", 10));
+    fleet.program.connect(&fleet.cluster, 6);
+    fleet.program.deregister("a", "j");
+    // What the second node says arrives first.
+    for holder in fleet.cluster.holders("a") {
+        assert!(fleet.cluster.say(6, holder));
+    }
+    fleet.cluster.talk();
+    assert_eq!(fleet.cluster.agreed("a").len(), 1);
 }

@@ -21,7 +21,7 @@ fn message(revision: u64, member_id: u64, id: u8, removed: bool) -> v1::Registry
             id,
             reason,
             revision,
-            removed_at_ms: 0,
+            removed_at_ms: EPOCH,
         });
         service.removals.push(v1::RegistryRemoval {
             removal,

@@ -7,7 +7,7 @@ use std::time::{Duration, SystemTime};
 
 use quorate_types::ServiceKey;
 use tokio::task::JoinSet;
-use tokio::time::{Instant, MissedTickBehavior, interval, sleep_until};
+use tokio::time::{Instant, MissedTickBehavior, interval, sleep, sleep_until};
 use tokio_util::sync::CancellationToken;
 
 use super::link::{Link, LinkEvent};
@@ -35,8 +35,8 @@ pub(crate) struct Task {
     close_within: Duration,
     random: fastrand::Rng,
     link: Link,
-    /// The addresses of the server to go to when this one is left; none: any.
-    destination: Vec<String>,
+    /// Waits for its turn to move, and for another server to answer.
+    moving: JoinSet<Option<usize>>,
     /// Files being read.
     loads: JoinSet<(ServiceKey, Option<Kept>)>,
     /// Those not read yet at the last tick.
@@ -68,7 +68,7 @@ impl Task {
             close_within,
             random,
             link: Link::None,
-            destination: Vec::new(),
+            moving: JoinSet::new(),
             loads: JoinSet::new(),
             slow_loads: BTreeSet::new(),
             written: BTreeMap::new(),
@@ -109,6 +109,12 @@ impl Task {
                 Some(loaded) = self.loads.join_next() => {
                     if let Ok((service, found)) = loaded {
                         self.loaded(&service, found);
+                    }
+                }
+                Some(reached) = self.moving.join_next() => {
+                    if let Ok(Some(other)) = reached {
+                        self.servers.prefer(other);
+                        self.shared.core.lock().engine.rotate(now());
                     }
                 }
                 Some(_) = self.saving.join_next() => {}
@@ -172,12 +178,12 @@ impl Task {
                     match parting {
                         Parting::Failed => self.servers.failed(server, None),
                         Parting::Drained(after) => self.servers.failed(server, Some(after)),
-                        Parting::Rotated => self.servers.leave(server, &self.destination),
+                        Parting::Rotated => self.servers.leave(server),
                         Parting::Closed => {}
                     }
                 }
                 self.link = Link::None;
-                self.destination.clear();
+                self.moving = JoinSet::new();
             }
             Output::Nodes(nodes) => {
                 if let Some(server) = self.link.server() {
@@ -185,9 +191,14 @@ impl Task {
                 }
             }
             Output::Move(advice) => {
-                if self.servers.has_other(&advice.to) {
-                    self.shared.core.lock().engine.take_turn(now(), &advice);
-                    self.destination = advice.to;
+                if let Some(server) = self.link.server().filter(|_| self.moving.is_empty()) {
+                    let wait = u64::from(advice.after_ms)
+                        + u64::from(self.random.u32(..=advice.within_ms));
+                    let servers = self.servers.clone();
+                    self.moving.spawn(async move {
+                        sleep(Duration::from_millis(wait)).await;
+                        servers.reach_other(server, &advice.to).await
+                    });
                 }
             }
             Output::Closed => self.closed = true,

@@ -96,10 +96,6 @@ impl Live {
         self.next_heartbeat = now + self.jittered(random);
     }
 
-    pub(crate) fn rotate_at(&mut self, at: Instant) {
-        self.rotate_at = Some(at);
-    }
-
     /// Never later than the interval.
     fn jittered(&self, random: &mut fastrand::Rng) -> Duration {
         self.interval.mul_f64(0.8 + 0.2 * random.f64())

@@ -105,7 +105,7 @@ pub(crate) enum Output {
     Opened,
     /// The server says which others there are.
     Nodes(v1::SessionNodes),
-    /// It advises to go to another: call [`Session::take_turn`] if that can be reached.
+    /// It advises to go to another: call [`Session::rotate`] in its turn, if that can be reached.
     Move(v1::SessionMove),
     /// Nothing more will come.
     Closed,
@@ -197,11 +197,12 @@ impl Session {
         }
     }
 
-    /// Leaves the server at a random moment of the turn that it has given.
-    pub(crate) fn take_turn(&mut self, now: Instant, turn: &v1::SessionMove) {
-        if let Phase::Live(live) = &mut self.phase {
-            let wait = u64::from(turn.after_ms) + self.random.u64(..=u64::from(turn.within_ms));
-            live.rotate_at(now + Duration::from_millis(wait));
+    /// Leaves a server that works for another.
+    pub(crate) fn rotate(&mut self, now: Instant) {
+        if matches!(self.phase, Phase::Live(_)) && self.closing.is_none() {
+            tracing::debug!("moving the session to another server");
+            self.part(now, Parting::Rotated, "moved to another server");
+            self.settle();
         }
     }
 
