@@ -104,14 +104,18 @@ impl Relay {
         }
     }
 
-    /// Tells one node only.
+    /// Tells one node only, also if it is yet to be compared with: that would not bring this to light.
     pub(super) fn tell(&self, member: u64, key: &Arc<ServiceKey>, fact: Fact) {
-        if let Some(mut line) = self.line(member) {
-            line.push(Told {
+        if let Some(mut line) = self
+            .line(member)
+            .filter(|line| line.facts.len() < MOST_FACTS)
+        {
+            line.facts.push_back(Told {
                 key: key.clone(),
                 fact,
                 receipt: None,
             });
+            line.wake.notify_one();
         }
     }
 
