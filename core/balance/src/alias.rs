@@ -49,14 +49,11 @@ impl AliasTable {
     }
 
     /// One member, with the chance of its weight. Takes 64 random bits: half chooses the column, half is the coin.
+    #[inline]
     pub(crate) fn draw(&self, rng: &mut Rng) -> u32 {
         let bits = rng.u64(..);
         let column = &self.columns[(((bits >> 32) * self.columns.len() as u64) >> 32) as usize];
-        if (bits as u32) < column.threshold {
-            column.own
-        } else {
-            column.alias
-        }
+        std::hint::select_unpredictable((bits as u32) < column.threshold, column.own, column.alias)
     }
 }
 

@@ -86,6 +86,7 @@ impl<P: Send + Sync> Balancer<P> {
     /// # Errors
     /// [`PickError::NoEndpoints`] if there are none, or all have weight 0. Never because of bad health: if nobody is
     /// healthy, everybody is used.
+    #[inline]
     pub fn pick(&self, ctx: &PickContext<'_>, rng: &mut Rng) -> Result<Picked<P>, PickError> {
         let snapshot = self.current.load();
         let shared = Shared {

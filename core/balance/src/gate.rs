@@ -57,6 +57,7 @@ pub(crate) enum Admission {
 
 impl Gate {
     /// What a pick may do now.
+    #[inline]
     pub(crate) fn admission(self, now: u64) -> Admission {
         match self {
             Self::Closed => Admission::Pass,
@@ -93,6 +94,7 @@ impl Gate {
         }
     }
 
+    #[inline]
     fn unpack(word: u64) -> Self {
         let until = word >> 2;
         match word & 3 {
@@ -110,11 +112,13 @@ pub(crate) struct AtomicGate(AtomicU64);
 
 impl AtomicGate {
     /// The state now.
+    #[inline]
     pub(crate) fn load(&self) -> Gate {
         Gate::unpack(self.0.load(Ordering::Relaxed))
     }
 
     /// What a pick may do now.
+    #[inline]
     pub(crate) fn admission(&self, now: Moment) -> Admission {
         self.load().admission(now.as_millis())
     }

@@ -6,7 +6,7 @@
 //!
 //! An endpoint without a sample counts as 1 s if it has requests under way; its first sample replaces that guess.
 
-use crate::moment::Moment;
+use crate::moment::{Moment, saturating_nanos};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
@@ -37,6 +37,7 @@ pub(crate) struct Estimate {
 
 impl Estimate {
     /// The estimate in nanoseconds, if there was a sample.
+    #[inline]
     pub(crate) fn nanos(self) -> Option<f32> {
         (self.nanos > 0.0).then_some(self.nanos)
     }
@@ -71,6 +72,7 @@ impl Estimate {
         u64::from(self.nanos.to_bits()) << 32 | u64::from(self.stamp)
     }
 
+    #[inline]
     fn unpack(word: u64) -> Self {
         Self {
             nanos: f32::from_bits((word >> 32) as u32),
@@ -98,13 +100,14 @@ pub(crate) struct PeakEwma(AtomicU64);
 
 impl PeakEwma {
     /// The estimate now.
+    #[inline]
     pub(crate) fn load(&self) -> Estimate {
         Estimate::unpack(self.0.load(Ordering::Relaxed))
     }
 
     /// A request that went well took this long.
     pub(crate) fn record(&self, latency: Duration, now: Moment) {
-        self.update(|estimate| estimate.after(latency.as_nanos() as f32, now));
+        self.update(|estimate| estimate.after(saturating_nanos(latency) as f32, now));
     }
 
     /// A request failed. Never makes an endpoint look faster than it did.

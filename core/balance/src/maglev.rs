@@ -49,6 +49,7 @@ impl MaglevTable {
     }
 
     /// The member a hash belongs to; at random without one. Each attempt looks at another slot.
+    #[inline]
     pub(crate) fn draw(&self, hash: Option<u64>, attempt: u32, rng: &mut Rng) -> u32 {
         let bits = match hash {
             // Hashed again, because callers pass small numbers; with a fixed seed, because all clients must agree.

@@ -30,6 +30,7 @@ impl Moment {
 
     /// Whole milliseconds since the origin.
     #[must_use]
+    #[inline]
     pub const fn as_millis(self) -> u64 {
         self.0 / 1_000_000
     }

@@ -40,10 +40,12 @@ pub(crate) struct Load {
 /// How much the first is to be preferred: −1 (never) to 1 (always); 0 keeps it, too, as often as the weights ask.
 /// `queue` gives the mean number of requests under way per endpoint; it is asked only if these two have any, because
 /// all threads write the counts behind it.
+#[inline]
 pub(crate) fn lean(first: Load, second: Load, queue: impl FnOnce() -> f32, now: Moment) -> f32 {
     (latency_lean(first, second, now) + queue_lean(first, second, queue)).clamp(-1.0, 1.0)
 }
 
+#[inline]
 fn queue_lean(first: Load, second: Load, queue: impl FnOnce() -> f32) -> f32 {
     if first.outstanding == 0.0 && second.outstanding == 0.0 {
         return 0.0;
@@ -54,6 +56,7 @@ fn queue_lean(first: Load, second: Load, queue: impl FnOnce() -> f32) -> f32 {
     (second.outstanding * second.unit - first.outstanding * first.unit) / scale
 }
 
+#[inline]
 fn latency_lean(first: Load, second: Load, now: Moment) -> f32 {
     // Unknown and idle is worth a try. Unknown and busy is taken for slow until it answers.
     let guess = |load: Load| {

@@ -22,6 +22,7 @@ impl RetryBudget {
     }
 
     /// A request that is no retry earns its part.
+    #[inline]
     pub(crate) fn earn(&self, now: Moment) {
         self.window.add(Count::First, now);
     }

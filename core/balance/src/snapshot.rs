@@ -158,6 +158,7 @@ impl<P> Snapshot<P> {
     }
 
     /// Picks a member.
+    #[inline]
     pub(crate) fn choose(
         &self,
         shared: Shared<'_>,
@@ -204,6 +205,7 @@ struct Chooser<'a, P> {
 }
 
 impl<P> Chooser<'_, P> {
+    #[inline]
     fn excluded(&self, member: &Member<P>) -> bool {
         self.ctx
             .exclude
@@ -212,6 +214,7 @@ impl<P> Chooser<'_, P> {
     }
 
     /// The drawn member, if it may be called. One that is due for a probe is claimed.
+    #[inline]
     fn admit(&self, drawn: u32) -> Option<Choice> {
         let index = drawn as usize;
         let member = &self.snapshot.members[index];
@@ -225,6 +228,7 @@ impl<P> Chooser<'_, P> {
         }
     }
 
+    #[cold]
     fn claim(&self, member: &Member<P>) -> bool {
         let now = self.ctx.now;
         let lost_at = now.after(self.shared.probe_timeout).as_millis();
@@ -238,6 +242,7 @@ impl<P> Chooser<'_, P> {
             .is_some()
     }
 
+    #[inline]
     fn reason(&self, index: usize) -> Why {
         if self.panic {
             Why::Panic
@@ -249,6 +254,7 @@ impl<P> Chooser<'_, P> {
     }
 
     /// Two draws, with replacement: when neither is better, the first counts, and the weights hold exactly.
+    #[inline]
     fn better_of_two(&self, alias: &AliasTable, rng: &mut Rng) -> Option<Choice> {
         let Some(first) = self.admit(alias.draw(rng)) else {
             return self.admit(alias.draw(rng));
@@ -269,7 +275,8 @@ impl<P> Chooser<'_, P> {
             || self.queue(),
             self.ctx.now,
         );
-        let keep = lean >= 1.0 || (lean > -1.0 && rng.f32() * 2.0 - 1.0 < lean);
+        // No coin where there is no lean: it would change no share, and the processor guess wrong every other time.
+        let keep = lean == 0.0 || rng.f32() * 2.0 - 1.0 < lean;
         Some(if keep {
             first
         } else {
@@ -282,6 +289,7 @@ impl<P> Chooser<'_, P> {
         self.shared.tickets.outstanding() as f32 / self.snapshot.eligible as f32
     }
 
+    #[inline]
     fn load(&self, index: usize) -> p2c::Load {
         let stats = &self.snapshot.members[index].stats;
         p2c::Load {
@@ -292,6 +300,7 @@ impl<P> Chooser<'_, P> {
     }
 
     /// The draws found nobody: looks at all, by weight, giving up one wish after the other.
+    #[cold]
     fn search(&self, rng: &mut Rng) -> Option<Choice> {
         let admission = |member: &Member<P>| member.stats.gate.admission(self.ctx.now);
         let passes = |member: &Member<P>| self.panic || admission(member) == Admission::Pass;

@@ -10,9 +10,10 @@ use crate::window::{Count, Window};
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
-/// Lives longer than the snapshots that point to it. Aligned, so that two busy endpoints share no cache line.
+/// Lives longer than the snapshots that point to it. Aligned, so that two busy endpoints share no cache line; and in
+/// this order, so that a pick needs only one.
 #[derive(Debug, Default)]
-#[repr(align(64))]
+#[repr(C, align(64))]
 pub(crate) struct EndpointStats {
     pub(crate) gate: AtomicGate,
     pub(crate) latency: PeakEwma,
@@ -47,16 +48,19 @@ pub(crate) struct Report {
 
 impl EndpointStats {
     /// Requests under way.
+    #[inline]
     pub(crate) fn outstanding(&self) -> u32 {
         self.outstanding.load(Ordering::Relaxed)
     }
 
     /// A request begins.
+    #[inline]
     pub(crate) fn begin(&self) {
         self.outstanding.fetch_add(1, Ordering::Relaxed);
     }
 
     /// A request ends.
+    #[inline]
     pub(crate) fn end(&self) {
         self.outstanding.fetch_sub(1, Ordering::Relaxed);
     }

@@ -32,6 +32,7 @@ impl StrideTable {
     }
 
     /// The next member.
+    #[inline]
     pub(crate) fn draw(&self, sequence: &AtomicU64) -> u32 {
         let count = self.members.len() as u64;
         loop {

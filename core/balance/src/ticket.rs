@@ -76,6 +76,7 @@ impl Tickets {
     }
 
     /// Notes a pick; also the ticket it pushed out, if it had to.
+    #[inline]
     pub(crate) fn issue(&self, ticket: Ticket) -> (PickHandle, Option<Ticket>) {
         let number = self.issued.0.fetch_add(1, Ordering::Relaxed) + 1;
         let word = number << (SLOT_BITS + 1)
@@ -102,6 +103,7 @@ impl Tickets {
 
     /// Where the pick of this number begins to look. Eight places share a cache line, so neighbours in time are put
     /// eight apart: two threads that pick in turn do not write to one line.
+    #[inline]
     fn place(&self, number: u64) -> u32 {
         let bits = self.capacity.trailing_zeros();
         let turn = number & (self.capacity as u64 - 1);
@@ -114,6 +116,7 @@ impl Tickets {
     }
 
     /// Ends a pick; `None` if it has ended already.
+    #[inline]
     pub(crate) fn redeem(&self, handle: PickHandle) -> Option<Ticket> {
         let place = self.places.get()?.get(handle.place as usize)?;
         place
@@ -123,12 +126,14 @@ impl Tickets {
     }
 
     /// Picks under way.
+    #[inline]
     pub(crate) fn outstanding(&self) -> u64 {
         // In this order, and saturating: the two are read apart.
         let closed = self.closed.0.load(Ordering::Relaxed);
         self.issued.0.load(Ordering::Relaxed).saturating_sub(closed)
     }
 
+    #[inline]
     fn close(&self, word: u64) -> Option<Ticket> {
         (word != 0).then(|| {
             self.closed.0.fetch_add(1, Ordering::Relaxed);

@@ -29,6 +29,7 @@ pub(crate) struct Window {
 
 impl Window {
     /// Counts one event.
+    #[inline]
     pub(crate) fn add(&self, count: Count, now: Moment) {
         // The condition never refuses.
         let _ = self.add_if(count, now, || true);
@@ -36,6 +37,7 @@ impl Window {
 
     /// Counts one event if `allowed` says so after the newest bucket was read; events of the same moment cannot slip
     /// between the two. Whether it was counted.
+    #[inline]
     pub(crate) fn add_if(&self, count: Count, now: Moment, allowed: impl Fn() -> bool) -> bool {
         let second = now.as_millis() / BUCKET_MILLIS;
         let bucket = &self.buckets[(second % BUCKETS) as usize];
@@ -84,6 +86,7 @@ impl Window {
     }
 }
 
+#[inline]
 fn unpack(word: u64) -> (u64, u64, u64) {
     (word >> 48, word >> 24 & COUNT_MAX, word & COUNT_MAX)
 }

@@ -112,7 +112,7 @@ impl fmt::Debug for ServiceHandle {
 /// Picks from a service.
 pub(crate) fn pick(service: &Arc<Service>, options: &PickOptions<'_>) -> Result<Pick, Error> {
     let state = service.state().map_err(|closed| nothing(service, closed))?;
-    let now = service.clock.moment();
+    let now = service.now();
     let context = PickContext {
         now,
         hash: options.hash,
@@ -217,14 +217,17 @@ impl Pick {
     }
 
     /// Says how the call went. `latency` is how long the call itself took; without it, the time
-    /// since the pick.
+    /// since the pick, for which picks have to read a slower clock.
     pub fn report(mut self, outcome: Outcome, latency: Option<Duration>) {
         self.settle(outcome, latency);
     }
 
     fn settle(&mut self, outcome: Outcome, latency: Option<Duration>) {
         if let Some(handle) = self.handle.take() {
-            let now = self.service.clock.moment();
+            if outcome == Outcome::Ok {
+                self.service.note_timing(latency.is_some());
+            }
+            let now = self.service.now();
             let latency = latency.unwrap_or_else(|| now.since(self.picked));
             self.service.balancer.report(handle, outcome, latency, now);
         }

@@ -7,6 +7,8 @@ use std::time::{Duration, Instant, SystemTime};
 use arc_swap::ArcSwap;
 use quorate_balance::{Balancer, BalancerConfig, EndpointSpec, Moment};
 use quorate_types::{Error, Instance, InstanceStatus, ServiceKey};
+#[cfg(target_os = "linux")]
+use rustix::time::{ClockId, clock_gettime};
 use tokio::sync::watch;
 
 use super::view::{Freshness, ServiceView};
@@ -16,10 +18,17 @@ use crate::engine::view::{CacheState, Departed, Version};
 const CLOSED: u8 = u8::MAX;
 const UNKNOWN: u8 = 0;
 
+/// Who has measured how long calls to a service took, as bits.
+const BY_CALLER: u8 = 1;
+const BY_PICK: u8 = 2;
+
 /// The client's clock: moments since it was built, and when a server was last heard.
 #[derive(Debug)]
 pub(crate) struct Clock {
     start: Instant,
+    /// The same moment, in nanoseconds as the kernel counts them.
+    #[cfg(target_os = "linux")]
+    origin: u64,
     heard: AtomicU64,
 }
 
@@ -27,6 +36,8 @@ impl Clock {
     pub(crate) fn new() -> Self {
         Self {
             start: Instant::now(),
+            #[cfg(target_os = "linux")]
+            origin: kernel_time(ClockId::Monotonic),
             heard: AtomicU64::new(0),
         }
     }
@@ -34,6 +45,16 @@ impl Clock {
     /// Now, for the balancer. About 25 ns.
     pub(crate) fn moment(&self) -> Moment {
         Moment::from_nanos(u64::try_from(self.start.elapsed().as_nanos()).unwrap_or(u64::MAX))
+    }
+
+    /// The same, some milliseconds late, at a fifth of the cost where there is such a clock.
+    fn coarse_moment(&self) -> Moment {
+        #[cfg(target_os = "linux")]
+        return Moment::from_nanos(
+            kernel_time(ClockId::MonotonicCoarse).saturating_sub(self.origin),
+        );
+        #[cfg(not(target_os = "linux"))]
+        self.moment()
     }
 
     /// A server was heard just now.
@@ -45,6 +66,12 @@ impl Clock {
     fn heard(&self) -> Moment {
         Moment::from_nanos(self.heard.load(Ordering::Relaxed))
     }
+}
+
+#[cfg(target_os = "linux")]
+fn kernel_time(clock: ClockId) -> u64 {
+    let time = clock_gettime(clock);
+    time.tv_sec as u64 * 1_000_000_000 + time.tv_nsec as u64
 }
 
 /// When the instances were last known to be right.
@@ -109,6 +136,7 @@ pub(crate) struct Service {
     state: AtomicU8,
     /// Minutes of the clock when it was last used.
     used: AtomicU64,
+    timed: AtomicU8,
 }
 
 impl Service {
@@ -121,6 +149,7 @@ impl Service {
             publications: watch::Sender::new(0),
             state: AtomicU8::new(UNKNOWN),
             used: AtomicU64::new(0),
+            timed: AtomicU8::new(0),
         };
         service.note_use(service.clock.moment());
         service
@@ -205,6 +234,24 @@ impl Service {
         }
     }
 
+    /// Now, for a pick or its report. The exact time is a third of what a pick costs, and of use only for timing the call:
+    /// so it is not read for callers who have always done that themselves.
+    pub(crate) fn now(&self) -> Moment {
+        if self.timed.load(Ordering::Relaxed) == BY_CALLER {
+            self.clock.coarse_moment()
+        } else {
+            self.clock.moment()
+        }
+    }
+
+    /// Notes whether a report came with its latency.
+    pub(crate) fn note_timing(&self, by_caller: bool) {
+        let bit = if by_caller { BY_CALLER } else { BY_PICK };
+        if self.timed.load(Ordering::Relaxed) & bit == 0 {
+            self.timed.fetch_or(bit, Ordering::Relaxed);
+        }
+    }
+
     /// Notes that the service is used. Rarely writes, so that threads don't fight over the line.
     pub(crate) fn note_use(&self, now: Moment) {
         let minute = now.as_millis() / 60_000;
@@ -221,5 +268,23 @@ impl Service {
     /// When a server was last heard, for a view that is no longer live.
     pub(crate) fn heard(&self) -> Moment {
         self.clock.heard()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn time_is_exact_unless_every_report_has_brought_its_latency() {
+        let key = ServiceKey::new("", "web").unwrap();
+        let service = Service::new(key, Arc::new(Clock::new()), BalancerConfig::default());
+        let is_exact = || (0..100).all(|_| service.clock.moment() <= service.now());
+        assert!(is_exact());
+        service.note_timing(true);
+        assert!(service.now() <= service.clock.moment());
+        service.note_timing(false);
+        service.note_timing(true);
+        assert!(is_exact());
     }
 }

@@ -87,7 +87,9 @@ pub(crate) async fn under_updates(binary: &Path) -> Result<()> {
         }
         anyhow::Ok(())
     });
-    for algorithm in Algorithm::ALL {
+    let timed_by_caller =
+        Algorithm::ALL.map(|algorithm| (algorithm, Some(Duration::from_millis(3))));
+    for (algorithm, latency) in timed_by_caller.into_iter().chain([(Algorithm::P2c, None)]) {
         let client = builder.clone().algorithm(algorithm).build()?;
         client.discover("bench").await?;
         let service = client.service("bench")?;
@@ -104,11 +106,12 @@ pub(crate) async fn under_updates(binary: &Path) -> Result<()> {
             times.push(begin.elapsed() / BATCH as u32);
             picks
                 .drain(..)
-                .for_each(|pick| pick.report(Outcome::Ok, None));
+                .for_each(|pick| pick.report(Outcome::Ok, latency));
         }
         times.sort_unstable();
         println!(
-            "  {algorithm:<38} {:>8?} {:>8?}",
+            "  {:<38} {:>8?} {:>8?}",
+            algorithm.to_string() + latency.map_or(", timing the call too", |_| ""),
             times[times.len() / 2],
             times[times.len() * 99 / 100]
         );
