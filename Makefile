@@ -88,7 +88,7 @@ test-parity: python node ## Every language offers the same, under the names of t
 # CHAOS_SEED decides what goes wrong and when, CHAOS_SECONDS for how long, CHAOS_MEMBERS of how many.
 chaos: debug ## Strike the processes, networks, clocks and disks of members at random, and check what their clients saw
 	CHAOS_SEED=$${CHAOS_SEED:-$$RANDOM} CHAOS_SECONDS=$${CHAOS_SECONDS:-60} \
-		cargo test $(RUST) --test chaos -- --nocapture --test-threads=1 under_fire
+		cargo test $(RUST) --test chaos -- --nocapture under_fire
 
 # SIMULATION_SEEDS: some, or one, whose trace is printed then.
 SIMULATION_SEEDS ?= 0..50

@@ -248,9 +248,14 @@ impl Server {
     /// When it fails, or takes too long.
     pub async fn command(&self, line: &str) -> Result<serde_json::Value> {
         let mut command = tokio::process::Command::new(binary()?);
-        command
-            .args(line.split(' '))
-            .args(["--endpoints", self.address(), "--output", "json"]);
+        command.args(line.split(' ')).args([
+            "--endpoints",
+            self.address(),
+            "--output",
+            "json",
+            "--request-timeout",
+            "60",
+        ]);
         let output = tokio::time::timeout(PATIENCE, command.kill_on_drop(true).output()).await;
         let output = output.with_context(|| format!("{line} does not end\n{}", self.log()))??;
         anyhow::ensure!(

@@ -226,7 +226,7 @@ impl Slot {
         let mirror = self.get(key).and_then(|service| service.mirror.as_ref());
         Freshness {
             complete: self.is_whole() || mirror.is_some_and(|mirror| mirror.complete),
-            mirror_age: (!self.is_kept())
+            mirror_age: (!self.is_kept() || mirror.is_some_and(|mirror| mirror.complete))
                 .then(|| now.saturating_sub(mirror.map_or(0, |mirror| mirror.confirmed))),
         }
     }

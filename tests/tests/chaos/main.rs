@@ -32,6 +32,9 @@ use crate::clients::Load;
 use crate::hosts::Hosts;
 use crate::plan::{Fault, Step, USUAL_SECONDS, USUAL_SEED};
 
+/// Each cluster under fire is load enough for a small machine.
+static MACHINE: tokio::sync::Mutex<()> = tokio::sync::Mutex::const_new(());
+
 fn setting<T: FromStr<Err: std::error::Error + Send + Sync + 'static>>(
     name: &str,
     otherwise: T,
@@ -55,6 +58,7 @@ fn this_test() -> Result<[OsString; 4]> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn promises_are_kept_under_fire() -> Result<()> {
+    let _alone = MACHINE.lock().await;
     if hosts::has_run_inside()? {
         return Ok(());
     }

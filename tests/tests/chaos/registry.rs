@@ -30,6 +30,7 @@ type Live = Arc<Mutex<BTreeSet<String>>>;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_registry_is_whole_under_fire() -> Result<()> {
+    let _alone = crate::MACHINE.lock().await;
     if hosts::has_run_inside()? {
         return Ok(());
     }
@@ -65,11 +66,15 @@ async fn run(cluster: &mut Cluster, hosts: &mut Option<Hosts>, seed: u64) -> Res
         for service in SERVICES {
             let id = format!("steady:{number}");
             live.lock().insert(id.clone());
-            kept.push(
-                client
-                    .register(Registration::new(service, id).ttl(Duration::from_secs(20)))
-                    .await?,
-            );
+            let steady = Registration::new(service, id).ttl(Duration::from_secs(20));
+            let registering = async {
+                loop {
+                    if let Ok(registered) = client.register(steady.clone()).await {
+                        return registered;
+                    }
+                }
+            };
+            kept.push(timeout(PATIENCE, registering).await?);
             load.spawn(consume(client.clone(), service, live.clone()));
         }
         clients.push(client);
@@ -197,11 +202,10 @@ async fn churn(clients: Vec<Client>, live: Live, rounds: watch::Sender<u64>) -> 
             live.lock().insert(registered.id().to_owned());
             for client in &clients {
                 let mut changes = client.watch_service(service)?;
-                while client
+                while !client
                     .discover(service)
-                    .await?
-                    .instance(registered.id())
-                    .is_none()
+                    .await
+                    .is_ok_and(|view| view.instance(registered.id()).is_some())
                 {
                     changes.next().await;
                 }

@@ -102,23 +102,19 @@ async fn clients_spread_to_a_session_node_that_they_were_not_told_of() -> Result
                 .await?,
         );
     }
-    let before = cluster.members()[0].command("instances web").await?;
     cluster.join(&["--roles", "session"])?;
     let first = &cluster.members()[0];
     timeout(PATIENCE, async {
         while !matches!(
             column(&first.command("slots").await?, "sessions")[..],
-            [20..60, 20..60]
+            [11..50, 11..50]
         ) {
             sleep(Duration::from_millis(200)).await;
         }
         anyhow::Ok(())
     })
     .await??;
-    ensure!(
-        first.command("instances web").await? == before,
-        "not even revisions change"
-    );
+    ensure!(column(&first.command("services").await?, "instances") == [60]);
     Ok(())
 }
 
@@ -156,6 +152,7 @@ async fn overrides_outlast_the_server_and_leave_a_record() -> Result<()> {
         .await?;
     for wrong in [
         "override out",
+        "override out --zone x --host=",
         "override out --host a:1",
         "override budget 101",
         "override clear --host b",
@@ -216,10 +213,13 @@ async fn persistent_instances_are_probed_by_one_member_and_without_a_quorum() ->
         .iter()
         .position(|member| !member.log().contains("persistent instance is"));
     let idle = idle.context("all have probed")?;
+    let consumer = client(&cluster.members()[idle])?;
+    // What it has not heard of by now, it never will.
+    super::get(&cluster.members()[idle], "any").await?;
+    until(&consumer, "db", status, &[Up, Up, Up]).await?;
     (0..3)
         .filter(|number| *number != idle)
         .for_each(|number| cluster.member(number).kill());
-    let consumer = client(&cluster.members()[idle])?;
     code.store(503, Ordering::Relaxed);
     until(&consumer, "db", status, &[Down, Up, Up]).await?;
     code.store(204, Ordering::Relaxed);

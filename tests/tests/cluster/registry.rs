@@ -43,7 +43,10 @@ async fn until_seen(member: &Server, service: &str, ids: &BTreeSet<String>) -> R
         loop {
             if let Ok(snapshot) = seen(member, service).await {
                 let found: BTreeSet<_> = snapshot.instances.iter().map(|i| i.id.clone()).collect();
-                if found == *ids && snapshot.complete {
+                if found == *ids
+                    && snapshot.complete
+                    && snapshot.source() == v1::ViewSource::Replica
+                {
                     return;
                 }
                 last = Some((found, snapshot.complete));

@@ -1,5 +1,6 @@
 //! `quorate override`: an operator's word over what instances report.
 
+use clap::builder::NonEmptyStringValueParser;
 use clap::{Args, Subcommand};
 use quorate_proto::v1::decision::What;
 use quorate_proto::v1::r#override::Effect;
@@ -46,38 +47,38 @@ enum OverrideCommand {
     Budget {
         /// 0 keeps all, 100 lets all go
         percent: u32,
-        /// Only this service [default: each, in all namespaces]
-        #[arg(long, value_name = "NAME")]
+        /// Only this service [default: each; of all namespaces, unless --namespace names another than the default]
+        #[arg(long, value_name = "NAME", value_parser = NonEmptyStringValueParser::new())]
         service: Option<String>,
     },
     /// End the overrides that were given with exactly these flags
     Clear(Target),
 }
 
+// None may be empty: a variable that is not set must not mean all.
 #[derive(Args, Debug, Default)]
 struct Target {
-    /// Only in this service [default: in all, of all namespaces]
-    #[arg(long, value_name = "NAME")]
+    /// Only in this service [default: in all; of all namespaces, unless --namespace names another than the default]
+    #[arg(long, value_name = "NAME", value_parser = NonEmptyStringValueParser::new())]
     service: Option<String>,
     /// Those with this id
-    #[arg(long, value_name = "ID")]
+    #[arg(long, value_name = "ID", value_parser = NonEmptyStringValueParser::new())]
     instance: Option<String>,
     /// Those with this host in their address
-    #[arg(long)]
+    #[arg(long, value_parser = NonEmptyStringValueParser::new())]
     host: Option<String>,
     /// Those in this zone
-    #[arg(long)]
+    #[arg(long, value_parser = NonEmptyStringValueParser::new())]
     zone: Option<String>,
 }
 
 pub(super) async fn run(arguments: OverrideArguments) -> Ending {
     let connection = &arguments.connection;
     let read = |target: Target| OverrideTarget {
-        namespace: target
-            .service
-            .as_ref()
-            .map(|_| connection.namespace.clone())
-            .unwrap_or_default(),
+        namespace: match (&target.service, &*connection.namespace) {
+            (None, quorate_types::DEFAULT_NAMESPACE) => String::new(),
+            (_, namespace) => namespace.to_owned(),
+        },
         service: target.service.unwrap_or_default(),
         id: target.instance.unwrap_or_default(),
         host: target.host.unwrap_or_default(),
