@@ -92,7 +92,7 @@ GROUPS: dict[str, list[Row]] = {
         row("registration.revision", "Registered::revision", "Registration.revision", "Registration.revision", "quorate_registration_revision"),
         row("registration.evicted", "Registered::evicted", "Registration.evicted", "Registration.evicted", "quorate_registration_evicted"),
         row("wait_evicted", "Registered::eviction", "Registration.wait_evicted Registration.wait_evicted(timeout)", "Registration:evicted", "quorate_registration_notify"),
-        row("check", "Registered::check Registered::checks Check::report", "Registration.check", "Registration.check", "quorate_registration_check quorate_registration_report"),
+        row("check", "Registered::check Registered::checks Check::report Check::patience", "Registration.check", "Registration.check", "quorate_registration_check quorate_registration_report"),
         row("check.interval", "Registered::check", "Registration.check(interval)", "Registration.check(intervalMs)", "quorate_registration_check(interval_ms)"),
         row("deregister", "Registered::deregister", "Registration.deregister", "Registration.deregister", "quorate_registration_deregister"),
         row("discover", "Client::discover ServiceHandle::discover", "Client.discover", "Client.discover", "quorate_discover"),

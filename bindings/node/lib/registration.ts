@@ -75,11 +75,14 @@ export class Registration extends Kept<RegistrationEvents> implements AsyncDispo
     if (typeof healthy !== 'function') throw new InvalidArgumentError('a check is a function');
     const questions = call(() => this.#native.checks(intervalMs));
     new Stream<native.Check>(questions, undefined).on('data', async (question) => {
+      // A promise that never settles must not hold up the next check.
+      const deadline = setTimeout(() => question.report(false), question.patienceMs()).unref();
       try {
         question.report(Boolean(await healthy()));
       } catch {
         question.report(false);
       }
+      clearTimeout(deadline);
     });
   }
 

@@ -35,6 +35,8 @@ export declare class Cancel {
 
 /** The question whether an instance is healthy. */
 export declare class Check {
+  /** Milliseconds that the answer may take. */
+  patienceMs(): number
   /** Answers it. */
   report(healthy: boolean): void
 }

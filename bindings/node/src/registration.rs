@@ -174,6 +174,14 @@ impl IntoJs for quorate::Check {
 
 #[napi]
 impl Check {
+    /// Milliseconds that the answer may take.
+    #[napi]
+    pub fn patience_ms(&self) -> f64 {
+        self.question
+            .as_ref()
+            .map_or(0.0, |question| question.patience().as_secs_f64() * 1e3)
+    }
+
     /// Answers it.
     #[napi]
     pub fn report(&mut self, healthy: bool) {

@@ -109,6 +109,14 @@ pub(crate) struct Check(Inherited<parking_lot::Mutex<Option<quorate::Check>>>);
 
 #[pymethods]
 impl Check {
+    /// Seconds that the answer may take.
+    fn patience(&self) -> PyResult<f64> {
+        let check = self.0.get().map_err(|error| raise(&error))?.lock();
+        Ok(check
+            .as_ref()
+            .map_or(0.0, |check| check.patience().as_secs_f64()))
+    }
+
     fn report(&self, healthy: bool) -> PyResult<()> {
         if let Some(check) = self.0.get().map_err(|error| raise(&error))?.lock().take() {
             check.report(healthy);

@@ -16,13 +16,22 @@ const PATIENCE: Duration = Duration::from_secs(2);
 
 /// The question whether an instance is healthy. Dropping it means no.
 #[derive(Debug)]
-pub struct Check(oneshot::Sender<bool>);
+pub struct Check {
+    answer: oneshot::Sender<bool>,
+    patience: Duration,
+}
 
 impl Check {
+    /// How long the answer may take.
+    #[must_use]
+    pub fn patience(&self) -> Duration {
+        self.patience
+    }
+
     /// Answers it.
     pub fn report(self, healthy: bool) {
         // Nobody listens if the instance is gone.
-        let _ = self.0.send(healthy);
+        let _ = self.answer.send(healthy);
     }
 }
 
@@ -46,14 +55,17 @@ impl Registered {
             .runtime
             .spawn(self.checks(interval)?.for_each(move |question| {
                 let check = Arc::clone(&check);
-                tokio::spawn(async move { question.report(check().await) });
+                tokio::spawn(async move {
+                    let answer = timeout(question.patience(), check()).await;
+                    question.report(answer == Ok(true));
+                });
                 std::future::ready(())
             }));
         Ok(())
     }
 
     /// The same, for who answers on a thread of their own choice. Dropping the stream ends the checks, and leaves the
-    /// status as it is.
+    /// status as it is. There is no next question before the last is answered or dropped.
     ///
     /// # Errors
     /// As [`check`](Self::check).
@@ -92,12 +104,20 @@ impl Registered {
 
 /// Asks again and again, one question at a time.
 async fn ask(questions: &mpsc::Sender<Check>, interval: Duration, mut found: impl FnMut(bool)) {
+    let patience = interval.max(PATIENCE);
     loop {
         let (question, mut answer) = oneshot::channel();
-        if questions.send(Check(question)).await.is_err() {
+        if questions
+            .send(Check {
+                answer: question,
+                patience,
+            })
+            .await
+            .is_err()
+        {
             return;
         }
-        let in_time = timeout(interval.max(PATIENCE), &mut answer).await;
+        let in_time = timeout(patience, &mut answer).await;
         found(in_time == Ok(Ok(true)));
         if in_time.is_err() {
             // What it says by now is about the past.

@@ -368,8 +368,12 @@ async def _answer(
     # Only the end of the program, or a fork, fails it.
     with suppress(QuorateError):
         async for question in questions:
-            try:
-                question.report(bool(await healthy()))
-            except Exception:
-                logger.exception("a health check has failed")
-                question.report(False)
+            # In a task of its own: if that is cancelled, the checks go on.
+            (answer,) = await asyncio.gather(_within(question, healthy), return_exceptions=True)
+            if isinstance(answer, BaseException):
+                logger.error("a health check has failed", exc_info=answer)
+            question.report(answer is True)
+
+
+async def _within(question: _quorate.Check, healthy: Callable[[], Awaitable[bool]]) -> bool:
+    return bool(await asyncio.wait_for(healthy(), question.patience()))

@@ -114,6 +114,7 @@ class Lease:
 
 @final
 class Check:
+    def patience(self) -> float: ...
     def report(self, healthy: bool) -> None: ...
 
 @final

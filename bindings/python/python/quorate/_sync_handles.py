@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import inspect
 import threading
 from collections.abc import Callable, Mapping
 from contextlib import suppress
@@ -218,7 +219,7 @@ class Registration(Registered, _Held):
         """Calls ``healthy`` on a thread, now and every ``interval`` seconds, for as long as the
         instance is registered, in the place of any check before. ``True`` makes the instance up.
         ``False``, an exception, or no answer within the interval (at least 2 s) make one down that
-        is up. One that is draining stays so."""
+        is up. One that is draining stays so. A call that hangs is waited for."""
         arguments = (Stream(self._registration.checks(interval)), healthy)
         threading.Thread(target=_answer, args=arguments, name="quorate-check", daemon=True).start()
 
@@ -234,7 +235,10 @@ def _answer(questions: Stream[_quorate.Check], healthy: Callable[[], bool]) -> N
     with suppress(QuorateError):
         for question in questions:
             try:
-                question.report(bool(healthy()))
+                answer = healthy()
+                if inspect.isawaitable(answer):
+                    raise TypeError("a check that has to be awaited needs an AsyncClient")
+                question.report(bool(answer))
             except Exception:
                 logger.exception("a health check has failed")
                 question.report(False)
