@@ -27,7 +27,9 @@ const SHARED: usize = 16;
 pub(crate) struct Cut {
     selector: Option<Arc<Selector>>,
     position: Position,
-    complete: bool,
+    /// If it is not complete: a hash of the overridden instances. Its readers keep what they knew before, so they need a
+    /// snapshot when one turns out to be out of service, though it never was in a cut.
+    caveat: Option<u64>,
     records: HashSet<ById>,
 }
 
@@ -120,7 +122,7 @@ impl Service {
             let before = reading
                 .cut
                 .take()
-                .filter(|before| before.complete == cut.complete);
+                .filter(|before| before.caveat == cut.caveat);
             reading.cut = (!is_plain).then(|| cut.clone());
             let from = reading.position.filter(|_| before.is_some());
             (
@@ -138,9 +140,11 @@ impl Service {
             None => self.since(from),
             Some((before, cut)) => self.between(before.as_deref(), &cut, conditions),
         };
-        let absent = match reading.selector {
-            Some(_) => RemovalReason::Unselected,
-            None => RemovalReason::SessionLost,
+        // Clients mistrust it when many go for this reason, but a subset may change as a whole.
+        let absent = if has_subset(reading) {
+            RemovalReason::Unselected
+        } else {
+            RemovalReason::SessionLost
         };
         let view = View {
             key: self.key.clone(),
@@ -178,7 +182,8 @@ impl Service {
     fn has_seen(&self, reading: &mut Reading, cut: Arc<Cut>) -> bool {
         let has_seen = reading.position.is_some_and(|known| {
             let is_as_complete = match &reading.cut {
-                Some(before) => before.complete == cut.complete,
+                Some(before) => before.caveat == cut.caveat,
+                None if cut.caveat.is_some() => known.revision == self.order,
                 None => (self.floor..=self.order).contains(&known.revision),
             };
             is_as_complete && (known.epoch, known.hash) == (cut.position.epoch, cut.position.hash)
@@ -225,7 +230,10 @@ impl Service {
         let cut = Arc::new(Cut {
             selector: reading.selector.clone(),
             position: Position::new(conditions.epoch ^ mark, self.order, hash),
-            complete: conditions.freshness.complete,
+            caveat: (!conditions.freshness.complete).then(|| {
+                self.touched_by(&conditions.rules)
+                    .fold(0, |all, record| all ^ record.hash().value())
+            }),
             records: records.into_iter().map(ById).collect(),
         });
         self.cuts.shared.retain(|cut| cut.strong_count() > 0);

@@ -79,12 +79,20 @@ impl Plane {
         let (mut nodes, mut open) = (Vec::new(), Vec::new());
         let mut are_all_heard = true;
         for member in members {
-            let Some(said) = member
+            let Some(mut said) = member
                 .node
                 .filter(|node| !node.session_addresses.is_empty())
             else {
                 continue;
             };
+            if member.id != self.options.member_id {
+                // Such as that of the loopback: it would lead here.
+                said.session_addresses
+                    .retain(|address| !self.options.node.addresses.contains(address));
+                if said.session_addresses.is_empty() {
+                    continue;
+                }
+            }
             let node = v1::SessionNode {
                 addresses: said.session_addresses,
                 sessions: said.sessions,

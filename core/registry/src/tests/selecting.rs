@@ -179,6 +179,23 @@ fn an_operator_can_stop_evictions_or_let_all_go() {
     }
 }
 
+#[test]
+fn during_the_warm_up_a_subscriber_hears_that_what_it_still_keeps_is_out_of_service() {
+    let world = World::with(|options| options.warm_up = Some(std::time::Duration::from_secs(15)));
+    world
+        .registry
+        .set_overrides(vec![rule("", "a", Effect::OutOfService(true))]);
+    let watcher = world.open("w");
+    watcher.ok(select("", None));
+    watcher.take();
+    for (count, id) in [(1, "i"), (2, "j")] {
+        world.register("web", in_zone(id, "a"));
+        assert!(
+            matches!(&watcher.take()[..], [Event::Snapshot(all)] if all.removed.len() == count)
+        );
+    }
+}
+
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(64))]
 

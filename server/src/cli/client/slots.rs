@@ -18,10 +18,12 @@ Examples:
   quorate serve --join 10.0.0.1:2380 --roles data --zone b …; quorate slots --wait
       Add a data node, and watch it get its share
   quorate slots drain four --wait && quorate member remove four
-      Take one out without any slot having a replica less";
+      Take one out once the others have what it had";
 
 /// Between two looks while it waits.
 const EVERY: Duration = Duration::from_millis(250);
+/// Looks in a row that may find no server.
+const MOST_MISSES: u32 = 40;
 
 #[derive(Args, Debug)]
 pub(crate) struct SlotsArguments {
@@ -78,7 +80,7 @@ pub(super) async fn run(arguments: SlotsArguments) -> Ending {
                 .await,
         )?;
     }
-    let mut told = None;
+    let (mut told, mut misses) = (None, 0);
     let (table, members) = loop {
         let SlotsResponse { table, members } = slots;
         let table = table.unwrap_or_default();
@@ -97,8 +99,29 @@ pub(super) async fn run(arguments: SlotsArguments) -> Ending {
             break (table, members);
         }
         tokio::time::sleep(EVERY).await;
-        slots = reach(connection).await?.1;
+        // The move goes on while a server is restarted.
+        slots = match reach(connection).await {
+            Ok((_, slots)) => {
+                misses = 0;
+                slots
+            }
+            Err(failure) if misses == MOST_MISSES => return Err(failure),
+            Err(_) => {
+                misses += 1;
+                SlotsResponse {
+                    table: Some(table),
+                    members,
+                }
+            }
+        };
     };
+    let left = table.nodes.iter().filter(|node| !node.draining).count();
+    if arguments.change.is_some() && left < table.replicas as usize {
+        eprintln!(
+            "quorate: each slot has only {left} of {} replicas: add data nodes",
+            table.replicas
+        );
+    }
     let printer = Printer::new(connection.output);
     if arguments.each {
         let names = |ids: &[u64]| -> Value {
