@@ -100,12 +100,14 @@ simulation: ## Members in simulated time under faults; a seed always gives the s
 BENCH ?=
 # The etcd to measure beside: better a newer one than PyPI has.
 ETCD ?= $(VENV)/etcd
+# The server to measure, such as target/dist/quorate.
+QUORATE ?= $(TARGET)/quorate
 bench: server python node c $(VENV)/etcdctl ## Measure beside etcd, and the languages side by side
 	mkdir -p $(C_PREFIX)/bench
 	for figure in pick lock memory; do \
 		$(CC_QUORATE) -o $(C_PREFIX)/bench/$$figure tests/bench/$$figure.c -lquorate; done
 	cargo run --profile $(PROFILE) -q -p quorate-tests --bin quorate-bench -- \
-		--quorate $(TARGET)/quorate --etcd $(ETCD) --python $(VENV_PYTHON) \
+		--quorate $(QUORATE) --etcd $(ETCD) --python $(VENV_PYTHON) \
 		--node $$(command -v node) --c $(C_PREFIX)/bench $(BENCH)
 
 .PHONY: server candidate debug python node c performer
