@@ -138,7 +138,7 @@ impl Shared {
                 return;
             } else if matches!(state.spare, Spare::Wanted) {
                 drop(state);
-                let result = segment::prepare(self.disk.as_ref(), self.segment_bytes);
+                let result = segment::prepare(self.disk.as_ref(), self.segment_bytes, true);
                 state = self.state.lock();
                 state.spare = match result {
                     Ok(file) => Spare::Ready(file),

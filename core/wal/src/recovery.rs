@@ -117,7 +117,7 @@ pub(crate) fn recover(
 
 /// The first segment of a new log.
 fn begin(disk: &dyn Disk, options: &WalOptions) -> Result<(Segment, End), WalError> {
-    let file = segment::prepare(disk, options.segment_bytes)?;
+    let file = segment::prepare(disk, options.segment_bytes, false)?;
     let header = SegmentHeader {
         capacity: options.segment_bytes,
         first: 1,

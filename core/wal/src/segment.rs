@@ -23,8 +23,6 @@ const SUFFIX: &str = ".wal";
 const FIELDS: usize = 32;
 /// How much is zero-filled with one write.
 const ZEROS: usize = 1 << 20;
-/// How much is zero-filled between two syncs: little enough not to hold up the syncs of the active segment.
-const SYNC_EVERY: u64 = 8 << 20;
 
 /// The file name of the segment that begins with this record.
 pub(crate) fn name(first: u64) -> String {
@@ -148,9 +146,15 @@ impl Segment {
 }
 
 /// Creates a file for a segment to come: space taken, filled with zeros, durable. What fails leaves no file.
-pub(crate) fn prepare(disk: &dyn Disk, bytes: u32) -> Result<Arc<dyn DiskFile>, WalError> {
+///
+/// `beside_appends`: their syncs wait for whatever is being synced here, so that is little at a time.
+pub(crate) fn prepare(
+    disk: &dyn Disk,
+    bytes: u32,
+    beside_appends: bool,
+) -> Result<Arc<dyn DiskFile>, WalError> {
     discard_spare(disk)?;
-    let result = fill(disk, bytes.into());
+    let result = fill(disk, bytes.into(), beside_appends);
     if result.is_err() {
         // The space it took may be what is missing. The first error is the one to tell.
         let _ = disk.remove(SPARE);
@@ -181,7 +185,7 @@ pub(crate) fn discard_spare(disk: &dyn Disk) -> Result<(), WalError> {
     }
 }
 
-fn fill(disk: &dyn Disk, bytes: u64) -> io::Result<Arc<dyn DiskFile>> {
+fn fill(disk: &dyn Disk, bytes: u64, beside_appends: bool) -> io::Result<Arc<dyn DiskFile>> {
     let file = disk.create(SPARE)?;
     file.allocate(bytes)?;
     let zeros = vec![0; ZEROS.min(bytes as usize)];
@@ -190,7 +194,7 @@ fn fill(disk: &dyn Disk, bytes: u64) -> io::Result<Arc<dyn DiskFile>> {
         let count = (bytes - offset).min(zeros.len() as u64);
         file.write_at(offset, &zeros[..count as usize])?;
         offset += count;
-        if offset % SYNC_EVERY == 0 && offset < bytes {
+        if beside_appends && offset < bytes {
             file.sync_data()?;
         }
     }
