@@ -11,8 +11,8 @@ use parking_lot::Mutex;
 use quorate_proto::v1::peer_server::{Peer, PeerServer};
 use quorate_proto::v1::{
     Envelope, IdentifyRequest, IdentifyResponse, PeerAnswer, PeerAnswers, PeerRequest,
-    PeerRequests, Refusal, RefusalReason, SnapshotAnswer, SnapshotMessage, peer_answer,
-    peer_request, snapshot_message,
+    PeerRequests, Refusal, RefusalReason, RegistryDetour, SnapshotAnswer, SnapshotMessage,
+    peer_answer, peer_request, snapshot_message,
 };
 use quorate_registry::Registry;
 use quorate_store::StoreFault;
@@ -27,6 +27,8 @@ use crate::peers::{LARGEST_MESSAGE, Outbox, Party, Refused, split};
 const IN_FLIGHT: usize = 4096;
 /// How long the next piece of a snapshot may take.
 const PIECE_WITHIN: Duration = Duration::from_secs(30);
+/// How long a member may take to answer what is passed on to it.
+const PASSED_ON_WITHIN: Duration = Duration::from_secs(2);
 /// Strangers whose refusal is remembered as told.
 const STRANGERS: usize = 64;
 
@@ -270,6 +272,7 @@ impl PeerDoor {
             Some(Body::Registry(request)) => {
                 peer_answer::Body::Registry(self.registry.answer(from, request))
             }
+            Some(Body::Detour(detour)) => self.pass_on(detour).await,
             Some(body) => node.answer(from, body).await,
             None => peer_answer::Body::Refused(Refusal {
                 reason: RefusalReason::Invalid.into(),
@@ -279,6 +282,27 @@ impl PeerDoor {
         PeerAnswer {
             number: request.number,
             body: Some(body),
+        }
+    }
+
+    /// Answers if it is for this member, or else asks the one it is for.
+    async fn pass_on(&self, detour: RegistryDetour) -> peer_answer::Body {
+        if detour.to == self.party.member_id {
+            return peer_answer::Body::Registry(
+                self.registry
+                    .answer(detour.from, detour.request.unwrap_or_default()),
+            );
+        }
+        let call = self
+            .member
+            .peers()
+            .call(detour.to, peer_request::Body::Detour(detour));
+        match tokio::time::timeout(PASSED_ON_WITHIN, call).await {
+            Ok(Ok(answer @ peer_answer::Body::Registry(_))) => answer,
+            _ => peer_answer::Body::Refused(Refusal {
+                reason: RefusalReason::Timeout.into(),
+                message: "it does not answer this member either".to_owned(),
+            }),
         }
     }
 

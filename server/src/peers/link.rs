@@ -117,6 +117,7 @@ fn request_bytes(request: &PeerRequest) -> usize {
         PeerRequest::Append(append) => append.encoded_len(),
         PeerRequest::Forward(forward) => forward.batch.len(),
         PeerRequest::Registry(registry) => registry.encoded_len(),
+        PeerRequest::Detour(detour) => detour.encoded_len(),
         PeerRequest::LeaseRenew(renew) => renew.encoded_len(),
         _ => 64,
     }

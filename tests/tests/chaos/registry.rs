@@ -98,11 +98,13 @@ async fn run(cluster: &mut Cluster, hosts: &mut Option<Hosts>, seed: u64) -> Res
     let mut random = fastrand::Rng::with_seed(seed);
     let [voter, data, session] = [VOTERS, DATA, SESSIONS].map(|kind| random.usize(kind));
     if let Some(hosts) = hosts {
-        for other in DATA {
+        for other in DATA.filter(|other| *other != data) {
             hosts.disturb(session, other, 1.0, Duration::ZERO)?;
             hosts.disturb(other, session, 1.0, Duration::ZERO)?;
         }
-        goes_on("a session node is cut off from all data nodes").await?;
+        goes_on("a session node reaches only one data node").await?;
+        hosts.disturb_all(session, 1.0, Duration::ZERO)?;
+        goes_on("a session node is cut off from all").await?;
         hosts.heal()?;
         hosts.disturb_all(data, 1.0, Duration::ZERO)?;
         goes_on("a data node is cut off from all").await?;

@@ -72,7 +72,8 @@ impl Node {
                 PeerRequest::LeaseRenew(_)
                 | PeerRequest::LeaseTimeLeft(_)
                 | PeerRequest::Hash(_)
-                | PeerRequest::Registry(_) => {
+                | PeerRequest::Registry(_)
+                | PeerRequest::Detour(_) => {
                     Err(refusal(RefusalReason::Invalid, "it is not for consensus"))
                 }
             }
