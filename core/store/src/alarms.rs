@@ -72,7 +72,7 @@ impl FromIterator<AlarmMember> for Alarms {
     }
 }
 
-impl Writing<'_, '_> {
+impl Writing<'_> {
     /// Turns an alarm on or off, and answers with it if that changed something.
     pub(crate) fn alarm(&mut self, request: &AlarmRequest) -> AlarmResponse {
         let changed = self.standing.alarms.change(request);

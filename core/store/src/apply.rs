@@ -29,7 +29,7 @@ pub struct CommandWithTime {
     pub proposed_at_ms: u64,
 }
 
-/// Committed commands to apply in one transaction of the disk; may be empty to move the mark.
+/// Committed commands to apply together; may be empty to move the mark.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct ApplyBatch {
     /// In log order.
@@ -64,7 +64,7 @@ pub enum Reply {
 /// What became of one command.
 pub type Outcome = Result<Reply, EtcdError>;
 
-impl Writing<'_, '_> {
+impl Writing<'_> {
     /// Applies one command: all of it, or, if it is refused, nothing.
     pub(crate) fn apply(&mut self, command: CommandWithTime) -> Result<Outcome, StoreFault> {
         let time = &mut self.standing.proposed_at_ms;
@@ -105,7 +105,7 @@ impl Writing<'_, '_> {
             }
             Op::LeaseRevoke(request) => Reply::LeaseRevoke(self.revoke_lease(request.id)?),
             Op::LeaseCheckpoint(request) => {
-                self.checkpoint_leases(&request)?;
+                self.checkpoint_leases(&request);
                 Reply::LeaseCheckpoint
             }
             Op::Alarm(request) => Reply::Alarm(self.alarm(&request)),

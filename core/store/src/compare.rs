@@ -7,13 +7,12 @@ use std::cmp::Ordering;
 use quorate_proto::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};
 use quorate_proto::etcdserverpb::request_op::Request;
 use quorate_proto::etcdserverpb::{Compare, RequestOp, TxnRequest};
-use redb::ReadableTable;
 
 use crate::error::{Stop, StoreFault};
 use crate::index::Head;
 use crate::key_range::KeyRange;
 use crate::record::Record;
-use crate::revision::{Revision, RowKey};
+use crate::revision::Revision;
 use crate::view::{Reader, read_row};
 
 /// The operations of the branch that runs.
@@ -25,10 +24,7 @@ pub(crate) fn branch(request: &TxnRequest, succeeded: bool) -> &[RequestOp] {
     }
 }
 
-impl<T> Reader<'_, T>
-where
-    T: ReadableTable<&'static RowKey, &'static [u8]>,
-{
+impl Reader<'_> {
     /// Decides every transaction that will run, outer before inner, in the order they run.
     pub(crate) fn decide(&self, request: &TxnRequest, path: &mut Vec<bool>) -> Result<(), Stop> {
         let mut succeeded = true;
@@ -86,7 +82,7 @@ where
             (Ok(CompareTarget::Lease), Some(head)) => {
                 Ok(holds(compare, head.lease.cmp(&number(compare))))
             }
-            _ => read_row(self.rows, revision, |record| {
+            _ => read_row(self.layers, revision, |record| {
                 compare_record(compare, record)
             }),
         }

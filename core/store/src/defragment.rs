@@ -9,14 +9,13 @@ use std::ops::Bound;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use redb::ReadableTable;
-
 use crate::apply::AppliedMark;
 use crate::draft::Draft;
-use crate::error::{StoreFault, disk};
-use crate::revision::RowKey;
+use crate::error::StoreFault;
+use crate::memtable::Layers;
+use crate::revision::{Revision, RowKey};
 use crate::snapshot::CompactionHold;
-use crate::store::{Rows, Store};
+use crate::store::Store;
 use crate::view::View;
 
 /// How much is copied at a time, in bytes; so much can be left for the end, when writes wait for it.
@@ -27,7 +26,7 @@ pub struct Defragmentation {
     store: Store,
     draft: Draft,
     /// The last row copied.
-    last: Option<RowKey>,
+    last: Option<Revision>,
     /// Bytes of rows copied.
     copied: u64,
     /// Whether the bulk of it is durable.
@@ -78,30 +77,21 @@ impl Store {
         if shared.state.read().taken_over != new.state {
             return Ok(None);
         }
-        // All that is committed: nothing is under way.
+        // All that is applied: nothing is under way.
         let view = shared.view();
-        while new.copy(&view.rows)? {}
-        let leases = view.leases()?;
-        let leases = leases.iter().map_err(disk("reading the leases"))?;
-        new.draft.add_leases(leases.map(|lease| {
-            let (id, times) = lease.map_err(disk("reading the leases"))?;
-            Ok((id.value(), times.value()))
-        }))?;
+        while new.copy(&view)? {}
+        new.draft.add_leases(view.leases()?)?;
         let received = shared.received.load(Ordering::Acquire);
         new.draft.finish(&writer.standing, received)?;
         // From here on nobody knows which file a crash would leave.
-        let change = || {
-            let db = Arc::new(new.draft.take_into_use()?);
-            let view = View::open(&db, &writer.standing)?;
-            Ok((db, view))
-        };
-        let (db, new_view) = change().inspect_err(|fault| shared.fail(fault))?;
+        let file = new.draft.take_into_use();
+        let layers = file.and_then(|file| Layers::open(&Arc::new(file), &writer.standing));
+        let layers = layers.inspect_err(|fault| shared.fail(fault))?;
         // Whoever still reads it may go on.
-        writer.db.abandon();
-        writer.db = db;
+        writer.layers.file.abandon();
+        writer.layers = layers;
         writer.durable = writer.standing.mark.clone();
-        let old = std::mem::replace(&mut shared.state.write().view, new_view);
-        drop((old, view));
+        writer.publish(shared);
         Ok(Some(writer.durable.clone()))
     }
 }
@@ -114,7 +104,7 @@ impl Defragmentation {
     /// The disk failed; the store goes on.
     pub fn step(&mut self) -> Result<bool, StoreFault> {
         let view = self.store.shared.view();
-        if self.copy(&view.rows)? {
+        if self.copy(&view)? {
             return Ok(true);
         }
         // What is written while this takes its time is copied then.
@@ -134,19 +124,16 @@ impl Defragmentation {
     }
 
     /// Copies a piece; whether there is more.
-    fn copy(&mut self, rows: &Rows) -> Result<bool, StoreFault> {
+    fn copy(&mut self, view: &View) -> Result<bool, StoreFault> {
         let start = self.last.map_or(Bound::Unbounded, Bound::Excluded);
-        let range = (start.as_ref(), Bound::Unbounded);
-        let found = rows
-            .range::<&RowKey>(range)
-            .map_err(disk("reading the rows"))?;
+        let found = view.layers.scan(start, view.standing.revision)?;
         let (bytes, last) = self.draft.append(|push| {
             let (mut bytes, mut last) = (0, None);
             for row in found {
-                let (key, row) = row.map_err(disk("reading the rows"))?;
-                push(key.value(), row.value())?;
-                bytes += key.value().len() + row.value().len();
-                last = Some(*key.value());
+                let (revision, row) = row?;
+                push(&revision.row_key(), &row)?;
+                bytes += size_of::<RowKey>() + row.len();
+                last = Some(revision);
                 if bytes >= PIECE {
                     break;
                 }

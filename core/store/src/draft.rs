@@ -1,7 +1,6 @@
 //! A store's file under construction, beside the one in use: written from front to back, so that it is dense, and
 //! given the store's name when all of it is durable. A crash leaves the old file or the new one.
 
-use std::ops::Bound;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -11,8 +10,8 @@ use redb::{Durability, WriteTransaction};
 use crate::catalog::Catalog;
 use crate::error::{StoreFault, disk, io_fault};
 use crate::file::{OpenFile, Unfinished};
-use crate::revision::RowKey;
-use crate::tables::{self, FILE, LEASES, META, ROWS, Standing};
+use crate::memtable::LeaseTimes;
+use crate::tables::{self, FILE, LEASES, META, PushRow, Standing};
 
 /// How the names of such files begin.
 const PREFIX: &str = "unfinished-";
@@ -27,9 +26,6 @@ pub(crate) struct Draft {
     db: Option<OpenFile>,
     file: Option<Unfinished>,
 }
-
-/// Takes rows, in the order of their revisions.
-pub(crate) type PushRow<'a> = dyn FnMut(&RowKey, &[u8]) -> Result<(), StoreFault> + 'a;
 
 /// Removes what a crash left of such files.
 pub(crate) fn remove_unfinished(directory: &dyn Disk) -> Result<(), StoreFault> {
@@ -83,15 +79,7 @@ impl Draft {
         write: impl FnOnce(&mut PushRow<'_>) -> Result<R, E>,
     ) -> Result<R, E> {
         let txn = self.begin(Durability::None)?;
-        let written = {
-            let action = "writing the rows";
-            let mut rows = txn.open_table(ROWS).map_err(disk(action))?;
-            let end = Bound::<&RowKey>::Unbounded;
-            let mut end = rows.upper_bound_mut(end).map_err(disk(action))?;
-            let written = write(&mut |key, row| end.insert_before(key, row).map_err(disk(action)))?;
-            end.close().map_err(disk(action))?;
-            written
-        };
+        let written = tables::append_rows(&txn, write)?;
         txn.commit().map_err(disk("writing the rows"))?;
         Ok(written)
     }
@@ -99,13 +87,12 @@ impl Draft {
     /// Adds leases: id, TTL, and seconds left or 0.
     pub(crate) fn add_leases(
         &self,
-        leases: impl IntoIterator<Item = Result<(i64, (i64, i64)), StoreFault>>,
+        leases: impl IntoIterator<Item = (i64, LeaseTimes)>,
     ) -> Result<(), StoreFault> {
         let txn = self.begin(Durability::None)?;
         {
             let mut table = txn.open_table(LEASES).map_err(disk("opening the leases"))?;
-            for lease in leases {
-                let (id, times) = lease?;
+            for (id, times) in leases {
                 table
                     .insert(id, times)
                     .map_err(disk("writing the leases"))?;

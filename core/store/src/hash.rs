@@ -1,13 +1,13 @@
 //! A hash of the history, to compare replicas.
 
-use redb::ReadableTable;
-use std::cell::Cell;
+use std::ops::Bound;
+
 use xxhash_rust::xxh3::Xxh3;
 
-use crate::error::{EtcdError, Stop, StoreFault, disk};
+use crate::error::{EtcdError, Stop};
 use crate::record::Record;
 use crate::revision::{Revision, RowKey};
-use crate::store::{Rows, Shared};
+use crate::store::Shared;
 use crate::view::{Reader, View};
 
 /// The hash of a store's history.
@@ -36,11 +36,7 @@ pub(crate) fn fold(hash: u64) -> u32 {
 
 /// Hashes what a reader sees, up to `revision`; [`EtcdError::Compacted`] if a compaction
 /// overtakes it. Whether compaction has deleted its rows yet makes no difference.
-pub(crate) fn hash_kv(
-    shared: &Shared,
-    reader: &Reader<'_, Rows>,
-    revision: i64,
-) -> Result<HashKv, Stop> {
+pub(crate) fn hash_kv(shared: &Shared, reader: &Reader<'_>, revision: i64) -> Result<HashKv, Stop> {
     let mut hasher = Xxh3::new();
     hash_history(&mut hasher, shared, reader, revision)?;
     Ok(HashKv {
@@ -50,54 +46,38 @@ pub(crate) fn hash_kv(
     })
 }
 
-/// Hashes all that replicas have in common: revisions, history, leases and documents of one commit.
+/// Hashes all that replicas have in common: revisions, history, leases and documents of one view.
 pub(crate) fn hash_state(shared: &Shared, view: &View) -> Result<u64, Stop> {
-    let reader = Reader {
-        state: &shared.state,
-        rows: &view.rows,
-        revision: view.revision,
-        compacted: view.compacted,
-        room: Cell::new(usize::MAX),
-    };
+    let reader = view.reader(&shared.state);
     let mut hasher = Xxh3::new();
-    hasher.update(&view.revision.to_le_bytes());
-    hasher.update(&view.compacted.to_le_bytes());
-    let leases = view.leases()?;
-    for row in leases.iter().map_err(disk("reading the leases"))? {
-        let (id, row) = row.map_err(disk("reading the leases"))?;
-        let (ttl, remaining) = row.value();
-        for number in [id.value(), ttl, remaining] {
+    hasher.update(&view.standing.revision.to_le_bytes());
+    hasher.update(&view.standing.compacted.to_le_bytes());
+    for (id, (ttl, remaining)) in view.leases()? {
+        for number in [id, ttl, remaining] {
             hasher.update(&number.to_le_bytes());
         }
     }
-    if !view.alarms.is_empty() {
-        hasher.update(&view.alarms.encode());
+    if !view.standing.alarms.is_empty() {
+        hasher.update(&view.standing.alarms.encode());
     }
-    for (name, content) in view.standing()?.catalog.portable().under("") {
+    for (name, content) in view.standing.catalog.portable().under("") {
         hasher.update(name.as_bytes());
         hasher.update(content);
     }
-    hash_history(&mut hasher, shared, &reader, view.revision)?;
+    hash_history(&mut hasher, shared, &reader, view.standing.revision)?;
     Ok(hasher.digest())
 }
 
 fn hash_history(
     hasher: &mut Xxh3,
     shared: &Shared,
-    reader: &Reader<'_, Rows>,
+    reader: &Reader<'_>,
     revision: i64,
 ) -> Result<(), Stop> {
-    let end = Revision::new(revision, u32::MAX).row_key();
-    let rows = reader
-        .rows
-        .range::<&RowKey>(&Revision::new(0, 0).row_key()..=&end)
-        .map_err(disk("reading the rows"))?;
-    for row in rows {
-        let (key, value) = row.map_err(disk("reading the rows"))?;
-        let at = Revision::from_row_key(key.value())
-            .ok_or_else(|| StoreFault::damaged("a row has an impossible revision"))?;
-        if at.main > reader.compacted || keeps(shared, reader.compacted, at, value.value())? {
-            add_row(hasher, key.value(), value.value());
+    for row in reader.layers.scan(Bound::Unbounded, revision)? {
+        let (at, row) = row?;
+        if at.main > reader.compacted || keeps(shared, reader.compacted, at, &row)? {
+            add_row(hasher, &at.row_key(), &row);
         }
     }
     Ok(())
@@ -114,7 +94,7 @@ pub(crate) fn add_row(hasher: &mut Xxh3, key: &RowKey, row: &[u8]) {
 fn keeps(shared: &Shared, compacted: i64, at: Revision, row: &[u8]) -> Result<bool, Stop> {
     let record = Record::decode(row)?;
     let state = shared.state.read();
-    if state.view.compacted != compacted {
+    if state.view.standing.compacted != compacted {
         return Err(EtcdError::Compacted.into());
     }
     Ok(state.index.keeps(record.key(), at, compacted))

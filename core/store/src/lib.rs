@@ -4,16 +4,16 @@
 //! state on every node, however it is cut into batches, and [`Store::hash_kv`] proves it. Below
 //! lies redb; semantics and error texts are etcd v3's.
 //!
-//! A write: [`Store::apply`] opens one transaction of the disk per batch (`writer`), runs the
-//! commands in it (`apply`, `txn`, `writing`), commits without sync, then publishes a new `view`
-//! to readers and hands the changes to the watch hub (`watch`). [`Store::checkpoint`] syncs; after
-//! a crash the log is applied again from there.
+//! A write: [`Store::apply`] runs a batch's commands (`writer`, `apply`, `txn`, `writing`), which add
+//! rows to the `memtable`, then publishes a new `view` to readers and hands the changes to the watch
+//! hub (`watch`). A full memtable is committed without sync. [`Store::checkpoint`] syncs; after a
+//! crash the log is applied again from there.
 //!
 //! The whole state can be put away in a file, to make a new store of it, and sent to another
 //! member, to be taken over there in place of its own; both while writes go on ([`snapshot`]).
 //!
 //! A read: it takes the newest `view`, the `index` in memory says which revisions it wants as of
-//! the view's, and it reads their rows (`record`). It locks nothing meanwhile.
+//! the view's, and it reads their rows (`record`). It holds no lock meanwhile.
 
 mod alarms;
 mod apply;
@@ -31,8 +31,10 @@ mod key_range;
 mod lease_clock;
 mod lease_table;
 mod leases;
+mod memtable;
 mod range;
 mod record;
+mod recovery;
 mod revision;
 pub mod snapshot;
 mod store;

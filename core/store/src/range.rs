@@ -3,12 +3,10 @@
 use quorate_proto::etcdserverpb::range_request::{SortOrder, SortTarget};
 use quorate_proto::etcdserverpb::{RangeRequest, RangeResponse, ResponseHeader};
 use quorate_proto::mvccpb::KeyValue;
-use redb::ReadableTable;
 
 use crate::error::{EtcdError, Stop, StoreFault};
 use crate::index::Seen;
 use crate::key_range::KeyRange;
-use crate::revision::RowKey;
 use crate::view::{Reader, read_row};
 
 /// A response's header as the store fills it.
@@ -19,10 +17,7 @@ pub(crate) fn header(revision: i64) -> Option<ResponseHeader> {
     })
 }
 
-impl<T> Reader<'_, T>
-where
-    T: ReadableTable<&'static RowKey, &'static [u8]>,
-{
+impl Reader<'_> {
     /// Answers a Range. The header has the current revision, even of a read in the past.
     pub(crate) fn range(&self, request: &RangeRequest) -> Result<RangeResponse, Stop> {
         let at = self.at(request.revision)?;
@@ -75,7 +70,7 @@ where
         let values = !request.keys_only || order.target == SortTarget::Value;
         let mut kvs = Vec::with_capacity(found.len());
         for Seen { revision, .. } in found {
-            let kv = read_row(self.rows, revision, |record| {
+            let kv = read_row(self.layers, revision, |record| {
                 let record = if values {
                     record
                 } else {

@@ -1,6 +1,5 @@
 //! The store's public face: opening, applying, reading.
 
-use std::cell::Cell;
 use std::path::Path;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -12,23 +11,22 @@ use quorate_proto::etcdserverpb::{
     AlarmMember, RangeRequest, RangeResponse, TxnRequest, TxnResponse,
 };
 use quorate_proto::log::Command;
-use redb::{Database, ReadableDatabase, ReadableTable};
 use tokio::sync::watch;
 
 use crate::apply::{AppliedMark, ApplyBatch, Outcome};
 use crate::catalog::Catalog;
 use crate::clock::{Clock, MonotonicClock};
 use crate::draft::{self, Draft};
-use crate::error::{EtcdError, Stop, StoreFault, disk, io_fault};
+use crate::error::{EtcdError, Stop, StoreFault, io_fault};
 use crate::hash::{HashKv, fold, hash_kv, hash_state};
-use crate::index::{Head, Index};
 use crate::lease_clock::LeaseClock;
 use crate::lease_table::LeaseTable;
 use crate::leases::Leases;
-use crate::record::Record;
-use crate::revision::{Revision, RowKey};
+use crate::memtable::Layers;
+use crate::recovery::{load_index, load_leases};
+use crate::revision::RowKey;
 use crate::snapshot::{Receiver, SnapshotSource};
-use crate::tables::{self, FILE, LEASES, ROWS, Standing};
+use crate::tables::{self, FILE, Standing};
 use crate::validate;
 use crate::view::{Reader, State, View};
 use crate::watch::Hub;
@@ -42,6 +40,8 @@ const READ_ATTEMPTS: usize = 8;
 pub struct StoreOptions {
     /// Memory for pages of the database, in bytes.
     pub cache_bytes: usize,
+    /// How much is applied before it is written to the database, in bytes. Writes wait while it is.
+    pub memtable_bytes: usize,
     /// Operations a transaction may have; nested ones share their parent's.
     pub max_txn_ops: usize,
     /// Most bytes of keys and values one read may answer. Not so of the ranges in a transaction
@@ -61,6 +61,7 @@ impl Default for StoreOptions {
     fn default() -> Self {
         Self {
             cache_bytes: 64 << 20,
+            memtable_bytes: 512 << 10,
             max_txn_ops: 128,
             most_answer_bytes: 256 << 20,
             minimum_lease_ttl: 2,
@@ -77,7 +78,7 @@ impl Default for StoreOptions {
 /// may block on the disk. All else may be called from anywhere, and waits for no disk but for
 /// pages that are not in the cache.
 ///
-/// Dropping the last clone, watch streams included, writes what was applied to the disk, and so
+/// Dropping the last clone, watch streams included, syncs what the database has, and so
 /// blocks: sync the log before, so that it is never behind the state, and drop it on a thread
 /// that may block.
 #[derive(Clone)]
@@ -169,8 +170,8 @@ impl Store {
         let received = tables::received(&db)?;
         let (index, stored_bytes) = load_index(&db, standing.revision)?;
         let leases = load_leases(&db, &index)?;
-        let db = Arc::new(db);
-        let view = View::open(&db, &standing)?;
+        let layers = Layers::open(&Arc::new(db), &standing)?;
+        let view = View::of(&layers, &standing);
         Ok(Self {
             shared: Arc::new(Shared {
                 directory,
@@ -187,7 +188,7 @@ impl Store {
                 catalog: watch::Sender::new(standing.catalog.clone()),
                 hub: Hub::new(standing.revision),
                 received: AtomicU64::new(received),
-                writer: Mutex::new(Writer::new(db, standing)),
+                writer: Mutex::new(Writer::new(layers, standing)),
                 fault: OnceLock::new(),
                 options,
             }),
@@ -208,7 +209,7 @@ impl Store {
         Ok(standing.mark)
     }
 
-    /// Applies committed commands in one transaction of the disk, without sync; answers in order.
+    /// Applies committed commands, without sync; answers in order.
     /// When it returns, readers and watchers can see all of it.
     ///
     /// # Errors
@@ -225,7 +226,8 @@ impl Store {
     /// # Errors
     /// As [`Self::apply`].
     pub fn checkpoint(&self) -> Result<AppliedMark, StoreFault> {
-        self.shared.written(Writer::checkpoint)
+        self.shared
+            .written(|writer| writer.checkpoint(&self.shared))
     }
 
     /// Deletes about a thousand rows that the last compaction made superfluous, unless it is
@@ -284,7 +286,7 @@ impl Store {
     /// The last entry applied.
     #[must_use]
     pub fn applied(&self) -> AppliedMark {
-        self.shared.state.read().view.mark.clone()
+        self.shared.state.read().view.standing.mark.clone()
     }
 
     /// The last entry that survives a crash; waits while a batch is applied.
@@ -316,10 +318,7 @@ impl Store {
     pub fn begin_log(&self, mark: AppliedMark) -> Result<(), StoreFault> {
         let shared = &self.shared;
         let index = mark.index;
-        shared.written(|writer| {
-            writer.begin_log(mark)?;
-            writer.publish(shared)
-        })?;
+        shared.written(|writer| writer.begin_log(shared, mark))?;
         shared.received.store(index, Ordering::Release);
         Ok(())
     }
@@ -365,20 +364,15 @@ impl Store {
     fn read<R>(
         &self,
         only_once: bool,
-        read: impl Fn(&Reader<'_, Rows>) -> Result<R, Stop>,
+        read: impl Fn(&Reader<'_>) -> Result<R, Stop>,
     ) -> Result<R, EtcdError> {
         let attempts = if only_once { 1 } else { READ_ATTEMPTS };
         let mut result = Err(EtcdError::Compacted);
         for _ in 0..attempts {
             let view = self.shared.view();
-            result = read(&Reader {
-                state: &self.shared.state,
-                rows: &view.rows,
-                revision: view.revision,
-                compacted: view.compacted,
-                room: Cell::new(self.shared.options.most_answer_bytes),
-            })
-            .map_err(|stop| self.shared.refuse(stop));
+            let reader = view.reader(&self.shared.state);
+            reader.room.set(self.shared.options.most_answer_bytes);
+            result = read(&reader).map_err(|stop| self.shared.refuse(stop));
             if !matches!(result, Err(EtcdError::Compacted)) {
                 break;
             }
@@ -389,7 +383,7 @@ impl Store {
     /// The newest revision that can be read.
     #[must_use]
     pub fn revision(&self) -> i64 {
-        self.shared.state.read().view.revision
+        self.shared.state.read().view.standing.revision
     }
 
     /// How many keys a range over all of them looks at: also those deleted since the last
@@ -402,7 +396,7 @@ impl Store {
     /// The oldest revision that can be read; 0 if nothing was compacted yet.
     #[must_use]
     pub fn compacted_revision(&self) -> i64 {
-        self.shared.state.read().view.compacted
+        self.shared.state.read().view.standing.compacted
     }
 
     /// The catalog as it is applied here, now and from now on. Clone it rather than borrow it for long: the writer waits.
@@ -414,13 +408,13 @@ impl Store {
     /// The alarms that are on, by member and kind.
     #[must_use]
     pub fn alarms(&self) -> Vec<AlarmMember> {
-        self.shared.state.read().view.alarms.list()
+        self.shared.state.read().view.standing.alarms.list()
     }
 
     /// The size of the database's file.
     #[must_use]
     pub fn size_bytes(&self) -> u64 {
-        self.shared.view().file.size()
+        self.shared.view().layers.file.size()
     }
 
     /// What the history takes of the file, about; compaction makes it less.
@@ -487,8 +481,6 @@ impl Holds {
     }
 }
 
-pub(crate) type Rows = redb::ReadOnlyTable<&'static RowKey, &'static [u8]>;
-
 /// The size of the database's pages.
 const PAGE: usize = 4096;
 
@@ -502,62 +494,6 @@ pub(crate) fn stored_size(row: &[u8]) -> u64 {
         bytes.next_power_of_two()
     };
     taken as u64
-}
-
-/// Rebuilds the index from the rows, and sums up their sizes.
-pub(crate) fn load_index(db: &Database, newest: i64) -> Result<(Index, u64), StoreFault> {
-    let action = "reading the rows";
-    let rows = db
-        .begin_read()
-        .map_err(disk(action))?
-        .open_table(ROWS)
-        .map_err(disk(action))?;
-    let mut index = Index::default();
-    let mut stored_bytes = 0;
-    for row in rows.iter().map_err(disk(action))? {
-        let (key, row) = row.map_err(disk(action))?;
-        let revision = Revision::from_row_key(key.value())
-            .filter(|revision| revision.main <= newest)
-            .ok_or_else(|| StoreFault::damaged("a row has an impossible revision"))?;
-        stored_bytes += stored_size(row.value());
-        let record = Record::decode(row.value())?;
-        let head = match record {
-            Record::Put {
-                create_revision,
-                version,
-                lease,
-                ..
-            } => Some(Head {
-                revision,
-                create_revision,
-                version,
-                lease,
-            }),
-            Record::Tombstone { .. } => None,
-        };
-        index.load(record.key(), revision, head);
-    }
-    Ok((index, stored_bytes))
-}
-
-/// Reads the leases, and attaches their keys again.
-pub(crate) fn load_leases(db: &Database, index: &Index) -> Result<LeaseTable, StoreFault> {
-    let action = "reading the leases";
-    let rows = db
-        .begin_read()
-        .map_err(disk(action))?
-        .open_table(LEASES)
-        .map_err(disk(action))?;
-    let mut leases = LeaseTable::default();
-    for row in rows.iter().map_err(disk(action))? {
-        let (id, row) = row.map_err(disk(action))?;
-        let (ttl, remaining) = row.value();
-        leases.insert(id.value(), ttl, remaining);
-    }
-    for (key, lease) in index.leased() {
-        leases.reattach(key, 0, lease);
-    }
-    Ok(leases)
 }
 
 #[cfg(test)]

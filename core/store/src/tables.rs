@@ -1,5 +1,7 @@
 //! The tables on the disk, and the one row that says where the state stands.
 
+use std::ops::Bound;
+
 use bytes::{Buf, BufMut};
 use quorate_disk::Disk;
 use redb::{Database, ReadableDatabase, ReadableTable, TableDefinition};
@@ -37,7 +39,7 @@ const RECEIVED: &str = "received";
 /// [`META`]: the [`Alarms`], if there ever was one.
 const ALARMS: &str = "alarms";
 
-/// Where the state stands; written with every batch, in the same transaction as its rows.
+/// Where the state stands; written in the same transaction as its rows.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Standing {
     /// The newest revision; an empty store is at 1.
@@ -133,10 +135,21 @@ impl Standing {
     }
 }
 
-/// Reads where a state stands that a read transaction sees.
-pub(crate) fn standing(read: &redb::ReadTransaction) -> Result<Standing, StoreFault> {
-    let meta = read.open_table(META).map_err(disk("opening the tables"))?;
-    Standing::read(&meta)
+/// Takes rows, in the order of their revisions.
+pub(crate) type PushRow<'a> = dyn FnMut(&RowKey, &[u8]) -> Result<(), StoreFault> + 'a;
+
+/// Adds rows behind those there are, as many as `write` pushes; part of the caller's transaction.
+pub(crate) fn append_rows<R, E: From<StoreFault>>(
+    txn: &redb::WriteTransaction,
+    write: impl FnOnce(&mut PushRow<'_>) -> Result<R, E>,
+) -> Result<R, E> {
+    let action = "writing the rows";
+    let mut rows = txn.open_table(ROWS).map_err(disk(action))?;
+    let end = Bound::<&RowKey>::Unbounded;
+    let mut end = rows.upper_bound_mut(end).map_err(disk(action))?;
+    let written = write(&mut |key, row| end.insert_before(key, row).map_err(disk(action)))?;
+    end.close().map_err(disk(action))?;
+    Ok(written)
 }
 
 /// The last log entry of the snapshot this state began with; 0 if it was never another member's.

@@ -3,12 +3,10 @@
 use quorate_proto::etcdserverpb::request_op::Request;
 use quorate_proto::etcdserverpb::response_op::Response;
 use quorate_proto::etcdserverpb::{RequestOp, ResponseOp, TxnRequest, TxnResponse};
-use redb::ReadableTable;
 
 use crate::compare::branch;
 use crate::error::{EtcdError, Stop, StoreFault};
 use crate::range::header;
-use crate::revision::RowKey;
 use crate::validate;
 use crate::view::Reader;
 use crate::writing::Writing;
@@ -24,7 +22,7 @@ pub fn is_read_only(request: &TxnRequest) -> bool {
         .all(|operation| matches!(operation.request, Some(Request::RequestRange(_))))
 }
 
-impl Writing<'_, '_> {
+impl Writing<'_> {
     /// Runs a transaction. Everything that can be refused is refused before the first write.
     pub(crate) fn txn(&mut self, request: TxnRequest) -> Result<TxnResponse, Stop> {
         let mut path = Vec::new();
@@ -106,10 +104,7 @@ impl Writing<'_, '_> {
     }
 }
 
-impl<T> Reader<'_, T>
-where
-    T: ReadableTable<&'static RowKey, &'static [u8]>,
-{
+impl Reader<'_> {
     /// Answers a transaction that only reads; all of it from the same revision.
     pub(crate) fn read_txn(&self, request: &TxnRequest) -> Result<TxnResponse, Stop> {
         let mut path = Vec::new();

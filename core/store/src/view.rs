@@ -1,78 +1,63 @@
-//! What readers see: the index and one committed snapshot of the rows, exchanged together.
+//! What readers see: the index and one snapshot of the rows, exchanged together.
 
 use std::cell::Cell;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
 use parking_lot::RwLock;
 use quorate_proto::mvccpb::KeyValue;
-use redb::{ReadOnlyTable, ReadTransaction, ReadableDatabase, ReadableTable};
 
-use crate::alarms::Alarms;
-use crate::apply::AppliedMark;
-use crate::error::{EtcdError, StoreFault, disk};
-use crate::file::OpenFile;
+use crate::error::{EtcdError, StoreFault};
 use crate::index::{Found, Head, Index};
 use crate::key_range::KeyRange;
+use crate::memtable::{Layers, LeaseTimes};
 use crate::record::Record;
-use crate::revision::{Revision, RowKey};
-use crate::tables::{self, LEASES, ROWS, Standing};
+use crate::revision::Revision;
+use crate::tables::Standing;
 
 /// How many keys a reader looks at before it lets the writer in again.
 const KEYS_PER_LOCK: usize = 2048;
 /// What a version takes in an answer beside its key and value, about.
 const NUMBERS_BYTES: usize = 32;
 
-/// A committed state. One is kept for all readers, so that a read opens no transaction of its
-/// own; it pins the pages of one commit, until the next is published.
+/// The state after one batch. One is kept for all readers, so that a read opens no transaction of its own.
 pub(crate) struct View {
-    /// The newest revision in it.
-    pub(crate) revision: i64,
-    /// The oldest revision that may be read.
-    pub(crate) compacted: i64,
-    /// The last log entry in it.
-    pub(crate) mark: AppliedMark,
-    pub(crate) alarms: Alarms,
-    pub(crate) rows: ReadOnlyTable<&'static RowKey, &'static [u8]>,
-    /// For the tables that few readers want.
-    commit: ReadTransaction,
-    /// Open for as long as somebody reads from it, also when another took its place.
-    pub(crate) file: Arc<OpenFile>,
+    pub(crate) standing: Standing,
+    /// They may have newer rows by now.
+    pub(crate) layers: Arc<Layers>,
+    lease_changes: usize,
 }
 
 impl View {
-    /// What is committed now, which stands there.
-    pub(crate) fn open(db: &Arc<OpenFile>, standing: &Standing) -> Result<Arc<Self>, StoreFault> {
-        let commit = db
-            .begin_read()
-            .map_err(disk("opening a read transaction"))?;
-        let rows = commit.open_table(ROWS).map_err(disk("opening the rows"))?;
-        Ok(Arc::new(Self {
-            revision: standing.revision,
-            compacted: standing.compacted,
-            mark: standing.mark.clone(),
-            alarms: standing.alarms.clone(),
-            rows,
-            commit,
-            file: Arc::clone(db),
-        }))
+    /// What the layers have now, which stands there.
+    pub(crate) fn of(layers: &Arc<Layers>, standing: &Standing) -> Arc<Self> {
+        Arc::new(Self {
+            standing: standing.clone(),
+            layers: Arc::clone(layers),
+            lease_changes: layers.lease_changes(),
+        })
     }
 
-    /// Where the state stands as of the same commit.
-    pub(crate) fn standing(&self) -> Result<Standing, StoreFault> {
-        tables::standing(&self.commit)
+    /// Reads as of this view, without a limit to the answer.
+    pub(crate) fn reader<'a>(&'a self, state: &'a RwLock<State>) -> Reader<'a> {
+        Reader {
+            state,
+            layers: &self.layers,
+            revision: self.standing.revision,
+            compacted: self.standing.compacted,
+            room: Cell::new(usize::MAX),
+        }
     }
 
-    /// The leases as of the same commit: id → (granted TTL, seconds left or 0).
-    pub(crate) fn leases(&self) -> Result<ReadOnlyTable<i64, (i64, i64)>, StoreFault> {
-        self.commit
-            .open_table(LEASES)
-            .map_err(disk("opening the leases"))
+    /// The leases by id.
+    pub(crate) fn leases(&self) -> Result<BTreeMap<i64, LeaseTimes>, StoreFault> {
+        self.layers.leases(self.lease_changes)
     }
 }
 
 /// The index and the newest view. The writer changes the index ahead of the view; readers ask it
-/// for revisions the view has, and so never see what is not committed.
+/// for revisions the view has, and so never see half of a batch.
 pub(crate) struct State {
     pub(crate) index: Index,
     pub(crate) view: Arc<View>,
@@ -87,42 +72,33 @@ thread_local! {
 }
 
 /// A row that the index names must be there.
-pub(crate) fn read_row<T, R>(
-    rows: &T,
+pub(crate) fn read_row<R>(
+    layers: &Layers,
     revision: Revision,
     read: impl FnOnce(Record<'_>) -> R,
-) -> Result<R, StoreFault>
-where
-    T: ReadableTable<&'static RowKey, &'static [u8]>,
-{
+) -> Result<R, StoreFault> {
     #[cfg(test)]
     ROWS_READ.set(ROWS_READ.get() + 1);
-    let row = rows
-        .get(&revision.row_key())
-        .map_err(disk("reading a row"))?
-        .ok_or_else(|| {
-            StoreFault::damaged(format!(
-                "the row of revision {}.{} is missing",
-                revision.main, revision.sub
-            ))
-        })?;
-    Ok(read(Record::decode(row.value())?))
+    let row = layers.row(revision)?.ok_or_else(|| {
+        StoreFault::damaged(format!(
+            "the row of revision {}.{} is missing",
+            revision.main, revision.sub
+        ))
+    })?;
+    Ok(read(Record::decode(&row)?))
 }
 
 /// Reads as of one revision: for readers the view's, for the writer its own, unpublished one.
-pub(crate) struct Reader<'a, T> {
+pub(crate) struct Reader<'a> {
     pub(crate) state: &'a RwLock<State>,
-    pub(crate) rows: &'a T,
+    pub(crate) layers: &'a Layers,
     pub(crate) revision: i64,
     pub(crate) compacted: i64,
     /// Bytes the answer may still take.
     pub(crate) room: Cell<usize>,
 }
 
-impl<T> Reader<'_, T>
-where
-    T: ReadableTable<&'static RowKey, &'static [u8]>,
-{
+impl Reader<'_> {
     /// The revision to read at; 0 or less asks for the newest.
     pub(crate) fn at(&self, revision: i64) -> Result<i64, EtcdError> {
         if revision <= 0 {
@@ -149,7 +125,7 @@ where
         let mut resume: Option<Bytes> = None;
         loop {
             let state = self.state.read();
-            if state.view.compacted > at {
+            if state.view.standing.compacted > at {
                 return Err(EtcdError::Compacted);
             }
             resume =
@@ -171,7 +147,7 @@ where
         at: i64,
     ) -> Result<Option<(Revision, Option<Head>)>, EtcdError> {
         let state = self.state.read();
-        if state.view.compacted > at {
+        if state.view.standing.compacted > at {
             return Err(EtcdError::Compacted);
         }
         Ok(state.index.live_at(key, at))
@@ -186,6 +162,8 @@ where
     }
 
     pub(crate) fn key_value(&self, revision: Revision) -> Result<KeyValue, StoreFault> {
-        read_row(self.rows, revision, |record| record.to_key_value(revision))
+        read_row(self.layers, revision, |record| {
+            record.to_key_value(revision)
+        })
     }
 }

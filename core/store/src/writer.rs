@@ -1,19 +1,18 @@
-//! The one writer: transactions of the disk, and the publication of what they hold.
+//! The one writer: batches, their publication, and transactions of the disk.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
-use redb::{Database, Durability, WriteTransaction};
+use redb::{Durability, WriteTransaction};
 
 use crate::alarms::Alarms;
 use crate::apply::{AppliedMark, ApplyBatch, Outcome};
 use crate::error::{StoreFault, disk};
-use crate::file::OpenFile;
+use crate::memtable::Layers;
 use crate::store::{Shared, stored_size};
-use crate::tables::{self, LEASES, META, ROWS, Standing};
+use crate::tables::{self, META, ROWS, Standing};
 use crate::view::View;
-use crate::watch::Transaction;
 use crate::writing::{LeaseChange, Writing};
 
 /// Rows one step of compaction deletes at most: what a command behind it may have to wait for.
@@ -23,32 +22,24 @@ const KEYS_PER_STEP: usize = 16 * 1024;
 
 /// What only the writer knows.
 pub(crate) struct Writer {
-    pub(crate) db: Arc<OpenFile>,
+    pub(crate) layers: Arc<Layers>,
     pub(crate) standing: Standing,
     pub(crate) durable: AppliedMark,
     /// Where compaction goes on; `None` is at the start.
     compaction_cursor: Option<Bytes>,
 }
 
-/// A committed batch, to be published.
-struct Written {
-    outcomes: Vec<Outcome>,
-    transactions: Vec<Arc<Transaction>>,
-    lease_changes: Vec<LeaseChange>,
-    written_bytes: u64,
-}
-
 impl Writer {
-    pub(crate) fn new(db: Arc<OpenFile>, standing: Standing) -> Self {
+    pub(crate) fn new(layers: Arc<Layers>, standing: Standing) -> Self {
         Self {
-            db,
+            layers,
             durable: standing.mark.clone(),
             standing,
             compaction_cursor: None,
         }
     }
 
-    /// Applies a batch in one transaction of the disk, and publishes it.
+    /// Applies a batch, and publishes it.
     pub(crate) fn apply(
         &mut self,
         shared: &Shared,
@@ -60,47 +51,15 @@ impl Writer {
                 batch.mark.index, self.standing.mark.index
             )));
         }
-        let txn = begin(&self.db, Durability::None)?;
-        let written = self.write(shared, &txn, batch)?;
-        txn.commit().map_err(disk("committing a batch"))?;
-        shared
-            .stored_bytes
-            .fetch_add(written.written_bytes, Ordering::AcqRel);
-        self.publish(shared)?;
-        {
-            let mut clock = shared.lease_clock.lock();
-            let now = shared.options.clock.now();
-            for change in written.lease_changes {
-                match change {
-                    LeaseChange::Granted { id, ttl } => {
-                        clock.granted(id, crate::leases::seconds(ttl), now);
-                    }
-                    LeaseChange::Revoked { id } => clock.revoked(id),
-                }
-            }
-        }
-        shared
-            .hub
-            .publish(&written.transactions, self.standing.revision);
-        Ok(written.outcomes)
-    }
-
-    fn write(
-        &mut self,
-        shared: &Shared,
-        txn: &WriteTransaction,
-        batch: ApplyBatch,
-    ) -> Result<Written, StoreFault> {
-        let action = "opening the tables";
+        let compacted = self.standing.compacted;
         let mut writing = Writing {
             state: &shared.state,
             leases: &shared.leases,
-            rows: txn.open_table(ROWS).map_err(disk(action))?,
-            lease_rows: txn.open_table(LEASES).map_err(disk(action))?,
+            layers: &self.layers,
             minimum_lease_ttl: shared.options.minimum_lease_ttl,
-            standing: self.standing.clone(),
+            standing: &mut self.standing,
             changes: Vec::new(),
-            transactions: Vec::new(),
+            transactions: Vec::with_capacity(batch.commands.len()),
             lease_changes: Vec::new(),
             written_bytes: 0,
             row: Vec::new(),
@@ -109,72 +68,84 @@ impl Writer {
         for command in batch.commands {
             outcomes.push(writing.apply(command)?);
         }
-        writing.standing.mark = batch.mark;
-        let mut meta = txn.open_table(META).map_err(disk(action))?;
-        writing.standing.write(&mut meta)?;
-        if writing.standing.alarms != self.standing.alarms {
-            writing.standing.write_alarms(&mut meta)?;
-        }
-        if writing.standing.catalog.version() != self.standing.catalog.version() {
-            writing
-                .standing
-                .catalog
-                .write(&self.standing.catalog, &mut meta)?;
-        }
-        if writing.standing.compacted != self.standing.compacted {
+        let Writing {
+            transactions,
+            lease_changes,
+            written_bytes,
+            ..
+        } = writing;
+        self.standing.mark = batch.mark;
+        if self.standing.compacted != compacted {
             self.compaction_cursor = None;
         }
-        self.standing = writing.standing;
-        Ok(Written {
-            outcomes,
-            transactions: writing.transactions,
-            lease_changes: writing.lease_changes,
-            written_bytes: writing.written_bytes,
-        })
+        shared
+            .stored_bytes
+            .fetch_add(written_bytes, Ordering::AcqRel);
+        if self.layers.memtable_bytes() >= shared.options.memtable_bytes {
+            self.commit(Durability::None, |_| Ok(()))?;
+        }
+        self.publish(shared);
+        tell_clock(shared, lease_changes);
+        shared.hub.publish(&transactions, self.standing.revision);
+        Ok(outcomes)
     }
 
-    /// Lets readers see what was committed.
-    pub(crate) fn publish(&self, shared: &Shared) -> Result<(), StoreFault> {
-        let view = View::open(&self.db, &self.standing)?;
+    /// Writes the memtable, and what `also` does, in one transaction of the disk. [Publish](Self::publish) afterwards: the
+    /// old view pins the old pages.
+    fn commit(
+        &mut self,
+        durability: Durability,
+        also: impl FnOnce(&WriteTransaction) -> Result<(), StoreFault>,
+    ) -> Result<(), StoreFault> {
+        let action = "opening a write transaction";
+        let is_durable = matches!(durability, Durability::Immediate);
+        let mut txn = self.layers.file.begin_write().map_err(disk(action))?;
+        txn.set_durability(durability).map_err(disk(action))?;
+        txn.set_quick_repair(is_durable);
+        self.layers.write(&self.standing, &txn)?;
+        also(&txn)?;
+        txn.commit().map_err(disk("committing a transaction"))?;
+        self.layers = Layers::open(&self.layers.file, &self.standing)?;
+        if is_durable {
+            self.durable = self.standing.mark.clone();
+        }
+        Ok(())
+    }
+
+    /// Lets readers see what was applied.
+    pub(crate) fn publish(&self, shared: &Shared) {
+        let view = View::of(&self.layers, &self.standing);
         // The old view is dropped after the lock: freeing it may take redb's own locks.
         let old = std::mem::replace(&mut shared.state.write().view, view);
         drop(old);
         if shared.catalog.borrow().version() != self.standing.catalog.version() {
             shared.catalog.send_replace(self.standing.catalog.clone());
         }
-        Ok(())
     }
 
     /// Makes everything applied so far survive a crash.
-    pub(crate) fn checkpoint(&mut self) -> Result<AppliedMark, StoreFault> {
+    pub(crate) fn checkpoint(&mut self, shared: &Shared) -> Result<AppliedMark, StoreFault> {
         // What earlier transactions wrote without sync becomes durable with this one.
-        let mut txn = begin(&self.db, Durability::Immediate)?;
-        txn.set_quick_repair(true);
-        txn.commit().map_err(disk("writing a checkpoint"))?;
-        self.durable = self.standing.mark.clone();
+        self.commit(Durability::Immediate, |_| Ok(()))?;
+        self.publish(shared);
         Ok(self.durable.clone())
     }
 
     /// Gives the state a place in another log, durably. The alarms were of that log's members.
-    pub(crate) fn begin_log(&mut self, mark: AppliedMark) -> Result<(), StoreFault> {
-        let standing = Standing {
-            mark,
-            alarms: Alarms::default(),
-            catalog: self.standing.catalog.portable(),
-            ..self.standing.clone()
-        };
-        let mut txn = begin(&self.db, Durability::Immediate)?;
-        txn.set_quick_repair(true);
-        {
+    pub(crate) fn begin_log(
+        &mut self,
+        shared: &Shared,
+        mark: AppliedMark,
+    ) -> Result<(), StoreFault> {
+        let index = mark.index;
+        self.standing.mark = mark;
+        self.standing.alarms = Alarms::default();
+        self.standing.catalog = self.standing.catalog.portable();
+        self.commit(Durability::Immediate, |txn| {
             let mut meta = txn.open_table(META).map_err(disk("opening the tables"))?;
-            standing.write(&mut meta)?;
-            standing.write_alarms(&mut meta)?;
-            standing.catalog.write(&self.standing.catalog, &mut meta)?;
-            tables::write_received(&mut meta, standing.mark.index)?;
-        }
-        txn.commit().map_err(disk("beginning a log"))?;
-        self.durable = standing.mark.clone();
-        self.standing = standing;
+            tables::write_received(&mut meta, index)
+        })?;
+        self.publish(shared);
         Ok(())
     }
 
@@ -196,13 +167,11 @@ impl Writer {
                 .superseded(target, cursor, ROWS_PER_STEP, KEYS_PER_STEP);
         let finished = found.resume.is_none();
         if !found.rows.is_empty() || finished {
-            let mut standing = self.standing.clone();
             if finished {
-                standing.compacted_rows = target;
+                self.standing.compacted_rows = target;
             }
-            let txn = begin(&self.db, Durability::None)?;
             let mut freed = 0;
-            {
+            self.commit(Durability::None, |txn| {
                 let mut rows = txn.open_table(ROWS).map_err(disk("opening the rows"))?;
                 for revision in &found.rows {
                     let row = rows
@@ -210,15 +179,11 @@ impl Writer {
                         .map_err(disk("deleting a compacted row"))?;
                     freed += row.map_or(0, |row| stored_size(row.value()));
                 }
-                let mut meta = txn.open_table(META).map_err(disk("opening the tables"))?;
-                standing.write(&mut meta)?;
-            }
-            txn.commit().map_err(disk("committing a compaction"))?;
+                Ok(())
+            })?;
             shared.stored_bytes.fetch_sub(freed, Ordering::AcqRel);
-            self.standing = standing;
             shared.state.write().index.forget(&found.keys);
-            // A new view, so that the old one does not pin the pages just freed.
-            self.publish(shared)?;
+            self.publish(shared);
         }
         self.compaction_cursor = found.resume;
         if finished {
@@ -228,9 +193,16 @@ impl Writer {
     }
 }
 
-fn begin(db: &Database, durability: Durability) -> Result<WriteTransaction, StoreFault> {
-    let action = "opening a write transaction";
-    let mut txn = db.begin_write().map_err(disk(action))?;
-    txn.set_durability(durability).map_err(disk(action))?;
-    Ok(txn)
+fn tell_clock(shared: &Shared, changes: Vec<LeaseChange>) {
+    if changes.is_empty() {
+        return;
+    }
+    let mut clock = shared.lease_clock.lock();
+    let now = shared.options.clock.now();
+    for change in changes {
+        match change {
+            LeaseChange::Granted { id, ttl } => clock.granted(id, crate::leases::seconds(ttl), now),
+            LeaseChange::Revoked { id } => clock.revoked(id),
+        }
+    }
 }

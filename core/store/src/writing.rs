@@ -1,7 +1,7 @@
 //! One write transaction under way: single puts, deletes and leases.
 //!
 //! The index and the lease table are changed as it goes; readers ignore what is newer than their
-//! view. If the transaction can't be committed the store is faulted, and the node ends.
+//! view. If the transaction can't be finished the store is faulted, and the node ends.
 
 use std::cell::Cell;
 use std::sync::Arc;
@@ -15,35 +15,34 @@ use quorate_proto::etcdserverpb::{
 use quorate_proto::log::{LeaseCheckpoint, LeaseGrant};
 use quorate_proto::mvccpb::event::EventType;
 use quorate_proto::mvccpb::{Event, KeyValue};
-use redb::Table;
 
-use crate::error::{EtcdError, Stop, StoreFault, disk};
+use crate::error::{EtcdError, Stop, StoreFault};
 use crate::index::Head;
 use crate::key_range::KeyRange;
 use crate::lease_table::{LeaseTable, MAXIMUM_LEASE_TTL};
+use crate::memtable::Layers;
 use crate::range::header;
 use crate::record::Record;
-use crate::revision::{Revision, RowKey};
+use crate::revision::Revision;
 use crate::store::stored_size;
 use crate::tables::Standing;
 use crate::view::{Reader, State};
 use crate::watch::{Change, Transaction};
 
-/// A lease came or went; the lease clock hears of it once it is committed.
+/// A lease came or went; the lease clock hears of it once it is published.
 pub(crate) enum LeaseChange {
     Granted { id: i64, ttl: i64 },
     Revoked { id: i64 },
 }
 
 /// The transaction of one batch.
-pub(crate) struct Writing<'a, 'txn> {
+pub(crate) struct Writing<'a> {
     pub(crate) state: &'a RwLock<State>,
     pub(crate) leases: &'a RwLock<LeaseTable>,
-    pub(crate) rows: Table<'txn, &'static RowKey, &'static [u8]>,
-    pub(crate) lease_rows: Table<'txn, i64, (i64, i64)>,
+    pub(crate) layers: &'a Layers,
     /// Shortest TTL given out, in seconds.
     pub(crate) minimum_lease_ttl: i64,
-    pub(crate) standing: Standing,
+    pub(crate) standing: &'a mut Standing,
     /// Changes of the command under way.
     pub(crate) changes: Vec<Change>,
     /// Changes of finished commands, one per revision.
@@ -55,7 +54,7 @@ pub(crate) struct Writing<'a, 'txn> {
     pub(crate) row: Vec<u8>,
 }
 
-impl<'txn> Writing<'_, 'txn> {
+impl Writing<'_> {
     /// The revision of the next change, and of those made by the command under way.
     fn next_main(&self) -> i64 {
         self.standing.revision + 1
@@ -75,10 +74,10 @@ impl<'txn> Writing<'_, 'txn> {
     }
 
     /// Reads that see this transaction's own writes.
-    pub(crate) fn reader(&self) -> Reader<'_, Table<'txn, &'static RowKey, &'static [u8]>> {
+    pub(crate) fn reader(&self) -> Reader<'_> {
         Reader {
             state: self.state,
-            rows: &self.rows,
+            layers: self.layers,
             revision: self.revision(),
             compacted: self.standing.compacted,
             room: Cell::new(usize::MAX),
@@ -100,13 +99,10 @@ impl<'txn> Writing<'_, 'txn> {
         self.state.read().index.head(key)
     }
 
-    fn write_row(&mut self, revision: Revision, record: Record<'_>) -> Result<(), StoreFault> {
+    fn write_row(&mut self, revision: Revision, record: Record<'_>) {
         record.encode(&mut self.row);
-        self.rows
-            .insert(&revision.row_key(), &self.row[..])
-            .map_err(disk("writing a row"))?;
+        self.layers.push_row(revision, &self.row);
         self.written_bytes += stored_size(&self.row);
-        Ok(())
     }
 
     fn next_revision(&self) -> Revision {
@@ -164,9 +160,13 @@ impl<'txn> Writing<'_, 'txn> {
                 version: head.version,
                 lease,
             },
-        )?;
+        );
         if old_lease != lease {
             self.leases.write().reattach(&key, old_lease, lease);
+        }
+        // Most commands make one.
+        if self.changes.is_empty() {
+            self.changes.reserve_exact(1);
         }
         self.changes.push(Change {
             event: Event {
@@ -216,7 +216,7 @@ impl<'txn> Writing<'_, 'txn> {
         }
         let deleted = doomed.len();
         for (key, head) in doomed {
-            self.delete(key, head)?;
+            self.delete(key, head);
         }
         Ok(DeleteRangeResponse {
             header: header(self.revision()),
@@ -225,9 +225,9 @@ impl<'txn> Writing<'_, 'txn> {
         })
     }
 
-    fn delete(&mut self, key: Bytes, head: Head) -> Result<(), StoreFault> {
+    fn delete(&mut self, key: Bytes, head: Head) {
         let revision = self.next_revision();
-        self.write_row(revision, Record::Tombstone { key: &key })?;
+        self.write_row(revision, Record::Tombstone { key: &key });
         self.state.write().index.delete(&key, revision);
         if head.lease != 0 {
             self.leases.write().reattach(&key, head.lease, 0);
@@ -244,7 +244,6 @@ impl<'txn> Writing<'_, 'txn> {
             },
             previous: Some(head.revision),
         });
-        Ok(())
     }
 
     pub(crate) fn grant_lease(&mut self, request: &LeaseGrant) -> Result<LeaseGrantResponse, Stop> {
@@ -258,9 +257,7 @@ impl<'txn> Writing<'_, 'txn> {
             return Err(EtcdError::LeaseExists.into());
         }
         let ttl = request.ttl_seconds.max(self.minimum_lease_ttl);
-        self.lease_rows
-            .insert(request.id, (ttl, 0))
-            .map_err(disk("writing a lease"))?;
+        self.layers.push_lease(request.id, Some((ttl, 0)));
         self.leases.write().insert(request.id, ttl, 0);
         self.lease_changes.push(LeaseChange::Granted {
             id: request.id,
@@ -281,13 +278,11 @@ impl<'txn> Writing<'_, 'txn> {
             .write()
             .remove(id)
             .ok_or(EtcdError::LeaseNotFound)?;
-        self.lease_rows
-            .remove(id)
-            .map_err(disk("deleting a lease"))?;
+        self.layers.push_lease(id, None);
         self.lease_changes.push(LeaseChange::Revoked { id });
         for key in lease.keys {
             if let Some(head) = self.head(&key) {
-                self.delete(key, head)?;
+                self.delete(key, head);
             }
         }
         Ok(LeaseRevokeResponse {
@@ -297,10 +292,7 @@ impl<'txn> Writing<'_, 'txn> {
 
     /// Notes how much leases have left, for a later leader. Unknown leases are skipped: they may
     /// have been revoked since the checkpoint was proposed.
-    pub(crate) fn checkpoint_leases(
-        &mut self,
-        request: &LeaseCheckpoint,
-    ) -> Result<(), StoreFault> {
+    pub(crate) fn checkpoint_leases(&mut self, request: &LeaseCheckpoint) {
         for lease in &request.leases {
             let mut leases = self.leases.write();
             let Some(ttl) = leases.get(lease.id).map(|known| known.ttl) else {
@@ -312,11 +304,8 @@ impl<'txn> Writing<'_, 'txn> {
                 left => left.max(1),
             };
             leases.checkpoint(lease.id, remaining);
-            self.lease_rows
-                .insert(lease.id, (ttl, remaining))
-                .map_err(disk("writing a lease"))?;
+            self.layers.push_lease(lease.id, Some((ttl, remaining)));
         }
-        Ok(())
     }
 }
 

@@ -74,8 +74,11 @@ fn what_is_written_meanwhile_is_in_it_and_who_reads_the_old_file_reads_on() {
     let before = hashes(&fixture.store);
     fixture.store.finish_defragmentation(new).unwrap().unwrap();
     assert_eq!(hashes(&fixture.store), before);
-    let rows = old.rows.range::<&RowKey>(..).unwrap();
-    let read = rows.map(|row| row.unwrap().1.value().len()).sum::<usize>();
+    let rows = old
+        .layers
+        .scan(Bound::Unbounded, old.standing.revision)
+        .unwrap();
+    let read = rows.map(|row| row.unwrap().1.len()).sum::<usize>();
     assert!(read > 500_000, "{read}");
     drop(old);
     fixture.finish_compaction();

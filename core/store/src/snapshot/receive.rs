@@ -10,7 +10,9 @@ use crate::draft::Draft;
 use crate::error::StoreFault;
 use crate::index::Index;
 use crate::lease_table::LeaseTable;
-use crate::store::{Store, load_index, load_leases};
+use crate::memtable::Layers;
+use crate::recovery::{load_index, load_leases};
+use crate::store::Store;
 use crate::tables::Standing;
 use crate::view::View;
 use crate::writer::Writer;
@@ -75,16 +77,16 @@ impl Store {
                 stored_bytes,
                 leases,
             } = received;
-            let db = Arc::new(draft.take_into_use()?);
-            let view = View::open(&db, &standing)?;
+            let layers = Layers::open(&Arc::new(draft.take_into_use()?), &standing)?;
+            let view = View::of(&layers, &standing);
             let (revision, mark) = (standing.revision, standing.mark.clone());
             let compacted_rows = standing.compacted_rows;
             shared.received.store(mark.index, Ordering::Release);
             shared.stored_bytes.store(stored_bytes, Ordering::Release);
             shared.catalog.send_replace(standing.catalog.clone());
             // Whoever still reads it may go on.
-            writer.db.abandon();
-            let old_writer = std::mem::replace(writer, Writer::new(db, standing));
+            writer.layers.file.abandon();
+            let old_writer = std::mem::replace(writer, Writer::new(layers, standing));
             let old_state = {
                 let mut state = shared.state.write();
                 *shared.leases.write() = leases;

@@ -1,13 +1,12 @@
 //! Making a snapshot while writes go on.
 //!
-//! Rows never change, so they are read a few at a time, each time from the newest commit, up to the
+//! Rows never change, so they are read a few at a time, each time from the newest view, up to the
 //! revision of the beginning: no page is pinned while somebody takes their time to receive them.
 //! Only compaction deletes rows, and it waits while there is a snapshot. What is taken over from another member may
 //! lack some: that ends the snapshot.
 //!
 //! One for another member is the same, and says besides where in the log the state is.
 
-use std::cell::Cell;
 use std::ops::Bound;
 use std::sync::Arc;
 
@@ -16,17 +15,16 @@ use parking_lot::RwLockReadGuard;
 use prost::Message;
 use quorate_proto::snapshot::part::Part as Kind;
 use quorate_proto::snapshot::{End, Head, Lease, Leases, Part, Place, Row, Rows};
-use redb::ReadableTable;
 use sha2::{Digest, Sha256};
 use xxhash_rust::xxh3::Xxh3;
 
 use super::{BLOCK, FORMAT, MAGIC};
-use crate::error::{EtcdError, Stop, StoreFault, disk};
+use crate::error::{EtcdError, Stop, StoreFault};
 use crate::hash;
 use crate::key_range::KeyRange;
 use crate::revision::{Revision, RowKey};
 use crate::store::Store;
-use crate::view::{Reader, State, View};
+use crate::view::{State, View};
 
 /// About how much is read at a time, in bytes.
 const PIECE: usize = 256 << 10;
@@ -41,7 +39,7 @@ pub struct SnapshotSource {
     /// Which state it is of: as [`State::taken_over`] was.
     state: u64,
     /// The last row looked at.
-    cursor: Option<RowKey>,
+    cursor: Option<Revision>,
     /// Head and leases at first; emptied by the first piece.
     first: Vec<u8>,
     rows: u64,
@@ -91,8 +89,8 @@ impl SnapshotSource {
         let (leases, first) = beginning(&view, keys, receiver)?;
         Ok(Self {
             store: store.clone(),
-            revision: view.revision,
-            compacted: view.compacted,
+            revision: view.standing.revision,
+            compacted: view.standing.compacted,
             state,
             cursor: None,
             first,
@@ -166,28 +164,17 @@ impl SnapshotSource {
     /// Some rows behind the cursor, and whether there are more.
     fn read_rows(&mut self) -> Result<(Vec<Row>, bool), Stop> {
         let view = Arc::clone(&self.state()?.view);
-        let last = Revision::new(self.revision, u32::MAX).row_key();
-        let start = self
-            .cursor
-            .as_ref()
-            .map_or(Bound::Unbounded, Bound::Excluded);
-        let range = (start, Bound::Included(&last));
-        let found = view
-            .rows
-            .range::<&RowKey>(range)
-            .map_err(disk("reading the rows"))?;
+        let start = self.cursor.map_or(Bound::Unbounded, Bound::Excluded);
         let mut rows = Vec::new();
         let (mut bytes, mut cursor, mut more) = (0, None, false);
-        for row in found {
-            let (key, record) = row.map_err(disk("reading the rows"))?;
-            let at = Revision::from_row_key(key.value())
-                .ok_or_else(|| StoreFault::damaged("a row has an impossible revision"))?;
-            cursor = Some(*key.value());
-            let record = record.value();
+        for row in view.layers.scan(start, self.revision)? {
+            let (at, record) = row?;
+            let record = &*record;
+            cursor = Some(at);
             // What compaction has left to delete counts too: it must not take all the time either.
             bytes += record.len() + size_of::<RowKey>();
             if at.main > self.compacted || self.is_kept(at, record)? {
-                hash::add_row(&mut self.history, key.value(), record);
+                hash::add_row(&mut self.history, &at.row_key(), record);
                 rows.push(Row {
                     main: at.main,
                     sub: at.sub,
@@ -221,21 +208,15 @@ impl SnapshotSource {
 }
 
 fn living_keys(store: &Store, view: &View) -> Result<u64, Stop> {
-    let reader = Reader {
-        state: &store.shared.state,
-        rows: &view.rows,
-        revision: view.revision,
-        compacted: view.compacted,
-        room: Cell::new(usize::MAX),
-    };
+    let reader = view.reader(&store.shared.state);
     let all = KeyRange::borrowed(b"\0", b"\0");
-    Ok(reader.live(&all, view.revision, 0)?.count as u64)
+    Ok(reader.live(&all, view.standing.revision, 0)?.count as u64)
 }
 
 /// The magic number, the head and the leases; and how many those are.
 fn beginning(view: &View, keys: u64, receiver: Receiver) -> Result<(u64, Vec<u8>), StoreFault> {
     let mut first = MAGIC.to_vec();
-    let standing = view.standing()?;
+    let standing = view.standing.clone();
     let is_for_member = receiver == Receiver::Member;
     let head = Head {
         format: FORMAT,
@@ -258,12 +239,9 @@ fn beginning(view: &View, keys: u64, receiver: Receiver) -> Result<(u64, Vec<u8>
     append(&mut first, Kind::Head(head));
     let mut leases = Vec::new();
     let mut count = 0;
-    let rows = view.leases()?;
-    for row in rows.iter().map_err(disk("reading the leases"))? {
-        let (id, row) = row.map_err(disk("reading the leases"))?;
-        let (ttl_seconds, left) = row.value();
+    for (id, (ttl_seconds, left)) in view.leases()? {
         leases.push(Lease {
-            id: id.value(),
+            id,
             ttl_seconds,
             remaining_seconds: if is_for_member { left } else { 0 },
         });

@@ -4,6 +4,8 @@ use quorate_proto::log::Command;
 
 use super::*;
 use crate::apply::{AppliedMark, ApplyBatch, CommandWithTime};
+use crate::revision::Revision;
+use crate::tables::ROWS;
 use crate::testing::*;
 
 #[test]
@@ -82,8 +84,9 @@ fn an_interrupted_compaction_goes_on_after_a_reopen() {
     assert_eq!(fixture.store.compacted_revision(), 3000);
     assert!(fixture.store.compaction_step().unwrap());
     fixture.finish_compaction();
-    let rows = fixture.store.shared.view();
-    assert_eq!(redb::ReadableTableMetadata::len(&rows.rows).unwrap(), 2);
+    let view = fixture.store.shared.view();
+    let rows = view.layers.scan(std::ops::Bound::Unbounded, i64::MAX);
+    assert_eq!(rows.unwrap().count(), 2);
 }
 
 #[test]
@@ -175,7 +178,7 @@ fn a_damaged_row_is_found_at_open() {
     } = fixture;
     drop(store);
     let path = directory.path().join(FILE);
-    let db = Database::create(&path).unwrap();
+    let db = redb::Database::create(&path).unwrap();
     let txn = db.begin_write().unwrap();
     txn.open_table(ROWS)
         .unwrap()

@@ -53,6 +53,8 @@ pub(crate) fn temporary() -> tempfile::TempDir {
 
 pub(crate) fn options(clock: Arc<HandClock>) -> StoreOptions {
     StoreOptions {
+        // A few rows, so that tests read from both layers.
+        memtable_bytes: 1500,
         cache_bytes: 8 << 20,
         clock,
         ..StoreOptions::default()

@@ -1,14 +1,16 @@
 //! Reading on for a lagging watcher: a bounded piece of the history.
 
+use std::ops::Bound;
+
 use quorate_proto::mvccpb::Event;
 use quorate_proto::mvccpb::event::EventType;
 
 use super::queue::Watcher;
 use super::response::with_previous;
 use super::stream::WatchLimits;
-use crate::error::{StoreFault, disk};
+use crate::error::StoreFault;
 use crate::record::Record;
-use crate::revision::{Revision, RowKey};
+use crate::revision::Revision;
 use crate::store::Shared;
 use crate::view::{View, read_row};
 
@@ -70,7 +72,7 @@ impl Collector<'_> {
         if self.watcher.prev_kv {
             let state = self.shared.state.read();
             // The index may be compacted further than the view is.
-            let kept = revision.main > state.view.compacted;
+            let kept = revision.main > state.view.standing.compacted;
             let previous = state.index.before(key, revision.main);
             drop(state);
             event = with_previous(self.view, &event, previous.filter(|_| kept))?;
@@ -98,12 +100,12 @@ pub(crate) fn read(
     let view = shared.view();
     let few = {
         let state = shared.state.read();
-        if next < state.view.compacted {
-            return Ok(Read::Compacted(state.view.compacted));
+        if next < state.view.standing.compacted {
+            return Ok(Read::Compacted(state.view.standing.compacted));
         }
         state.index.changes_of_few(
             &watcher.range,
-            (next, view.revision),
+            (next, view.standing.revision),
             limits.indexed_keys,
             limits.response_events,
         )
@@ -117,7 +119,7 @@ pub(crate) fn read(
             events: Vec::new(),
             revision: next,
             next,
-            newest: view.revision,
+            newest: view.standing.revision,
         },
         rows: 0,
         bytes: 0,
@@ -136,7 +138,7 @@ fn read_few(
     complete_to: i64,
 ) -> Result<(), StoreFault> {
     changes.sort_unstable();
-    let rows = &collector.view.rows;
+    let layers = &collector.view.layers;
     for revision in changes {
         if revision.main > complete_to {
             break;
@@ -144,7 +146,7 @@ fn read_few(
         if collector.is_full(revision.main) {
             return Ok(());
         }
-        read_row(rows, revision, |record| collector.add(revision, record))??;
+        read_row(layers, revision, |record| collector.add(revision, record))??;
     }
     collector.piece.next = complete_to + 1;
     Ok(())
@@ -152,17 +154,13 @@ fn read_few(
 
 /// Looks at all rows.
 fn scan(collector: &mut Collector<'_>) -> Result<(), StoreFault> {
-    let first = Revision::new(collector.piece.next, 0).row_key();
-    let last = Revision::new(collector.piece.newest, u32::MAX).row_key();
-    let rows = collector.view.rows.range::<&RowKey>(&first..=&last);
-    for row in rows.map_err(disk("reading the rows"))? {
-        let (key, row) = row.map_err(disk("reading the rows"))?;
-        let revision = Revision::from_row_key(key.value())
-            .ok_or_else(|| StoreFault::damaged("a row has an impossible revision"))?;
+    let first = Bound::Included(Revision::new(collector.piece.next, 0));
+    for row in collector.view.layers.scan(first, collector.piece.newest)? {
+        let (revision, row) = row?;
         if collector.is_full(revision.main) {
             return Ok(());
         }
-        collector.add(revision, Record::decode(row.value())?)?;
+        collector.add(revision, Record::decode(&row)?)?;
     }
     collector.piece.next = collector.piece.newest + 1;
     Ok(())

@@ -18,8 +18,10 @@ pub(crate) fn with_previous(
 ) -> Result<Event, StoreFault> {
     let mut event = event.clone();
     let before = event.kv.as_ref().map_or(0, |kv| kv.mod_revision) - 1;
-    if let Some(previous) = previous.filter(|_| before >= view.compacted) {
-        let kv = read_row(&view.rows, previous, |record| record.to_key_value(previous))?;
+    if let Some(previous) = previous.filter(|_| before >= view.standing.compacted) {
+        let kv = read_row(&view.layers, previous, |record| {
+            record.to_key_value(previous)
+        })?;
         event.prev_kv = Some(kv);
     }
     Ok(event)

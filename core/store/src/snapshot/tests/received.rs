@@ -222,8 +222,11 @@ fn who_reads_the_old_state_reads_on() {
     let old = to.shared.view();
     to.install(receive(&to, &pieces(&from.store)).unwrap())
         .unwrap();
-    let rows = old.rows.range::<&crate::revision::RowKey>(..).unwrap();
-    let read = rows.map(|row| row.unwrap().1.value().len()).sum::<usize>();
+    let rows = old
+        .layers
+        .scan(std::ops::Bound::Unbounded, old.standing.revision)
+        .unwrap();
+    let read = rows.map(|row| row.unwrap().1.len()).sum::<usize>();
     assert!(read > 29 * (100 << 10), "{read}");
     drop(old);
     assert_eq!(to.hash_kv(0).unwrap(), from.store.hash_kv(0).unwrap());

@@ -1,0 +1,185 @@
+//! What is applied and not yet in the database, on top of the commit that it follows.
+//!
+//! A transaction of redb's costs as much as dozens of rows, so rows wait here until there are many. The log has them
+//! meanwhile. A memtable is only appended to, and readers know how much of it is theirs; when it is written, the next
+//! commit gets an empty one.
+
+use std::collections::BTreeMap;
+use std::ops::{Bound, Deref, RangeBounds};
+use std::sync::Arc;
+
+use parking_lot::RwLock;
+use redb::{AccessGuard, ReadOnlyTable, ReadableDatabase, ReadableTable, WriteTransaction};
+
+use crate::error::{StoreFault, disk};
+use crate::file::OpenFile;
+use crate::revision::{Revision, RowKey};
+use crate::tables::{LEASES, META, ROWS, Standing, append_rows};
+
+/// What an entry counts beside its bytes: writing it takes as long as that many more.
+const ENTRY_BYTES: usize = 256;
+
+/// A lease's granted TTL, and the seconds left at its last checkpoint or 0.
+pub(crate) type LeaseTimes = (i64, i64);
+
+/// A commit of the database, whose pages it pins, and its memtable.
+pub(crate) struct Layers {
+    committed: Standing,
+    rows: ReadOnlyTable<&'static RowKey, &'static [u8]>,
+    leases: ReadOnlyTable<i64, LeaseTimes>,
+    memtable: RwLock<Memtable>,
+    /// Open for as long as somebody reads from it, also when another took its place.
+    pub(crate) file: Arc<OpenFile>,
+}
+
+#[derive(Default)]
+struct Memtable {
+    /// By revision; all are newer than the commit's.
+    rows: Vec<(Revision, Arc<[u8]>)>,
+    /// In the order of the log; `None` ends a lease.
+    leases: Vec<(i64, Option<LeaseTimes>)>,
+    bytes: usize,
+}
+
+/// An encoded [record](crate::record). It holds no lock.
+pub(crate) enum Row<'a> {
+    Committed(AccessGuard<'a, &'static [u8]>),
+    Recent(Arc<[u8]>),
+}
+
+impl Deref for Row<'_> {
+    type Target = [u8];
+
+    fn deref(&self) -> &[u8] {
+        match self {
+            Self::Committed(row) => row.value(),
+            Self::Recent(row) => row,
+        }
+    }
+}
+
+impl Layers {
+    /// What is committed now, which stands there.
+    pub(crate) fn open(file: &Arc<OpenFile>, standing: &Standing) -> Result<Arc<Self>, StoreFault> {
+        let action = "opening a read transaction";
+        let commit = file.begin_read().map_err(disk(action))?;
+        Ok(Arc::new(Self {
+            committed: standing.clone(),
+            rows: commit.open_table(ROWS).map_err(disk(action))?,
+            leases: commit.open_table(LEASES).map_err(disk(action))?,
+            memtable: RwLock::default(),
+            file: Arc::clone(file),
+        }))
+    }
+
+    /// Adds a row that is newer than all others.
+    pub(crate) fn push_row(&self, revision: Revision, row: &[u8]) {
+        let row = Arc::<[u8]>::from(row);
+        let mut memtable = self.memtable.write();
+        memtable.bytes += ENTRY_BYTES + row.len();
+        memtable.rows.push((revision, row));
+    }
+
+    /// Sets a lease's times, or ends it.
+    pub(crate) fn push_lease(&self, id: i64, times: Option<LeaseTimes>) {
+        let mut memtable = self.memtable.write();
+        memtable.bytes += ENTRY_BYTES;
+        memtable.leases.push((id, times));
+    }
+
+    pub(crate) fn memtable_bytes(&self) -> usize {
+        self.memtable.read().bytes
+    }
+
+    /// How many changes of leases were pushed.
+    pub(crate) fn lease_changes(&self) -> usize {
+        self.memtable.read().leases.len()
+    }
+
+    pub(crate) fn row(&self, revision: Revision) -> Result<Option<Row<'_>>, StoreFault> {
+        if revision.main <= self.committed.revision {
+            let row = self.rows.get(&revision.row_key());
+            return Ok(row.map_err(disk("reading a row"))?.map(Row::Committed));
+        }
+        let rows = &self.memtable.read().rows;
+        let found = rows.binary_search_by_key(&revision, |(revision, _)| *revision);
+        Ok(found.ok().map(|at| Row::Recent(Arc::clone(&rows[at].1))))
+    }
+
+    /// The rows from `start` to the end of revision `last`, in order.
+    pub(crate) fn scan(
+        &self,
+        start: Bound<Revision>,
+        last: i64,
+    ) -> Result<impl Iterator<Item = Result<(Revision, Row<'_>), StoreFault>>, StoreFault> {
+        let action = "reading the rows";
+        let (from, to) = (
+            start.map(Revision::row_key),
+            Revision::new(last, u32::MAX).row_key(),
+        );
+        let committed = self
+            .rows
+            .range::<&RowKey>((from.as_ref(), Bound::Included(&to)));
+        let committed = committed.map_err(disk(action))?.map(move |row| {
+            let (key, row) = row.map_err(disk(action))?;
+            let revision = Revision::from_row_key(key.value())
+                .ok_or_else(|| StoreFault::damaged("a row has an impossible revision"))?;
+            Ok((revision, Row::Committed(row)))
+        });
+        let is_before =
+            |(revision, _): &(Revision, _)| !(start, Bound::Unbounded).contains(revision);
+        let first = self.memtable.read().rows.partition_point(is_before);
+        let recent = (first..)
+            .map_while(|at| self.memtable.read().rows.get(at).cloned())
+            .take_while(move |(revision, _)| revision.main <= last)
+            .map(|(revision, row)| Ok((revision, Row::Recent(row))));
+        Ok(committed.chain(recent))
+    }
+
+    /// The leases by id, after so many of the [changes](Self::lease_changes).
+    pub(crate) fn leases(&self, changes: usize) -> Result<BTreeMap<i64, LeaseTimes>, StoreFault> {
+        let action = "reading the leases";
+        let committed = self.leases.iter().map_err(disk(action))?;
+        let committed = committed.map(|lease| lease.map(|(id, times)| (id.value(), times.value())));
+        let mut leases: BTreeMap<_, _> =
+            committed.collect::<Result<_, _>>().map_err(disk(action))?;
+        for &(id, times) in &self.memtable.read().leases[..changes] {
+            match times {
+                Some(times) => leases.insert(id, times),
+                None => leases.remove(&id),
+            };
+        }
+        Ok(leases)
+    }
+
+    /// Writes the memtable, and where the state stands with it, in the transaction that follows the commit.
+    pub(crate) fn write(
+        &self,
+        standing: &Standing,
+        txn: &WriteTransaction,
+    ) -> Result<(), StoreFault> {
+        let memtable = self.memtable.read();
+        append_rows(txn, |push| {
+            let mut rows = memtable.rows.iter();
+            rows.try_for_each(|(revision, row)| push(&revision.row_key(), row))
+        })?;
+        let action = "writing the leases";
+        let mut leases = txn.open_table(LEASES).map_err(disk(action))?;
+        for &(id, times) in &memtable.leases {
+            match times {
+                Some(times) => leases.insert(id, times),
+                None => leases.remove(id),
+            }
+            .map_err(disk(action))?;
+        }
+        let mut meta = txn.open_table(META).map_err(disk("opening the tables"))?;
+        standing.write(&mut meta)?;
+        if standing.alarms != self.committed.alarms {
+            standing.write_alarms(&mut meta)?;
+        }
+        if standing.catalog != self.committed.catalog {
+            standing.catalog.write(&self.committed.catalog, &mut meta)?;
+        }
+        Ok(())
+    }
+}

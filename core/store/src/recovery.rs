@@ -1,0 +1,67 @@
+//! What is kept in memory, made again of a database.
+
+use redb::{Database, ReadableDatabase, ReadableTable};
+
+use crate::error::{StoreFault, disk};
+use crate::index::{Head, Index};
+use crate::lease_table::LeaseTable;
+use crate::record::Record;
+use crate::revision::Revision;
+use crate::store::stored_size;
+use crate::tables::{LEASES, ROWS};
+
+/// Rebuilds the index from the rows, and sums up their sizes.
+pub(crate) fn load_index(db: &Database, newest: i64) -> Result<(Index, u64), StoreFault> {
+    let action = "reading the rows";
+    let rows = db
+        .begin_read()
+        .map_err(disk(action))?
+        .open_table(ROWS)
+        .map_err(disk(action))?;
+    let mut index = Index::default();
+    let mut stored_bytes = 0;
+    for row in rows.iter().map_err(disk(action))? {
+        let (key, row) = row.map_err(disk(action))?;
+        let revision = Revision::from_row_key(key.value())
+            .filter(|revision| revision.main <= newest)
+            .ok_or_else(|| StoreFault::damaged("a row has an impossible revision"))?;
+        stored_bytes += stored_size(row.value());
+        let record = Record::decode(row.value())?;
+        let head = match record {
+            Record::Put {
+                create_revision,
+                version,
+                lease,
+                ..
+            } => Some(Head {
+                revision,
+                create_revision,
+                version,
+                lease,
+            }),
+            Record::Tombstone { .. } => None,
+        };
+        index.load(record.key(), revision, head);
+    }
+    Ok((index, stored_bytes))
+}
+
+/// Reads the leases, and attaches their keys again.
+pub(crate) fn load_leases(db: &Database, index: &Index) -> Result<LeaseTable, StoreFault> {
+    let action = "reading the leases";
+    let rows = db
+        .begin_read()
+        .map_err(disk(action))?
+        .open_table(LEASES)
+        .map_err(disk(action))?;
+    let mut leases = LeaseTable::default();
+    for row in rows.iter().map_err(disk(action))? {
+        let (id, row) = row.map_err(disk(action))?;
+        let (ttl, remaining) = row.value();
+        leases.insert(id.value(), ttl, remaining);
+    }
+    for (key, lease) in index.leased() {
+        leases.reattach(key, 0, lease);
+    }
+    Ok(leases)
+}
