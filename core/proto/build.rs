@@ -17,6 +17,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         ["proto"],
     )?;
     tonic_prost_build::configure()
+        .codec_path("crate::codec::Protobuf")
         // By hand: part of it may be encoded already.
         .extern_path(
             ".quorate.v1.SessionResponse",
