@@ -175,13 +175,17 @@ impl Appender {
         self.active
             .file
             .write_at(offset.into(), bytes)
-            .attempt("write", self.segments.path(self.active.header.first))
+            .or_else(|error| self.failed("write", error))
     }
 
     fn sync_active(&self) -> Result<(), WalError> {
         self.active
             .file
             .sync_data()
-            .attempt("sync", self.segments.path(self.active.header.first))
+            .or_else(|error| self.failed("sync", error))
+    }
+
+    fn failed(&self, action: &'static str, error: std::io::Error) -> Result<(), WalError> {
+        Err(error).attempt(action, self.segments.path(self.active.header.first))
     }
 }

@@ -151,6 +151,12 @@ impl Queue {
         })
     }
 
+    pub(crate) fn has_room(&self, batch: &Batch) -> bool {
+        self.state
+            .lock()
+            .has_room(&self.options, batch.payload_bytes())
+    }
+
     pub(crate) fn last(&self) -> u64 {
         self.state.lock().next - 1
     }

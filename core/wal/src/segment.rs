@@ -21,8 +21,10 @@ pub(crate) const SPARE: &str = "spare.tmp";
 const MAGIC: [u8; 8] = *b"quowal\r\n";
 const SUFFIX: &str = ".wal";
 const FIELDS: usize = 32;
-/// How much is zero-filled with one write.
-const ZEROS: usize = 1 << 20;
+/// How much is zero-filled with one write. Linux caches it as one folio, and walks all of that for each append and sync.
+const ZEROS: usize = 32 << 10;
+/// How much of it is synced at a time beside appends.
+const ZEROS_PER_SYNC: u64 = 1 << 20;
 
 /// The file name of the segment that begins with this record.
 pub(crate) fn name(first: u64) -> String {
@@ -194,7 +196,7 @@ fn fill(disk: &dyn Disk, bytes: u64, beside_appends: bool) -> io::Result<Arc<dyn
         let count = (bytes - offset).min(zeros.len() as u64);
         file.write_at(offset, &zeros[..count as usize])?;
         offset += count;
-        if beside_appends && offset < bytes {
+        if beside_appends && offset < bytes && offset.is_multiple_of(ZEROS_PER_SYNC) {
             file.sync_data()?;
         }
     }

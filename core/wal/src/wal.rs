@@ -113,6 +113,12 @@ impl Wal {
         self.queue.append(batch, false, None, None)
     }
 
+    /// Whether appending this now would not block.
+    #[must_use]
+    pub fn has_room(&self, batch: &Batch) -> bool {
+        self.queue.has_room(batch)
+    }
+
     /// The highest durable sequence; all below it are durable too.
     #[must_use]
     pub fn flushed(&self) -> u64 {
