@@ -14,6 +14,9 @@ use super::MESSAGE_OVERHEAD;
 use super::member::Member;
 use super::status::{end_of_stream, require_leader};
 
+/// Responses that are sent before the client's requests are looked at again.
+const BURST: usize = 128;
+
 struct WatchDoor {
     member: Member,
 }
@@ -36,6 +39,7 @@ impl Watch for WatchDoor {
         let relay = Relay {
             requests: request.into_inner(),
             asks_on: true,
+            burst: 0,
             watches: self.member.store().watch_stream(WatchLimits {
                 fragment_bytes: self.member.options().max_request_bytes + MESSAGE_OVERHEAD,
                 ..WatchLimits::default()
@@ -45,7 +49,8 @@ impl Watch for WatchDoor {
             member: self.member.clone(),
         };
         // Only asked for more when the client has room: a slow one holds up nobody.
-        let responses = stream::unfold(Some(relay), |relay| async {
+        let relay = Some(Box::new(relay));
+        let responses = stream::unfold(relay, |relay| async {
             let mut relay = relay?;
             match relay.next().await {
                 Ok(response) => Some((Ok(response), Some(relay))),
@@ -60,6 +65,8 @@ struct Relay {
     requests: Streaming<WatchRequest>,
     /// The client has not closed its side yet. When it has, as in etcd, its watches go on.
     asks_on: bool,
+    /// What is left of a [`BURST`].
+    burst: usize,
     watches: WatchStream,
     progress: Interval,
     end: BoxFuture<'static, Status>,
@@ -69,6 +76,22 @@ struct Relay {
 impl Relay {
     /// The next response, or the error that ends the stream.
     async fn next(&mut self) -> Result<WatchResponse, Status> {
+        let ready = (self.burst > 0).then(|| self.watches.try_next());
+        let mut response = match ready.flatten() {
+            Some(response) => {
+                self.burst -= 1;
+                response
+            }
+            None => {
+                self.burst = BURST;
+                self.wait().await?
+            }
+        };
+        self.member.complete(&mut response.header);
+        Ok(response)
+    }
+
+    async fn wait(&mut self) -> Result<WatchResponse, Status> {
         loop {
             tokio::select! {
                 status = &mut self.end => return Err(status),
@@ -81,11 +104,7 @@ impl Relay {
                     None => self.asks_on = false,
                 },
                 _ = self.progress.tick() => self.watches.progress_tick(),
-                response = self.watches.next() => {
-                    let mut response = response;
-                    self.member.complete(&mut response.header);
-                    return Ok(response);
-                }
+                response = self.watches.next() => return Ok(response),
             }
         }
     }

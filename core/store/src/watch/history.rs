@@ -6,7 +6,7 @@ use quorate_proto::mvccpb::Event;
 use quorate_proto::mvccpb::event::EventType;
 
 use super::queue::Watcher;
-use super::response::with_previous;
+use super::response::previous_of;
 use super::stream::WatchLimits;
 use crate::error::StoreFault;
 use crate::record::Record;
@@ -75,7 +75,7 @@ impl Collector<'_> {
             let kept = revision.main > state.view.standing.compacted;
             let previous = state.index.before(key, revision.main);
             drop(state);
-            event = with_previous(self.view, &event, previous.filter(|_| kept))?;
+            event.prev_kv = previous_of(self.view, &event, previous.filter(|_| kept))?;
         }
         self.piece.revision = revision.main;
         self.piece.events.push(event);

@@ -2,52 +2,59 @@
 
 use prost::Message;
 use quorate_proto::etcdserverpb::WatchResponse;
-use quorate_proto::mvccpb::Event;
+use quorate_proto::mvccpb::{Event, KeyValue};
 
-use super::queue::{Delivery, Watcher};
+use super::change::Change;
+use super::queue::Delivery;
 use crate::error::StoreFault;
 use crate::range::header;
 use crate::revision::Revision;
 use crate::view::{View, read_row};
 
-/// An event with the version before the change, where that is still kept.
-pub(crate) fn with_previous(
+/// The version before an event's change, where that is still kept.
+pub(crate) fn previous_of(
     view: &View,
     event: &Event,
     previous: Option<Revision>,
-) -> Result<Event, StoreFault> {
-    let mut event = event.clone();
+) -> Result<Option<KeyValue>, StoreFault> {
     let before = event.kv.as_ref().map_or(0, |kv| kv.mod_revision) - 1;
-    if let Some(previous) = previous.filter(|_| before >= view.standing.compacted) {
-        let kv = read_row(&view.layers, previous, |record| {
+    let kept = previous.filter(|_| before >= view.standing.compacted);
+    kept.map(|previous| {
+        read_row(&view.layers, previous, |record| {
             record.to_key_value(previous)
-        })?;
-        event.prev_kv = Some(kv);
-    }
-    Ok(event)
+        })
+    })
+    .transpose()
+}
+
+fn changes(deliveries: &[Delivery]) -> impl Iterator<Item = &Change> {
+    deliveries.iter().flat_map(|delivery| {
+        delivery
+            .picks
+            .iter()
+            .map(|pick| &delivery.transaction.changes[pick])
+    })
 }
 
 /// Makes one response of deliveries to one watcher.
-pub(crate) fn of_deliveries(
+pub(crate) fn of_deliveries(deliveries: &[Delivery]) -> WatchResponse {
+    let (id, revision) = deliveries
+        .last()
+        .map_or((0, 0), |last| (last.id, last.transaction.main));
+    let events = changes(deliveries).map(|change| change.event.clone());
+    of_events(id, revision, events.collect())
+}
+
+/// Adds the previous versions to the response [of deliveries](of_deliveries).
+pub(crate) fn add_previous(
     view: &View,
-    watcher: &Watcher,
     deliveries: &[Delivery],
-) -> Result<WatchResponse, StoreFault> {
-    let mut events = Vec::new();
-    let (mut id, mut revision) = (0, 0);
-    for delivery in deliveries {
-        id = delivery.id;
-        revision = delivery.transaction.main;
-        for pick in delivery.picks.iter() {
-            let change = &delivery.transaction.changes[pick];
-            events.push(if watcher.prev_kv {
-                with_previous(view, &change.event, change.previous)?
-            } else {
-                change.event.clone()
-            });
-        }
+    response: &mut WatchResponse,
+) -> Result<(), StoreFault> {
+    for (event, change) in response.events.iter_mut().zip(changes(deliveries)) {
+        event.prev_kv = previous_of(view, event, change.previous)?;
     }
-    Ok(of_events(id, revision, events))
+    Ok(())
 }
 
 /// A response with events. Its header has the last one's revision: a client may resume behind

@@ -82,8 +82,14 @@ impl Inbox {
 
     /// Takes a delivery from the hub; returns the watchers that lag from now on.
     pub(super) fn deliver(&self, delivery: Delivery) -> Vec<i64> {
-        let lagging = self.queue.lock().deliver(delivery, &self.limits);
-        self.wake.notify_one();
+        let mut queue = self.queue.lock();
+        // Otherwise it does not sleep, or was woken.
+        let may_sleep = queue.is_drained();
+        let lagging = queue.deliver(delivery, &self.limits);
+        drop(queue);
+        if may_sleep {
+            self.wake();
+        }
         lagging
     }
 }
@@ -230,13 +236,26 @@ impl WatchStream {
         }
     }
 
+    /// The next response, if one look finds it: for those behind one that [`next`](Self::next) gave.
+    pub fn try_next(&self) -> Option<WatchResponse> {
+        match self.look() {
+            Look::Response(response) => Some(response),
+            Look::Again | Look::Nothing => None,
+        }
+    }
+
     fn look(&self) -> Look {
         let mut queue = self.inbox.queue.lock();
         match queue.take(&self.inbox.limits) {
             Next::Response(response) => Look::Response(response),
             Next::Changes(deliveries) => {
                 // Not there any more: it was cancelled, and its deliveries with it.
-                let watcher = queue.watchers.get(&deliveries[0].id).cloned();
+                let watcher = queue.watchers.get(&deliveries[0].id);
+                if watcher.is_some_and(|watcher| !watcher.prev_kv && !watcher.fragment) {
+                    drop(queue);
+                    return Look::Response(response::of_deliveries(&deliveries));
+                }
+                let watcher = watcher.cloned();
                 drop(queue);
                 watcher.map_or(Look::Again, |watcher| self.respond(&watcher, &deliveries))
             }
@@ -254,13 +273,15 @@ impl WatchStream {
     }
 
     fn respond(&self, watcher: &Watcher, deliveries: &[Delivery]) -> Look {
-        match response::of_deliveries(&self.shared.view(), watcher, deliveries) {
-            Ok(response) => {
-                let id = response.watch_id;
-                self.send(&mut self.inbox.queue.lock(), id, watcher, response)
-            }
-            Err(fault) => self.failed(&fault),
+        let mut response = response::of_deliveries(deliveries);
+        if watcher.prev_kv
+            && let Err(fault) =
+                response::add_previous(&self.shared.view(), deliveries, &mut response)
+        {
+            return self.failed(&fault);
         }
+        let id = response.watch_id;
+        self.send(&mut self.inbox.queue.lock(), id, watcher, response)
     }
 
     /// Returns the first part of a response, and leaves the rest in front of the queue.
