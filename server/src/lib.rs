@@ -10,6 +10,7 @@
 //! - `compaction_schedule`: when history is compacted by itself;
 //! - `documents`: what the registry keeps in the consistent plane;
 //! - `doors`: one module per front door, etcd's and our own;
+//! - `executor`: calls that come together are proposed and answered together;
 //! - `probe`: finding out whether a persistent instance is up;
 //! - `pulse`: noticing that this process stood still;
 //! - `logging`, `failure`: what a person or a program is told, and the exit code.
@@ -22,6 +23,7 @@ mod config;
 mod data_dir;
 mod documents;
 mod doors;
+mod executor;
 mod failure;
 mod logging;
 mod peers;

@@ -63,7 +63,13 @@ fn start(directory: &Path, in_flight: usize) -> Node {
     if in_flight > 0 {
         config.limits.propose.batches_in_flight = in_flight;
     }
-    Node::start(config, store, Arc::new(NoPeers)).expect("the node starts")
+    Node::start(
+        config,
+        store,
+        Arc::new(NoPeers),
+        quorate_raft::ConsensusThread::start().expect("a thread starts"),
+    )
+    .expect("the node starts")
 }
 
 fn put(number: u64) -> Command {

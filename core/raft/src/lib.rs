@@ -41,6 +41,7 @@
 
 #![forbid(unsafe_code)]
 
+pub mod answering;
 mod barrier;
 mod config;
 mod consensus_thread;
@@ -73,6 +74,7 @@ mod types;
 mod vigil;
 
 pub use config::{ApplyLimits, Founding, Limits, LogLimits, NodeConfig, ProposeLimits, Timing};
+pub use consensus_thread::ConsensusThread;
 pub use encoding::Identity;
 pub use error::{ProposeError, RaftFault};
 pub use fault::Fault;
@@ -82,6 +84,7 @@ pub use node::{DefragmentError, Node};
 pub use peers::{
     NoPeers, PeerAnswer, PeerCall, PeerError, PeerRequest, Peers, SnapshotPieces, WireVote,
 };
+pub use propose::Gathering;
 pub use quorate_store::Reply;
 pub use status::{MemberStatus, NodeStatus};
 pub use types::{Member, Suffrage};

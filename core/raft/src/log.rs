@@ -29,6 +29,7 @@ use crate::encoding::{self, Identity};
 use crate::fault::{Fault, FaultCell};
 use crate::leadership::Leadership;
 use crate::promise;
+use crate::runtime::blocking;
 #[cfg(feature = "simulation")]
 use crate::simulation::{self, Syncs};
 use crate::types::{Entry, EntryPayload, LeaderId, LogId, Membership, TypeConfig, Vote};
@@ -185,8 +186,26 @@ impl LogStore {
 }
 
 impl Shared {
+    /// Waits until appending this does not block the thread: members talk on it, also when a disk hangs.
+    async fn until_room(&self, batch: &Batch) -> Result<(), WalError> {
+        if self.wal.has_room(batch) {
+            return Ok(());
+        }
+        let wal = Arc::clone(&self.wal);
+        blocking(move || wal.sync())
+            .await
+            .unwrap_or(Err(WalError::Closed))
+    }
+
+    /// Appends records that nobody waits for.
+    async fn append_relaxed(&self, batch: Batch) -> Result<Appended, WalError> {
+        self.until_room(&batch).await?;
+        self.wal.append_relaxed(batch)
+    }
+
     /// Appends records, and calls back when they are durable.
-    fn append(&self, batch: Batch, completion: Completion) -> Result<Appended, WalError> {
+    async fn append(&self, batch: Batch, completion: Completion) -> Result<Appended, WalError> {
+        self.until_room(&batch).await?;
         #[cfg(feature = "simulation")]
         if let Some(syncs) = &self.simulated {
             return syncs.append(&self.wal, batch, completion);
@@ -241,6 +260,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         });
         shared
             .append(record, completion)
+            .await
             .map_err(|error| shared.failed(error))?;
         is_flushed
             .await
@@ -263,8 +283,8 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         // Before the state machine is told.
         shared.leadership.commits(committed.index);
         shared
-            .wal
             .append_relaxed(record)
+            .await
             .map_err(|error| shared.failed(error))?;
         shared.state.lock().committed = Some(committed);
         Ok(())
@@ -304,6 +324,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         };
         let appended = shared
             .append(batch, completion)
+            .await
             .map_err(|error| shared.failed(error))?;
         let flushed = shared.wal.flushed();
         let mut state = shared.state.lock();
@@ -321,8 +342,8 @@ impl RaftLogStorage<TypeConfig> for LogStore {
             &encoding::encode_truncation(last.as_ref()),
         );
         shared
-            .wal
             .append_relaxed(record)
+            .await
             .map_err(|error| shared.failed(error))?;
         // What is cut off may hold a membership; which one counts now is for openraft to say.
         shared.leadership.membership_unknown();
@@ -336,22 +357,23 @@ impl RaftLogStorage<TypeConfig> for LogStore {
 
     async fn purge(&mut self, upto: LogId) -> Result<(), io::Error> {
         let shared = &self.shared;
-        let mut state = shared.state.lock();
-        state.index.purge(upto);
-        // The segments to go may hold the newest of these.
-        let mut batch = Batch::one(kind::IDENTITY, &encoding::encode_identity(shared.identity));
-        if let Some(vote) = &state.vote {
-            batch.push(kind::VOTE, &encoding::encode_vote(vote));
-        }
-        if let Some(committed) = &state.committed {
-            batch.push(kind::COMMITTED, &encoding::encode_log_id(committed));
-        }
-        batch.push(kind::PURGED, &encoding::encode_log_id(&upto));
-        let oldest = state.index.oldest();
-        drop(state);
+        let (batch, oldest) = {
+            let mut state = shared.state.lock();
+            state.index.purge(upto);
+            // The segments to go may hold the newest of these.
+            let mut batch = Batch::one(kind::IDENTITY, &encoding::encode_identity(shared.identity));
+            if let Some(vote) = &state.vote {
+                batch.push(kind::VOTE, &encoding::encode_vote(vote));
+            }
+            if let Some(committed) = &state.committed {
+                batch.push(kind::COMMITTED, &encoding::encode_log_id(committed));
+            }
+            batch.push(kind::PURGED, &encoding::encode_log_id(&upto));
+            (batch, state.index.oldest())
+        };
         let kept = shared
-            .wal
             .append_relaxed(batch)
+            .await
             .map_err(|error| shared.failed(error))?;
         // The log lets go only once what was appended before is durable.
         let keep_from = oldest.map_or(kept.first, |position| position.sequence.min(kept.first));

@@ -25,13 +25,17 @@ use crate::leadership::Leadership;
 use crate::machine::Checkpoint;
 use crate::messages;
 use crate::peers::{PeerAnswer, PeerRequest, Peers};
+use crate::propose::Backlog;
 use crate::snapshot;
 use crate::trim::Receivers;
 use crate::types::{Member, TypeConfig, Vote};
 
 /// Appends on their way to one member at a time. With a batch in each entry, a few fill any line.
 const APPENDS_IN_FLIGHT: usize = 16;
+/// How long word of a commit waits for an entry that is about to follow.
+const PIGGYBACK_WITHIN: Duration = Duration::from_millis(2);
 
+type Append = AppendEntriesRequest<TypeConfig>;
 type Snapshot = openraft::type_config::alias::SnapshotOf<TypeConfig, Checkpoint>;
 type RpcError = RPCError<TypeConfig>;
 type AppendResult = Result<StreamAppendResult<TypeConfig>, RpcError>;
@@ -43,6 +47,7 @@ pub(crate) struct Network {
     /// Told of what others are told to be committed.
     leadership: Arc<Leadership>,
     receivers: Receivers,
+    backlog: Backlog,
     /// How long an append may take to be on the disk there.
     append_within: Duration,
 }
@@ -56,6 +61,7 @@ pub(crate) struct Peer {
     leadership: Arc<Leadership>,
     /// To whom there is one on its way.
     receivers: Receivers,
+    backlog: Backlog,
     id: u64,
     /// As it was when the connection was made; for people.
     name: String,
@@ -68,6 +74,7 @@ impl Network {
         store: Store,
         leadership: Arc<Leadership>,
         receivers: Receivers,
+        backlog: Backlog,
         append_within: Duration,
     ) -> Self {
         Self {
@@ -75,6 +82,7 @@ impl Network {
             store,
             leadership,
             receivers,
+            backlog,
             append_within,
         }
     }
@@ -91,6 +99,7 @@ impl RaftNetworkFactory<TypeConfig> for Network {
             store: self.store.clone(),
             leadership: Arc::clone(&self.leadership),
             receivers: self.receivers.clone(),
+            backlog: self.backlog.clone(),
             id: target,
             name: member.name.clone(),
             append_within: self.append_within,
@@ -185,6 +194,8 @@ impl RaftNetworkV2<TypeConfig> for Peer {
         S: Stream<Item = AppendEntriesRequest<TypeConfig>> + OptionalSend + Unpin + 'static,
     {
         let peer = self.clone();
+        let backlog = self.backlog.clone();
+        let requests = Box::pin(piggyback(requests, move || backlog.is_there()));
         let sent = requests.map(move |request| {
             let previous = request.prev_log_id;
             let last = request
@@ -271,6 +282,61 @@ impl RaftNetworkV2<TypeConfig> for Peer {
                     Err(StreamingError::Unreachable(Unreachable::from_string(why)))
                 }
             }
+        }
+    }
+}
+
+/// Leaves out appends that only tell of a commit, if the next one is about to tell the same: half of all, under load.
+/// Answers are cumulative, so the next one's stands for both.
+fn piggyback(
+    appends: impl Stream<Item = Append> + Unpin,
+    expects_more: impl Fn() -> bool,
+) -> impl Stream<Item = Append> {
+    stream::unfold(
+        (appends.fuse(), expects_more),
+        |(mut appends, expects_more)| async {
+            let mut append = appends.next().await?;
+            if append.entries.is_empty()
+                && expects_more()
+                && let Ok(Some(next)) = tokio::time::timeout(PIGGYBACK_WITHIN, appends.next()).await
+            {
+                append = next;
+            }
+            Some((append, (appends, expects_more)))
+        },
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::types::{Entry, EntryPayload, LogId};
+
+    fn append(entries: u64) -> Append {
+        let vote = Vote::new_committed(1, 1);
+        let entry = |index| Entry {
+            log_id: LogId::new(vote.leader_id, index),
+            payload: EntryPayload::Blank,
+        };
+        Append {
+            vote,
+            prev_log_id: None,
+            leader_commit: None,
+            entries: (0..entries).map(entry).collect(),
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn word_of_a_commit_goes_with_an_entry_that_is_expected_and_else_by_itself() {
+        for (expects_more, sent, waited) in [
+            (true, &[1, 2, 0][..], PIGGYBACK_WITHIN),
+            (false, &[1, 0, 2, 0], Duration::ZERO),
+        ] {
+            let began = tokio::time::Instant::now();
+            let appends = stream::iter([1, 0, 2, 0].map(append)).chain(stream::pending());
+            let sizes = piggyback(appends, || expects_more).map(|append| append.entries.len());
+            assert_eq!(sizes.take(sent.len()).collect::<Vec<_>>().await, sent);
+            assert_eq!(began.elapsed(), waited);
         }
     }
 }

@@ -29,7 +29,7 @@ use crate::log::{self, LogStore};
 use crate::machine::{ApplierThread, ApplyQueue, Machine};
 use crate::membership::{Asker, MemberChange, Removal, Roll};
 use crate::peers::{Peers, WireVote};
-use crate::propose::Proposer;
+use crate::propose::{Gathering, Proposer};
 use crate::routing::{Route, Routing};
 use crate::status::{self, NodeStatus};
 use crate::types::Raft;
@@ -66,7 +66,7 @@ struct Inner {
 
 /// Ended in this order when dropped: consensus first, so that nothing new reaches the applier.
 struct Threads {
-    _consensus: ConsensusThread,
+    consensus: ConsensusThread,
     _applier: ApplierThread,
 }
 
@@ -83,9 +83,10 @@ impl Node {
         config: NodeConfig,
         store: Store,
         peers: Arc<dyn Peers>,
+        thread: ConsensusThread,
     ) -> Result<Self, RaftFault> {
         let disk = log::directory(&config.wal_dir)?;
-        Self::start_on(disk, config, store, peers)
+        Self::start_on(disk, config, store, peers, thread)
     }
 
     /// As [`start`](Self::start), with the log on this disk.
@@ -94,8 +95,9 @@ impl Node {
         config: NodeConfig,
         store: Store,
         peers: Arc<dyn Peers>,
+        thread: ConsensusThread,
     ) -> Result<Self, RaftFault> {
-        let inner = Arc::new(start::start(disk, config, store, peers)?);
+        let inner = Arc::new(start::start(disk, config, store, peers, thread)?);
         Ok(Self { inner })
     }
 
@@ -132,6 +134,12 @@ impl Node {
             .map_err(ProposeError::Etcd)?;
         let applied = self.inner.proposer.propose(command).await?;
         Ok(applied.reply)
+    }
+
+    /// If the next command would be the first of its batch: keeps that from beginning, for those that the caller expects.
+    #[must_use]
+    pub fn gather(&self) -> Option<Gathering> {
+        self.inner.proposer.gather_if_first()
     }
 
     /// Has commands committed and applied by this member as the leader in this term, together, or not at all: for

@@ -12,6 +12,7 @@ mod forward;
 mod queue;
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use futures::FutureExt as _;
@@ -56,8 +57,19 @@ pub(crate) struct Proposer {
     shared: Arc<Shared>,
 }
 
+/// Whether commands wait for the next batch: a hint. A cheap handle.
+#[derive(Clone, Default)]
+pub(crate) struct Backlog(Arc<AtomicBool>);
+
+impl Backlog {
+    pub(crate) fn is_there(&self) -> bool {
+        self.0.load(Ordering::Relaxed)
+    }
+}
+
 /// What a proposer stands on.
 pub(crate) struct Parts {
+    pub(crate) backlog: Backlog,
     pub(crate) raft: Raft,
     /// For what has to wait.
     pub(crate) runtime: Handle,
@@ -150,6 +162,12 @@ impl Proposer {
         Gathering {
             shared: Arc::clone(&self.shared),
         }
+    }
+
+    /// [Gathers](Self::gather), if nothing waits yet: so there is an end to it, however many ask.
+    pub(crate) fn gather_if_first(&self) -> Option<Gathering> {
+        let is_first = self.shared.queue.lock().waiting() == 0;
+        is_first.then(|| self.gather())
     }
 
     /// Proposes commands in one entry, if this member leads in this term, and only then.
@@ -284,7 +302,12 @@ impl Shared {
         if *self.parts.routing.borrow() == Route::Nowhere {
             return None;
         }
-        queue.begin_batch(Replier::is_closed)
+        let batch = queue.begin_batch(Replier::is_closed);
+        self.parts
+            .backlog
+            .0
+            .store(queue.waiting() > 0, Ordering::Relaxed);
+        batch
     }
 
     fn submit_next(shared: &Arc<Self>) {
@@ -355,8 +378,8 @@ impl Shared {
     }
 }
 
-/// See [`Proposer::gather`]. When it goes, what waits is proposed.
-struct Gathering {
+/// No batch begins while there is one, so do not wait for anything with it. When it goes, what waits is proposed.
+pub struct Gathering {
     shared: Arc<Shared>,
 }
 

@@ -109,7 +109,13 @@ impl TestMember {
         let started = tokio::task::spawn_blocking(move || {
             let store = open_store(&store_path);
             let peers = Arc::new(NoPeers);
-            let node = Node::start_on(Arc::new(disk.clone()), config, store.clone(), peers)?;
+            let node = Node::start_on(
+                Arc::new(disk.clone()),
+                config,
+                store.clone(),
+                peers,
+                crate::ConsensusThread::start().expect("a thread starts"),
+            )?;
             Ok(Self {
                 node,
                 store,

@@ -9,11 +9,15 @@ use std::time::Duration;
 
 /// How long a proposed revoke may take before it is proposed again.
 const REVOKE_RETRY: Duration = Duration::from_secs(3);
+/// Deadlines that are looked at in one go. After a change of leaders all of them come together.
+const LOOKED_AT: usize = 4096;
 
 #[derive(Debug)]
 struct Timer {
     ttl: Duration,
     deadline: Duration,
+    /// Where it is among the deadlines: at this one, or at one before, since renewals leave it there.
+    filed: Duration,
     /// A revoke is on its way; the lease can't be renewed any more.
     expired: bool,
     /// The log holds, or may soon, that less is left than a renewal gives.
@@ -21,6 +25,14 @@ struct Timer {
     /// It was renewed since: what is written next is that it has all of its time.
     renewed: bool,
     next_checkpoint: Option<Duration>,
+}
+
+impl Timer {
+    fn file(&mut self, id: i64, deadlines: &mut BTreeSet<(Duration, i64)>) {
+        deadlines.remove(&(self.filed, id));
+        self.filed = self.deadline;
+        deadlines.insert((self.filed, id));
+    }
 }
 
 /// Deadlines of all leases while this node is the leader; empty otherwise.
@@ -99,6 +111,7 @@ impl LeaseClock {
             Timer {
                 ttl,
                 deadline,
+                filed: deadline,
                 expired: false,
                 checkpointed,
                 renewed: false,
@@ -109,7 +122,7 @@ impl LeaseClock {
 
     pub(crate) fn revoked(&mut self, id: i64) {
         if let Some(timer) = self.timers.remove(&id) {
-            self.deadlines.remove(&(timer.deadline, id));
+            self.deadlines.remove(&(timer.filed, id));
             if let Some(at) = timer.next_checkpoint {
                 self.checkpoints.remove(&(at, id));
             }
@@ -125,9 +138,10 @@ impl LeaseClock {
         if timer.expired || timer.deadline <= now {
             return None;
         }
-        self.deadlines.remove(&(timer.deadline, id));
         timer.deadline = now.saturating_add(timer.ttl);
-        self.deadlines.insert((timer.deadline, id));
+        if timer.deadline < timer.filed {
+            timer.file(id, &mut self.deadlines);
+        }
         let ttl = timer.ttl;
         if timer.checkpointed {
             timer.renewed = true;
@@ -157,7 +171,7 @@ impl LeaseClock {
         (!timer.expired && timer.deadline > now).then(|| timer.deadline - now)
     }
 
-    /// Time until the first deadline; zero if one has passed.
+    /// Time until the first deadline, or less; zero if one has passed.
     pub(crate) fn until_next_deadline(&self, now: Duration) -> Option<Duration> {
         let now = now.saturating_sub(self.credited);
         let (deadline, _) = self.deadlines.first()?;
@@ -168,16 +182,21 @@ impl LeaseClock {
     pub(crate) fn take_expired(&mut self, now: Duration, limit: usize) -> Vec<i64> {
         let now = now.saturating_sub(self.credited);
         let mut expired = Vec::new();
-        while let Some(&(deadline, id)) = self.deadlines.first() {
+        for _ in 0..LOOKED_AT {
+            let Some(&(deadline, id)) = self.deadlines.first() else {
+                break;
+            };
             if deadline > now || expired.len() == limit {
                 break;
             }
             self.deadlines.pop_first();
             if let Some(timer) = self.timers.get_mut(&id) {
-                timer.expired = true;
-                timer.deadline = now.saturating_add(REVOKE_RETRY);
-                self.deadlines.insert((timer.deadline, id));
-                expired.push(id);
+                if timer.deadline <= now {
+                    timer.expired = true;
+                    timer.deadline = now.saturating_add(REVOKE_RETRY);
+                    expired.push(id);
+                }
+                timer.file(id, &mut self.deadlines);
             }
         }
         expired

@@ -63,19 +63,24 @@ impl Leases<'_> {
         self.shared.options.clock.now()
     }
 
-    /// Gives a lease its full TTL again, and answers with it, in seconds. `None` if the lease
+    /// Gives leases their full TTL again, and answers with that of each, in seconds; 0 if it
     /// does not exist or has run out. Whoever is told of it must not be told before the log
     /// [knows](Self::log_says_less).
     ///
     /// # Errors
     /// [`EtcdError::NotLeader`]: only the leader keeps time.
-    pub fn renew(&self, id: i64) -> Result<Option<i64>, EtcdError> {
+    pub fn renew(&self, ids: &[i64]) -> Result<Vec<i64>, EtcdError> {
         let mut clock = self.shared.lease_clock.lock();
         if !clock.is_primary() {
             return Err(EtcdError::NotLeader);
         }
-        let ttl = clock.renew(id, self.now());
-        Ok(ttl.map(|ttl| i64::try_from(ttl.as_secs()).unwrap_or(i64::MAX)))
+        let now = self.now();
+        let ttls = ids
+            .iter()
+            .map(|id| clock.renew(*id, now).unwrap_or_default());
+        Ok(ttls
+            .map(|ttl| i64::try_from(ttl.as_secs()).unwrap_or(i64::MAX))
+            .collect())
     }
 
     /// What is known of a lease; `None` if it does not exist or has run out.
@@ -104,7 +109,7 @@ impl Leases<'_> {
         self.shared.leases.read().iter().map(|(id, _)| id).collect()
     }
 
-    /// Time until a lease runs out; zero if one has; `None` if there is none to watch over.
+    /// Time until a lease runs out, or less; zero if one has; `None` if there is none to watch over.
     #[must_use]
     pub fn until_next_deadline(&self) -> Option<Duration> {
         self.shared
@@ -123,11 +128,12 @@ impl Leases<'_> {
             .take_expired(self.now(), limit)
     }
 
-    /// Whether the log still says that a lease has less time than its last renewal gave: it is due to be
+    /// Whether the log still says that one of them has less time than its last renewal gave: it is due to be
     /// [corrected](Self::take_checkpoint), or a later leader would end the lease early.
     #[must_use]
-    pub fn log_says_less(&self, id: i64) -> bool {
-        self.shared.lease_clock.lock().says_less(id)
+    pub fn log_says_less(&self, ids: &[i64]) -> bool {
+        let clock = self.shared.lease_clock.lock();
+        ids.iter().any(|id| clock.says_less(*id))
     }
 
     /// Whether the remaining time of a lease is due to be proposed.

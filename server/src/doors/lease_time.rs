@@ -145,20 +145,17 @@ impl Member {
         let leases = self.store().leases();
         self.feel_pulse();
         // At once: none must run out while a majority is asked.
-        let renewed = ids.iter().map(|id| Ok(leases.renew(*id)?.unwrap_or(0)));
-        let ttls = renewed
-            .collect::<Result<_, _>>()
-            .map_err(|error| match error {
-                EtcdError::NotLeader => NotNow::Again,
-                error => NotNow::Never(status::refused(error)),
-            })?;
+        let ttls = leases.renew(ids).map_err(|error| match error {
+            EtcdError::NotLeader => NotNow::Again,
+            error => NotNow::Never(status::refused(error)),
+        })?;
         // Boxed, as the next one: what every renewal carries around stays small.
         if !is_confirmed() {
             Box::pin(self.read_barrier())
                 .await
                 .map_err(|_| NotNow::Again)?;
         }
-        while ids.iter().any(|id| leases.log_says_less(*id)) {
+        while leases.log_says_less(ids) {
             let corrected = Box::pin(self.lease_checkpoint(term)).await;
             corrected.map_err(|_| NotNow::Again)?;
         }
@@ -242,7 +239,13 @@ mod tests {
         let store = Store::open(directory, options).unwrap();
         let wal = directory.join("wal");
         let config = NodeConfig::new(1, 2, quorate_raft::Member::default(), wal);
-        let node = Node::start(config, store.clone(), Arc::new(NoPeers)).unwrap();
+        let node = Node::start(
+            config,
+            store.clone(),
+            Arc::new(NoPeers),
+            quorate_raft::ConsensusThread::start().expect("a thread starts"),
+        )
+        .unwrap();
         (store, node)
     }
 

@@ -25,6 +25,7 @@ use tonic::Status;
 use super::away::away;
 use super::status;
 use crate::agreement::Hashed;
+use crate::executor;
 use crate::pulse::Pulse;
 
 /// Leases whose time left is written to the log at a time.
@@ -230,6 +231,9 @@ impl Member {
             // etcd tells first what else is wrong with it.
             self.0.store.validate(&command).map_err(status::refused)?;
             return Err(status::too_large());
+        }
+        if let Some(gathering) = self.0.node.gather() {
+            executor::after_turn(|| drop(gathering));
         }
         self.0
             .node

@@ -5,6 +5,7 @@
 //! - `registry`: quorate.v1, on the available plane; `http`: the same in JSON;
 //! - `operations`: metrics and health, for monitoring; `admin`: what operators decide about the registry;
 //! - `peer`, `health`: for the other members, and for load balancers;
+//! - `router`: finds a request's door;
 //! - `lease_time`: how long leases have left, which only the leader knows;
 //! - `status`: every error's way to a client; `away`: what takes long; `queue`, `key_events`: what locks and elections
 //!   stand on.
@@ -29,6 +30,7 @@ mod operations;
 pub(crate) mod peer;
 mod queue;
 mod registry;
+mod router;
 mod status;
 
 use quorate_registry::Registry;
@@ -36,6 +38,7 @@ use tonic::service::Routes;
 
 pub(crate) use self::http::Origins;
 use self::member::Member;
+pub(crate) use self::router::Router;
 pub(crate) use self::status::too_late;
 
 /// The version of etcd whose protocol is spoken; clients decide by it what they dare use.
@@ -43,10 +46,10 @@ pub(crate) const ETCD_VERSION: &str = "3.6.0";
 /// Room for what surrounds a request: etcd's own allowance for the message around it.
 const MESSAGE_OVERHEAD: usize = 512 << 10;
 
-/// Adds etcd's services to the client listener's.
-pub(crate) fn etcd(member: &Member, routes: Routes) -> Routes {
+/// Puts etcd's services in front of the client listener's others.
+pub(crate) fn etcd(member: &Member, routes: Routes) -> Router {
     let largest = member.options().max_request_bytes + MESSAGE_OVERHEAD;
-    routes
+    Router::before(routes)
         .add_service(etcd_kv::service(member.clone()).max_decoding_message_size(largest))
         .add_service(etcd_watch::service(member.clone()))
         .add_service(etcd_lease::service(member.clone()))

@@ -11,7 +11,7 @@ use futures::stream;
 use parking_lot::Mutex;
 use prost::Message as _;
 use quorate_proto::v1::{self, PeerRequests};
-use quorate_raft::{Member, PeerAnswer, PeerError, PeerRequest};
+use quorate_raft::{Member, PeerAnswer, PeerError, PeerRequest, answering};
 use tokio::runtime::Handle;
 use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
@@ -221,9 +221,11 @@ impl Shared {
                 Ok(_) => return Status::failed_precondition("another member answers there"),
                 Err(refused) => return Status::failed_precondition(refused.to_string()),
             }
-            for answer in message.answers {
-                under_way.answer(answer);
-            }
+            answering::together(|| {
+                for answer in message.answers {
+                    under_way.answer(answer);
+                }
+            });
         }
     }
 }

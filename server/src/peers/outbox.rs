@@ -1,9 +1,12 @@
 //! What waits to be sent. Everything that waits when the line has room becomes one message.
 
 use std::collections::VecDeque;
+use std::sync::Arc;
 
 use parking_lot::Mutex;
 use tokio::sync::Notify;
+
+use crate::executor;
 
 /// Most items that wait.
 const MOST_WAITING: usize = 16_384;
@@ -18,7 +21,7 @@ const MESSAGE_BYTES: usize = 1 << 20;
 #[derive(Debug)]
 pub(crate) struct Outbox<T> {
     waiting: Mutex<Waiting<T>>,
-    more: Notify,
+    more: Arc<Notify>,
     less: Notify,
 }
 
@@ -44,7 +47,7 @@ impl<T> Outbox<T> {
         };
         Self {
             waiting: Mutex::new(waiting),
-            more: Notify::new(),
+            more: Arc::default(),
             less: Notify::new(),
         }
     }
@@ -64,7 +67,8 @@ impl<T> Outbox<T> {
         waiting.bytes += bytes;
         waiting.items.push_back((bytes, item));
         drop(waiting);
-        self.more.notify_one();
+        let more = Arc::clone(&self.more);
+        executor::after_turn(move || more.notify_one());
     }
 
     /// Waits until there is room for something.

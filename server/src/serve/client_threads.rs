@@ -13,10 +13,10 @@ use std::time::Duration;
 use tokio::net::TcpListener;
 use tokio::sync::{Semaphore, mpsc};
 use tokio_util::sync::CancellationToken;
-use tonic::service::Routes;
 
 use super::connection::Accepted;
 use super::http::HttpServer;
+use crate::doors::Router;
 
 /// Accepted connections that wait for their thread; more stay in the kernel's backlog.
 const WAITING_CONNECTIONS: usize = 128;
@@ -47,12 +47,11 @@ impl ClientThreads {
     /// When the system gives no more threads or file descriptors.
     pub(super) fn start(
         limits: ClientLimits,
-        routes: &Routes,
+        routes: &Router,
         stopping: &CancellationToken,
     ) -> io::Result<Self> {
         let mut threads = Vec::with_capacity(limits.threads);
         let mut ways = Vec::with_capacity(limits.threads);
-        let routes = routes.clone().prepare();
         for number in 0..limits.threads {
             let (way, accepted) = mpsc::channel(WAITING_CONNECTIONS);
             ways.push(way);
@@ -101,7 +100,7 @@ impl ClientThreads {
 /// Serves one thread's connections.
 async fn serve(
     limits: ClientLimits,
-    routes: Routes,
+    routes: Router,
     mut accepted: mpsc::Receiver<Accepted>,
     stopping: CancellationToken,
 ) {

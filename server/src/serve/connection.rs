@@ -31,6 +31,7 @@ impl Accepted {
         Ok(ClientConnection {
             socket: TcpStream::from_std(self.socket)?,
             unheard: Some(Box::pin(tokio::time::sleep(FIRST_WORD))),
+            has_written: false,
             lingering: None,
             _place: self.place,
             _tracked: None,
@@ -46,6 +47,7 @@ pub(super) struct ClientConnection {
     socket: TcpStream,
     /// Until the client has said anything: how long that may take.
     unheard: Option<Pin<Box<Sleep>>>,
+    has_written: bool,
     /// From when on this side has said everything.
     lingering: Option<Pin<Box<Sleep>>>,
     _place: OwnedSemaphorePermit,
@@ -89,15 +91,32 @@ impl AsyncRead for ClientConnection {
     }
 }
 
-// Without vectored writes: with them, h2 makes a system call of every message from 256 bytes on. So it gathers those
-// below 1 KiB.
 impl AsyncWrite for ClientConnection {
     fn poll_write(
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
         bytes: &[u8],
     ) -> Poll<io::Result<usize>> {
+        self.has_written = true;
         Pin::new(&mut self.socket).poll_write(context, bytes)
+    }
+
+    /// h2 asks before its first write, and would make a system call of every message from 256 bytes on; so it gathers those
+    /// below 1 KiB. It asks again for each larger one, which would be two calls otherwise.
+    fn is_write_vectored(&self) -> bool {
+        self.has_written
+    }
+
+    fn poll_write_vectored(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        parts: &[io::IoSlice<'_>],
+    ) -> Poll<io::Result<usize>> {
+        let socket = Pin::new(&mut self.socket);
+        match parts {
+            [all] => socket.poll_write(context, all),
+            _ => socket.poll_write_vectored(context, parts),
+        }
     }
 
     fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {

@@ -11,7 +11,6 @@ mod compactor;
 mod connection;
 mod deadline;
 mod descriptors;
-mod executor;
 mod http;
 mod lease_keeper;
 mod listen;
@@ -30,10 +29,9 @@ use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use quorate_raft::{Peers, Suffrage};
+use quorate_raft::{ConsensusThread, Peers, Suffrage};
 use quorate_registry::{NodeOptions, Planner, Registry, RegistryOptions, SystemClock};
 use sd_notify::NotifyState;
-use tokio::runtime::Handle;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 use tonic::service::Routes;
@@ -72,13 +70,6 @@ pub(crate) fn run(mut config: Config) -> Result<(), Failure> {
         .enable_all()
         .build()
         .map_err(no_resources)?;
-    // Members wait for each other's heartbeats, so nothing else may keep this thread.
-    let peers = tokio::runtime::Builder::new_multi_thread()
-        .worker_threads(1)
-        .enable_all()
-        .thread_name("peers")
-        .build()
-        .map_err(no_resources)?;
     let found = || {
         let own = peer_urls(&config, &listeners.addresses);
         joining::refuse_local(&config.join, &own)?;
@@ -95,7 +86,7 @@ pub(crate) fn run(mut config: Config) -> Result<(), Failure> {
     let ended = background.block_on(async {
         let signals = StopSignals::catch().map_err(no_resources)?;
         let addresses = listeners.addresses.clone();
-        let server = Server::start(&config, listeners, &data_dir, peers.handle()).await?;
+        let server = Server::start(&config, listeners, &data_dir).await?;
         let opening = server.open(&config, &addresses, &data_dir, &ready_file);
         let end = server.until_end(signals, &data_dir);
         tokio::select! {
@@ -106,10 +97,8 @@ pub(crate) fn run(mut config: Config) -> Result<(), Failure> {
         }
         server.drain(config.drain_timeout).await
     });
-    // Dropped, they would wait for whoever still reads everything there is, to hash it.
-    for runtime in [peers, background] {
-        runtime.shutdown_timeout(CHORES_WITHIN);
-    }
+    // Dropped, it would wait for whoever still reads everything there is, to hash it.
+    background.shutdown_timeout(CHORES_WITHIN);
     ended
 }
 
@@ -131,7 +120,6 @@ impl Server {
         config: &Config,
         listeners: Listeners,
         data_dir: &Arc<DataDir>,
-        peers_runtime: &Handle,
     ) -> Result<Self, Failure> {
         let stopping = CancellationToken::new();
         let options = member_options(config, &listeners.addresses, data_dir);
@@ -139,11 +127,13 @@ impl Server {
             cluster_id: options.cluster_id,
             member_id: options.member_id,
         };
+        let thread = ConsensusThread::start().map_err(no_resources)?;
+        let peers_runtime = thread.runtime().clone();
         let peers: Arc<dyn Peers> = Arc::new(PeerLinks::new(party, peers_runtime.clone()));
         let (store, node) = {
             let (data_dir, options) = (Arc::clone(data_dir), options.clone());
             let peers = Arc::clone(&peers);
-            tokio::task::spawn_blocking(move || state::open(&data_dir, &options, peers))
+            tokio::task::spawn_blocking(move || state::open(&data_dir, &options, peers, thread))
                 .await
                 .map_err(|error| Failure::new(Exit::Failed, error))??
         };
@@ -178,14 +168,15 @@ impl Server {
 
         let health = HealthReporter::new();
         let base = Routes::new(doors::health::service(&health, &stopping));
-        let client_routes = doors::etcd(&member, base.clone());
         let origins = Origins::new(config.cors.iter().map(config::Origin::header));
-        let client_routes = doors::registry(&registry, &origins, client_routes);
+        let client_routes = doors::registry(&registry, &origins, base.clone());
         let client_routes = doors::operations(&member, &registry, client_routes);
+        let client_routes = doors::etcd(&member, client_routes);
         let threads = ClientThreads::start(client_limits(config), &client_routes, &stopping)
             .map_err(no_resources)?;
         let peer_routes = base.add_service(doors::peer::service(member.clone(), registry.clone()));
-        let accepting = listeners.accept(&member, &threads.dealer(), peer_routes, peers_runtime)?;
+        let accepting =
+            listeners.accept(&member, &threads.dealer(), peer_routes, &peers_runtime)?;
         Ok(Self {
             member,
             registry,

@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use quorate_raft::{Member as NodeMember, Node, NodeConfig, Peers, RaftFault};
+use quorate_raft::{ConsensusThread, Member as NodeMember, Node, NodeConfig, Peers, RaftFault};
 use quorate_store::{Store, StoreFault, StoreOptions};
 use quorate_types::ErrorCode;
 
@@ -20,6 +20,7 @@ pub(super) fn open(
     data_dir: &DataDir,
     options: &MemberOptions,
     peers: Arc<dyn Peers>,
+    thread: ConsensusThread,
 ) -> Result<(Store, Node), Failure> {
     let directory = data_dir.store();
     std::fs::create_dir_all(&directory)
@@ -52,7 +53,7 @@ pub(super) fn open(
             .map_err(|fault| node_failure(data_dir.path(), &fault))?;
         data_dir.settle()?;
     }
-    let node = Node::start(config, store.clone(), peers)
+    let node = Node::start(config, store.clone(), peers, thread)
         .map_err(|fault| node_failure(data_dir.path(), &fault))?;
     Ok((store, node))
 }

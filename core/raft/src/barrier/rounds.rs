@@ -13,6 +13,7 @@ use parking_lot::Mutex;
 use tokio::runtime::Handle;
 use tokio::sync::oneshot;
 
+use crate::answering;
 use crate::error::ProposeError;
 
 /// How long the first attempt may take. Each may take twice as long as the one before: an answer that is slow for good
@@ -151,10 +152,12 @@ impl<Q: Question> Attempts<Q> {
 }
 
 fn give(answer: &Answer, readers: Vec<oneshot::Sender<Answer>>) {
-    for reader in readers {
-        // Those who gave up are gone.
-        let _ = reader.send(answer.clone());
-    }
+    answering::together(|| {
+        for reader in readers {
+            // Those who gave up are gone.
+            let _ = reader.send(answer.clone());
+        }
+    });
 }
 
 impl<Q> Drop for Attempts<Q> {

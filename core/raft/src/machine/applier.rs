@@ -13,6 +13,7 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 
 use super::queue::{ApplyQueue, Request, Taken, Waited, entry_bytes};
+use crate::answering;
 use crate::config::ApplyLimits;
 use crate::encoding::{self, AppliedState};
 use crate::fault::{Fault, FaultCell};
@@ -127,7 +128,7 @@ impl Applier {
     ) -> Result<bool, Fault> {
         match self.queue.take(entries, until.map(Instant::into_std)) {
             Taken::Entries => {
-                self.apply(entries)?;
+                answering::together(|| self.apply(entries))?;
                 // Whether it compacts is for the store to know; asking costs nothing.
                 self.compacting = true;
             }

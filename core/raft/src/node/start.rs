@@ -28,7 +28,7 @@ use crate::machine::{Applier, ApplierThread, ApplyQueue, Machine};
 use crate::membership::{self, Asker, Changer, Presence, Removal};
 use crate::network::Network;
 use crate::peers::{Attentive, Peers};
-use crate::propose::{self, Proposer};
+use crate::propose::{self, Backlog, Proposer};
 use crate::routing::Route;
 use crate::trim::{self, Receivers};
 use crate::types::{Membership, Raft};
@@ -43,14 +43,15 @@ pub(super) fn start(
     config: NodeConfig,
     store: Store,
     peers: Arc<dyn Peers>,
+    thread: ConsensusThread,
 ) -> Result<Inner, RaftFault> {
     let (applier, setup) = recover(disk, config, store, peers)?;
-    let _applier = ApplierThread::start(applier)?;
-    let (_consensus, inner) = ConsensusThread::start(setup)?;
-    *inner.threads.lock() = Some(Threads {
-        _consensus,
-        _applier,
-    });
+    let threads = Threads {
+        consensus: thread,
+        _applier: ApplierThread::start(applier)?,
+    };
+    let inner = threads.consensus.set_up(setup)?;
+    *inner.threads.lock() = Some(threads);
     Ok(inner)
 }
 
@@ -117,11 +118,13 @@ pub(super) fn recover(
     let setup = async move {
         let within = config.timing.patience();
         let receivers = Receivers::default();
+        let backlog = Backlog::default();
         let network = Network::new(
             Arc::clone(&peers),
             store.clone(),
             Arc::clone(&leadership),
             receivers.clone(),
+            backlog.clone(),
             within,
         );
         let raft = Raft::build(config.member_id, raft_config, network, log.clone(), machine)
@@ -140,6 +143,7 @@ pub(super) fn recover(
         let barrier = Barrier::new(parts, Handle::current(), config.timing.answer);
         let proposer = Proposer::new(
             propose::Parts {
+                backlog,
                 raft: raft.clone(),
                 runtime: Handle::current(),
                 routing: routing.clone(),

@@ -19,6 +19,7 @@ use quorate_proto::v1::{
 use quorate_store::{EtcdError, Reply, Store};
 
 use super::{Answer, Applied, Pending, Place, Proposer, Replier, Shared, Waiting};
+use crate::answering;
 use crate::error::ProposeError;
 use crate::messages::refusal;
 use crate::peers::{PeerAnswer, PeerError, PeerRequest};
@@ -114,15 +115,17 @@ async fn pass_on(shared: &Arc<Shared>, index: u64, outcomes: Vec<(Replier, Forwa
     let mut applied = shared.parts.applied.clone();
     let reached = applied.wait_for(|applied| *applied >= Some(index));
     let reached = tokio::time::timeout(shared.answer_within, reached).await;
-    for (reply, outcome) in outcomes {
-        let answer = match reached {
-            Ok(Ok(_)) => outcome_from_wire(outcome, index),
-            Ok(Err(_)) => Err(shared.lost()),
-            Err(_) => Err(ProposeError::Timeout),
-        };
-        // Those who gave up are gone.
-        let _ = reply.send(answer);
-    }
+    answering::together(|| {
+        for (reply, outcome) in outcomes {
+            let answer = match reached {
+                Ok(Ok(_)) => outcome_from_wire(outcome, index),
+                Ok(Err(_)) => Err(shared.lost()),
+                Err(_) => Err(ProposeError::Timeout),
+            };
+            // Those who gave up are gone.
+            let _ = reply.send(answer);
+        }
+    });
 }
 
 fn answer_all(waiting: Vec<Waiting>, error: &ProposeError) {

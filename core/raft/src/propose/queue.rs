@@ -144,7 +144,6 @@ impl<R> Queue<R> {
         self.waiting.is_empty() && self.in_flight == 0
     }
 
-    #[cfg(test)]
     pub(super) fn waiting(&self) -> usize {
         self.waiting.len()
     }

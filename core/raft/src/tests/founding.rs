@@ -11,8 +11,15 @@ use crate::{Fault, Identity, NoPeers, Node, NodeConfig, PeerRequest, rebuild_alo
 
 async fn start(config: NodeConfig, store: &Store) -> Node {
     let store = store.clone();
-    let started =
-        tokio::task::spawn_blocking(move || Node::start(config, store, Arc::new(NoPeers)).unwrap());
+    let started = tokio::task::spawn_blocking(move || {
+        Node::start(
+            config,
+            store,
+            Arc::new(NoPeers),
+            crate::ConsensusThread::start().expect("a thread starts"),
+        )
+        .unwrap()
+    });
     started.await.unwrap()
 }
 

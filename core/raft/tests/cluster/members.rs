@@ -258,7 +258,13 @@ impl Cluster {
             let directory = path.join("store");
             std::fs::create_dir_all(&directory).unwrap();
             let store = Store::open(&directory, StoreOptions::default()).unwrap();
-            let node = Node::start(config, store.clone(), line).unwrap();
+            let node = Node::start(
+                config,
+                store.clone(),
+                line,
+                quorate_raft::ConsensusThread::start().expect("a thread starts"),
+            )
+            .unwrap();
             (node, store)
         });
         let (node, store) = started.await.unwrap();

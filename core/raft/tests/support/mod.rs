@@ -33,7 +33,12 @@ pub(crate) async fn start_with(
         let path = directory.join("store");
         std::fs::create_dir_all(&path).expect("a directory for the store");
         let store = Store::open(&path, StoreOptions::default())?;
-        let node = Node::start(config, store.clone(), Arc::new(NoPeers))?;
+        let node = Node::start(
+            config,
+            store.clone(),
+            Arc::new(NoPeers),
+            quorate_raft::ConsensusThread::start().expect("a thread starts"),
+        )?;
         Ok((node, store))
     });
     started.await.expect("starting does not panic")

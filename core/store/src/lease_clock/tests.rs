@@ -165,3 +165,25 @@ fn a_lease_granted_again_starts_anew() {
     assert_eq!(clock.until_next_deadline(seconds(1)), Some(seconds(5)));
     assert_eq!(clock.take_checkpoints(seconds(1000), 10), []);
 }
+
+#[test]
+fn a_lease_ends_by_its_last_renewal_whether_that_made_it_longer_or_shorter() {
+    let at = Duration::from_secs;
+    let mut clock = LeaseClock::new(at(300));
+    clock.become_primary(at(0), at(5), (1..=3).map(|id| (id, at(10), None)));
+    for (id, now) in [(1, 1), (2, 9), (3, 9)] {
+        clock.renew(id, at(now)).unwrap();
+    }
+    clock.revoked(3);
+    for now in 10..20 {
+        let expired = clock.take_expired(at(now), 10);
+        let expected: &[i64] = match now {
+            11 => &[1],
+            19 => &[2],
+            _ => &[],
+        };
+        assert_eq!(expired, expected, "at {now}");
+        expired.into_iter().for_each(|id| clock.revoked(id));
+    }
+    assert_eq!(clock.until_next_deadline(at(20)), None);
+}

@@ -14,13 +14,13 @@ fn only_the_leader_renews() {
     let fixture = Fixture::new();
     fixture.grant(1, 10).unwrap();
     let leases = fixture.store.leases();
-    assert_eq!(leases.renew(1), Err(EtcdError::NotLeader));
+    assert_eq!(leases.renew(&[1]), Err(EtcdError::NotLeader));
     assert_eq!(leases.remaining(1).unwrap().remaining, 10);
     leases.become_primary();
-    assert_eq!(leases.renew(1), Ok(Some(10)));
-    assert_eq!(leases.renew(2), Ok(None));
+    assert_eq!(leases.renew(&[1]), Ok(vec![10]));
+    assert_eq!(leases.renew(&[2]), Ok(vec![0]));
     leases.step_down();
-    assert_eq!(leases.renew(1), Err(EtcdError::NotLeader));
+    assert_eq!(leases.renew(&[1]), Err(EtcdError::NotLeader));
 }
 
 #[test]
@@ -36,7 +36,7 @@ fn a_lease_granted_under_this_leader_runs_out_and_is_revoked_through_the_log() {
     assert_eq!(leases.until_next_deadline(), Some(seconds(6)));
     fixture.clock.advance(seconds(6));
     assert_eq!(leases.remaining(1), None);
-    assert_eq!(leases.renew(1), Ok(None));
+    assert_eq!(leases.renew(&[1]), Ok(vec![0]));
     assert_eq!(leases.take_expired(10), [1]);
     // Until the revoke is applied it still exists in the state.
     assert_eq!(leases.ids(), [1]);
@@ -57,22 +57,22 @@ fn a_new_leader_starts_from_the_checkpoint_with_its_extension() {
     assert_eq!(command.leases[0].remaining_seconds, 101, "rounded up");
     fixture.propose(Op::LeaseCheckpoint(command)).unwrap();
     checkpoint.made();
-    assert!(!leases.log_says_less(1));
+    assert!(!leases.log_says_less(&[1]));
     leases.step_down();
     assert_eq!(leases.remaining(1).unwrap().remaining, 101);
     fixture.clock.advance(seconds(50));
     leases.become_primary();
     assert_eq!(leases.remaining(1).unwrap().remaining, 103);
     // A renewal clears it for the next leader.
-    assert_eq!(leases.renew(1), Ok(Some(1000)));
-    assert!(leases.log_says_less(1));
+    assert_eq!(leases.renew(&[1]), Ok(vec![1000]));
+    assert!(leases.log_says_less(&[1]));
     drop(leases.take_checkpoint(10).unwrap());
-    assert!(leases.log_says_less(1) && leases.checkpoint_is_due());
+    assert!(leases.log_says_less(&[1]) && leases.checkpoint_is_due());
     let checkpoint = leases.take_checkpoint(10).unwrap();
     let command = Op::LeaseCheckpoint(checkpoint.command());
     fixture.propose(command).unwrap();
     checkpoint.made();
-    assert!(!leases.log_says_less(1));
+    assert!(!leases.log_says_less(&[1]));
     leases.step_down();
     assert_eq!(leases.remaining(1).unwrap().remaining, 1000);
 }

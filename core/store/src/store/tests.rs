@@ -1,6 +1,7 @@
 use std::time::Duration;
 
-use quorate_proto::log::Command;
+use quorate_proto::log::command::Op;
+use quorate_proto::log::{Command, LeaseRevoke};
 
 use super::*;
 use crate::apply::{AppliedMark, ApplyBatch, CommandWithTime};
@@ -256,4 +257,25 @@ fn a_state_gets_a_place_in_another_log() {
     }
     fixture.put("a", "4");
     assert_eq!(fixture.store.applied().index, 2);
+}
+
+#[test]
+fn a_view_stays_as_it_was_while_its_memtable_grows_and_is_written() {
+    let fixture = Fixture::new();
+    let shared = &fixture.store.shared;
+    let hash = |view: &View| hash_state(shared, view).ok().unwrap();
+    let mut views = Vec::new();
+    for number in 1..30 {
+        let revoke = Op::LeaseRevoke(LeaseRevoke { id: number - 2 });
+        fixture.batch(vec![put("k", "v"), grant(number, 5), revoke]);
+        assert!(shared.view().layers.memtable_bytes() < shared.options.memtable_bytes);
+        views.push((shared.view(), hash(&shared.view())));
+    }
+    for (view, then) in &views {
+        assert_eq!(hash(view), *then);
+    }
+    let before = hash(&shared.view());
+    assert!(shared.view().layers.memtable_bytes() > 0);
+    fixture.store.checkpoint().unwrap();
+    assert_eq!(hash(&shared.view()), before);
 }

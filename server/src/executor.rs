@@ -4,22 +4,65 @@
 //! answer of a batch its connection would write, and each waking costs the other thread a system call, too. Here they
 //! are collected, and one task wakes them all from inside: a connection writes when all have had their turn.
 
+use std::cell::{OnceCell, RefCell};
 use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::{Context, Wake, Waker};
 use std::thread::{self, ThreadId};
+use std::time::Duration;
 
 use parking_lot::Mutex;
+use quorate_raft::answering;
+use tokio::runtime::Handle;
 use tokio::sync::Notify;
 
 thread_local! {
     static THREAD: ThreadId = thread::current().id();
+    /// That of this thread's executor.
+    static RUNTIME: OnceCell<Handle> = const { OnceCell::new() };
+    static AFTER_TURN: RefCell<Vec<Box<dyn FnOnce()>>> = const { RefCell::new(Vec::new()) };
+}
+
+/// Shorter than most calls' timeouts. tokio makes a system call for each timer that is earlier than all it last slept with.
+const TICK: Duration = Duration::from_millis(500);
+
+/// Does something when the calls that have reached this thread have had their turn; at once on a thread without calls.
+/// For handing work to another thread, which then finds that of all.
+pub(crate) fn after_turn(then: impl FnOnce() + 'static) {
+    RUNTIME.with(|runtime| {
+        let Some(runtime) = runtime.get() else {
+            return then();
+        };
+        let is_first = AFTER_TURN.with_borrow_mut(|all| {
+            all.push(Box::new(then));
+            all.len() == 1
+        });
+        if is_first {
+            let turn = Turn;
+            runtime.spawn(async move {
+                // Also for those that are still in the sockets.
+                tokio::task::yield_now().await;
+                drop(turn);
+            });
+        }
+    });
+}
+
+/// It is over when this is dropped, at the latest with the runtime.
+struct Turn;
+
+impl Drop for Turn {
+    fn drop(&mut self) {
+        for then in AFTER_TURN.take() {
+            then();
+        }
+    }
 }
 
 /// Spawns on the single-threaded runtime it was made on.
 #[derive(Clone)]
-pub(super) struct Executor(Arc<Relay>);
+pub(crate) struct Executor(Arc<Relay>);
 
 struct Relay {
     home: ThreadId,
@@ -36,13 +79,21 @@ struct Relayed {
 }
 
 impl Executor {
-    pub(super) fn new() -> Self {
+    pub(crate) fn new() -> Self {
         let relay = Arc::new(Relay {
             home: thread::current().id(),
             woken: Mutex::default(),
             has_some: Notify::new(),
         });
         tokio::spawn(Arc::clone(&relay).pass_on());
+        tokio::spawn(async {
+            loop {
+                tokio::time::sleep(TICK).await;
+            }
+        });
+        RUNTIME.with(|runtime| {
+            runtime.get_or_init(Handle::current);
+        });
         Self(relay)
     }
 }
@@ -71,8 +122,15 @@ impl Wake for Relayed {
         if THREAD.with(|thread| *thread == self.relay.home) {
             self.task.wake_by_ref();
         } else if !self.is_woken.swap(true, Ordering::AcqRel) {
-            self.relay.woken.lock().push(Arc::clone(self));
-            self.relay.has_some.notify_one();
+            let is_first = {
+                let mut woken = self.relay.woken.lock();
+                woken.push(Arc::clone(self));
+                woken.len() == 1
+            };
+            if is_first {
+                let relay = Arc::clone(&self.relay);
+                answering::afterwards(move || relay.has_some.notify_one());
+            }
         }
     }
 }
@@ -103,6 +161,32 @@ mod tests {
     use tokio::sync::{mpsc, watch};
 
     use super::*;
+
+    #[test]
+    fn a_turn_ends_after_the_calls_that_are_ready_or_with_the_runtime() {
+        let (done, order) = std::sync::mpsc::channel();
+        let note = |what| {
+            let done = done.clone();
+            move || done.send(what).unwrap()
+        };
+        after_turn(note("at once"));
+        let runtime = tokio::runtime::Builder::new_current_thread()
+            .enable_time()
+            .build()
+            .unwrap();
+        runtime.block_on(async {
+            let executor = Executor::new();
+            let (over, is_over) = tokio::sync::oneshot::channel();
+            after_turn(note("turn"));
+            after_turn(|| over.send(()).unwrap());
+            let call = note("call");
+            executor.execute(async move { call() });
+            is_over.await.unwrap();
+            after_turn(note("end"));
+        });
+        drop(runtime);
+        assert!(order.try_iter().eq(["at once", "call", "turn", "end"]));
+    }
 
     #[tokio::test]
     async fn all_that_another_thread_wakes_run_before_what_they_wake() {

@@ -1,0 +1,67 @@
+//! Finds a request's door.
+
+use std::convert::Infallible;
+use std::sync::Arc;
+use std::task::{Context, Poll};
+
+use futures::future::{BoxFuture, FutureExt};
+use http::{Request, Response};
+use hyper::body::Incoming;
+use tonic::body::Body;
+use tonic::server::NamedService;
+use tonic::service::Routes;
+use tower::Service;
+
+type Answer = BoxFuture<'static, Result<Response<Body>, Infallible>>;
+type Door = Arc<dyn Fn(Request<Incoming>) -> Answer + Send + Sync>;
+
+/// Services of gRPC by name, in front of axum's routes: those cost a small call a dozen allocations.
+#[derive(Clone)]
+pub(crate) struct Router {
+    services: Vec<(&'static str, Door)>,
+    others: Routes,
+}
+
+impl Router {
+    pub(super) fn before(others: Routes) -> Self {
+        Self {
+            services: Vec::new(),
+            others: others.prepare(),
+        }
+    }
+
+    /// Adds one that tonic has generated, and so is always ready.
+    pub(super) fn add_service<S>(mut self, service: S) -> Self
+    where
+        S: Service<Request<Incoming>, Future = Answer>
+            + NamedService
+            + Clone
+            + Send
+            + Sync
+            + 'static,
+    {
+        self.services.push((
+            S::NAME,
+            Arc::new(move |request| service.clone().call(request)),
+        ));
+        self
+    }
+}
+
+impl Service<Request<Incoming>> for &Router {
+    type Response = Response<Body>;
+    type Error = Infallible;
+    type Future = Answer;
+
+    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), Infallible>> {
+        Poll::Ready(Ok(()))
+    }
+
+    fn call(&mut self, request: Request<Incoming>) -> Answer {
+        let wanted = request.uri().path().split('/').nth(1);
+        match self.services.iter().find(|(name, _)| Some(*name) == wanted) {
+            Some((_, door)) => door(request),
+            None => self.others.clone().call(request).boxed(),
+        }
+    }
+}
