@@ -2,11 +2,12 @@
 
 use std::collections::VecDeque;
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
+use quorate_proto::etcdserverpb::kv_client::KvClient;
 use quorate_proto::etcdserverpb::lease_client::LeaseClient;
-use quorate_proto::etcdserverpb::{LeaseGrantRequest, LeaseKeepAliveRequest};
+use quorate_proto::etcdserverpb::{LeaseGrantRequest, LeaseKeepAliveRequest, RangeRequest};
 use quorate_proto::v3lockpb::lock_client::LockClient;
 use quorate_proto::v3lockpb::{LockRequest, UnlockRequest};
 use tokio::sync::mpsc;
@@ -30,6 +31,55 @@ pub(crate) async fn grant(side: &Side, load: Load) -> Result<Measure> {
         move |caller, _| {
             let channel = channels[caller % channels.len()].clone();
             async move { grant_one(channel).await.map(drop) }
+        },
+    )
+    .await
+}
+
+/// Grants a lease through one client of ours, which all callers share. etcd gets [`grant`].
+pub(crate) async fn grant_by_sdk(side: &Side, load: Load) -> Result<Measure> {
+    if !side.is_ours() {
+        return grant(side, load).await;
+    }
+    let client = quorate::Client::builder()
+        .endpoints([side.address()])
+        .build()?;
+    closed_loop(
+        load,
+        || side.cpu(),
+        move |_, _| {
+            let client = client.clone();
+            async move {
+                // Dropped, it would be revoked.
+                std::mem::forget(
+                    client
+                        .lease(Duration::from_secs(TTL.unsigned_abs()))
+                        .await?,
+                );
+                Ok(())
+            }
+        },
+    )
+    .await
+}
+
+/// The most that [`grant`] could come to: we only look for a key that is not there, without a quorum, while etcd grants.
+pub(crate) async fn nothing_beside_grant(side: &Side, load: Load) -> Result<Measure> {
+    if !side.is_ours() {
+        return grant(side, load).await;
+    }
+    let channels = side.connect(CONNECTIONS.min(load.callers)).await?;
+    closed_loop(
+        load,
+        || side.cpu(),
+        move |caller, _| {
+            let mut client = KvClient::new(channels[caller % channels.len()].clone());
+            let request = RangeRequest {
+                key: b"-".to_vec(),
+                serializable: true,
+                ..RangeRequest::default()
+            };
+            async move { Ok(client.range(request).await.map(drop)?) }
         },
     )
     .await
@@ -72,8 +122,8 @@ async fn keep_alive_over(side: &Side, load: Load, channels: Vec<Channel>) -> Res
                 while !record.is_over() {
                     let answer = answers.message().await?.context("the stream has ended")?;
                     anyhow::ensure!(answer.ttl > 0, "a lease is gone");
-                    record.count(began.pop_front().context("an answer too many")?, 1);
-                    began.push_back(Instant::now());
+                    let now = record.count(began.pop_front().context("an answer too many")?, 1);
+                    began.push_back(now);
                     let id = answer.id;
                     requests.send(LeaseKeepAliveRequest { id }).await?;
                 }

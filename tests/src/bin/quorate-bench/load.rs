@@ -3,12 +3,24 @@
 use std::future::Future;
 use std::time::{Duration, Instant};
 
-use anyhow::Result;
+use anyhow::{Result, ensure};
 use hdrhistogram::Histogram;
+use quorate_tests::process::Usage;
 use tokio::task::JoinSet;
 
-/// How long the last answers are waited for. etcd 3.7.4 has been seen to leave one who waits for a lock asleep.
-const PATIENCE: Duration = Duration::from_secs(10);
+/// How long the last answers are waited for.
+const PATIENCE: Duration = Duration::from_secs(4);
+
+/// Callers got no answer. etcd's lock service watches through a pipe inside the process, whose two directions can end up
+/// waiting for each other for good.
+#[derive(Debug)]
+pub(crate) struct Stuck;
+
+impl std::fmt::Display for Stuck {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "callers got no answer within {PATIENCE:?}")
+    }
+}
 
 /// How much there is to do at a time, and for how long.
 #[derive(Clone, Copy, Debug)]
@@ -30,6 +42,8 @@ pub(crate) struct Measure {
     pub(crate) p99: Duration,
     /// CPU time the servers spent meanwhile, all threads.
     pub(crate) server_cpu: Duration,
+    /// The same of this process, where it was measured.
+    pub(crate) own_cpu: Option<Duration>,
 }
 
 impl Measure {
@@ -40,13 +54,25 @@ impl Measure {
 
     /// Server CPU-seconds per 10,000 operations.
     pub(crate) fn cpu_per_10k(&self) -> f64 {
-        self.server_cpu.as_secs_f64() * 10_000.0 / self.operations.max(1) as f64
+        self.per_10k(self.server_cpu)
+    }
+
+    /// The same of this process.
+    pub(crate) fn own_cpu_per_10k(&self) -> Option<f64> {
+        self.own_cpu.map(|cpu| self.per_10k(cpu))
+    }
+
+    fn per_10k(&self, cpu: Duration) -> f64 {
+        cpu.as_secs_f64() * 10_000.0 / self.operations.max(1) as f64
     }
 }
 
 /// One loop's latencies. The first tenth of the time warms up and is not counted.
 pub(crate) struct Record {
-    latencies: Histogram<u64>,
+    /// Each with how many had it. A histogram for each loop would not fit into the cache.
+    latencies: Vec<(u64, u64)>,
+    /// When the last operation ended.
+    now: Instant,
     counted_from: Instant,
     end: Instant,
 }
@@ -54,15 +80,17 @@ pub(crate) struct Record {
 impl Record {
     /// Whether the loop's time is over.
     pub(crate) fn is_over(&self) -> bool {
-        Instant::now() >= self.end
+        self.now >= self.end
     }
 
-    /// Counts operations that began then and have ended now.
-    pub(crate) fn count(&mut self, began: Instant, operations: u64) {
+    /// Counts operations that began then and have ended now, which it returns.
+    pub(crate) fn count(&mut self, began: Instant, operations: u64) -> Instant {
+        self.now = Instant::now();
         if began >= self.counted_from {
-            let latency = nanoseconds(began.elapsed());
-            self.latencies.saturating_record_n(latency, operations);
+            let latency = nanoseconds(self.now - began);
+            self.latencies.push((latency, operations));
         }
+        self.now
     }
 }
 
@@ -81,27 +109,30 @@ where
     let mut running = JoinSet::new();
     for number in 0..loops {
         let record = Record {
-            latencies: histogram(),
+            latencies: Vec::new(),
+            now: Instant::now(),
             counted_from,
             end,
         };
         running.spawn(one(number, record));
     }
     tokio::time::sleep_until(counted_from.into()).await;
-    let cpu_before = cpu()?;
+    let own = || Usage::of(std::process::id()).map(|usage| usage.cpu);
+    let (cpu_before, own_before) = (cpu()?, own()?);
     tokio::time::sleep_until(end.into()).await;
     let server_cpu = cpu()? - cpu_before;
+    let own_cpu = Some(own()? - own_before);
     let mut latencies = histogram();
     while let Ok(Some(record)) = tokio::time::timeout(PATIENCE, running.join_next()).await {
-        latencies.add(record??.latencies)?;
+        for (latency, operations) in record??.latencies {
+            latencies.saturating_record_n(latency, operations);
+        }
     }
-    if !running.is_empty() {
-        println!(
-            "  in a turn of the next row, {} of {loops} callers got no answer and are not counted",
-            running.len()
-        );
-    }
-    Ok(measure(&latencies, duration, server_cpu))
+    ensure!(running.is_empty(), Stuck);
+    Ok(Measure {
+        own_cpu,
+        ..measure(&latencies, duration, server_cpu)
+    })
 }
 
 /// Runs one loop for each caller; `call` is given the caller's number and a count, and is one operation.
@@ -148,6 +179,7 @@ fn measure(latencies: &Histogram<u64>, elapsed: Duration, server_cpu: Duration) 
         p50: at(0.5),
         p99: at(0.99),
         server_cpu,
+        own_cpu: None,
     }
 }
 

@@ -118,7 +118,7 @@ async fn main() -> Result<()> {
     let wanted = |part| arguments.only.is_empty() || arguments.only.contains(&part);
     println!(
         "Quorate beside etcd: {} connections, 256-byte values, medians of {} turns of {:.1} s. CPU is server \
-         CPU-seconds per 10,000 operations, of all members.",
+         CPU-seconds per 10,000 operations, of all members; bench is the same of this process while it loads Quorate.",
         side::CONNECTIONS,
         arguments.turns,
         arguments.seconds
@@ -129,7 +129,7 @@ async fn main() -> Result<()> {
     if wanted(Part::Million) {
         a_million_keys(&arguments).await?;
     }
-    let (ours, theirs) = arguments.sides(1).await?;
+    let (mut ours, mut theirs) = arguments.sides(1).await?;
     let programs = Programs::of(
         arguments.python.as_deref(),
         arguments.node.as_deref(),
@@ -138,7 +138,10 @@ async fn main() -> Result<()> {
     if wanted(Part::Alone) {
         heading("One server, callers");
         let plan = arguments.plan()?;
-        plan.measure(rows::alone(), &ours, &theirs)?;
+        plan.measure(rows::alone(), &ours, &mut theirs).await?;
+        // They have granted very different numbers of leases.
+        ours.replace().await?;
+        theirs.replace().await?;
     }
     if wanted(Part::Registry) {
         registrations(&arguments, &ours, &theirs).await?;
@@ -194,7 +197,10 @@ async fn three(arguments: &Arguments) -> Result<()> {
     let (mut ours, mut theirs) = arguments.sides(3).await?;
     heading("Three servers, callers");
     let plan = arguments.plan()?;
-    plan.measure(rows::together(), &ours, &theirs)?;
+    plan.measure(rows::together(), &ours, &mut theirs).await?;
+    // They have granted very different numbers of leases.
+    ours.replace().await?;
+    theirs.replace().await?;
     if plan.only.as_ref().is_none_or(|row| row == "register") {
         registrations(arguments, &ours, &theirs).await?;
     }

@@ -6,7 +6,7 @@ use anyhow::Result;
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
 
-use crate::load::{Load, Measure};
+use crate::load::{Load, Measure, Stuck};
 use crate::side::Side;
 use crate::{kv, leases, watches};
 
@@ -68,6 +68,8 @@ pub(crate) fn alone() -> impl IntoIterator<Item = Row> {
         "watch events, 1,000 watchers": watches::one_thousand, Fixed;
         "watch events, 10,000 watchers": watches::ten_thousand, Fixed;
         "put, a watcher does not read": watches::put_beside_a_sleeper, AsAsked;
+        "lease grant, SDK": leases::grant_by_sdk, AsAsked;
+        "an empty call beside a grant": leases::nothing_beside_grant, AsAsked;
     }
 }
 
@@ -82,6 +84,8 @@ pub(crate) fn together() -> impl IntoIterator<Item = Row> {
         "lock and unlock": leases::lock, AsAsked;
         "lock and unlock, two want it": leases::contended_lock, AsAsked;
         "keep-alive, followers": leases::keep_alive_at_followers, AsAsked;
+        "lease grant, SDK": leases::grant_by_sdk, AsAsked;
+        "an empty call beside a grant": leases::nothing_beside_grant, AsAsked;
     }
 }
 
@@ -100,11 +104,11 @@ pub(crate) struct Plan {
 
 impl Plan {
     /// Measures rows on both sides in turns, and prints them.
-    pub(crate) fn measure(
+    pub(crate) async fn measure(
         &self,
         rows: impl IntoIterator<Item = Row>,
         ours: &Side,
-        theirs: &Side,
+        theirs: &mut Side,
     ) -> Result<()> {
         let wanted = |row: &Row| {
             self.only
@@ -122,14 +126,27 @@ impl Plan {
                 let load = Load { callers, duration };
                 let (mut first, mut second) = (Vec::new(), Vec::new());
                 for _ in 0..self.turns {
-                    second.push(row.turn(theirs, load)?);
+                    match row.turn(theirs, load) {
+                        Err(error) if error.is::<Stuck>() => theirs.replace().await?,
+                        turn => second.push(turn?),
+                    }
                     first.push(row.turn(ours, load)?);
                 }
                 let name = match callers {
                     0 => row.name.to_owned(),
                     callers => format!("{}, {callers}", row.name),
                 };
-                print(&name, &median(first), &median(second));
+                let stuck = self.turns - second.len();
+                if second.is_empty() {
+                    println!("{name:<36} {}", columns(&median(first)));
+                } else {
+                    print(&name, &median(first), &median(second));
+                }
+                if stuck > 0 {
+                    println!(
+                        "  etcd got stuck, and was replaced, in {stuck} of these turns: they do not count"
+                    );
+                }
             }
         }
         Ok(())
@@ -144,32 +161,32 @@ pub(crate) fn heading(what: &str) {
 /// The same, with another peer.
 pub(crate) fn heading_beside(peer: &str, what: &str) {
     println!(
-        "\n{what:<36} {:>9} {:>15} {:>7}   {:>9} {:>15} {:>7}   {:>6} {:>6}",
-        "ops/s", "p50/p99 ms", "CPU", peer, "p50/p99 ms", "CPU", "ops", "CPU"
+        "\n{what:<36} {:>9} {:>15} {:>7}   {:>9} {:>15} {:>7}   {:>6} {:>6} {:>7}",
+        "ops/s", "p50/p99 ms", "CPU", peer, "p50/p99 ms", "CPU", "ops", "CPU", "bench"
     );
 }
 
 /// One row: ours, theirs, and the ratios.
 pub(crate) fn print(name: &str, ours: &Measure, theirs: &Measure) {
-    let side = |measure: &Measure| {
-        format!(
-            "{:>9.0} {:>7.2}/{:>7.2} {:>7.3}",
-            measure.rate(),
-            measure.p50.as_secs_f64() * 1e3,
-            measure.p99.as_secs_f64() * 1e3,
-            measure.cpu_per_10k()
-        )
-    };
-    if theirs.operations == 0 {
-        return println!("{name:<36} {}   no answers", side(ours));
-    }
+    let own = ours.own_cpu_per_10k().map(|cpu| format!("{cpu:>7.3}"));
     println!(
-        "{name:<36} {}   {}   {:>5.2}x {:>5.2}x",
-        side(ours),
-        side(theirs),
+        "{name:<36} {}   {}   {:>5.2}x {:>5.2}x {}",
+        columns(ours),
+        columns(theirs),
         ours.rate() / theirs.rate(),
-        ours.cpu_per_10k() / theirs.cpu_per_10k()
+        ours.cpu_per_10k() / theirs.cpu_per_10k(),
+        own.unwrap_or_default()
     );
+}
+
+fn columns(measure: &Measure) -> String {
+    format!(
+        "{:>9.0} {:>7.2}/{:>7.2} {:>7.3}",
+        measure.rate(),
+        measure.p50.as_secs_f64() * 1e3,
+        measure.p99.as_secs_f64() * 1e3,
+        measure.cpu_per_10k()
+    )
 }
 
 /// The turn with the median rate.

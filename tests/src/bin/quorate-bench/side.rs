@@ -1,6 +1,6 @@
 //! Who is measured: one server or three, ours or etcd's, behind the protocol both speak.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail};
@@ -20,6 +20,7 @@ const PATIENCE: Duration = Duration::from_secs(60);
 
 /// Running servers. They end when this is dropped.
 pub(crate) struct Side {
+    binary: PathBuf,
     servers: Servers,
     /// Where each member serves clients.
     urls: Vec<String>,
@@ -41,21 +42,33 @@ impl Side {
         } else {
             Servers::OurCluster(Cluster::start_binary(binary, members, &[])?)
         };
-        Self::of(servers).await
+        Self::of(binary, servers).await
     }
 
     /// Servers of etcd's, so many.
     pub(crate) async fn etcd(binary: &Path, members: usize) -> Result<Self> {
-        Self::of(Servers::Etcd(Etcd::start(binary, members).await?)).await
+        Self::of(binary, Servers::Etcd(Etcd::start(binary, members).await?)).await
     }
 
-    async fn of(servers: Servers) -> Result<Self> {
+    /// Puts new, empty servers in the place of these.
+    pub(crate) async fn replace(&mut self) -> Result<()> {
+        let members = self.urls.len();
+        *self = if self.is_ours() {
+            Self::ours(&self.binary, members).await?
+        } else {
+            Self::etcd(&self.binary, members).await?
+        };
+        Ok(())
+    }
+
+    async fn of(binary: &Path, servers: Servers) -> Result<Self> {
         let urls = match &servers {
             Servers::Ours(server) => vec![server.url()],
             Servers::OurCluster(cluster) => cluster.members().iter().map(Server::url).collect(),
             Servers::Etcd(members) => members.iter().map(Etcd::url).collect(),
         };
         let mut side = Self {
+            binary: binary.to_owned(),
             servers,
             urls,
             leader: 0,
