@@ -4,6 +4,7 @@ use std::collections::hash_map::RandomState;
 use std::fmt;
 use std::hash::{BuildHasher, Hash, Hasher};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::SystemTime;
 
 use parking_lot::Mutex;
@@ -46,6 +47,7 @@ pub(crate) struct Inner {
     pub(crate) watches: WatchHub,
     /// Seeded so that a forked process, which starts with a copy of everything, draws otherwise.
     rng: Mutex<fastrand::Rng>,
+    next_lease_id: AtomicI64,
     pub(crate) session: SessionDriver,
     /// Cancelled first when closing: new calls are refused, waiting ones end.
     pub(crate) closing: CancellationToken,
@@ -104,6 +106,7 @@ impl Client {
                 counters,
                 leases,
                 watches,
+                next_lease_id: AtomicI64::new(rng.i64(1..1 << 62)),
                 rng: Mutex::new(rng),
                 closing,
                 tasks,
@@ -174,9 +177,10 @@ impl Client {
 }
 
 impl Inner {
-    /// A lease id of this side's choice: greater than 0, and of no other client.
+    /// A lease id of this side's choice: greater than 0, and of no other client. They follow each other from a
+    /// random one, so that they share pages of the server's store.
     pub(crate) fn new_lease_id(&self) -> i64 {
-        self.rng.lock().i64(1..)
+        self.next_lease_id.fetch_add(1, Ordering::Relaxed)
     }
 
     /// Randomness to draw from without the lock.

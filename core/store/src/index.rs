@@ -63,7 +63,10 @@ struct History {
 impl History {
     /// The version that is visible at `at`, unless the key is deleted then.
     fn live_at(&self, at: i64) -> Option<Revision> {
-        let newer = self.changes.partition_point(|c| c.main <= at);
+        let newer = match self.changes.last() {
+            Some(newest) if newest.main <= at => self.changes.len(),
+            _ => self.changes.partition_point(|c| c.main <= at),
+        };
         let change = self.changes[..newer].last()?;
         (!change.tombstone).then_some(change.revision())
     }

@@ -163,15 +163,7 @@ impl Layers {
             let mut rows = memtable.rows.iter();
             rows.try_for_each(|(revision, row)| push(&revision.row_key(), row))
         })?;
-        let action = "writing the leases";
-        let mut leases = txn.open_table(LEASES).map_err(disk(action))?;
-        for &(id, times) in &memtable.leases {
-            match times {
-                Some(times) => leases.insert(id, times),
-                None => leases.remove(id),
-            }
-            .map_err(disk(action))?;
-        }
+        write_leases(txn, &memtable.leases).map_err(disk("writing the leases"))?;
         let mut meta = txn.open_table(META).map_err(disk("opening the tables"))?;
         standing.write(&mut meta)?;
         if standing.alarms != self.committed.alarms {
@@ -181,5 +173,64 @@ impl Layers {
             standing.catalog.write(&self.committed.catalog, &mut meta)?;
         }
         Ok(())
+    }
+}
+
+/// Writes what became of each lease in the end. New ones mostly follow each other, and a cursor takes those together.
+fn write_leases(
+    txn: &WriteTransaction,
+    changes: &[(i64, Option<LeaseTimes>)],
+) -> Result<(), redb::Error> {
+    let mut table = txn.open_table(LEASES)?;
+    let mut last = BTreeMap::new();
+    last.extend(changes.iter().copied());
+    let mut last = last.into_iter().peekable();
+    while let Some((id, times)) = last.next() {
+        match times {
+            Some(times) => table.insert(id, times)?,
+            None => table.remove(id)?,
+        };
+        if !matches!(last.peek(), Some((next, Some(_))) if next - 1 == id) {
+            continue;
+        }
+        let behind = table
+            .range((Bound::Excluded(id), Bound::Unbounded))?
+            .next()
+            .transpose()?
+            .map(|(id, _)| id.value());
+        let mut gap = table.upper_bound_mut(Bound::Included(id))?;
+        while let Some((id, Some(times))) =
+            last.next_if(|(id, times)| times.is_some() && behind.is_none_or(|behind| *id < behind))
+        {
+            gap.insert_before(id, times)?;
+        }
+        gap.close()?;
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    proptest! {
+            #[test]
+            fn leases_are_written_as_one_after_the_other(
+                changes in prop::collection::vec((-20_i64..20, any::<Option<LeaseTimes>>()), 0..120),
+            ) {
+                let backend = redb::backends::InMemoryBackend::new();
+                let db = redb::Builder::new().create_with_backend(backend)?;
+                let (txn, mut model) = (db.begin_write()?, BTreeMap::new());
+                for changes in changes.chunks(30) {
+                    write_leases(&txn, changes)?;
+                    model.extend(changes.iter().copied());
+                    let table = txn.open_table(LEASES)?;
+                    for (id, times) in &model {
+                        prop_assert_eq!(table.get(id)?.map(|row| row.value()), *times);
+                    }
+                }
+            }
     }
 }
