@@ -115,7 +115,7 @@ pub struct ApplyLimits {
     pub queued_bytes: usize,
     /// The longest time between a change and a checkpoint that has it. Default 5 s.
     pub checkpoint_interval: Duration,
-    /// Size of entries applied from which a checkpoint is due at once. Default 64 MiB.
+    /// Size of entries applied from which a checkpoint is due at once. Writes wait while so much is synced. Default 8 MiB.
     pub checkpoint_bytes: usize,
 }
 
@@ -165,7 +165,7 @@ impl Default for Limits {
                 batch_bytes: 4 << 20,
                 queued_bytes: 64 << 20,
                 checkpoint_interval: Duration::from_secs(5),
-                checkpoint_bytes: 64 << 20,
+                checkpoint_bytes: 8 << 20,
             },
             learners: 16,
         }

@@ -40,6 +40,8 @@ pub(crate) struct Measure {
     pub(crate) p50: Duration,
     /// 99th percentile of the latencies.
     pub(crate) p99: Duration,
+    /// The longest: in a closed loop few meet a stall, so only this shows it.
+    pub(crate) longest: Duration,
     /// CPU time the servers spent meanwhile, all threads.
     pub(crate) server_cpu: Duration,
     /// The same of this process, where it was measured.
@@ -178,6 +180,7 @@ fn measure(latencies: &Histogram<u64>, elapsed: Duration, server_cpu: Duration) 
         elapsed,
         p50: at(0.5),
         p99: at(0.99),
+        longest: at(1.0),
         server_cpu,
         own_cpu: None,
     }

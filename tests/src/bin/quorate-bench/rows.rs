@@ -161,8 +161,8 @@ pub(crate) fn heading(what: &str) {
 /// The same, with another peer.
 pub(crate) fn heading_beside(peer: &str, what: &str) {
     println!(
-        "\n{what:<36} {:>9} {:>15} {:>7}   {:>9} {:>15} {:>7}   {:>6} {:>6} {:>7}",
-        "ops/s", "p50/p99 ms", "CPU", peer, "p50/p99 ms", "CPU", "ops", "CPU", "bench"
+        "\n{what:<36} {:>9} {:>20} {:>7}   {:>9} {:>20} {:>7}   {:>6} {:>6} {:>7}",
+        "ops/s", "p50/p99/max ms", "CPU", peer, "p50/p99/max ms", "CPU", "ops", "CPU", "bench"
     );
 }
 
@@ -181,10 +181,11 @@ pub(crate) fn print(name: &str, ours: &Measure, theirs: &Measure) {
 
 fn columns(measure: &Measure) -> String {
     format!(
-        "{:>9.0} {:>7.2}/{:>7.2} {:>7.3}",
+        "{:>9.0} {:>7.2}/{:>7.2}/{:>4} {:>7.3}",
         measure.rate(),
         measure.p50.as_secs_f64() * 1e3,
         measure.p99.as_secs_f64() * 1e3,
+        measure.longest.as_millis(),
         measure.cpu_per_10k()
     )
 }
