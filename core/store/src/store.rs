@@ -80,7 +80,7 @@ impl Default for StoreOptions {
 ///
 /// Dropping the last clone, watch streams included, syncs what the database has, and so
 /// blocks: sync the log before, so that it is never behind the state, and drop it on a thread
-/// that may block.
+/// that may block. Only what was applied before a checkpoint is certain to be there again.
 #[derive(Clone)]
 pub struct Store {
     pub(crate) shared: Arc<Shared>,

@@ -274,6 +274,8 @@ fn a_view_stays_as_it_was_while_its_memtable_grows_and_is_written() {
     for (view, then) in &views {
         assert_eq!(hash(view), *then);
     }
+    fixture.store.checkpoint().unwrap();
+    fixture.batch(vec![put("k", "w"), grant(99, 5)]);
     let before = hash(&shared.view());
     assert!(shared.view().layers.memtable_bytes() > 0);
     fixture.store.checkpoint().unwrap();

@@ -171,6 +171,8 @@ impl Fixture {
             clock,
             directory,
         } = self;
+        // As a node does: dropping it leaves the memtable to the log.
+        store.checkpoint().unwrap();
         drop(store);
         let mut options = options(clock.clone());
         change(&mut options);
