@@ -107,7 +107,7 @@ pub struct LogLimits {
 /// Bounds of applying, and when the state is made durable.
 #[derive(Clone, Debug)]
 pub struct ApplyLimits {
-    /// Most entries in one transaction of the store. Default 4,096.
+    /// Most entries in one go of the store. Default 4,096.
     pub batch_entries: usize,
     /// Size of entries from which a transaction is full. Default 4 MiB.
     pub batch_bytes: usize,

@@ -55,6 +55,11 @@ impl ConsensusThread {
         &self.runtime
     }
 
+    /// Has it end, and does not wait for that.
+    pub(crate) fn stop(&mut self) {
+        self.stop = None;
+    }
+
     /// Blocks until `setup` has run there.
     pub(crate) fn set_up<T: Send + 'static>(
         &self,
@@ -73,7 +78,7 @@ impl ConsensusThread {
 
 impl Drop for ConsensusThread {
     fn drop(&mut self) {
-        drop(self.stop.take());
+        self.stop();
         if let Some(thread) = self.thread.take()
             && thread.thread().id() != thread::current().id()
         {

@@ -3,7 +3,7 @@
 //!
 //! `append`, `truncate_after`, `purge` and `save_committed` only enqueue: openraft's core awaits them inline,
 //! and the log's own thread calls back when they are durable. Only `save_vote` waits for the disk: a vote
-//! given out before it is durable could be given twice.
+//! given out before it is durable could be given twice. The others wait only while the queue is full.
 
 mod index;
 mod reader;
@@ -213,7 +213,8 @@ impl Shared {
         self.wal.append(batch, completion)
     }
 
-    fn release_before(&self, sequence: u64) -> Result<(), WalError> {
+    async fn release_before(&self, sequence: u64) -> Result<(), WalError> {
+        self.until_room(&Batch::new()).await?;
         self.wal.release_before(sequence)?;
         #[cfg(feature = "simulation")]
         if self.simulated.is_some() {
@@ -379,6 +380,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         let keep_from = oldest.map_or(kept.first, |position| position.sequence.min(kept.first));
         shared
             .release_before(keep_from)
+            .await
             .map_err(|error| shared.failed(error))
     }
 }

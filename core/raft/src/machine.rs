@@ -1,7 +1,7 @@
 //! The state machine as openraft sees it: a queue in front of the thread that applies.
 //!
 //! `apply` returns when entries are queued, not when they are applied. So the thread can apply all that has been
-//! committed meanwhile in one transaction, and nothing is woken in between: it answers proposals by itself. What
+//! committed meanwhile in one go, and nothing is woken in between: it answers proposals by itself. What
 //! openraft calls "applied" is therefore ahead of the state; whoever needs the state waits for [`Applied`]
 //! instead, and snapshots are only ever made of what is durable.
 

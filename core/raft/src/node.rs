@@ -302,6 +302,16 @@ impl Node {
         fault.wait().await
     }
 
+    /// Ends consensus and all else on [its thread](ConsensusThread), without waiting: for a member that has failed, and must
+    /// not vote, lead or answer others while its process ends.
+    pub fn abort(&self) {
+        self.inner.leadership.stops();
+        self.inner.proposer.close();
+        if let Some(threads) = &mut *self.inner.threads.lock() {
+            threads.consensus.stop();
+        }
+    }
+
     /// Stops it: takes no more commands, answers those it has, makes everything durable. Bounded in time. What
     /// it can't do in time, or because of a fault, the next start makes good.
     pub async fn shutdown(&self) {

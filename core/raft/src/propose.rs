@@ -2,7 +2,8 @@
 //!
 //! There is no task in between. Whoever finds fewer than the allowed batches under way takes what waits and
 //! proposes it: on an idle leader that is the caller itself, with its own command alone; on a busy one it is
-//! whoever answers a batch, with all that arrived since.
+//! whoever answers a batch, with all that arrived since. A caller that expects more may hold the batch back with a
+//! [`Gathering`].
 //!
 //! A member that does not lead sends its batches to the leader ([`forward`]), which queues their commands with its
 //! own. While there is no leader, they wait. A batch that was certainly not proposed goes back into the queue; what

@@ -14,8 +14,10 @@ use super::MESSAGE_OVERHEAD;
 use super::member::Member;
 use super::status::{end_of_stream, require_leader};
 
-/// Responses that are sent before the client's requests are looked at again.
-const BURST: usize = 128;
+/// About how many bytes are sent before the client's requests are looked at again.
+const BURST: usize = 32 << 10;
+/// What a response takes beside keys and values, about.
+const FRAMING: usize = 64;
 
 struct WatchDoor {
     member: Member,
@@ -78,15 +80,15 @@ impl Relay {
     async fn next(&mut self) -> Result<WatchResponse, Status> {
         let ready = (self.burst > 0).then(|| self.watches.try_next());
         let mut response = match ready.flatten() {
-            Some(response) => {
-                self.burst -= 1;
-                response
-            }
+            Some(response) => response,
             None => {
                 self.burst = BURST;
                 self.wait().await?
             }
         };
+        let kvs = response.events.iter().flat_map(|event| &event.kv);
+        let bytes: usize = kvs.map(|kv| kv.key.len() + kv.value.len()).sum();
+        self.burst = self.burst.saturating_sub(FRAMING + bytes);
         self.member.complete(&mut response.header);
         Ok(response)
     }
@@ -97,6 +99,8 @@ impl Relay {
                 status = &mut self.end => return Err(status),
                 request = self.requests.message(), if self.asks_on => match request? {
                     Some(request) => {
+                        // There may be more of them.
+                        self.burst = 0;
                         if let Err(overrun) = self.watches.request(request) {
                             return Err(Status::resource_exhausted(overrun.to_string()));
                         }

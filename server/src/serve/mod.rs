@@ -89,12 +89,13 @@ pub(crate) fn run(mut config: Config) -> Result<(), Failure> {
         let server = Server::start(&config, listeners, &data_dir).await?;
         let opening = server.open(&config, &addresses, &data_dir, &ready_file);
         let end = server.until_end(signals, &data_dir);
-        tokio::select! {
+        let ended = tokio::select! {
             // First: a member that was removed can't join either, and this says why.
             biased;
-            end = end => end?,
-            failed = opening => failed.map(|never| match never {})?,
-        }
+            end = end => end,
+            failed = opening => failed.map(|never| match never {}),
+        };
+        ended.inspect_err(|_| server.member.node().abort())?;
         server.drain(config.drain_timeout).await
     });
     // Dropped, it would wait for whoever still reads everything there is, to hash it.

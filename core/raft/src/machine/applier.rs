@@ -128,7 +128,7 @@ impl Applier {
     ) -> Result<bool, Fault> {
         match self.queue.take(entries, until.map(Instant::into_std)) {
             Taken::Entries => {
-                answering::together(|| self.apply(entries))?;
+                self.apply(entries)?;
                 // Whether it compacts is for the store to know; asking costs nothing.
                 self.compacting = true;
             }
@@ -238,7 +238,7 @@ impl Applier {
         self.applied.send_replace(Some(index));
     }
 
-    /// Applies entries in one transaction, then answers those who wait for them.
+    /// Applies entries in one go, then answers those who wait for them.
     fn apply(&mut self, entries: &mut Vec<Waited>) -> Result<(), Fault> {
         let mut commands = Vec::new();
         let mut waiting = Vec::with_capacity(entries.len());
@@ -272,7 +272,7 @@ impl Applier {
             .apply(ApplyBatch { commands, mark })
             .map_err(Fault::Store)?;
         self.tell(last.index);
-        answer(waiting, outcomes);
+        answering::together(|| answer(waiting, outcomes));
         let dirty = self.dirty.get_or_insert_with(|| Dirty {
             since: Instant::now(),
             bytes: 0,

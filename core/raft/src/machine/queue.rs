@@ -118,7 +118,7 @@ impl ApplyQueue {
         room.await
     }
 
-    /// Takes what one transaction should apply, or one request; waits until `until` if there is nothing, for
+    /// Takes what is to be applied in one go, or one request; waits until `until` if there is nothing, for
     /// ever without it.
     pub(super) fn take(&self, into: &mut Vec<Waited>, until: Option<Instant>) -> Taken {
         let mut state = self.state.lock();

@@ -292,3 +292,11 @@ async fn only_the_first_of_a_batch_may_keep_it_from_beginning() {
     assert!(writes.await.iter().all(Result::is_ok));
     assert_eq!(member.store.applied().index, before + 1);
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_member_that_is_aborted_neither_writes_nor_confirms_reads() {
+    let member = TestMember::found(config()).await;
+    member.node.abort();
+    put(&member.node, "k", b"x").await.unwrap_err();
+    member.node.read_barrier().await.unwrap_err();
+}
