@@ -109,7 +109,7 @@ pub struct LogLimits {
 pub struct ApplyLimits {
     /// Most entries in one go of the store. Default 4,096.
     pub batch_entries: usize,
-    /// Size of entries from which a transaction is full. Default 4 MiB.
+    /// Size of entries from which no more are applied in that go. Default 4 MiB.
     pub batch_bytes: usize,
     /// Size of entries that wait to be applied, from which consensus waits too. Default 64 MiB.
     pub queued_bytes: usize,

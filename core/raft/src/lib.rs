@@ -11,7 +11,7 @@
 //! 2. openraft gives it an index and hands it to the log store (`log`), which queues it for the write-ahead log
 //!    and keeps it readable in memory. The log's thread writes what is queued, syncs once, and calls back.
 //! 3. openraft counts it as committed, and hands it to the state machine (`machine`), which queues it for the
-//!    thread that applies. That thread takes all that is queued into one transaction of the store, and answers.
+//!    thread that applies. That thread takes all that is queued into one batch of the store, and answers.
 //!
 //! So three threads are woken, each once per group: consensus, log, applier; and then those who wait.
 //!
