@@ -4,7 +4,7 @@
 //! answer of a batch its connection would write, and each waking costs the other thread a system call, too. Here they
 //! are collected, and one task wakes them all from inside: a connection writes when all have had their turn.
 
-use std::cell::{OnceCell, RefCell};
+use std::cell::{Cell, OnceCell, RefCell};
 use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -13,7 +13,7 @@ use std::thread::{self, ThreadId};
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use quorate_raft::answering;
+use quorate_raft::{Node, answering};
 use tokio::runtime::Handle;
 use tokio::sync::Notify;
 
@@ -21,6 +21,7 @@ thread_local! {
     static THREAD: ThreadId = thread::current().id();
     /// That of this thread's executor.
     static RUNTIME: OnceCell<Handle> = const { OnceCell::new() };
+    static GATHERS: Cell<bool> = const { Cell::new(false) };
     static AFTER_TURN: RefCell<Vec<Box<dyn FnOnce()>>> = const { RefCell::new(Vec::new()) };
 }
 
@@ -47,6 +48,17 @@ pub(crate) fn after_turn(then: impl FnOnce() + 'static) {
             });
         }
     });
+}
+
+/// Lets all that this thread proposes during its turn share a batch.
+pub(crate) fn gather_this_turn(node: &Node) {
+    if !GATHERS.replace(true) {
+        let gathering = node.gather();
+        after_turn(|| {
+            GATHERS.set(false);
+            drop(gathering);
+        });
+    }
 }
 
 /// It is over when this is dropped, at the latest with the runtime.

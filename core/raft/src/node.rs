@@ -136,10 +136,10 @@ impl Node {
         Ok(applied.reply)
     }
 
-    /// If the next command would be the first of its batch: keeps that from beginning, for those that the caller expects.
+    /// Lets the commands that the caller is about to propose share a batch.
     #[must_use]
-    pub fn gather(&self) -> Option<Gathering> {
-        self.inner.proposer.gather_if_first()
+    pub fn gather(&self) -> Gathering {
+        self.inner.proposer.gather()
     }
 
     /// Has commands committed and applied by this member as the leader in this term, together, or not at all: for

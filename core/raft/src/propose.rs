@@ -157,18 +157,12 @@ impl Proposer {
         }
     }
 
-    /// Keeps batches from beginning while it lives, so that what is queued meanwhile shares one. Not for long.
-    fn gather(&self) -> Gathering {
+    /// See [`Gathering`].
+    pub(crate) fn gather(&self) -> Gathering {
         self.shared.queue.lock().gather();
         Gathering {
             shared: Arc::clone(&self.shared),
         }
-    }
-
-    /// [Gathers](Self::gather), if nothing waits yet: so there is an end to it, however many ask.
-    pub(crate) fn gather_if_first(&self) -> Option<Gathering> {
-        let is_first = self.shared.queue.lock().waiting() == 0;
-        is_first.then(|| self.gather())
     }
 
     /// Proposes commands in one entry, if this member leads in this term, and only then.
@@ -379,7 +373,10 @@ impl Shared {
     }
 }
 
-/// No batch begins while there is one, so do not wait for anything with it. When it goes, what waits is proposed.
+/// Keeps the next batch from beginning, if nothing waits for it yet, so that what is queued meanwhile shares it.
+///
+/// Do not wait for anything with one. When any goes, what waits is proposed: so a thread that stands still with one
+/// holds up no other that gathers.
 pub struct Gathering {
     shared: Arc<Shared>,
 }

@@ -232,9 +232,7 @@ impl Member {
             self.0.store.validate(&command).map_err(status::refused)?;
             return Err(status::too_large());
         }
-        if let Some(gathering) = self.0.node.gather() {
-            executor::after_turn(|| drop(gathering));
-        }
+        executor::gather_this_turn(&self.0.node);
         self.0
             .node
             .propose(command)

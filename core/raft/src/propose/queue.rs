@@ -29,8 +29,8 @@ pub(super) struct Queue<R> {
     waiting_bytes: usize,
     next_number: u64,
     in_flight: usize,
-    /// How many want no batch to begin yet.
-    gathering: usize,
+    /// Whether somebody wants no batch to begin yet.
+    gathering: bool,
     closed: bool,
 }
 
@@ -42,7 +42,7 @@ impl<R> Queue<R> {
             waiting_bytes: 0,
             next_number: 0,
             in_flight: 0,
-            gathering: 0,
+            gathering: false,
             closed: false,
         }
     }
@@ -89,7 +89,7 @@ impl<R> Queue<R> {
         &mut self,
         mut has_gone: impl FnMut(&R) -> bool,
     ) -> Option<Vec<Pending<R>>> {
-        if self.gathering > 0 || self.in_flight >= self.limits.batches_in_flight {
+        if self.gathering || self.in_flight >= self.limits.batches_in_flight {
             return None;
         }
         let mut batch = Vec::new();
@@ -117,13 +117,14 @@ impl<R> Queue<R> {
         Some(batch)
     }
 
-    /// Lets no batch begin until [`gathered`](Self::gathered) is called as often as this.
+    /// Lets no batch begin until [`gathered`](Self::gathered) is called, by anybody. If something waits already, this does
+    /// nothing: its caller may be through, and would depend on this one.
     pub(super) fn gather(&mut self) {
-        self.gathering += 1;
+        self.gathering |= self.waiting.is_empty();
     }
 
     pub(super) fn gathered(&mut self) {
-        self.gathering = self.gathering.saturating_sub(1);
+        self.gathering = false;
     }
 
     /// A batch was answered.
@@ -212,15 +213,16 @@ mod tests {
     }
 
     #[test]
-    fn nothing_begins_while_somebody_gathers() {
+    fn nothing_begins_until_the_first_has_gathered() {
         let mut queue = queue();
-        push(&mut queue, 1, 10);
-        queue.gather();
-        queue.gather();
-        push(&mut queue, 2, 10);
+        for reply in [1, 2] {
+            queue.gather();
+            push(&mut queue, reply, 10);
+            assert!(queue.begin_batch(nobody_left).is_none());
+        }
         queue.gathered();
-        assert!(queue.begin_batch(nobody_left).is_none());
-        queue.gathered();
+        // Too late to hold these back.
+        queue.gather();
         assert_eq!(replies(queue.begin_batch(nobody_left)), [1, 2]);
     }
 

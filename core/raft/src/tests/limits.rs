@@ -280,14 +280,14 @@ async fn the_deepest_transaction_let_in_can_be_read_back() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn only_the_first_of_a_batch_may_keep_it_from_beginning() {
+async fn what_is_gathered_shares_an_entry_and_waits_for_nobody_else() {
     let member = TestMember::found(config()).await;
     let node = &member.node;
-    let gathering = node.gather().unwrap();
+    let before = member.store.applied().index;
+    let _stands_still = node.gather();
+    let gathering = node.gather();
     let mut writes = Box::pin(join_all(["a", "b"].map(|key| put(node, key, b"x"))));
     assert!(futures::poll!(&mut writes).is_pending());
-    assert!(node.gather().is_none());
-    let before = member.store.applied().index;
     drop(gathering);
     assert!(writes.await.iter().all(Result::is_ok));
     assert_eq!(member.store.applied().index, before + 1);
