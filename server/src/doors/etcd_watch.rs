@@ -86,7 +86,10 @@ impl Relay {
                 self.wait().await?
             }
         };
-        let kvs = response.events.iter().flat_map(|event| &event.kv);
+        let kvs = response
+            .events
+            .iter()
+            .flat_map(|event| event.kv.iter().chain(&event.prev_kv));
         let bytes: usize = kvs.map(|kv| kv.key.len() + kv.value.len()).sum();
         self.burst = self.burst.saturating_sub(FRAMING + bytes);
         self.member.complete(&mut response.header);
