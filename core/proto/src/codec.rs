@@ -23,7 +23,7 @@ thread_local! {
 }
 
 /// Sends `T` and receives `U`.
-pub(crate) struct Protobuf<T, U>(PhantomData<fn(T) -> U>);
+pub struct Protobuf<T, U>(PhantomData<fn(T) -> U>);
 
 impl<T, U> Default for Protobuf<T, U> {
     fn default() -> Self {

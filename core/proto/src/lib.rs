@@ -52,6 +52,6 @@ pub use quorate::snapshot::v1 as snapshot;
 pub use quorate::v1;
 
 pub mod calls;
-mod codec;
+pub mod codec;
 pub mod convert;
 mod session_response;

@@ -5,29 +5,25 @@ use std::sync::atomic::{AtomicI64, Ordering};
 
 use anyhow::{Context, Result};
 use quorate_proto::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};
-use quorate_proto::etcdserverpb::kv_client::KvClient;
 use quorate_proto::etcdserverpb::request_op::Request;
 use quorate_proto::etcdserverpb::{Compare, PutRequest, RangeRequest, RequestOp, TxnRequest};
-use tonic::transport::Channel;
 
-use crate::load::{Load, Measure, closed_loop};
-use crate::side::{CONNECTIONS, Side};
+use crate::generator::Connections;
+use crate::load::{Load, Measure, calls, closed_loop};
+use crate::side::Side;
 
 const KEYS: u64 = 10_000;
 const VALUE: usize = 256;
 
 /// Writes a key.
 pub(crate) async fn put(side: &Side, load: Load) -> Result<Measure> {
-    let clients = clients(side.connect(CONNECTIONS.min(load.callers)).await?);
-    closed_loop(
+    calls(
+        side,
         load,
-        || side.cpu(),
-        move |caller, count| {
-            let mut client = clients[caller % clients.len()].clone();
-            async move {
-                client.put(put_request(key(caller, count))).await?;
-                Ok(())
-            }
+        side.at_leader().await?,
+        |connections, caller, count| async move {
+            let request = put_request(key(caller, count));
+            connections.of(caller).call(request).await.map(drop)
         },
     )
     .await
@@ -38,9 +34,7 @@ pub(crate) async fn put_by_sdk(side: &Side, load: Load) -> Result<Measure> {
     if !side.is_ours() {
         return put(side, load).await;
     }
-    let client = quorate::Client::builder()
-        .endpoints([side.address()])
-        .build()?;
+    let client = side.sdk()?;
     let write = move |caller, count| {
         let client = client.clone();
         async move {
@@ -53,31 +47,25 @@ pub(crate) async fn put_by_sdk(side: &Side, load: Load) -> Result<Measure> {
 
 /// Reads a key at a linearizable point, at the leader.
 pub(crate) async fn get(side: &Side, load: Load) -> Result<Measure> {
-    let channels = side.connect(CONNECTIONS.min(load.callers)).await?;
-    get_over(side, load, channels).await
+    get_over(side, load, side.at_leader().await?).await
 }
 
 /// The same at the other members.
 pub(crate) async fn get_at_followers(side: &Side, load: Load) -> Result<Measure> {
-    let channels = side.connect_to_followers(CONNECTIONS.min(load.callers));
-    get_over(side, load, channels.await?).await
+    get_over(side, load, side.at_followers().await?).await
 }
 
-async fn get_over(side: &Side, load: Load, channels: Vec<Channel>) -> Result<Measure> {
-    let clients = clients(channels);
-    closed_loop(
+async fn get_over(side: &Side, load: Load, connections: Connections) -> Result<Measure> {
+    calls(
+        side,
         load,
-        || side.cpu(),
-        move |caller, count| {
-            let mut client = clients[caller % clients.len()].clone();
+        connections,
+        |connections, caller, count| async move {
             let request = RangeRequest {
                 key: key(caller, count),
                 ..RangeRequest::default()
             };
-            async move {
-                client.range(request).await?;
-                Ok(())
-            }
+            connections.of(caller).call(request).await.map(drop)
         },
     )
     .await
@@ -85,48 +73,45 @@ async fn get_over(side: &Side, load: Load, channels: Vec<Channel>) -> Result<Mea
 
 /// Writes a key if it is still as the caller left it, which it is.
 pub(crate) async fn compare_and_swap(side: &Side, load: Load) -> Result<Measure> {
-    let clients = clients(side.connect(CONNECTIONS.min(load.callers)).await?);
+    let connections = side.at_leader().await?;
     let revisions: Arc<[AtomicI64]> = (0..load.callers).map(|_| AtomicI64::new(0)).collect();
     for (caller, revision) in revisions.iter().enumerate() {
-        let mut client = clients[caller % clients.len()].clone();
-        let written = client.put(put_request(own_key(caller))).await?.into_inner();
+        let written = connections
+            .of(caller)
+            .call(put_request(own_key(caller)))
+            .await?;
         let header = written.header.context("an answer without a header")?;
         revision.store(header.revision, Ordering::Relaxed);
     }
-    closed_loop(
-        load,
-        || side.cpu(),
-        move |caller, _| {
-            let mut client = clients[caller % clients.len()].clone();
-            let revisions = Arc::clone(&revisions);
-            async move {
-                let unchanged = Compare {
-                    key: own_key(caller),
-                    result: CompareResult::Equal.into(),
-                    target: CompareTarget::Mod.into(),
-                    target_union: Some(TargetUnion::ModRevision(
-                        revisions[caller].load(Ordering::Relaxed),
-                    )),
-                    ..Compare::default()
-                };
-                let write = RequestOp {
-                    request: Some(Request::RequestPut(put_request(own_key(caller)))),
-                };
-                let answer = client
-                    .txn(TxnRequest {
-                        compare: vec![unchanged],
-                        success: vec![write],
-                        failure: Vec::new(),
-                    })
-                    .await?
-                    .into_inner();
-                anyhow::ensure!(answer.succeeded, "somebody else wrote the key");
-                let header = answer.header.context("an answer without a header")?;
-                revisions[caller].store(header.revision, Ordering::Relaxed);
-                Ok(())
-            }
-        },
-    )
+    calls(side, load, connections, move |connections, caller, _| {
+        let revisions = Arc::clone(&revisions);
+        async move {
+            let unchanged = Compare {
+                key: own_key(caller),
+                result: CompareResult::Equal.into(),
+                target: CompareTarget::Mod.into(),
+                target_union: Some(TargetUnion::ModRevision(
+                    revisions[caller].load(Ordering::Relaxed),
+                )),
+                ..Compare::default()
+            };
+            let write = RequestOp {
+                request: Some(Request::RequestPut(put_request(own_key(caller)))),
+            };
+            let answer = connections
+                .of(caller)
+                .call(TxnRequest {
+                    compare: vec![unchanged],
+                    success: vec![write],
+                    failure: Vec::new(),
+                })
+                .await?;
+            anyhow::ensure!(answer.succeeded, "somebody else wrote the key");
+            let header = answer.header.context("an answer without a header")?;
+            revisions[caller].store(header.revision, Ordering::Relaxed);
+            Ok(())
+        }
+    })
     .await
 }
 
@@ -137,10 +122,6 @@ pub(crate) fn put_request(key: Vec<u8>) -> PutRequest {
         value: vec![b'v'; VALUE],
         ..PutRequest::default()
     }
-}
-
-fn clients(channels: Vec<Channel>) -> Arc<[KvClient<Channel>]> {
-    channels.into_iter().map(KvClient::new).collect()
 }
 
 fn own_key(caller: usize) -> Vec<u8> {

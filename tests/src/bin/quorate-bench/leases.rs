@@ -5,17 +5,12 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
-use quorate_proto::etcdserverpb::kv_client::KvClient;
-use quorate_proto::etcdserverpb::lease_client::LeaseClient;
 use quorate_proto::etcdserverpb::{LeaseGrantRequest, LeaseKeepAliveRequest, RangeRequest};
-use quorate_proto::v3lockpb::lock_client::LockClient;
 use quorate_proto::v3lockpb::{LockRequest, UnlockRequest};
-use tokio::sync::mpsc;
-use tokio_stream::wrappers::ReceiverStream;
-use tonic::transport::Channel;
 
-use crate::load::{Load, Measure, closed_loop, side_by_side};
-use crate::side::{CONNECTIONS, Side};
+use crate::generator::{Connection, Connections};
+use crate::load::{Load, Measure, calls, closed_loop, side_by_side};
+use crate::side::Side;
 
 /// Streams that renewals are spread over.
 const STREAMS: usize = 16;
@@ -24,14 +19,11 @@ const TTL: i64 = 600;
 
 /// Grants a lease.
 pub(crate) async fn grant(side: &Side, load: Load) -> Result<Measure> {
-    let channels = side.connect(CONNECTIONS.min(load.callers)).await?;
-    closed_loop(
+    calls(
+        side,
         load,
-        || side.cpu(),
-        move |caller, _| {
-            let channel = channels[caller % channels.len()].clone();
-            async move { grant_one(channel).await.map(drop) }
-        },
+        side.at_leader().await?,
+        |connections, caller, _| async move { grant_one(connections.of(caller)).await.map(drop) },
     )
     .await
 }
@@ -41,9 +33,7 @@ pub(crate) async fn grant_by_sdk(side: &Side, load: Load) -> Result<Measure> {
     if !side.is_ours() {
         return grant(side, load).await;
     }
-    let client = quorate::Client::builder()
-        .endpoints([side.address()])
-        .build()?;
+    let client = side.sdk()?;
     closed_loop(
         load,
         || side.cpu(),
@@ -68,18 +58,17 @@ pub(crate) async fn nothing_beside_grant(side: &Side, load: Load) -> Result<Meas
     if !side.is_ours() {
         return grant(side, load).await;
     }
-    let channels = side.connect(CONNECTIONS.min(load.callers)).await?;
-    closed_loop(
+    calls(
+        side,
         load,
-        || side.cpu(),
-        move |caller, _| {
-            let mut client = KvClient::new(channels[caller % channels.len()].clone());
+        side.at_leader().await?,
+        |connections, caller, _| async move {
             let request = RangeRequest {
                 key: b"-".to_vec(),
                 serializable: true,
                 ..RangeRequest::default()
             };
-            async move { Ok(client.range(request).await.map(drop)?) }
+            connections.of(caller).call(request).await.map(drop)
         },
     )
     .await
@@ -87,19 +76,19 @@ pub(crate) async fn nothing_beside_grant(side: &Side, load: Load) -> Result<Meas
 
 /// Renews leases at the leader: each caller has one renewal under way, on one of 16 streams.
 pub(crate) async fn keep_alive(side: &Side, load: Load) -> Result<Measure> {
-    keep_alive_over(side, load, side.connect(CONNECTIONS).await?).await
+    keep_alive_over(side, load, side.at_leader().await?).await
 }
 
 /// The same at the other members.
 pub(crate) async fn keep_alive_at_followers(side: &Side, load: Load) -> Result<Measure> {
-    keep_alive_over(side, load, side.connect_to_followers(CONNECTIONS).await?).await
+    keep_alive_over(side, load, side.at_followers().await?).await
 }
 
-async fn keep_alive_over(side: &Side, load: Load, channels: Vec<Channel>) -> Result<Measure> {
+async fn keep_alive_over(side: &Side, load: Load, connections: Connections) -> Result<Measure> {
     let streams = STREAMS.min(load.callers);
     let mut leases = vec![Vec::new(); streams];
     for caller in 0..load.callers {
-        let lease = grant_one(channels[caller % channels.len()].clone()).await?;
+        let lease = grant_one(connections.of(caller)).await?;
         leases[caller % streams].push(lease);
     }
     side_by_side(
@@ -107,25 +96,22 @@ async fn keep_alive_over(side: &Side, load: Load, channels: Vec<Channel>) -> Res
         load.duration,
         || side.cpu(),
         |number, mut record| {
-            let mut client = LeaseClient::new(channels[number % channels.len()].clone());
+            let connections = connections.clone();
             let leases = std::mem::take(&mut leases[number]);
             async move {
-                let (requests, sent) = mpsc::channel(leases.len());
                 // In the order they were sent, which is that of the answers.
-                let mut began = VecDeque::new();
-                for &id in &leases {
-                    began.push_back(Instant::now());
-                    requests.send(LeaseKeepAliveRequest { id }).await?;
+                let mut began = VecDeque::from(vec![Instant::now(); leases.len()]);
+                let first = LeaseKeepAliveRequest { id: leases[0] };
+                let mut renewals = connections.of(number).exchange(first).await?;
+                for &id in &leases[1..] {
+                    renewals.send(LeaseKeepAliveRequest { id });
                 }
-                let answers = client.lease_keep_alive(ReceiverStream::new(sent)).await?;
-                let mut answers = answers.into_inner();
                 while !record.is_over() {
-                    let answer = answers.message().await?.context("the stream has ended")?;
+                    let answer = renewals.answer().await?;
                     anyhow::ensure!(answer.ttl > 0, "a lease is gone");
                     let now = record.count(began.pop_front().context("an answer too many")?, 1);
                     began.push_back(now);
-                    let id = answer.id;
-                    requests.send(LeaseKeepAliveRequest { id }).await?;
+                    renewals.send(LeaseKeepAliveRequest { id: answer.id });
                 }
                 Ok(record)
             }
@@ -145,34 +131,28 @@ pub(crate) async fn contended_lock(side: &Side, load: Load) -> Result<Measure> {
 }
 
 async fn lock_with(side: &Side, load: Load, callers_per_lock: usize) -> Result<Measure> {
-    let channels = side.connect(CONNECTIONS.min(load.callers)).await?;
+    let connections = side.at_leader().await?;
     let mut leases = Vec::new();
     for caller in 0..load.callers {
-        leases.push(grant_one(channels[caller % channels.len()].clone()).await?);
+        leases.push(grant_one(connections.of(caller)).await?);
     }
     let leases: Arc<[i64]> = leases.into();
-    closed_loop(
-        load,
-        || side.cpu(),
-        move |caller, _| {
-            let mut client = LockClient::new(channels[caller % channels.len()].clone());
-            let name = format!("lock/{callers_per_lock}/{}", caller / callers_per_lock);
-            let request = LockRequest {
-                name: name.into_bytes(),
-                lease: leases[caller],
-            };
-            async move {
-                let key = client.lock(request).await?.into_inner().key;
-                client.unlock(UnlockRequest { key }).await?;
-                Ok(())
-            }
-        },
-    )
+    calls(side, load, connections, move |connections, caller, _| {
+        let name = format!("lock/{callers_per_lock}/{}", caller / callers_per_lock);
+        let request = LockRequest {
+            name: name.into_bytes(),
+            lease: leases[caller],
+        };
+        async move {
+            let key = connections.of(caller).call(request).await?.key;
+            connections.of(caller).call(UnlockRequest { key }).await?;
+            Ok(())
+        }
+    })
     .await
 }
 
-async fn grant_one(channel: Channel) -> Result<i64> {
+async fn grant_one(connection: &Connection) -> Result<i64> {
     let request = LeaseGrantRequest { ttl: TTL, id: 0 };
-    let granted = LeaseClient::new(channel).lease_grant(request).await?;
-    Ok(granted.into_inner().id)
+    Ok(connection.call(request).await?.id)
 }

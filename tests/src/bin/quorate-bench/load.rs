@@ -8,6 +8,9 @@ use hdrhistogram::Histogram;
 use quorate_tests::process::Usage;
 use tokio::task::JoinSet;
 
+use crate::generator::Connections;
+use crate::side::Side;
+
 /// How long the last answers are waited for.
 const PATIENCE: Duration = Duration::from_secs(4);
 
@@ -161,6 +164,25 @@ where
             Ok(record)
         }
     })
+    .await
+}
+
+/// The same with calls of etcd's protocol: `call` is given the connections, too.
+pub(crate) async fn calls<C, F>(
+    side: &Side,
+    load: Load,
+    connections: Connections,
+    call: C,
+) -> Result<Measure>
+where
+    C: Fn(Connections, usize, u64) -> F + Clone + Send + 'static,
+    F: Future<Output = Result<()>> + Send,
+{
+    closed_loop(
+        load,
+        || side.cpu(),
+        move |caller, count| call(connections.clone(), caller, count),
+    )
     .await
 }
 

@@ -6,6 +6,8 @@
 mod etcd;
 mod etcd_fleet;
 mod fleet;
+mod frames;
+mod generator;
 mod kv;
 mod leases;
 mod load;
@@ -28,6 +30,7 @@ use std::time::Duration;
 use anyhow::{Context, Result};
 use clap::{Parser, Subcommand, ValueEnum};
 
+use crate::generator::Generator;
 use crate::load::Load;
 use crate::programs::Programs;
 use crate::rows::{Plan, heading, median};
@@ -64,15 +67,18 @@ struct Arguments {
     /// How many callers the servers have at a time, by comma.
     #[arg(long, value_delimiter = ',', default_values_t = [64, 256])]
     clients: Vec<usize>,
+    /// The client that loads both servers, in the parts alone and three.
+    #[arg(long, value_enum, default_value_t = Generator::Tonic)]
+    generator: Generator,
     /// How many stand in line for a lock.
     #[arg(long, default_value_t = 500)]
     in_line: usize,
     /// Only these parts, by comma.
     #[arg(long, value_delimiter = ',')]
     only: Vec<Part>,
-    /// Only rows with this in their name, of the parts alone and three.
+    /// Only rows with this in their name as it is printed, of the parts alone and three. May be repeated.
     #[arg(long)]
-    row: Option<String>,
+    row: Vec<String>,
     #[command(subcommand)]
     probe: Option<Probe>,
 }
@@ -117,8 +123,9 @@ async fn main() -> Result<()> {
     }
     let wanted = |part| arguments.only.is_empty() || arguments.only.contains(&part);
     println!(
-        "Quorate beside etcd: {} connections, 256-byte values, medians of {} turns of {:.1} s. CPU is server \
+        "Quorate beside etcd: generator {:?}, {} connections, 256-byte values, medians of {} turns of {:.1} s. CPU is server \
          CPU-seconds per 10,000 operations, of all members; bench is the same of this process while it loads Quorate.",
+        arguments.generator,
         side::CONNECTIONS,
         arguments.turns,
         arguments.seconds
@@ -178,8 +185,8 @@ impl Arguments {
         let ours = self.quorate.as_deref().context("--quorate")?;
         let theirs = self.etcd.as_deref().context("--etcd")?;
         Ok((
-            Side::ours(ours, members).await?,
-            Side::etcd(theirs, members).await?,
+            Side::ours(ours, members).await?.loaded_by(self.generator),
+            Side::etcd(theirs, members).await?.loaded_by(self.generator),
         ))
     }
 
@@ -201,10 +208,10 @@ async fn three(arguments: &Arguments) -> Result<()> {
     // They have granted very different numbers of leases.
     ours.replace().await?;
     theirs.replace().await?;
-    if plan.only.as_ref().is_none_or(|row| row == "register") {
+    if plan.wants("register") {
         registrations(arguments, &ours, &theirs).await?;
     }
-    if plan.only.is_some() {
+    if !plan.wants("leader is killed") {
         return Ok(());
     }
     println!(
@@ -221,14 +228,24 @@ async fn three(arguments: &Arguments) -> Result<()> {
 
 async fn a_million_keys(arguments: &Arguments) -> Result<()> {
     println!("\nA million keys of 200 bytes, ten thousand leases: loading, memory, restart:");
-    let (mut ours, mut theirs) = arguments.sides(1).await?;
-    for (name, side) in [("Quorate", &mut ours), ("etcd", &mut theirs)] {
-        let cost = state::of_a_million(side).await?;
-        let mebibytes = cost.resident >> 20;
-        println!(
-            "  {name:<10} {:>8.1?} {mebibytes:>6} MiB {:>8.1?}",
-            cost.load, cost.restart
-        );
+    for is_watched in [false, true] {
+        if is_watched {
+            println!("The same while somebody watches them all and reads nothing:");
+        }
+        let (mut ours, mut theirs) = arguments.sides(1).await?;
+        for (name, side) in [("Quorate", &mut ours), ("etcd", &mut theirs)] {
+            let _unread = if is_watched {
+                Some(watches::sleeper(side).await?)
+            } else {
+                None
+            };
+            let cost = state::of_a_million(side).await?;
+            let mebibytes = cost.resident >> 20;
+            println!(
+                "  {name:<10} {:>8.1?} {mebibytes:>6} MiB {:>8.1?}",
+                cost.load, cost.restart
+            );
+        }
     }
     Ok(())
 }

@@ -98,11 +98,15 @@ pub(crate) struct Plan {
     pub(crate) duration: Duration,
     /// Turns of each side.
     pub(crate) turns: usize,
-    /// Only rows with this in their name.
-    pub(crate) only: Option<String>,
+    /// Only rows with one of these in their name, if there are any.
+    pub(crate) only: Vec<String>,
 }
 
 impl Plan {
+    pub(crate) fn wants(&self, row: &str) -> bool {
+        self.only.is_empty() || self.only.iter().any(|part| row.contains(part))
+    }
+
     /// Measures rows on both sides in turns, and prints them.
     pub(crate) async fn measure(
         &self,
@@ -110,18 +114,20 @@ impl Plan {
         ours: &Side,
         theirs: &mut Side,
     ) -> Result<()> {
-        let wanted = |row: &Row| {
-            self.only
-                .as_ref()
-                .is_none_or(|only| row.name.contains(only))
-        };
-        for row in rows.into_iter().filter(wanted) {
+        for row in rows {
             let clients = match row.callers {
                 Callers::AsAsked => self.clients.clone(),
                 Callers::AlsoOne => [&[1], &self.clients[..]].concat(),
                 Callers::Fixed => vec![0],
             };
             for callers in clients {
+                let name = match callers {
+                    0 => row.name.to_owned(),
+                    callers => format!("{}, {callers}", row.name),
+                };
+                if !self.wants(&name) {
+                    continue;
+                }
                 let duration = self.duration;
                 let load = Load { callers, duration };
                 let (mut first, mut second) = (Vec::new(), Vec::new());
@@ -132,10 +138,6 @@ impl Plan {
                     }
                     first.push(row.turn(ours, load)?);
                 }
-                let name = match callers {
-                    0 => row.name.to_owned(),
-                    callers => format!("{}, {callers}", row.name),
-                };
                 let stuck = self.turns - second.len();
                 if second.is_empty() {
                     println!("{name:<36} {}", columns(&median(first)));

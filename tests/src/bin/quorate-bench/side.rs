@@ -12,6 +12,7 @@ use quorate_tests::server::Server;
 use tonic::transport::Channel;
 
 use crate::etcd::Etcd;
+use crate::generator::{Connections, Generator};
 
 /// Connections that the callers share.
 pub(crate) const CONNECTIONS: usize = 8;
@@ -26,6 +27,7 @@ pub(crate) struct Side {
     urls: Vec<String>,
     /// Which of them leads.
     leader: usize,
+    generator: Generator,
 }
 
 enum Servers {
@@ -53,12 +55,18 @@ impl Side {
     /// Puts new, empty servers in the place of these.
     pub(crate) async fn replace(&mut self) -> Result<()> {
         let members = self.urls.len();
-        *self = if self.is_ours() {
+        let new = if self.is_ours() {
             Self::ours(&self.binary, members).await?
         } else {
             Self::etcd(&self.binary, members).await?
         };
+        *self = new.loaded_by(self.generator);
         Ok(())
+    }
+
+    /// Says what [`at_leader`](Self::at_leader) and [`at_followers`](Self::at_followers) connect with.
+    pub(crate) fn loaded_by(self, generator: Generator) -> Self {
+        Self { generator, ..self }
     }
 
     async fn of(binary: &Path, servers: Servers) -> Result<Self> {
@@ -72,6 +80,7 @@ impl Side {
             servers,
             urls,
             leader: 0,
+            generator: Generator::Tonic,
         };
         side.find_leader().await?;
         Ok(side)
@@ -115,20 +124,39 @@ impl Side {
         Ok(usages?.into_iter().map(of).sum())
     }
 
-    /// Connections to the leader.
+    /// The generator's connections to the leader.
+    pub(crate) async fn at_leader(&self) -> Result<Connections> {
+        self.generator.connect(&[self.url()], CONNECTIONS).await
+    }
+
+    /// The same to the other members, in turns.
+    pub(crate) async fn at_followers(&self) -> Result<Connections> {
+        self.generator.connect(&self.followers(), CONNECTIONS).await
+    }
+
+    /// A client of ours, of the leader.
+    pub(crate) fn sdk(&self) -> Result<quorate::Client> {
+        Ok(quorate::Client::builder()
+            .endpoints([self.address()])
+            .build()?)
+    }
+
+    /// Connections to the leader, for tonic's clients.
     pub(crate) async fn connect(&self, count: usize) -> Result<Vec<Channel>> {
         connect([self.url()], count).await
     }
 
-    /// Connections to the other members, in turns.
+    /// The same to the other members, in turns.
     pub(crate) async fn connect_to_followers(&self, count: usize) -> Result<Vec<Channel>> {
-        let urls = self.urls.iter().enumerate();
-        let others = urls.filter(|(number, _)| *number != self.leader);
-        connect(
-            others.map(|(_, url)| url.as_str()).collect::<Vec<_>>(),
-            count,
-        )
-        .await
+        connect(self.followers(), count).await
+    }
+
+    fn followers(&self) -> Vec<&str> {
+        self.urls
+            .iter()
+            .map(String::as_str)
+            .filter(|url| *url != self.url())
+            .collect()
     }
 
     /// Kills the leader.

@@ -6,19 +6,15 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Instant;
 
-use anyhow::{Context, Result, ensure};
-use quorate_proto::etcdserverpb::kv_client::KvClient;
-use quorate_proto::etcdserverpb::watch_client::WatchClient;
+use anyhow::{Result, ensure};
 use quorate_proto::etcdserverpb::watch_request::RequestUnion;
-use quorate_proto::etcdserverpb::{WatchCreateRequest, WatchRequest, WatchResponse};
-use tokio::sync::{mpsc, watch};
-use tokio_stream::wrappers::ReceiverStream;
-use tonic::Streaming;
-use tonic::transport::Channel;
+use quorate_proto::etcdserverpb::{WatchCreateRequest, WatchRequest};
+use tokio::sync::watch;
 
+use crate::generator::{Connection, Exchange, Generator};
 use crate::kv::{self, put_request};
 use crate::load::{Load, Measure, side_by_side};
-use crate::side::{CONNECTIONS, Side};
+use crate::side::Side;
 
 const KEY: &[u8] = b"watched";
 
@@ -44,23 +40,26 @@ pub(crate) async fn ten_thousand(side: &Side, load: Load) -> Result<Measure> {
 
 /// Puts while somebody watches all of them and reads nothing.
 pub(crate) async fn put_beside_a_sleeper(side: &Side, load: Load) -> Result<Measure> {
-    let channel = side.connect(1).await?.remove(0);
-    let (_requests, _unread) = open(channel, b"bench/", b"bench0", 1).await?;
+    let _unread = sleeper(side).await?;
     kv::put(side, load).await
 }
 
+/// Watches every key. With tonic, whatever the generator: the lean one reads on whether it is asked or not.
+pub(crate) async fn sleeper(side: &Side) -> Result<Exchange<WatchRequest>> {
+    let connections = Generator::Tonic.connect(&[side.url()], 1).await?;
+    open(connections.of(0), b"\0", b"\0", 1).await
+}
+
 async fn rounds(side: &Side, load: Load, streams: usize, watches: usize) -> Result<Measure> {
-    let channels = side.connect(CONNECTIONS).await?;
+    let connections = side.at_leader().await?;
     let left = Arc::new(AtomicUsize::new(0));
     let (all_seen, is_over) = watch::channel(());
     let mut readers = tokio::task::JoinSet::new();
     for number in 0..streams {
-        let channel = channels[number % channels.len()].clone();
-        let (requests, mut events) = open(channel, KEY, b"", watches).await?;
+        let mut events = open(connections.of(number), KEY, b"", watches).await?;
         let (left, all_seen) = (Arc::clone(&left), all_seen.clone());
         readers.spawn(async move {
-            let _open = requests;
-            while let Ok(Some(response)) = events.message().await {
+            while let Ok(response) = events.answer().await {
                 let seen = response.events.len();
                 if seen > 0 && left.fetch_sub(seen, Ordering::AcqRel) == seen {
                     all_seen.send_replace(());
@@ -68,19 +67,19 @@ async fn rounds(side: &Side, load: Load, streams: usize, watches: usize) -> Resu
             }
         });
     }
-    let kv = KvClient::new(side.connect(1).await?.remove(0));
+    let writer = side.at_leader().await?;
     let measured = side_by_side(
         1,
         load.duration,
         || side.cpu(),
         move |_, mut record| {
-            let (left, mut kv, mut is_over) = (Arc::clone(&left), kv.clone(), is_over.clone());
+            let (left, writer, mut is_over) = (Arc::clone(&left), writer.clone(), is_over.clone());
             async move {
                 while !record.is_over() {
                     left.store(streams * watches, Ordering::Release);
                     is_over.mark_unchanged();
                     let began = Instant::now();
-                    kv.put(put_request(KEY.to_vec())).await?;
+                    writer.of(0).call(put_request(KEY.to_vec())).await?;
                     is_over.changed().await?;
                     record.count(began, (streams * watches) as u64);
                 }
@@ -93,26 +92,26 @@ async fn rounds(side: &Side, load: Load, streams: usize, watches: usize) -> Resu
 
 /// Opens a stream with so many watches, and waits until they stand.
 async fn open(
-    channel: Channel,
+    connection: &Connection,
     key: &[u8],
     range_end: &[u8],
     watches: usize,
-) -> Result<(mpsc::Sender<WatchRequest>, Streaming<WatchResponse>)> {
-    let (requests, sent) = mpsc::channel(watches);
-    for _ in 0..watches {
-        let create = WatchCreateRequest {
-            key: key.to_vec(),
-            range_end: range_end.to_vec(),
-            ..WatchCreateRequest::default()
-        };
-        let request_union = Some(RequestUnion::CreateRequest(create));
-        requests.send(WatchRequest { request_union }).await?;
+) -> Result<Exchange<WatchRequest>> {
+    let create = WatchCreateRequest {
+        key: key.to_vec(),
+        range_end: range_end.to_vec(),
+        ..WatchCreateRequest::default()
+    };
+    let request = WatchRequest {
+        request_union: Some(RequestUnion::CreateRequest(create)),
+    };
+    let mut events = connection.exchange(request.clone()).await?;
+    for _ in 1..watches {
+        events.send(request.clone());
     }
-    let mut client = WatchClient::new(channel);
-    let mut events = client.watch(ReceiverStream::new(sent)).await?.into_inner();
     for _ in 0..watches {
-        let created = events.message().await?.context("the watch has ended")?;
+        let created = events.answer().await?;
         ensure!(created.created, "unexpected answer {created:?}");
     }
-    Ok((requests, events))
+    Ok(events)
 }
