@@ -1,9 +1,13 @@
 //! What changed, shared by everyone who watches.
 
-use quorate_proto::mvccpb::Event;
+use bytes::Bytes;
 use quorate_proto::mvccpb::event::EventType;
+use quorate_proto::mvccpb::{Event, KeyValue};
 
 use crate::revision::Revision;
+
+/// Up to so many bytes are copied for each watcher: counting their references from several cores takes longer.
+const COPIED: usize = 1024;
 
 /// One change of one key.
 #[derive(Clone, Debug)]
@@ -19,14 +23,33 @@ impl Change {
         self.event.kv.as_ref().map_or(&[], |kv| &kv.key[..])
     }
 
+    /// The event, for one watcher.
+    pub(crate) fn to_event(&self) -> Event {
+        let own = |bytes: &Bytes| match bytes.len() {
+            ..=COPIED => Bytes::copy_from_slice(bytes),
+            _ => bytes.clone(),
+        };
+        let kv = self.event.kv.as_ref().map(|kv| KeyValue {
+            key: own(&kv.key),
+            value: own(&kv.value),
+            ..*kv
+        });
+        Event {
+            kv,
+            prev_kv: None,
+            ..self.event
+        }
+    }
+
     fn size(&self) -> usize {
         let kv = self.event.kv.as_ref();
         64 + kv.map_or(0, |kv| kv.key.len() + kv.value.len())
     }
 }
 
-/// The changes of one revision, in order.
+/// The changes of one revision, in order. On another cache line than its `Arc`'s count, which every watcher writes.
 #[derive(Debug)]
+#[repr(align(64))]
 pub(crate) struct Transaction {
     pub(crate) main: i64,
     pub(crate) changes: Vec<Change>,

@@ -41,7 +41,7 @@ pub(crate) fn of_deliveries(deliveries: &[Delivery]) -> WatchResponse {
     let (id, revision) = deliveries
         .last()
         .map_or((0, 0), |last| (last.id, last.transaction.main));
-    let events = changes(deliveries).map(|change| change.event.clone());
+    let events = changes(deliveries).map(Change::to_event);
     of_events(id, revision, events.collect())
 }
 
