@@ -87,12 +87,13 @@ impl Draft {
     /// Adds leases: id, TTL, and seconds left or 0.
     pub(crate) fn add_leases(
         &self,
-        leases: impl IntoIterator<Item = (i64, LeaseTimes)>,
+        leases: impl IntoIterator<Item = Result<(i64, LeaseTimes), StoreFault>>,
     ) -> Result<(), StoreFault> {
         let txn = self.begin(Durability::None)?;
         {
             let mut table = txn.open_table(LEASES).map_err(disk("opening the leases"))?;
-            for (id, times) in leases {
+            for lease in leases {
+                let (id, times) = lease?;
                 table
                     .insert(id, times)
                     .map_err(disk("writing the leases"))?;

@@ -52,7 +52,8 @@ pub(crate) fn hash_state(shared: &Shared, view: &View) -> Result<u64, Stop> {
     let mut hasher = Xxh3::new();
     hasher.update(&view.standing.revision.to_le_bytes());
     hasher.update(&view.standing.compacted.to_le_bytes());
-    for (id, (ttl, remaining)) in view.leases()? {
+    for lease in view.leases()? {
+        let (id, (ttl, remaining)) = lease?;
         for number in [id, ttl, remaining] {
             hasher.update(&number.to_le_bytes());
         }

@@ -16,7 +16,7 @@ use crate::file::OpenFile;
 use crate::revision::{Revision, RowKey};
 use crate::tables::{LEASES, META, ROWS, Standing, append_rows};
 
-/// What an entry counts beside its bytes: writing it takes as long as that many more.
+/// What an entry counts beside its bytes: a guess, so that many small ones fill a memtable, too.
 const ENTRY_BYTES: usize = 256;
 
 /// A lease's granted TTL, and the seconds left at its last checkpoint or 0.
@@ -137,19 +137,19 @@ impl Layers {
     }
 
     /// The leases by id, after so many of the [changes](Self::lease_changes).
-    pub(crate) fn leases(&self, changes: usize) -> Result<BTreeMap<i64, LeaseTimes>, StoreFault> {
+    pub(crate) fn leases(
+        &self,
+        changes: usize,
+    ) -> Result<impl Iterator<Item = Result<(i64, LeaseTimes), StoreFault>>, StoreFault> {
         let action = "reading the leases";
-        let committed = self.leases.iter().map_err(disk(action))?;
-        let committed = committed.map(|lease| lease.map(|(id, times)| (id.value(), times.value())));
-        let mut leases: BTreeMap<_, _> =
-            committed.collect::<Result<_, _>>().map_err(disk(action))?;
-        for &(id, times) in &self.memtable.read().leases[..changes] {
-            match times {
-                Some(times) => leases.insert(id, times),
-                None => leases.remove(&id),
-            };
-        }
-        Ok(leases)
+        let committed = self.leases.iter().map_err(disk(action))?.map(move |lease| {
+            let (id, times) = lease.map_err(disk(action))?;
+            Ok((id.value(), times.value()))
+        });
+        Ok(merged(
+            committed,
+            outcomes(&self.memtable.read().leases[..changes]),
+        ))
     }
 
     /// Writes the memtable, and where the state stands with it, in the transaction that follows the commit.
@@ -176,15 +176,44 @@ impl Layers {
     }
 }
 
+/// What became of each lease in the end.
+fn outcomes(changes: &[(i64, Option<LeaseTimes>)]) -> BTreeMap<i64, Option<LeaseTimes>> {
+    let mut last = BTreeMap::new();
+    last.extend(changes.iter().copied());
+    last
+}
+
+/// Leases by id, with what became of some since.
+fn merged<E>(
+    committed: impl Iterator<Item = Result<(i64, LeaseTimes), E>>,
+    recent: BTreeMap<i64, Option<LeaseTimes>>,
+) -> impl Iterator<Item = Result<(i64, LeaseTimes), E>> {
+    let (mut committed, mut recent) = (committed.peekable(), recent.into_iter().peekable());
+    std::iter::from_fn(move || {
+        loop {
+            let next = match committed.peek() {
+                Some(Err(_)) => None,
+                Some(Ok((old, _))) => recent.next_if(|(id, _)| id <= old),
+                None => recent.next(),
+            };
+            let Some((id, times)) = next else {
+                return committed.next();
+            };
+            committed.next_if(|old| matches!(old, Ok((old, _)) if *old == id));
+            if let Some(times) = times {
+                return Some(Ok((id, times)));
+            }
+        }
+    })
+}
+
 /// Writes what became of each lease in the end. New ones mostly follow each other, and a cursor takes those together.
 fn write_leases(
     txn: &WriteTransaction,
     changes: &[(i64, Option<LeaseTimes>)],
 ) -> Result<(), redb::Error> {
     let mut table = txn.open_table(LEASES)?;
-    let mut last = BTreeMap::new();
-    last.extend(changes.iter().copied());
-    let mut last = last.into_iter().peekable();
+    let mut last = outcomes(changes).into_iter().peekable();
     while let Some((id, times)) = last.next() {
         match times {
             Some(times) => table.insert(id, times)?,
@@ -216,21 +245,34 @@ mod tests {
     use super::*;
 
     proptest! {
-            #[test]
-            fn leases_are_written_as_one_after_the_other(
-                changes in prop::collection::vec((-20_i64..20, any::<Option<LeaseTimes>>()), 0..120),
-            ) {
-                let backend = redb::backends::InMemoryBackend::new();
-                let db = redb::Builder::new().create_with_backend(backend)?;
-                let (txn, mut model) = (db.begin_write()?, BTreeMap::new());
-                for changes in changes.chunks(30) {
-                    write_leases(&txn, changes)?;
-                    model.extend(changes.iter().copied());
-                    let table = txn.open_table(LEASES)?;
-                    for (id, times) in &model {
-                        prop_assert_eq!(table.get(id)?.map(|row| row.value()), *times);
-                    }
+        #[test]
+        fn leases_are_read_as_if_the_changes_were_written(
+            mut model in prop::collection::btree_map(-9_i64..9, any::<LeaseTimes>(), 0..12),
+            changes in prop::collection::vec((-9_i64..9, any::<Option<LeaseTimes>>()), 0..20),
+        ) {
+            let read = merged(model.clone().into_iter().map(Ok::<_, ()>), outcomes(&changes));
+            for (id, times) in changes {
+                model.remove(&id);
+                model.extend(times.map(|times| (id, times)));
+            }
+            prop_assert!(read.eq(model.into_iter().map(Ok)));
+        }
+
+        #[test]
+        fn leases_are_written_as_one_after_the_other(
+            changes in prop::collection::vec((-20_i64..20, any::<Option<LeaseTimes>>()), 0..120),
+        ) {
+            let backend = redb::backends::InMemoryBackend::new();
+            let db = redb::Builder::new().create_with_backend(backend)?;
+            let (txn, mut model) = (db.begin_write()?, BTreeMap::new());
+            for changes in changes.chunks(30) {
+                write_leases(&txn, changes)?;
+                model.extend(changes.iter().copied());
+                let table = txn.open_table(LEASES)?;
+                for (id, times) in &model {
+                    prop_assert_eq!(table.get(id)?.map(|row| row.value()), *times);
                 }
             }
+        }
     }
 }

@@ -1,7 +1,6 @@
 //! What readers see: the index and one snapshot of the rows, exchanged together.
 
 use std::cell::Cell;
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -51,7 +50,9 @@ impl View {
     }
 
     /// The leases by id.
-    pub(crate) fn leases(&self) -> Result<BTreeMap<i64, LeaseTimes>, StoreFault> {
+    pub(crate) fn leases(
+        &self,
+    ) -> Result<impl Iterator<Item = Result<(i64, LeaseTimes), StoreFault>>, StoreFault> {
         self.layers.leases(self.lease_changes)
     }
 }

@@ -39,7 +39,7 @@ impl Filling {
                 .draft
                 .add_leases(leases.leases.into_iter().map(|lease| {
                     let times = (lease.ttl_seconds, lease.remaining_seconds);
-                    (lease.id, times)
+                    Ok((lease.id, times))
                 })),
             Kind::Rows(rows) => self.draft.append(|push| {
                 for row in &rows.rows {

@@ -239,7 +239,8 @@ fn beginning(view: &View, keys: u64, receiver: Receiver) -> Result<(u64, Vec<u8>
     append(&mut first, Kind::Head(head));
     let mut leases = Vec::new();
     let mut count = 0;
-    for (id, (ttl_seconds, left)) in view.leases()? {
+    for lease in view.leases()? {
+        let (id, (ttl_seconds, left)) = lease?;
         leases.push(Lease {
             id,
             ttl_seconds,
