@@ -11,6 +11,7 @@
 
 mod forward;
 mod queue;
+mod waiters;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -28,6 +29,7 @@ use tokio::sync::{Notify, oneshot, watch};
 
 pub(crate) use self::forward::{accept, refused, unanswered, unanswered_to_wire};
 use self::queue::{Pending, Queue};
+use self::waiters::{Waiters, Waiting};
 use crate::config::NodeConfig;
 use crate::error::ProposeError;
 use crate::fault::FaultCell;
@@ -408,111 +410,6 @@ impl Drop for Place {
         if let Some(batch) = next {
             Shared::submit(shared, batch);
         }
-    }
-}
-
-/// Who waits for a command that is under way.
-struct Waiting {
-    bytes: usize,
-    number: u64,
-    passed_on: bool,
-    reply: Replier,
-}
-
-impl Waiting {
-    /// Parts a batch into what is proposed and who waits for it.
-    fn of(batch: Vec<Pending<Replier>>) -> (Payload, Vec<Self>) {
-        let (commands, waiting) = batch
-            .into_iter()
-            .map(|pending| {
-                let waiting = Self {
-                    bytes: pending.bytes,
-                    number: pending.number,
-                    passed_on: pending.passed_on,
-                    reply: pending.reply,
-                };
-                (pending.command, waiting)
-            })
-            .unzip();
-        let payload = Payload::propose(CommandBatch {
-            commands,
-            proposed_at_ms: wall_clock_ms(),
-        });
-        (payload, waiting)
-    }
-
-    /// The batch again, as it was. It was not proposed, so its payload still has the commands.
-    fn into_batch(payload: Payload, waiting: Vec<Self>) -> Vec<Pending<Replier>> {
-        let commands = payload
-            .into_batch()
-            .map(|batch| batch.commands)
-            .unwrap_or_default();
-        debug_assert_eq!(commands.len(), waiting.len());
-        let pending = commands
-            .into_iter()
-            .zip(waiting)
-            .map(|(command, waiting)| Pending {
-                command,
-                bytes: waiting.bytes,
-                number: waiting.number,
-                passed_on: waiting.passed_on,
-                reply: waiting.reply,
-            });
-        pending.collect()
-    }
-}
-
-/// Those who wait for one batch. They are answered in any case: by the outcome, or when this is dropped.
-struct Waiters {
-    shared: Arc<Shared>,
-    payload: Payload,
-    waiting: Vec<Waiting>,
-    place: Option<Place>,
-}
-
-impl Waiters {
-    fn answer(mut self, result: ClientWriteResult<TypeConfig>) {
-        let place = self.place.take();
-        let waiting = std::mem::take(&mut self.waiting);
-        match result {
-            Ok(response) => {
-                // The next batch first, so that it is written while these are woken.
-                drop(place);
-                let index = response.log_id.index;
-                let Outcomes(outcomes) = response.data;
-                debug_assert_eq!(outcomes.len(), waiting.len());
-                for (waiting, outcome) in waiting.into_iter().zip(outcomes) {
-                    // Those who gave up are gone.
-                    let _ = waiting.reply.send(outcome_to_answer(outcome, index));
-                }
-            }
-            Err(ClientWriteError::ForwardToLeader(_)) => {
-                let batch = Waiting::into_batch(self.payload.clone(), waiting);
-                if let Some(place) = place {
-                    Shared::retry(place, batch);
-                }
-            }
-            Err(error) => {
-                drop(place);
-                let error = not_written(&error);
-                for waiting in waiting {
-                    let _ = waiting.reply.send(Err(error.clone()));
-                }
-            }
-        }
-    }
-}
-
-impl Drop for Waiters {
-    fn drop(&mut self) {
-        if self.waiting.is_empty() {
-            return;
-        }
-        // Consensus dropped the batch: it has stopped.
-        for waiting in self.waiting.drain(..) {
-            let _ = waiting.reply.send(Err(self.shared.lost()));
-        }
-        self.shared.close();
     }
 }
 
