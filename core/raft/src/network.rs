@@ -286,7 +286,7 @@ impl RaftNetworkV2<TypeConfig> for Peer {
     }
 }
 
-/// Leaves out appends that only tell of a commit, if the next one is about to tell the same: half of all, under load.
+/// Leaves out appends that only tell of a commit, if the next one is about to tell the same.
 /// Answers are cumulative, so the next one's stands for both.
 fn piggyback(
     appends: impl Stream<Item = Append> + Unpin,

@@ -15,7 +15,7 @@ use tower::Service;
 type Answer = BoxFuture<'static, Result<Response<Body>, Infallible>>;
 type Door = Arc<dyn Fn(Request<Incoming>) -> Answer + Send + Sync>;
 
-/// Services of gRPC by name, in front of axum's routes: those cost a small call a dozen allocations.
+/// Services of gRPC by name, in front of axum's routes: those allocate for each call.
 #[derive(Clone)]
 pub(crate) struct Router {
     services: Vec<(&'static str, Door)>,

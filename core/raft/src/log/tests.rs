@@ -267,3 +267,25 @@ async fn voters_and_votes_are_told_before_they_are_out() {
     log.truncate_after(None).await.unwrap();
     assert!(!leadership.is_sole_voter());
 }
+
+#[tokio::test]
+async fn a_full_queue_is_waited_for_without_blocking_the_thread() {
+    let (disk, mut config) = (CrashDisk::new(), testing::config());
+    config.wal.queue_appends = 4;
+    let mut log = open_with(&disk, &config).unwrap();
+    let held = disk.hold_syncs();
+    log.append([entry(1, 0, 10)], IOFlushed::noop())
+        .await
+        .unwrap();
+    assert!(held.wait_for_one());
+    for index in 1..=4 {
+        log.append([entry(1, index, 10)], IOFlushed::noop())
+            .await
+            .unwrap();
+    }
+    let mut one_more = Box::pin(log.append([entry(1, 5, 10)], IOFlushed::noop()));
+    assert!(futures::poll!(&mut one_more).is_pending());
+    drop(held);
+    one_more.await.unwrap();
+    assert_eq!(all(&mut log).await.len(), 6);
+}
