@@ -296,14 +296,18 @@ impl Shared {
 
     /// The next batch, if one may begin and there is somewhere to send it.
     fn next_batch(&self, queue: &mut Queue<Replier>) -> Option<Vec<Pending<Replier>>> {
-        if *self.parts.routing.borrow() == Route::Nowhere {
-            return None;
-        }
-        let batch = queue.begin_batch(Replier::is_closed);
+        let route = *self.parts.routing.borrow();
+        let batch = match route {
+            Route::Nowhere => None,
+            Route::Here(_) | Route::To(_) => queue.begin_batch(Replier::is_closed),
+        };
         self.parts
             .backlog
             .0
             .store(queue.waiting() > 0, Ordering::Relaxed);
+        if queue.is_closed() && queue.is_idle() {
+            self.drained.notify_waiters();
+        }
         batch
     }
 
@@ -401,11 +405,7 @@ impl Drop for Place {
         let next = {
             let mut queue = shared.queue.lock();
             queue.end_batch();
-            let next = shared.next_batch(&mut queue);
-            if queue.is_closed() && queue.is_idle() {
-                shared.drained.notify_waiters();
-            }
-            next
+            shared.next_batch(&mut queue)
         };
         if let Some(batch) = next {
             Shared::submit(shared, batch);

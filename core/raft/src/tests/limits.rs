@@ -300,3 +300,19 @@ async fn a_member_that_is_aborted_neither_writes_nor_confirms_reads() {
     put(&member.node, "k", b"x").await.unwrap_err();
     member.node.read_barrier().await.unwrap_err();
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_shutdown_does_not_wait_for_a_gathered_command_that_was_withdrawn() {
+    let mut config = config();
+    config.timing.shutdown = Duration::from_secs(3600);
+    let member = TestMember::found(config).await;
+    let gathering = member.node.gather();
+    let mut write = Box::pin(put(&member.node, "k", b"x"));
+    assert!(futures::poll!(&mut write).is_pending());
+    let mut shutdown = Box::pin(member.node.shutdown());
+    assert!(futures::poll!(&mut shutdown).is_pending());
+    drop((write, gathering));
+    tokio::time::timeout(Duration::from_secs(20), shutdown)
+        .await
+        .unwrap();
+}
