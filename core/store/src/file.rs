@@ -11,6 +11,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use quorate_disk::{Disk, DiskFile};
 use redb::{BackendError, Database, StorageBackend};
 
+use crate::coalesce::Coalescer;
 use crate::error::{StoreFault, disk};
 
 /// A database that is open.
@@ -22,6 +23,7 @@ pub(crate) struct OpenFile {
 
 struct File {
     file: Arc<dyn DiskFile>,
+    writes: Coalescer,
     /// Its content counts no more.
     abandoned: AtomicBool,
     /// It is being closed without a word.
@@ -42,6 +44,7 @@ impl OpenFile {
         };
         let file = Arc::new(File {
             file: opened.map_err(|error| disk("opening the database")(redb::Error::Io(error)))?,
+            writes: Coalescer::default(),
             abandoned: AtomicBool::new(false),
             closing: AtomicBool::new(false),
         });
@@ -133,6 +136,12 @@ impl Backend {
         }
         Ok(self.0.file.as_ref())
     }
+
+    /// The file, with all that was written in it.
+    fn flushed(&self) -> io::Result<&dyn DiskFile> {
+        let file = self.to_write()?;
+        self.0.writes.flush(file).map(|()| file)
+    }
 }
 
 impl StorageBackend for Backend {
@@ -141,19 +150,19 @@ impl StorageBackend for Backend {
     }
 
     fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
-        self.0.file.read_at(offset, out)
+        self.0.writes.read(self.0.file.as_ref(), offset, out)
     }
 
     fn set_len(&self, len: u64) -> io::Result<()> {
-        self.to_write()?.resize(len)
+        self.flushed()?.resize(len)
     }
 
     fn sync_data(&self) -> io::Result<()> {
-        self.to_write()?.sync_data()
+        self.flushed()?.sync_data()
     }
 
     fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
-        self.to_write()?.write_at(offset, data)
+        self.0.writes.write(self.to_write()?, offset, data)
     }
 
     /// Only all of it can be locked, which is what redb asks for if it can't have parts.
@@ -168,6 +177,7 @@ impl StorageBackend for Backend {
         Ok(self.0.file.unlock()?)
     }
 
+    /// What was not synced is lost, as it may be anyway.
     fn close(&self) -> io::Result<()> {
         self.0.file.unlock()
     }

@@ -20,6 +20,7 @@ mod apply;
 mod catalog;
 mod changed_keys;
 mod clock;
+mod coalesce;
 mod compare;
 mod defragment;
 mod draft;

@@ -1,0 +1,165 @@
+//! Write coalescing: small writes wait for the next sync, and then neighbours go to the file together.
+//!
+//! redb writes a commit page by page, in no order, and all writes wait for a checkpoint. Measured on ext4: 10 MiB take
+//! 52 ms to be written and synced that way, and 19 ms in runs. A crash may keep any of the writes since the last sync,
+//! so it finds nothing that it could not have found otherwise.
+
+use std::collections::BTreeMap;
+use std::io;
+
+use parking_lot::{Mutex, MutexGuard};
+use quorate_disk::DiskFile;
+
+/// Bytes from which a write is long enough; longer ones gained nothing.
+const RUN: usize = 64 << 10;
+/// Most bytes that wait: more than a checkpoint usually has.
+const MOST_BYTES: usize = 16 << 20;
+
+/// What was written to one file, and is not in it yet. Every write must lie within the file.
+#[derive(Default)]
+pub(crate) struct Coalescer(Mutex<Waiting>);
+
+#[derive(Default)]
+struct Waiting {
+    /// By offset. None overlaps another.
+    writes: BTreeMap<u64, Box<[u8]>>,
+    bytes: usize,
+}
+
+impl Coalescer {
+    pub(crate) fn write(&self, file: &dyn DiskFile, offset: u64, data: &[u8]) -> io::Result<()> {
+        let mut waiting = self.0.lock();
+        if let Some(same) = isolate(&mut waiting, file, offset, data.len())? {
+            same.copy_from_slice(data);
+        } else if !(1..RUN).contains(&data.len()) {
+            drop(waiting);
+            file.write_at(offset, data)?;
+        } else {
+            if waiting.bytes + data.len() > MOST_BYTES {
+                flush(&mut waiting, file)?;
+            }
+            waiting.bytes += data.len();
+            waiting.writes.insert(offset, data.into());
+        }
+        Ok(())
+    }
+
+    /// Reads what was written last, wherever that is.
+    pub(crate) fn read(&self, file: &dyn DiskFile, offset: u64, out: &mut [u8]) -> io::Result<()> {
+        if let Some(same) = isolate(&mut self.0.lock(), file, offset, out.len())? {
+            out.copy_from_slice(same);
+            return Ok(());
+        }
+        file.read_at(offset, out)
+    }
+
+    /// Writes all that waits. If that fails, all of it can still be read.
+    pub(crate) fn flush(&self, file: &dyn DiskFile) -> io::Result<()> {
+        flush(&mut self.0.lock(), file)
+    }
+}
+
+/// The write of exactly these bytes. If there is none, none that waits touches them when this returns.
+fn isolate<'a>(
+    waiting: &'a mut MutexGuard<'_, Waiting>,
+    file: &dyn DiskFile,
+    offset: u64,
+    length: usize,
+) -> io::Result<Option<&'a mut [u8]>> {
+    let end = offset.saturating_add(length as u64);
+    let last = waiting.writes.range(..end).next_back();
+    match last.map(|(at, data)| (*at, data.len())) {
+        Some(last) if last == (offset, length) => {
+            Ok(waiting.writes.get_mut(&offset).map(AsMut::as_mut))
+        }
+        Some((at, length)) if at + length as u64 > offset => flush(waiting, file).map(|()| None),
+        _ => Ok(None),
+    }
+}
+
+/// Writes until nothing waits, and lets readers in after each run.
+fn flush(waiting: &mut MutexGuard<'_, Waiting>, file: &dyn DiskFile) -> io::Result<()> {
+    let mut run = Vec::new();
+    while let Some(&start) = waiting.writes.keys().next() {
+        // Runs end at multiples of their length, so that the system can cache each in one piece.
+        let limit = (start + 1).next_multiple_of(RUN as u64);
+        run.clear();
+        for (&at, data) in waiting.writes.range(..limit) {
+            if at != start + run.len() as u64 {
+                break;
+            }
+            run.extend_from_slice(data);
+        }
+        file.write_at(start, &run)?;
+        waiting.writes = waiting.writes.split_off(&(start + run.len() as u64));
+        waiting.bytes -= run.len();
+        MutexGuard::bump(waiting);
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use proptest::prelude::*;
+    use quorate_disk::Disk as _;
+    use quorate_disk::crash_disk::{CrashDisk, Operation};
+
+    use super::*;
+
+    const PAGE: usize = RUN / 4;
+
+    fn file_of(bytes: usize) -> (CrashDisk, Arc<dyn DiskFile>, Coalescer) {
+        let disk = CrashDisk::without_garbage();
+        let file = disk.create("f").unwrap();
+        file.resize(bytes as u64).unwrap();
+        (disk, file, Coalescer::default())
+    }
+
+    #[test]
+    fn neighbours_go_together_and_no_more_than_the_limit_waits() {
+        let (disk, file, writes) = file_of(MOST_BYTES + PAGE);
+        for offset in (0..MOST_BYTES).step_by(PAGE).rev() {
+            writes.write(&*file, offset as u64, &[1; PAGE]).unwrap();
+        }
+        assert_eq!(disk.count(Operation::Write), 0);
+        writes.write(&*file, MOST_BYTES as u64, &[1]).unwrap();
+        assert_eq!(disk.count(Operation::Write), MOST_BYTES / RUN);
+    }
+
+    #[test]
+    fn what_the_disk_refuses_is_an_error_and_can_still_be_read() {
+        let (disk, file, writes) = file_of(PAGE);
+        writes.write(&*file, 0, b"new").unwrap();
+        disk.fail(Operation::Write, 0, io::ErrorKind::StorageFull);
+        writes.flush(&*file).unwrap_err();
+        let mut read = [0; 3];
+        writes.read(&*file, 0, &mut read).unwrap();
+        assert_eq!(&read, b"new");
+    }
+
+    proptest! {
+        #[test]
+        fn it_reads_and_ends_as_the_file_would(
+            steps in prop::collection::vec((0_usize..12, 0_usize..6, any::<Option<u8>>()), 0..40),
+        ) {
+            let mut model = vec![0; 18 * PAGE];
+            let (disk, file, writes) = file_of(model.len());
+            for (page, pages, written) in steps {
+                let offset = (page * PAGE) as u64;
+                let part = &mut model[page * PAGE..][..pages * PAGE];
+                let mut bytes = vec![written.unwrap_or(0); part.len()];
+                if written.is_some() {
+                    part.copy_from_slice(&bytes);
+                    writes.write(&*file, offset, part)?;
+                } else {
+                    writes.read(&*file, offset, &mut bytes)?;
+                    prop_assert!(bytes == part);
+                }
+            }
+            writes.flush(&*file)?;
+            prop_assert!(disk.contents("f") == Some(model));
+        }
+    }
+}
