@@ -24,7 +24,7 @@ NODE_SOURCES := $(shell find core/types core/proto core/balance core/client core
 	-o \( -name '*.rs' -o -name '*.proto' -o -name '*.ts' -o -name '*.mts' -o -name '*.js' -o -name '*.mjs' \
 	-o -name '*.toml' -o -name '*.json' \) -print 2>/dev/null)
 
-.PHONY: help demo test test-rust test-python test-node test-c test-foreign test-conformance test-parity lint chaos simulation bench clean
+.PHONY: help demo test test-rust test-python test-node test-c test-foreign test-conformance test-parity lint chaos simulation bench dist clean
 
 help: ## List the targets
 	@grep -E '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 20
@@ -109,6 +109,26 @@ bench: server python node c $(VENV)/etcdctl $(filter target/etcd-%,$(ETCD)) ## M
 	cargo run --profile $(PROFILE) -q -p quorate-tests --bin quorate-bench -- \
 		--quorate $(QUORATE) --etcd $(ETCD) --python $(VENV_PYTHON) \
 		--node $$(command -v node) --c $(C_PREFIX)/bench $(BENCH)
+
+# Profile-guided: a first build records what the bench makes it do, and the second is laid out for that. It takes an
+# llvm-profdata of rustc's own LLVM (rustc -vV).
+LLVM_PROFDATA ?= $(shell rustc --print target-libdir)/../bin/llvm-profdata
+PGO := $(CURDIR)/target/pgo
+# With a target named, build scripts record nothing.
+HOST = $(shell rustc --print host-tuple)
+DIST = cargo build --profile dist --target $(HOST) -p quorate-server
+dist: ## Build the fastest server, target/dist/quorate
+	@$(LLVM_PROFDATA) --version >/dev/null || \
+		{ echo "run 'rustup component add llvm-tools', or name one with LLVM_PROFDATA=" >&2; exit 1; }
+	rm -rf $(PGO) && mkdir -p $(PGO) target/dist
+	RUSTFLAGS="$${RUSTFLAGS:-} -Cprofile-generate=$(PGO)" $(DIST)
+	# It stands in for etcd, too.
+	cp target/$(HOST)/dist/quorate $(PGO) && ln $(PGO)/quorate $(PGO)/etcd
+	cargo run --release -q -p quorate-tests --bin quorate-bench -- --quorate $(PGO)/quorate --etcd $(PGO)/etcd \
+		--only alone,three,registry --clients 64 --turns 1
+	$(LLVM_PROFDATA) merge -o $(PGO)/merged.profdata $(PGO)/*.profraw
+	RUSTFLAGS="$${RUSTFLAGS:-} -Cprofile-use=$(PGO)/merged.profdata" $(DIST)
+	install target/$(HOST)/dist/quorate target/dist
 
 .PHONY: server candidate debug python node c performer
 ifeq ($(PROFILE),dev)

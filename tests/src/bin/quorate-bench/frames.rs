@@ -18,7 +18,7 @@ const MESSAGE_HEAD: usize = 5;
 const LARGEST_FRAME: usize = 16_384;
 /// Of a connection, and of streams until the settings say otherwise.
 const FIRST_WINDOW: i64 = 65_535;
-/// What the server may send unasked, as with tonic. Half of it is given back at a time.
+/// What the server may send unasked. Half of it is given back at a time.
 const OUR_WINDOW: u32 = 2 << 20;
 /// Entries of HPACK's static table.
 const STATIC_FIELDS: usize = 61;

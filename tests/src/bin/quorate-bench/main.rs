@@ -67,7 +67,7 @@ struct Arguments {
     /// How many callers the servers have at a time, by comma.
     #[arg(long, value_delimiter = ',', default_values_t = [64, 256])]
     clients: Vec<usize>,
-    /// The client that loads both servers, in the parts alone and three.
+    /// The client that loads both servers, in the parts alone and three. Not in registrations; in the SDK's rows only etcd.
     #[arg(long, value_enum, default_value_t = Generator::Tonic)]
     generator: Generator,
     /// How many stand in line for a lock.

@@ -65,8 +65,9 @@ impl Side {
     }
 
     /// Says what [`at_leader`](Self::at_leader) and [`at_followers`](Self::at_followers) connect with.
-    pub(crate) fn loaded_by(self, generator: Generator) -> Self {
-        Self { generator, ..self }
+    pub(crate) fn loaded_by(mut self, generator: Generator) -> Self {
+        self.generator = generator;
+        self
     }
 
     async fn of(binary: &Path, servers: Servers) -> Result<Self> {
@@ -210,6 +211,21 @@ impl Side {
                 bail!("no leader after {PATIENCE:?}: {known:?}");
             }
             tokio::time::sleep(Duration::from_millis(20)).await;
+        }
+    }
+}
+
+impl Drop for Side {
+    /// Ours end in order: a build that records a profile writes it then. What does not end is killed.
+    fn drop(&mut self) {
+        match &mut self.servers {
+            Servers::Ours(server) => drop(server.terminate()),
+            Servers::OurCluster(cluster) => {
+                for number in 0..self.urls.len() {
+                    drop(cluster.member(number).terminate());
+                }
+            }
+            Servers::Etcd(_) => {}
         }
     }
 }
