@@ -1,0 +1,134 @@
+"""A directory, free ports and a shell for examples; closing it kills every process they started."""
+
+import contextlib
+import os
+import re
+import select
+import signal
+import socket
+import subprocess
+import sys
+from pathlib import Path
+
+from pages import ROOT
+
+BINARY = Path(os.environ.get("QUORATE_BINARY", ROOT / "target/debug/quorate")).resolve()
+#: Seconds that one block may take.
+TIMEOUT = 60
+PORT = re.compile(r"(?:(?:127|10)\.0\.0\.\d+|0\.0\.0\.0|localhost):(\d{4,5})\b")
+
+# Wrappers supply the default addresses. Exported variables would override a configuration file,
+# and etcdctl rejects a variable together with its flag.
+QUORATE = """#!/bin/sh
+case "$*" in *--config*) ;; *)
+  export QUORATE_LISTEN_CLIENT="${QUORATE_LISTEN_CLIENT-127.0.0.1:2379}"
+  export QUORATE_LISTEN_PEER="${QUORATE_LISTEN_PEER-127.0.0.1:2380}"
+esac
+export QUORATE_ENDPOINTS="${QUORATE_ENDPOINTS-127.0.0.1:2379}"
+"""
+ETCDCTL = """#!/bin/sh
+case "$*" in *--endpoints*) ;; *)
+  export ETCDCTL_ENDPOINTS="${ETCDCTL_ENDPOINTS-127.0.0.1:2379}"
+esac
+"""
+# The trap ends a block at its first failing command, and unlike `set -e` it keeps the shell.
+PRELUDE = """
+trap 'return 2>/dev/null' ERR
+ready() {
+  for address; do until curl -sfo /dev/null "http://$address/readyz"; do sleep 0.02; done; done
+}
+"""
+
+
+class Sandbox:
+    def __init__(self, directory: Path, code: str) -> None:
+        """Reserves a port for each one that `code` names."""
+        self.directory = directory
+        self.work = directory / "work"
+        self.work.mkdir()
+        self.blocks = 0
+
+        # A socket that is bound but not listening keeps the kernel from giving its port away,
+        # while a server with SO_REUSEADDR can still listen on it.
+        shown = sorted({"2379", "2380", *PORT.findall(code)}, key=int)
+        self.reserved = [socket.socket() for _ in shown]
+        for reserved in self.reserved:
+            reserved.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+            reserved.bind(("", 0))
+        # In the same order, so that output sorted by address keeps its order.
+        free = sorted(reserved.getsockname()[1] for reserved in self.reserved)
+        self.ports = dict(zip(shown, map(str, free), strict=True))
+
+        tools = directory / "bin"
+        tools.mkdir()
+        for name, script, program in [
+            ("quorate", QUORATE, BINARY),
+            ("etcdctl", ETCDCTL, ROOT / ".venv/etcdctl"),
+        ]:
+            (tools / name).write_text(f'{self.localize(script)}exec "{program}" "$@"\n')
+            (tools / name).chmod(0o755)
+        environment = {
+            name: value
+            for name, value in os.environ.items()
+            if not re.match(r"QUORATE_|ETCD|.*_proxy$", name, re.IGNORECASE)
+        }
+        environment["PATH"] = f"{tools}:{Path(sys.executable).parent}:{os.environ['PATH']}"
+        (directory / "node_modules").mkdir()
+        for package in [ROOT / "bindings/node", *ROOT.glob("bindings/node/node_modules/*")]:
+            name = "quorate" if package == ROOT / "bindings/node" else package.name
+            (directory / "node_modules" / name).symlink_to(package)
+        self.shell = subprocess.Popen(
+            ["bash"],
+            cwd=self.work,
+            env=environment,
+            stdin=subprocess.PIPE,
+            stdout=subprocess.PIPE,
+            stderr=subprocess.DEVNULL,
+            bufsize=0,
+            start_new_session=True,
+        )
+
+    def localize(self, text: str) -> str:
+        """Replaces the addresses that a page shows with those of this sandbox."""
+        text = re.sub(r"\b10\.0\.0\.(?=\d)", "127.10.0.", text)
+        return re.sub(r"\b\d+\b", lambda number: self.ports.get(number[0], number[0]), text)
+
+    def read(self, path: Path) -> str:
+        """An output file, with the addresses that the page shows."""
+        shown = {free: port for port, free in self.ports.items()}
+        text = path.read_text(errors="replace").replace("127.10.0.", "10.0.0.")
+        return re.sub(r"\b\d+\b", lambda number: shown.get(number[0], number[0]), text)
+
+    def run(self, code: str) -> tuple[int, str]:
+        """Runs commands in the shell, and returns their exit status and output."""
+        assert self.shell.stdin and self.shell.stdout
+        self.blocks += 1
+        script = self.directory / f"{self.blocks}.sh"
+        output = script.with_suffix(".out")
+        script.write_text(PRELUDE + self.localize(code) + "\n")
+        self.shell.stdin.write(f". '{script}' </dev/null >'{output}' 2>&1; echo $?\n".encode())
+        finished = select.select([self.shell.stdout], [], [], TIMEOUT)[0]
+        status = self.shell.stdout.readline() if finished else b""
+        assert status, f"the shell timed out or exited in:\n{code}\n{self.read(output)}"
+        return int(status), self.read(output)
+
+    def close(self) -> None:
+        # By session, because a command may have a process group of its own.
+        while processes := self._processes():
+            for process in processes:
+                with contextlib.suppress(ProcessLookupError):
+                    os.kill(process, signal.SIGKILL)
+        self.shell.communicate()
+        for reserved in self.reserved:
+            reserved.close()
+
+    def _processes(self) -> list[int]:
+        """The live processes of the shell's session."""
+        found = []
+        for process in filter(str.isdigit, os.listdir("/proc")):
+            with contextlib.suppress(OSError):
+                stat = Path("/proc", process, "stat").read_bytes()
+                state, _, _, session = stat.rpartition(b")")[2].split()[:4]
+                if int(session) == self.shell.pid and state != b"Z":
+                    found.append(int(process))
+        return found

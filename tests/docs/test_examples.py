@@ -1,0 +1,26 @@
+"""The examples of the manual run."""
+
+import pytest
+from pages import ROOT, examples, manual
+from runner import run_program, run_shell
+
+
+def programs():
+    for page in manual():
+        try:
+            found = examples(page)
+        except AssertionError:
+            continue  # test_shell reports it, and the other pages still run.
+        for each in found:
+            if each.is_program:
+                yield pytest.param(each, id=f"{page.relative_to(ROOT)}:{each.line}-{each.language}")
+
+
+@pytest.mark.parametrize("page", manual(), ids=lambda page: str(page.relative_to(ROOT)))
+def test_shell(page, tmp_path):
+    run_shell([each for each in examples(page) if not each.is_program], tmp_path)
+
+
+@pytest.mark.parametrize("program", list(programs()))
+def test_program(program, tmp_path):
+    run_program(program, tmp_path)
