@@ -13,7 +13,7 @@ from pages import ROOT, Example
 from sandbox import TIMEOUT, Sandbox
 
 #: The crates that a Rust example may use.
-CRATES = {"quorate", "tokio", "futures", "reqwest"}
+CRATES = {"quorate", "tokio", "futures", "reqwest", "axum"}
 
 
 def run_shell(blocks: list[Example], directory: Path) -> None:
@@ -78,7 +78,9 @@ def _build(program: Example, sandbox: Sandbox) -> str:
 def _crates() -> list[str]:
     """Flags that give rustc the libraries of the Makefile's test build, so nothing is rebuilt."""
     make = ["make", "--no-print-directory", "--eval=selection: ; @echo $(RUST)", "selection"]
-    cargo = [os.environ.get("CARGO", "cargo"), "test", "--no-run", "--message-format=json"]
+    # `--examples` enables the features of dev-dependencies without building the tests.
+    cargo = [os.environ.get("CARGO", "cargo"), "build", "--locked", "--lib", "--examples"]
+    cargo += ["--message-format=json"]
     flags = [f"-Ldependency={ROOT}/target/debug/deps"]
     for line in _output_of(cargo + shlex.split(_output_of(make))).splitlines():
         message = json.loads(line)
