@@ -6,7 +6,7 @@ PYTHON ?= python3
 
 .PHONY: all install
 all:
-	cargo build --release -p quorate-c
+	cargo build --locked --release -p quorate-c
 
 install: all
 	$(PYTHON) install.py --prefix "$(PREFIX)" --libdir "$(LIBDIR)" --destdir "$(DESTDIR)"

@@ -32,8 +32,8 @@ def package() -> tuple[dict, Path]:
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
     parser.add_argument("--prefix", type=Path, default=Path("/usr/local"))
-    parser.add_argument("--libdir", help="under the prefix; default: lib", default="lib")
-    parser.add_argument("--destdir", help="put before every path, for packagers", default="")
+    parser.add_argument("--libdir", help="library directory under the prefix (default: lib)", default="lib")
+    parser.add_argument("--destdir", help="staging directory prepended to every path", default="")
     parser.add_argument("--profile", choices=["release", "debug"], default="release")
     options = parser.parse_args()
     if not options.prefix.is_absolute():
@@ -48,7 +48,7 @@ def main() -> None:
     built = target / options.profile / f"lib{described['targets'][0]['name']}"
     if not built.with_suffix(".so").exists():
         flag = " --release" if options.profile == "release" else ""
-        sys.exit(f"{built}.so is not there: run cargo build{flag} -p {described['name']} first")
+        sys.exit(f"{built}.so does not exist: run cargo build --locked{flag} -p {described['name']} first")
 
     root = Path(options.destdir + str(options.prefix)) if options.destdir else options.prefix
     lib, include, share = root / options.libdir, root / "include", root / "share"

@@ -5,7 +5,8 @@
 //
 // It is also what npm runs before the package is used from a folder, and then without what the build
 // needs: so that is installed first. QUORATE_NODE_PROFILE=dev builds faster than the default,
-// release, and runs slower.
+// release, and runs slower. QUORATE_NODE_ADDON names an addon that is already compiled, with its types
+// in NAPI_TYPE_DEF_TMP_FOLDER; the workspace's Makefile uses it to skip cargo.
 import { spawnSync } from 'node:child_process';
 import { copyFileSync, existsSync, mkdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -21,7 +22,7 @@ function run(command, args, { stdout = 'inherit', env = {} } = {}) {
     maxBuffer: 1 << 28,
   });
   if (done.error?.code === 'ENOENT') {
-    console.error(`quorate: ${command} is not installed, and the package is built with it`);
+    console.error(`quorate: ${command} is required to build this package; install it and try again`);
     process.exit(1);
   }
   if (done.error) throw done.error;
@@ -40,7 +41,7 @@ function cargo() {
     env.NAPI_FORCE_BUILD_QUORATE_NODE = String(Date.now());
   }
   const profile = process.env.QUORATE_NODE_PROFILE ?? 'release';
-  const args = ['build', '--package', 'quorate-node', '--profile', profile];
+  const args = ['build', '--locked', '--package', 'quorate-node', '--profile', profile];
   const messages = run('cargo', [...args, '--message-format', 'json-render-diagnostics'], {
     stdout: 'pipe',
     env,
@@ -61,7 +62,8 @@ if (!existsSync(join(here, 'node_modules/@napi-rs/cli'))) {
   // Not `npm ci`: it refuses a registry that lacks the tools' packages for other platforms.
   run('npm', ['install', '--no-save', '--ignore-scripts', '--no-audit', '--no-fund']);
 }
-const { library, types } = cargo();
+const { QUORATE_NODE_ADDON: compiled, NAPI_TYPE_DEF_TMP_FOLDER: compiledTypes } = process.env;
+const { library, types } = compiled ? { library: compiled, types: compiledTypes } : cargo();
 const { platformName } = await import(join(here, 'native/platform.js')).then((m) => m.default);
 const addon = join(here, `native/quorate.${platformName()}.node`);
 copyFileSync(library, `${addon}.new`);
@@ -77,7 +79,7 @@ const { dts } = await generateTypeDef({
 const declared = join(here, 'native/index.d.ts');
 if (process.argv.includes('--types')) writeFileSync(declared, dts);
 if (readFileSync(declared, 'utf8') !== dts) {
-  console.error('quorate: native/index.d.ts is not what the Rust code says: `npm run types`');
+  console.error('quorate: native/index.d.ts does not match the Rust code; run `npm run types`');
   process.exit(1);
 }
 run(process.execPath, [join(here, 'node_modules/typescript/bin/tsc'), '--project', 'tsconfig.json']);
