@@ -62,6 +62,14 @@ impl fmt::Display for Failure {
     }
 }
 
+/// A failure to start a thread or a runtime, or to register a socket.
+pub(crate) fn no_resources(error: std::io::Error) -> Failure {
+    Failure::new(
+        Exit::Failed,
+        format!("the system gives no more threads or file descriptors: {error}"),
+    )
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -15,22 +15,22 @@
 //! - `pulse`: noticing that this process stood still;
 //! - `logging`, `failure`: what a person or a program is told, and the exit code.
 
-mod agreement;
+mod api;
 mod bootstrap;
 mod cli;
-mod compaction_schedule;
 mod config;
 mod data_dir;
-mod documents;
-mod doors;
 mod executor;
 mod failure;
+mod listener;
 mod logging;
+mod member;
+mod monitoring;
 mod peers;
 mod probe;
-mod pulse;
 mod serve;
-mod space;
+mod service;
+mod tasks;
 mod voters;
 
 use std::process::ExitCode;

@@ -5,8 +5,8 @@ use std::path::Path;
 use std::process::ExitCode;
 
 use crate::config::{EtcdRequest, etcd_help};
-use crate::doors::ETCD_VERSION;
 use crate::failure::{Exit, Failure};
+use crate::member::ETCD_VERSION;
 
 /// Whether this is what the program must be called to be etcd.
 pub(super) fn is_name(program: &OsStr) -> bool {

@@ -13,6 +13,7 @@ mod envelope;
 mod link;
 mod outbox;
 mod parts;
+pub(crate) mod server;
 mod snapshot;
 
 use std::collections::HashMap;

@@ -4,25 +4,10 @@
 //! log, client threads, the cluster to join, and last the ready file. The end goes the other way round. In a cluster,
 //! ready means that it serves; whether there is a leader is for the others to say too.
 
-mod agreement_keeper;
 mod banner;
-mod client_threads;
-mod compactor;
-mod connection;
-mod deadline;
-mod descriptors;
-mod http;
-mod lease_keeper;
-mod listen;
-mod members_watcher;
-mod persistent_keeper;
 mod ready_file;
 mod rebuild;
-mod registry_replicators;
-mod registry_sweeper;
 mod signals;
-mod slot_keeper;
-mod space_keeper;
 mod state;
 
 use std::convert::Infallible;
@@ -38,17 +23,21 @@ use tonic::service::Routes;
 use tonic_health::ServingStatus;
 use tonic_health::server::HealthReporter;
 
-use self::client_threads::{ClientLimits, ClientThreads};
-use self::listen::{Addresses, Listeners};
 use self::ready_file::{Ready, ReadyFile};
 use self::signals::StopSignals;
+use crate::api::{self, Origins};
 use crate::bootstrap::{self, InitialCluster, joining};
 use crate::config::{self, Config, Duty, InitialClusterState, Role};
 use crate::data_dir::{DataDir, Identity, Origin};
-use crate::doors::member::{Member, MemberOptions};
-use crate::doors::{self, Origins};
-use crate::failure::{Exit, Failure};
+use crate::failure::{Exit, Failure, no_resources};
+use crate::listener::client_threads::{ClientLimits, ClientThreads};
+use crate::listener::{self, Addresses, Listeners, descriptors};
+use crate::member::{Member, MemberOptions};
 use crate::peers::{Party, PeerLinks};
+use crate::tasks::{
+    compaction, corruption_check, lease_expiry, persistent_instances, quota_alarm, registry_expiry,
+    registry_replication, slot_placement, voter_warning,
+};
 
 /// Over how long clients spread their return after a drain notice.
 const RECONNECT_WITHIN: Duration = Duration::from_secs(2);
@@ -109,7 +98,7 @@ struct Server {
     registry: Registry,
     health: HealthReporter,
     threads: ClientThreads,
-    accepting: listen::Accepting,
+    accepting: listener::Accepting,
     /// Watching over time: leases, history, and the registry's sessions.
     keepers: JoinSet<()>,
     stopping: CancellationToken,
@@ -145,37 +134,44 @@ impl Server {
             Arc::new(SystemClock::new()),
         );
         let mut keepers = JoinSet::new();
-        keepers.spawn(registry_replicators::replicate(
+        keepers.spawn(registry_replication::replicate(
             member.clone(),
             registry.clone(),
         ));
         // Before any client is answered.
-        slot_keeper::hand_over(&member.catalog(), &registry);
-        keepers.spawn(slot_keeper::follow(member.clone(), registry.clone()));
-        keepers.spawn(persistent_keeper::keep(member.clone(), registry.clone()));
+        slot_placement::hand_over(&member.catalog(), &registry);
+        keepers.spawn(slot_placement::follow(member.clone(), registry.clone()));
+        keepers.spawn(persistent_instances::keep(member.clone(), registry.clone()));
         let planner = Planner::new(config.slot_moves, config.data_node_patience);
-        keepers.spawn(slot_keeper::plan(member.clone(), registry.clone(), planner));
-        keepers.spawn(lease_keeper::keep(member.clone()));
-        keepers.spawn(registry_sweeper::sweep(registry.clone()));
-        keepers.spawn(members_watcher::watch(member.clone()));
-        keepers.spawn(space_keeper::keep(member.clone()));
+        keepers.spawn(slot_placement::plan(
+            member.clone(),
+            registry.clone(),
+            planner,
+        ));
+        keepers.spawn(lease_expiry::keep(member.clone()));
+        keepers.spawn(registry_expiry::sweep(registry.clone()));
+        keepers.spawn(voter_warning::watch(member.clone()));
+        keepers.spawn(quota_alarm::keep(member.clone()));
         if let Some(interval) = config.corruption_check_interval {
-            let comparing = agreement_keeper::compare_members(member.clone(), interval);
+            let comparing = corruption_check::compare_members(member.clone(), interval);
             keepers.spawn(comparing);
         }
         if let Some(retention) = config.auto_compaction {
-            keepers.spawn(compactor::compact(member.clone(), retention));
+            keepers.spawn(compaction::compact(member.clone(), retention));
         }
 
         let health = HealthReporter::new();
-        let base = Routes::new(doors::health::service(&health, &stopping));
+        let base = Routes::new(crate::monitoring::grpc_health::service(&health, &stopping));
         let origins = Origins::new(config.cors.iter().map(config::Origin::header));
-        let client_routes = doors::registry(&registry, &origins, base.clone());
-        let client_routes = doors::operations(&member, &registry, client_routes);
-        let client_routes = doors::etcd(&member, client_routes);
+        let client_routes = api::registry(&registry, &origins, base.clone());
+        let client_routes = api::operations(&member, &registry, client_routes);
+        let client_routes = api::etcd(&member, client_routes);
         let threads = ClientThreads::start(client_limits(config), &client_routes, &stopping)
             .map_err(no_resources)?;
-        let peer_routes = base.add_service(doors::peer::service(member.clone(), registry.clone()));
+        let peer_routes = base.add_service(crate::peers::server::service(
+            member.clone(),
+            registry.clone(),
+        ));
         let accepting =
             listeners.accept(&member, &threads.dealer(), peer_routes, &peers_runtime)?;
         Ok(Self {
@@ -243,7 +239,7 @@ impl Server {
                 // What is on the disk is no longer known. The next start recovers from it.
                 Err(state::failure(data_dir.path(), fault.code(), &fault))
             }
-            doubted = agreement_keeper::is_doubted(&self.member) => Err(doubted),
+            doubted = corruption_check::is_doubted(&self.member) => Err(doubted),
         }
     }
 
@@ -402,11 +398,4 @@ fn tell_manager(state: NotifyState<'_>) {
 
 async fn set_health(health: &HealthReporter, status: ServingStatus) {
     health.set_service_status("", status).await;
-}
-
-fn no_resources(error: std::io::Error) -> Failure {
-    Failure::new(
-        Exit::Failed,
-        format!("the system gives no more threads or file descriptors: {error}"),
-    )
 }

@@ -9,8 +9,8 @@ use quorate_types::ErrorCode;
 
 use crate::bootstrap;
 use crate::data_dir::DataDir;
-use crate::doors::member::MemberOptions;
 use crate::failure::{Exit, Failure};
+use crate::member::MemberOptions;
 
 /// Recovers, or founds, what a data directory holds. Blocks for as long as that takes.
 ///

@@ -9,7 +9,7 @@ use quorate_proto::v1::{Override, OverrideTarget};
 use super::admin::{SIGNED, Signing, decide, signed};
 use super::output::Printer;
 use super::{Connection, Ending};
-use crate::documents::{effect_text, target_text};
+use crate::member::catalog::{effect_text, target_text};
 
 pub(super) const EXAMPLES: &str = "\
 Examples:

@@ -15,8 +15,8 @@ use tonic::transport::Channel;
 use super::output::Printer;
 use super::reach::first;
 use super::{Connection, Ending};
-use crate::documents::{effect_text, target_text};
 use crate::failure::{Exit, Failure};
+use crate::member::catalog::{effect_text, target_text};
 
 pub(super) const EXAMPLES: &str = "\
 Examples:

@@ -1,0 +1,126 @@
+//! `etcdserverpb.Watch`: a relay. What a watch means is the store's business.
+
+use std::time::Duration;
+
+use futures::future::BoxFuture;
+use futures::stream::{self, BoxStream, StreamExt};
+use quorate_proto::etcdserverpb::watch_server::{Watch, WatchServer};
+use quorate_proto::etcdserverpb::{WatchRequest, WatchResponse};
+use quorate_store::{WatchLimits, WatchStream};
+use tokio::time::{Instant, Interval, MissedTickBehavior};
+use tonic::{Request, Response, Status, Streaming};
+
+use crate::member::MESSAGE_OVERHEAD;
+use crate::member::Member;
+use crate::member::error::{end_of_stream, require_leader};
+
+/// About how many bytes are sent before the client's requests are looked at again.
+const BURST: usize = 32 << 10;
+/// What a response takes beside keys and values, about.
+const FRAMING: usize = 64;
+
+struct WatchDoor {
+    member: Member,
+}
+
+/// The service.
+pub(crate) fn service(member: Member) -> WatchServer<impl Watch> {
+    WatchServer::new(WatchDoor { member })
+}
+
+#[tonic::async_trait]
+impl Watch for WatchDoor {
+    type WatchStream = BoxStream<'static, Result<WatchResponse, Status>>;
+
+    async fn watch(
+        &self,
+        request: Request<Streaming<WatchRequest>>,
+    ) -> Result<Response<Self::WatchStream>, Status> {
+        require_leader(request.metadata(), &self.member)?;
+        let end = end_of_stream(request.metadata(), &self.member);
+        let relay = Relay {
+            requests: request.into_inner(),
+            asks_on: true,
+            burst: 0,
+            watches: self.member.store().watch_stream(WatchLimits {
+                fragment_bytes: self.member.options().max_request_bytes + MESSAGE_OVERHEAD,
+                ..WatchLimits::default()
+            }),
+            progress: progress_interval(self.member.options().watch_progress_interval),
+            end,
+            member: self.member.clone(),
+        };
+        // Only asked for more when the client has room: a slow one holds up nobody.
+        let relay = Some(Box::new(relay));
+        let responses = stream::unfold(relay, |relay| async {
+            let mut relay = relay?;
+            match relay.next().await {
+                Ok(response) => Some((Ok(response), Some(relay))),
+                Err(status) => Some((Err(status), None)),
+            }
+        });
+        Ok(Response::new(responses.boxed()))
+    }
+}
+
+struct Relay {
+    requests: Streaming<WatchRequest>,
+    /// The client has not closed its side yet. When it has, as in etcd, its watches go on.
+    asks_on: bool,
+    /// What is left of a [`BURST`].
+    burst: usize,
+    watches: WatchStream,
+    progress: Interval,
+    end: BoxFuture<'static, Status>,
+    member: Member,
+}
+
+impl Relay {
+    /// The next response, or the error that ends the stream.
+    async fn next(&mut self) -> Result<WatchResponse, Status> {
+        let ready = (self.burst > 0).then(|| self.watches.try_next());
+        let mut response = match ready.flatten() {
+            Some(response) => response,
+            None => {
+                self.burst = BURST;
+                self.wait().await?
+            }
+        };
+        let kvs = response
+            .events
+            .iter()
+            .flat_map(|event| event.kv.iter().chain(&event.prev_kv));
+        let bytes: usize = kvs.map(|kv| kv.key.len() + kv.value.len()).sum();
+        self.burst = self.burst.saturating_sub(FRAMING + bytes);
+        self.member.complete(&mut response.header);
+        Ok(response)
+    }
+
+    async fn wait(&mut self) -> Result<WatchResponse, Status> {
+        loop {
+            tokio::select! {
+                status = &mut self.end => return Err(status),
+                request = self.requests.message(), if self.asks_on => match request? {
+                    Some(request) => {
+                        // There may be more of them.
+                        self.burst = 0;
+                        if let Err(overrun) = self.watches.request(request) {
+                            return Err(Status::resource_exhausted(overrun.to_string()));
+                        }
+                    }
+                    None => self.asks_on = false,
+                },
+                _ = self.progress.tick() => self.watches.progress_tick(),
+                response = self.watches.next() => return Ok(response),
+            }
+        }
+    }
+}
+
+/// Up to a tenth longer, so that streams opened together are not told together.
+fn progress_interval(period: Duration) -> Interval {
+    let period = period + period.mul_f64(fastrand::f64() / 10.0);
+    let mut interval = tokio::time::interval_at(Instant::now() + period, period);
+    interval.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    interval
+}

@@ -1,0 +1,149 @@
+//! Services: all of them, and one with its instances, now or once something changes.
+
+use std::time::Duration;
+
+use axum::Json;
+use axum::extract::State;
+use quorate_proto::v1;
+use serde::{Deserialize, Serialize};
+
+use super::error::HttpError;
+use super::extract::{Asked, Names};
+use super::json::{Service, Summary};
+use super::{Door, index};
+use crate::config::Period;
+
+/// How long a reader waits for news who does not say.
+const WAIT: Duration = Duration::from_secs(30);
+/// Longest wait. Proxies on the way may have less patience.
+const LONGEST_WAIT: Duration = Duration::from_secs(600);
+
+/// Which services to list.
+#[derive(Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub(super) struct Listing {
+    /// `*` for all.
+    namespace: String,
+    limit: u32,
+    after: Option<String>,
+}
+
+#[derive(Serialize)]
+pub(super) struct Services {
+    services: Vec<Summary>,
+    /// What comes after, if there is more.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    next: Option<String>,
+}
+
+/// One page of the services, in the order of their names.
+pub(super) async fn list(
+    State(door): State<Door>,
+    Asked(listing): Asked<Listing>,
+) -> Result<Json<Services>, HttpError> {
+    let after = listing
+        .after
+        .map(|after| match after.split_once(SEPARATOR) {
+            Some((namespace, name)) => key(namespace, name),
+            None => key(&listing.namespace, &after),
+        });
+    let page = door
+        .registry
+        .list_services(&v1::ListServicesRequest {
+            namespace: listing.namespace,
+            limit: listing.limit,
+            after,
+        })
+        .await?;
+    let last = page.services.last().filter(|_| page.more);
+    let next = last.and_then(|last| last.service.as_ref());
+    Ok(Json(Services {
+        next: next.map(|next| format!("{}{SEPARATOR}{}", next.namespace, next.name)),
+        services: page.services.into_iter().map(Summary::from).collect(),
+    }))
+}
+
+/// Between a namespace and a name: in neither, and nothing that a URL would have to escape.
+const SEPARATOR: char = '~';
+
+/// Which service, and what its reader knows.
+#[derive(Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub(super) struct Reading {
+    namespace: String,
+    select: String,
+    index: Option<String>,
+    wait: Option<Period>,
+}
+
+/// A service as it is; with an index, as soon as it is no longer what the reader knows, or after some time.
+pub(super) async fn get(
+    State(door): State<Door>,
+    Names(name): Names<String>,
+    Asked(reading): Asked<Reading>,
+) -> Result<Json<Service>, HttpError> {
+    let service = key(&reading.namespace, &name);
+    let wait = reading.wait.map_or(WAIT, |wait| wait.0);
+    if wait > LONGEST_WAIT {
+        return Err(HttpError::invalid(format!(
+            "'wait' is {wait:?}, over {LONGEST_WAIT:?}"
+        )));
+    }
+    match reading.index {
+        Some(index) => {
+            if let Some(known) = index::read(&index)? {
+                news(&door, &service, &reading.select, known, wait).await?;
+            }
+        }
+        None if reading.wait.is_some() => {
+            return Err(HttpError::invalid(
+                "'wait' needs an 'index': that of the last answer, or 0",
+            ));
+        }
+        None => {}
+    }
+    snapshot(&door, service, reading.select).await.map(Json)
+}
+
+/// Returns when there is something newer, or after a while.
+async fn news(
+    door: &Door,
+    service: &v1::ServiceKey,
+    selector: &str,
+    known: v1::ViewVersion,
+    wait: Duration,
+) -> Result<(), HttpError> {
+    let watch = door.registry.watch(&v1::WatchServiceRequest {
+        service: Some(service.clone()),
+        known: Some(known),
+        selector: selector.to_owned(),
+    })?;
+    // All who are told of a change together would otherwise come back together for good.
+    let wait = wait + wait.mul_f64(fastrand::f64() / 16.0);
+    match tokio::time::timeout(wait, watch.next()).await {
+        Ok(news) => Ok(news.map(drop)?),
+        Err(_) => Ok(()),
+    }
+}
+
+/// Everything known of a service now.
+pub(super) async fn snapshot(
+    door: &Door,
+    service: v1::ServiceKey,
+    selector: String,
+) -> Result<Service, HttpError> {
+    let service = Some(service);
+    let answer = door
+        .registry
+        .discover(&v1::DiscoverRequest { service, selector })
+        .await?;
+    Ok(answer.snapshot.unwrap_or_default().into())
+}
+
+/// A service's name as it comes in; the registry checks it.
+pub(super) fn key(namespace: &str, name: &str) -> v1::ServiceKey {
+    v1::ServiceKey {
+        namespace: namespace.to_owned(),
+        name: name.to_owned(),
+    }
+}

@@ -1,0 +1,5 @@
+//! The gRPC services of `quorate.v1` that clients use.
+
+pub(super) mod admin;
+pub(super) mod calls;
+pub(super) mod registry;

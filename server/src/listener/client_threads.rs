@@ -1,0 +1,201 @@
+//! The threads that serve clients: one single-threaded runtime per core.
+//!
+//! A connection lives on one of them from first byte to last, so that serving a call crosses no
+//! thread. Measured: a quarter less CPU per put, and 6.7 ms instead of 10 at p99, than tokio's
+//! work-stealing runtime.
+
+use std::io;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::thread::{Builder, JoinHandle};
+use std::time::Duration;
+
+use tokio::net::TcpListener;
+use tokio::sync::{Semaphore, mpsc};
+use tokio_util::sync::CancellationToken;
+
+use super::connection::Accepted;
+use super::http::HttpServer;
+use crate::api::Router;
+
+/// Accepted connections that wait for their thread; more stay in the kernel's backlog.
+const WAITING_CONNECTIONS: usize = 128;
+
+/// Large reads at a time per thread: each may hold a large answer in memory.
+const LARGE_READS: usize = 4;
+
+/// How the threads serve.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct ClientLimits {
+    pub(crate) threads: usize,
+    pub(crate) connections: usize,
+    pub(crate) streams_per_connection: u32,
+    /// How long calls may take to finish once asked to stop.
+    pub(crate) drain_timeout: Duration,
+}
+
+/// Running threads, and the way to them.
+pub(crate) struct ClientThreads {
+    threads: Vec<JoinHandle<()>>,
+    dealer: Dealer,
+}
+
+impl ClientThreads {
+    /// Starts them; they serve until `stopping`, then finish what they have.
+    ///
+    /// # Errors
+    /// When the system gives no more threads or file descriptors.
+    pub(crate) fn start(
+        limits: ClientLimits,
+        routes: &Router,
+        stopping: &CancellationToken,
+    ) -> io::Result<Self> {
+        let mut threads = Vec::with_capacity(limits.threads);
+        let mut ways = Vec::with_capacity(limits.threads);
+        for number in 0..limits.threads {
+            let (way, accepted) = mpsc::channel(WAITING_CONNECTIONS);
+            ways.push(way);
+            let runtime = tokio::runtime::Builder::new_current_thread()
+                .enable_all()
+                .max_blocking_threads(LARGE_READS)
+                .thread_name(format!("read-{number}"))
+                .build()?;
+            let (routes, stopping) = (routes.clone(), stopping.clone());
+            let thread = Builder::new()
+                .name(format!("client-{number}"))
+                .spawn(move || {
+                    runtime.block_on(serve(limits, routes, accepted, stopping));
+                    // What is still open after the drain is cut.
+                    runtime.shutdown_background();
+                })?;
+            threads.push(thread);
+        }
+        Ok(Self {
+            threads,
+            dealer: Dealer::new(
+                ways,
+                limits.connections,
+                "too many client connections, closed one (--max-connections)",
+            ),
+        })
+    }
+
+    /// What an accept loop needs.
+    pub(crate) fn dealer(&self) -> Dealer {
+        self.dealer.clone()
+    }
+
+    /// Waits for the threads to finish after `stopping`; they do within the drain timeout. Nobody may accept any more:
+    /// the threads first serve who was accepted before.
+    pub(crate) fn join(self) {
+        drop(self.dealer);
+        for thread in self.threads {
+            if thread.join().is_err() {
+                tracing::error!("a client thread panicked");
+            }
+        }
+    }
+}
+
+/// Serves one thread's connections.
+async fn serve(
+    limits: ClientLimits,
+    routes: Router,
+    mut accepted: mpsc::Receiver<Accepted>,
+    stopping: CancellationToken,
+) {
+    let server = HttpServer::new(routes, limits.streams_per_connection);
+    // Ends when nobody is accepted any more: a signal would leave those out who have just been.
+    let serving = async {
+        while let Some(accepted) = accepted.recv().await {
+            server.serve(accepted);
+        }
+        server.finish().await;
+    };
+    let too_long = async {
+        stopping.cancelled().await;
+        tokio::time::sleep(limits.drain_timeout).await;
+    };
+    tokio::select! {
+        () = serving => {}
+        () = too_long => {
+            tracing::warn!("calls still run after {:?}, cutting them", limits.drain_timeout);
+        }
+    }
+}
+
+/// Deals accepted connections to the threads, round robin.
+#[derive(Clone)]
+pub(crate) struct Dealer {
+    ways: Arc<[mpsc::Sender<Accepted>]>,
+    places: Arc<Semaphore>,
+    /// What is logged when there is no place.
+    full: &'static str,
+}
+
+impl Dealer {
+    /// A dealer of so many places at a time.
+    pub(crate) fn new(
+        ways: Vec<mpsc::Sender<Accepted>>,
+        places: usize,
+        full: &'static str,
+    ) -> Self {
+        Self {
+            ways: ways.into(),
+            places: Arc::new(Semaphore::new(places.min(Semaphore::MAX_PERMITS))),
+            full,
+        }
+    }
+
+    /// Accepts until `stopping`, and then those who were connected by then: they may have asked something already.
+    pub(crate) async fn accept_from(self, listener: TcpListener, stopping: CancellationToken) {
+        let mut turns = (0..self.ways.len()).cycle();
+        loop {
+            let accepted = tokio::select! {
+                biased;
+                () = stopping.cancelled() => break,
+                accepted = listener.accept() => accepted,
+            };
+            match accepted.and_then(|(socket, from)| Ok((socket.into_std()?, from))) {
+                Ok((socket, from)) => self.deal(socket, from, turns.next()).await,
+                Err(error) => pause_after(&error).await,
+            }
+        }
+        let Ok(listener) = listener.into_std() else {
+            return;
+        };
+        while let Ok((socket, from)) = listener.accept() {
+            if socket.set_nonblocking(true).is_ok() {
+                self.deal(socket, from, turns.next()).await;
+            }
+        }
+    }
+
+    async fn deal(&self, socket: std::net::TcpStream, from: SocketAddr, turn: Option<usize>) {
+        // Closing says more to a client than leaving it in the backlog until its timeout.
+        let Ok(place) = Arc::clone(&self.places).try_acquire_owned() else {
+            tracing::warn!(%from, "{}", self.full);
+            return;
+        };
+        if let Err(error) = socket.set_nodelay(true) {
+            return tracing::debug!(%from, %error, "a connection broke at once");
+        }
+        if let Some(way) = turn.and_then(|turn| self.ways.get(turn)) {
+            // Refused only when that thread is gone, and then all is ending.
+            drop(way.send(Accepted { socket, place }).await);
+        }
+    }
+}
+
+/// A connection that broke while waiting is nothing; out of descriptors needs time to pass.
+async fn pause_after(error: &io::Error) {
+    let broken = [
+        io::ErrorKind::ConnectionAborted,
+        io::ErrorKind::ConnectionReset,
+        io::ErrorKind::Interrupted,
+    ];
+    if !broken.contains(&error.kind()) {
+        tracing::warn!(%error, "cannot accept connections, trying again");
+        tokio::time::sleep(Duration::from_millis(100)).await;
+    }
+}

@@ -1,0 +1,416 @@
+//! What the etcd doors stand on: this member's log, its state, and who it is in every header.
+
+pub(crate) mod blocking;
+pub(crate) mod catalog;
+pub(crate) mod error;
+pub(crate) mod hash_check;
+mod leases;
+pub(crate) mod quota;
+pub(crate) mod stall;
+
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicI64, Ordering};
+use std::time::Duration;
+
+use futures::future::BoxFuture;
+use prost::Message;
+use quorate_proto::etcdserverpb::alarm_request::AlarmAction;
+use quorate_proto::etcdserverpb::{
+    AlarmRequest, AlarmResponse, AlarmType, CompactionRequest, CompactionResponse,
+    DeleteRangeRequest, DeleteRangeResponse, LeaseGrantResponse, LeaseRevokeResponse, PutRequest,
+    PutResponse, RangeRequest, RangeResponse, ResponseHeader, TxnRequest, TxnResponse,
+};
+use quorate_proto::log::command::Op;
+use quorate_proto::log::{Amendment, Command, LeaseGrant, LeaseRevoke};
+use quorate_proto::v1::{HashAnswer, Refusal, RefusalReason};
+use quorate_raft::{MemberChange, Node, PeerAnswer, Peers, Reply, Suffrage, Timing};
+use quorate_store::{Catalog, Store};
+use tokio_util::sync::CancellationToken;
+use tokio_util::task::TaskTracker;
+use tonic::Status;
+
+use crate::executor;
+use crate::member::blocking::away;
+use crate::member::error as status;
+use crate::member::hash_check::Hashed;
+use crate::member::stall::Pulse;
+
+/// The version of etcd whose protocol is spoken; clients decide by it what they dare use.
+pub(crate) const ETCD_VERSION: &str = "3.6.0";
+/// Room for what surrounds a request: etcd's own allowance for the message around it.
+pub(crate) const MESSAGE_OVERHEAD: usize = 512 << 10;
+/// Leases whose time left is written to the log at a time.
+const LEASES_PER_CHECKPOINT: usize = 512;
+
+/// How a member is known, and what it allows.
+#[derive(Clone, Debug)]
+pub(crate) struct MemberOptions {
+    pub(crate) cluster_id: u64,
+    pub(crate) member_id: u64,
+    pub(crate) name: String,
+    pub(crate) client_urls: Vec<String>,
+    pub(crate) peer_urls: Vec<String>,
+    /// Where everything is kept.
+    pub(crate) data_dir: PathBuf,
+    /// The most that may be stored; 0: no limit.
+    pub(crate) quota_bytes: u64,
+    /// How it comes to a vote, if it joins a cluster.
+    pub(crate) suffrage: Suffrage,
+    /// Whether it promotes learners by itself while it leads.
+    pub(crate) auto_promote: bool,
+    pub(crate) lease_reads: bool,
+    pub(crate) timing: Timing,
+    /// How often watchers that asked for it are told that nothing happened.
+    pub(crate) watch_progress_interval: Duration,
+    /// Whether it refuses to write.
+    pub(crate) read_only: bool,
+    /// Largest request, encoded.
+    pub(crate) max_request_bytes: usize,
+    /// Largest answer of a read.
+    pub(crate) max_answer_bytes: usize,
+}
+
+/// This member, as the doors see it; cheap to clone.
+#[derive(Clone)]
+pub(crate) struct Member(Arc<Inner>);
+
+struct Inner {
+    node: Node,
+    store: Store,
+    /// The way to the other members.
+    peers: Arc<dyn Peers>,
+    options: MemberOptions,
+    /// Ends what would otherwise wait for long: watches, keep-alives, queues for a lock.
+    stopping: CancellationToken,
+    pulse: Pulse,
+    next_lease_id: AtomicI64,
+    /// Held while it is written to the log how much time leases have left.
+    lease_checkpoints: tokio::sync::Mutex<()>,
+    /// What must be done although its caller has gone, such as leaving a queue.
+    chores: TaskTracker,
+    /// Chores outlive the threads that serve clients.
+    background: tokio::runtime::Handle,
+}
+
+macro_rules! proposals {
+    ($($(#[$doc:meta])* $name:ident: $variant:ident($request:ty) -> $response:ty;)*) => {$(
+        $(#[$doc])*
+        pub(crate) async fn $name(&self, request: $request) -> Result<$response, Status> {
+            match self.propose(Op::$variant(request)).await? {
+                Reply::$variant(mut response) => {
+                    self.complete(&mut response.header);
+                    Ok(response)
+                }
+                other => Err(mismatch(&other)),
+            }
+        }
+    )*};
+}
+
+impl Member {
+    /// A member whose log and state are open. Call it on the background runtime.
+    pub(crate) fn new(
+        node: Node,
+        store: Store,
+        peers: Arc<dyn Peers>,
+        options: MemberOptions,
+        stopping: CancellationToken,
+    ) -> Self {
+        Self(Arc::new(Inner {
+            node,
+            store,
+            peers,
+            options,
+            stopping,
+            pulse: Pulse::new(),
+            next_lease_id: AtomicI64::new(fastrand::i64(1..1 << 62)),
+            lease_checkpoints: tokio::sync::Mutex::default(),
+            chores: TaskTracker::new(),
+            background: tokio::runtime::Handle::current(),
+        }))
+    }
+
+    proposals! {
+        put: Put(PutRequest) -> PutResponse;
+        delete_range: DeleteRange(DeleteRangeRequest) -> DeleteRangeResponse;
+        txn: Txn(TxnRequest) -> TxnResponse;
+        compact: Compact(CompactionRequest) -> CompactionResponse;
+        alarm: Alarm(AlarmRequest) -> AlarmResponse;
+        lease_grant: LeaseGrant(LeaseGrant) -> LeaseGrantResponse;
+        lease_revoke: LeaseRevoke(LeaseRevoke) -> LeaseRevokeResponse;
+    }
+
+    /// An id that is free, or its grant says that it is not. They follow each other from a random one, so that the
+    /// grants of a batch share a page of the store.
+    pub(crate) fn new_lease_id(&self) -> i64 {
+        self.0.next_lease_id.fetch_add(1, Ordering::Relaxed)
+    }
+
+    /// Call it before judging a lease by the clock: if this process stood still, every lease gets
+    /// the time back, since its holder could not renew it meanwhile.
+    pub(crate) fn feel_pulse(&self) {
+        self.0.pulse.feel(|missed| {
+            tracing::warn!(
+                ?missed,
+                "this process stood still; leases get the time back"
+            );
+            self.0.store.leases().credit(missed);
+        });
+    }
+
+    pub(crate) fn pulse(&self) -> &Pulse {
+        &self.0.pulse
+    }
+
+    /// Writes to the log how much time leases have left, of those for which that is due, as the leader in this term.
+    pub(crate) async fn lease_checkpoint(&self, term: u64) -> Result<(), Status> {
+        // What is taken later must be later in the log.
+        let _in_order = self.0.lease_checkpoints.lock().await;
+        let leases = self.0.store.leases();
+        let Some(checkpoint) = leases.take_checkpoint(LEASES_PER_CHECKPOINT) else {
+            return Ok(());
+        };
+        let op = Some(Op::LeaseCheckpoint(checkpoint.command()));
+        let answers = self.0.node.propose_in_term(term, vec![Command { op }]);
+        for answer in answers.await {
+            answer.map_err(status::unanswered)?;
+        }
+        checkpoint.made();
+        Ok(())
+    }
+
+    /// Ends leases that are over, as the leader in this term; one answer for each.
+    pub(crate) async fn lease_expire(&self, term: u64, ids: &[i64]) -> Vec<Result<(), Status>> {
+        let revoke = |&id| Command {
+            op: Some(Op::LeaseRevoke(LeaseRevoke { id })),
+        };
+        let commands = ids.iter().map(revoke).collect();
+        let answers = self.0.node.propose_in_term(term, commands).await;
+        answers
+            .into_iter()
+            .map(|answer| answer.map(drop).map_err(status::unanswered))
+            .collect()
+    }
+
+    /// The catalog as it is applied here.
+    pub(crate) fn catalog(&self) -> Catalog {
+        self.0.store.catalog().borrow().clone()
+    }
+
+    /// Changes the catalog; `false` if somebody else was first.
+    pub(crate) async fn amend(&self, amendment: Amendment) -> Result<bool, Status> {
+        match self.propose(Op::Amend(amendment)).await? {
+            Reply::Amended(done) => Ok(done),
+            other => Err(mismatch(&other)),
+        }
+    }
+
+    /// Changes who is in the cluster, or who leads it.
+    pub(crate) async fn change_members(&self, change: MemberChange) -> Result<(), Status> {
+        self.ensure_writable()?;
+        let changed = self.0.node.change_members(change).await;
+        changed.map_err(status::unanswered)
+    }
+
+    /// Turns off the alarms of a member that is none any more. It can't do so itself, and for want of its space
+    /// nobody could write again.
+    pub(crate) async fn withdraw_alarms(&self, member_id: u64) {
+        let alarms = self.0.store.alarms();
+        for known in alarms.iter().filter(|known| known.member_id == member_id) {
+            let request = AlarmRequest {
+                action: AlarmAction::Deactivate.into(),
+                member_id,
+                alarm: known.alarm,
+            };
+            if let Err(status) = self.alarm(request).await {
+                tracing::warn!(%status, "an alarm of a removed member is still on; 'etcdctl alarm disarm' ends it");
+            }
+        }
+    }
+
+    fn ensure_writable(&self) -> Result<(), Status> {
+        if self.0.options.read_only {
+            return Err(status::read_only());
+        }
+        Ok(())
+    }
+
+    async fn propose(&self, op: Op) -> Result<Reply, Status> {
+        self.ensure_writable()?;
+        let command = Command { op: Some(op) };
+        if command.encoded_len() > self.0.options.max_request_bytes {
+            // etcd tells first what else is wrong with it.
+            self.0.store.validate(&command).map_err(status::refused)?;
+            return Err(status::too_large());
+        }
+        executor::gather_this_turn(&self.0.node);
+        self.0
+            .node
+            .propose(command)
+            .await
+            .map_err(status::unanswered)
+    }
+
+    /// Waits until the local state has everything acknowledged before this call.
+    pub(crate) async fn read_barrier(&self) -> Result<(), Status> {
+        self.0.node.read_barrier().await.map_err(status::unanswered)
+    }
+
+    /// Reads the local state as it is.
+    pub(crate) fn range(&self, request: &RangeRequest) -> Result<RangeResponse, Status> {
+        let mut response = self.0.store.range(request).map_err(status::refused)?;
+        self.complete(&mut response.header);
+        Ok(response)
+    }
+
+    /// Answers a transaction that only reads from the local state as it is.
+    pub(crate) fn read_txn(&self, request: &TxnRequest) -> Result<TxnResponse, Status> {
+        let read = self.0.store.read_txn(request);
+        let mut response = read.map_err(status::refused)?;
+        self.complete(&mut response.header);
+        Ok(response)
+    }
+
+    /// The hash of this member's history up to a revision, once it has that. Reads all of it.
+    pub(crate) async fn hash_history(&self, revision: i64) -> Result<Hashed, Status> {
+        if self.0.store.revision() < revision {
+            self.read_barrier().await?;
+        }
+        let store = self.0.store.clone();
+        let hashed = away(move || store.hash_kv(revision).map_err(status::refused)).await?;
+        Ok(Hashed {
+            compacted_revision: hashed.compacted_revision,
+            hash: hashed.hash,
+        })
+    }
+
+    /// Answers another member.
+    pub(crate) async fn answer_hash(&self, revision: i64) -> PeerAnswer {
+        match self.hash_history(revision).await {
+            Ok(hashed) => PeerAnswer::Hash(HashAnswer {
+                hash: hashed.hash,
+                compacted_revision: hashed.compacted_revision,
+            }),
+            Err(status) => PeerAnswer::Refused(Refusal {
+                reason: RefusalReason::Invalid.into(),
+                message: status.message().to_owned(),
+            }),
+        }
+    }
+
+    /// Whether the majority has found this member's state to differ from its own.
+    pub(crate) fn is_doubted(&self) -> bool {
+        let own = self.0.options.member_id;
+        let alarms = self.0.store.alarms();
+        let mut own = alarms.iter().filter(|known| known.member_id == own);
+        own.any(|known| known.alarm() == AlarmType::Corrupt)
+    }
+
+    /// A header at the local state's revision.
+    pub(crate) fn header(&self) -> ResponseHeader {
+        self.header_at(self.0.store.revision())
+    }
+
+    /// A header at a revision.
+    pub(crate) fn header_at(&self, revision: i64) -> ResponseHeader {
+        ResponseHeader {
+            cluster_id: self.0.options.cluster_id,
+            member_id: self.0.options.member_id,
+            revision,
+            raft_term: self.0.node.term(),
+        }
+    }
+
+    /// Adds to a header, in which the store has filled the revision, who answers.
+    pub(crate) fn complete(&self, header: &mut Option<ResponseHeader>) {
+        let revision = header
+            .as_ref()
+            .map_or_else(|| self.0.store.revision(), |header| header.revision);
+        *header = Some(self.header_at(revision));
+    }
+
+    pub(crate) fn has_leader(&self) -> bool {
+        self.0.node.has_leader()
+    }
+
+    pub(crate) fn node(&self) -> &Node {
+        &self.0.node
+    }
+
+    pub(crate) fn peers(&self) -> &Arc<dyn Peers> {
+        &self.0.peers
+    }
+
+    pub(crate) fn store(&self) -> &Store {
+        &self.0.store
+    }
+
+    pub(crate) fn options(&self) -> &MemberOptions {
+        &self.0.options
+    }
+
+    /// Cancelled when this member is on its way down. One for each who waits, so that waiting on
+    /// different threads shares no lock.
+    pub(crate) fn stopping(&self) -> CancellationToken {
+        self.0.stopping.child_token()
+    }
+
+    /// Does something whose caller may go away meanwhile, or has gone.
+    pub(crate) fn spawn_chore(&self, chore: impl Future<Output = ()> + Send + 'static) {
+        self.0.chores.spawn_on(chore, &self.0.background);
+    }
+
+    /// Does something on this thread; if the caller goes away meanwhile, the rest of it is a chore.
+    pub(crate) async fn carry_through<T: 'static>(
+        &self,
+        work: impl Future<Output = T> + Send + 'static,
+    ) -> T {
+        let mut begun = Begun {
+            member: self,
+            rest: None,
+        };
+        let work = begun.rest.insert(Box::pin(work));
+        let done = std::future::poll_fn(|context| {
+            // Its timers have to outlive this thread, too.
+            let _there = self.0.background.enter();
+            work.as_mut().poll(context)
+        });
+        let done = done.await;
+        begun.rest = None;
+        done
+    }
+
+    /// Waits for the chores that are left, at most this long.
+    pub(crate) async fn finish_chores(&self, at_most: Duration) {
+        self.0.chores.close();
+        if tokio::time::timeout(at_most, self.0.chores.wait())
+            .await
+            .is_err()
+        {
+            tracing::warn!("some abandoned lock and election tickets are left to their leases");
+        }
+    }
+}
+
+/// See [`Member::carry_through`].
+struct Begun<'a, T: 'static> {
+    member: &'a Member,
+    rest: Option<BoxFuture<'static, T>>,
+}
+
+impl<T> Drop for Begun<'_, T> {
+    fn drop(&mut self) {
+        if let Some(rest) = self.rest.take() {
+            self.member.spawn_chore(async move { drop(rest.await) });
+        }
+    }
+}
+
+/// The state machine answered another kind of command: a defect.
+fn mismatch(reply: &Reply) -> Status {
+    // Which variant, and not what it holds: values are not for logs.
+    let got = std::mem::discriminant(reply);
+    tracing::error!(?got, "a command got another command's reply");
+    Status::internal("a command got another command's reply; report it")
+}

@@ -1,0 +1,113 @@
+//! Whether there is room for more: what is stored against the quota, and what the disk has left.
+
+use std::fmt;
+
+use crate::member::Member;
+
+/// What the disk must have left: for the log's next segments, and for what the store writes before it frees anything.
+const DISK_RESERVE: u64 = 256 << 20;
+
+/// What is used, and what there is.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Space {
+    /// What is stored.
+    pub(crate) stored: u64,
+    /// The most that may be; 0: no limit.
+    pub(crate) quota: u64,
+    /// Free on the disk; `None` if it does not say.
+    pub(crate) disk_free: Option<u64>,
+}
+
+/// Why there is no room.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Shortage {
+    Quota { stored: u64, quota: u64 },
+    Disk { free: u64 },
+}
+
+impl Space {
+    /// A member's at this moment.
+    pub(crate) fn of(member: &Member) -> Self {
+        let options = member.options();
+        let disk = rustix::fs::statvfs(&options.data_dir).ok();
+        Self {
+            stored: member.store().stored_bytes(),
+            quota: options.quota_bytes,
+            disk_free: disk.and_then(|disk| disk.f_bavail.checked_mul(disk.f_frsize)),
+        }
+    }
+
+    /// How many bytes are missing on the disk for another copy of what is stored.
+    pub(crate) fn missing_for_copy(self) -> Option<u64> {
+        let needed = self.stored.saturating_add(DISK_RESERVE);
+        let missing = needed.saturating_sub(self.disk_free?);
+        (missing > 0).then_some(missing)
+    }
+
+    /// What there is too little of. Once there was a shortage, it takes somewhat more than enough to end it:
+    /// an alarm that goes on and off helps nobody.
+    pub(crate) fn shortage(self, was_short: bool) -> Option<Shortage> {
+        let Self { stored, quota, .. } = self;
+        let margin = |of: u64| if was_short { of / 16 } else { 0 };
+        if quota > 0 && stored >= quota - margin(quota) {
+            return Some(Shortage::Quota { stored, quota });
+        }
+        let needed = DISK_RESERVE + margin(DISK_RESERVE);
+        let free = self.disk_free.filter(|free| *free < needed)?;
+        Some(Shortage::Disk { free })
+    }
+}
+
+impl fmt::Display for Shortage {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Quota { stored, quota } => write!(
+                f,
+                "{stored} bytes are stored, and --quota allows {quota}; delete keys and compact the history, or \
+                 raise it"
+            ),
+            Self::Disk { free } => write!(
+                f,
+                "the disk of the data directory has {free} bytes left, and {DISK_RESERVE} are needed; make room there"
+            ),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn space(stored: u64, quota: u64, disk_free: Option<u64>) -> Space {
+        Space {
+            stored,
+            quota,
+            disk_free,
+        }
+    }
+
+    #[test]
+    fn the_quota_is_reached_and_left_behind_with_a_margin() {
+        let short = |stored, was| space(stored, 1600, None).shortage(was).is_some();
+        assert!(!short(1599, false) && short(1600, false));
+        assert!(short(1500, true) && !short(1499, true));
+        assert_eq!(space(u64::MAX, 0, None).shortage(true), None, "no limit");
+    }
+
+    #[test]
+    fn a_disk_that_is_nearly_full_counts_without_a_quota() {
+        let short = |free, was| space(5, 0, Some(free)).shortage(was).is_some();
+        assert!(short(DISK_RESERVE - 1, false) && !short(DISK_RESERVE, false));
+        assert!(short(DISK_RESERVE, true) && !short(DISK_RESERVE * 2, true));
+        let told = space(5, 0, Some(7)).shortage(false).unwrap().to_string();
+        assert!(told.contains("7 bytes left"), "{told}");
+    }
+
+    #[test]
+    fn a_copy_needs_room_and_leaves_the_reserve() {
+        let missing = |free| space(100, 0, free).missing_for_copy();
+        assert_eq!(missing(Some(DISK_RESERVE + 100)), None);
+        assert_eq!(missing(Some(DISK_RESERVE)), Some(100));
+        assert_eq!(missing(None), None);
+    }
+}

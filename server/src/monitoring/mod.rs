@@ -1,0 +1,44 @@
+//! What monitoring asks a server, over plain HTTP, under the names etcd has: `/metrics`, `/health`, `/livez`, `/readyz`,
+//! `/version`.
+
+pub(crate) mod grpc_health;
+mod health;
+mod metrics;
+mod process;
+
+use axum::routing::get;
+use axum::{Json, Router};
+use quorate_registry::Registry;
+use serde_json::{Value, json};
+
+use crate::member::ETCD_VERSION;
+use crate::member::Member;
+
+/// What there is to know of this server.
+#[derive(Clone)]
+struct Watched {
+    member: Member,
+    registry: Registry,
+}
+
+/// The paths, for a listener's routes.
+pub(crate) fn router(member: &Member, registry: &Registry) -> Router {
+    Router::new()
+        .route("/metrics", get(metrics::metrics))
+        .route("/health", get(health::health))
+        .route("/livez", get(health::livez))
+        .route("/readyz", get(health::readyz))
+        .route("/version", get(version))
+        .with_state(Watched {
+            member: member.clone(),
+            registry: registry.clone(),
+        })
+}
+
+async fn version() -> Json<Value> {
+    Json(json!({
+        "etcdserver": ETCD_VERSION,
+        "etcdcluster": ETCD_VERSION,
+        "quorate": env!("CARGO_PKG_VERSION"),
+    }))
+}

@@ -1,0 +1,64 @@
+//! Defragmentation at a client's request: one at a time, to its end.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use quorate_raft::DefragmentError;
+use quorate_types::ErrorCode;
+use tokio::sync::{Mutex, oneshot};
+use tonic::Status;
+
+use crate::member::Member;
+use crate::member::error::{from_code, server_stopped};
+use crate::member::quota::Space;
+
+#[derive(Clone, Default)]
+pub(crate) struct Defragmenter(Arc<Turns>);
+
+#[derive(Default)]
+struct Turns {
+    one: Mutex<()>,
+    /// How many were done.
+    done: AtomicU64,
+}
+
+impl Defragmenter {
+    /// Defragments the store, or waits for the one that is under way.
+    pub(crate) async fn run(&self, member: &Member) -> Result<(), Status> {
+        let before = self.0.done.load(Ordering::Acquire);
+        let (end, ended) = oneshot::channel();
+        let (this, defragmenting) = (self.clone(), member.clone());
+        member.spawn_chore(async move {
+            let _turn = this.0.one.lock().await;
+            let result = if this.0.done.load(Ordering::Acquire) == before {
+                defragment(&defragmenting).await
+            } else {
+                Ok(())
+            };
+            if result.is_ok() {
+                this.0.done.fetch_add(1, Ordering::AcqRel);
+            }
+            // Its caller may have gone.
+            let _ = end.send(result);
+        });
+        ended.await.unwrap_or_else(|_| Err(server_stopped()))
+    }
+}
+
+async fn defragment(member: &Member) -> Result<(), Status> {
+    if let Some(missing) = Space::of(member).missing_for_copy() {
+        let why = format!(
+            "the disk has {missing} bytes too few for a copy of what is stored; make room there"
+        );
+        return Err(from_code(ErrorCode::ResourceExhausted, &why));
+    }
+    let stopping = member.stopping();
+    let done = member.node().defragment(move || !stopping.is_cancelled());
+    done.await.map_err(|error| match error {
+        DefragmentError::GivenUp => server_stopped(),
+        error => {
+            tracing::warn!(%error, "the store is not defragmented");
+            from_code(ErrorCode::Io, &error.to_string())
+        }
+    })
+}

@@ -1,0 +1,4 @@
+//! Maintenance.
+
+pub(crate) mod defragment;
+pub(crate) mod snapshot;

@@ -1,0 +1,125 @@
+//! Makes sure that members hold the same: the leader has all of them hash their history now and then, and turns an
+//! alarm on for those that differ from the majority. Such a member ends, and says why: its answers can't be trusted.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use futures::future::join_all;
+use quorate_proto::etcdserverpb::alarm_request::AlarmAction;
+use quorate_proto::etcdserverpb::{AlarmRequest, AlarmType};
+use quorate_proto::v1::HashRequest;
+use quorate_raft::{PeerAnswer, PeerRequest};
+
+use crate::failure::{Exit, Failure};
+use crate::member::Member;
+use crate::member::hash_check::{Hashed, Verdict, compare};
+
+/// How long a member may take to hash its history.
+const HASHED_WITHIN: Duration = Duration::from_secs(600);
+/// How often it is tried again at once if history is compacted meanwhile.
+const ATTEMPTS: usize = 5;
+/// How often to look whether this member's own state is doubted.
+const EVERY: Duration = Duration::from_millis(250);
+
+/// Compares the members again and again, until this future is dropped.
+pub(crate) async fn compare_members(member: Member, interval: Duration) {
+    loop {
+        tokio::time::sleep(interval).await;
+        if member.node().is_leader() {
+            for _ in 0..ATTEMPTS {
+                if compare_once(&member).await != Some(Verdict::NotComparable) {
+                    break;
+                }
+            }
+        }
+    }
+}
+
+/// `None` if this member's own history could not be hashed.
+async fn compare_once(member: &Member) -> Option<Verdict> {
+    let revision = member.store().revision();
+    let own = member.hash_history(revision).await.ok()?;
+    let own_id = member.options().member_id;
+    let members = member.node().status().members;
+    let others = members.iter().filter(|known| known.id != own_id);
+    let asked = join_all(others.map(|known| async move {
+        let request = PeerRequest::Hash(HashRequest { revision });
+        let call = member.peers().call(known.id, request);
+        match tokio::time::timeout(HASHED_WITHIN, call).await {
+            Ok(Ok(PeerAnswer::Hash(answer))) => {
+                let hashed = Hashed {
+                    compacted_revision: answer.compacted_revision,
+                    hash: answer.hash,
+                };
+                Some((known.id, hashed))
+            }
+            // Who is away is compared when it is back.
+            _ => None,
+        }
+    }));
+    let mut said: BTreeMap<u64, Hashed> = asked.await.into_iter().flatten().collect();
+    said.insert(own_id, own);
+    let verdict = compare(&said, members.len());
+    match &verdict {
+        Verdict::Same => tracing::debug!(revision, members = said.len(), "members hold the same"),
+        Verdict::NotComparable => {}
+        Verdict::Undecided => {
+            tracing::error!(
+                revision,
+                ?said,
+                "members hold different data, and no majority the same"
+            );
+            // It is nobody's in particular.
+            doubt(member, 0).await;
+        }
+        Verdict::Differ(odd) => {
+            tracing::error!(revision, ?said, "members hold other data than the majority");
+            for id in odd {
+                doubt(member, *id).await;
+            }
+        }
+    }
+    Some(verdict)
+}
+
+async fn doubt(member: &Member, member_id: u64) {
+    let request = AlarmRequest {
+        action: AlarmAction::Activate.into(),
+        member_id,
+        alarm: AlarmType::Corrupt.into(),
+    };
+    if let Err(status) = member.alarm(request).await {
+        tracing::warn!(%status, "cannot tell of it yet");
+    }
+}
+
+/// Returns at once, unless this member's state is doubted: no client may be answered from it then.
+pub(crate) async fn until_trusted(member: &Member) {
+    while member.is_doubted() {
+        tokio::time::sleep(EVERY).await;
+    }
+}
+
+/// Returns when the majority has found this member's state to differ, with what to do.
+pub(crate) async fn is_doubted(member: &Member) -> Failure {
+    loop {
+        if member.is_doubted() {
+            // It may have been taken back while this one was away.
+            let known = member.node().read_barrier().await;
+            if known.is_ok() && member.is_doubted() {
+                break;
+            }
+        }
+        tokio::time::sleep(EVERY).await;
+    }
+    let (path, id) = (&member.options().data_dir, member.options().member_id);
+    Failure::new(
+        Exit::Storage,
+        format!(
+            "data directory {}: what it holds differs from what the majority of the members holds, so this member \
+             answers no one; check its disk and memory, then remove member {id:016x} from the cluster, and let it \
+             join anew with an empty directory",
+            path.display()
+        ),
+    )
+}

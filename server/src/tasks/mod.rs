@@ -1,0 +1,11 @@
+//! Background loops. Each runs until its future is dropped.
+
+pub(crate) mod compaction;
+pub(crate) mod corruption_check;
+pub(crate) mod lease_expiry;
+pub(crate) mod persistent_instances;
+pub(crate) mod quota_alarm;
+pub(crate) mod registry_expiry;
+pub(crate) mod registry_replication;
+pub(crate) mod slot_placement;
+pub(crate) mod voter_warning;

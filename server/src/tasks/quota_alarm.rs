@@ -1,0 +1,47 @@
+//! Watches over the space this member has, and tells all members when it has none left, and when it has again: as
+//! [`Space`] says, through the log.
+
+use std::time::Duration;
+
+use quorate_proto::etcdserverpb::alarm_request::AlarmAction;
+use quorate_proto::etcdserverpb::{AlarmRequest, AlarmType};
+
+use crate::member::Member;
+use crate::member::quota::Space;
+
+/// How often to look: what is written in between goes beyond the quota.
+const EVERY: Duration = Duration::from_millis(250);
+
+/// Watches until this future is dropped.
+pub(crate) async fn keep(member: Member) {
+    let member_id = member.options().member_id;
+    loop {
+        tokio::time::sleep(EVERY).await;
+        let store = member.store();
+        let is_on = store
+            .alarms()
+            .iter()
+            .any(|known| known.member_id == member_id && known.alarm() == AlarmType::Nospace);
+        let shortage = Space::of(&member).shortage(is_on);
+        if shortage.is_some() == is_on {
+            continue;
+        }
+        let action = match shortage {
+            Some(_) => AlarmAction::Activate,
+            None => AlarmAction::Deactivate,
+        };
+        let request = AlarmRequest {
+            action: action.into(),
+            member_id,
+            alarm: AlarmType::Nospace.into(),
+        };
+        match (member.alarm(request).await, shortage) {
+            (Ok(_), Some(why)) => {
+                tracing::warn!(%why, "no space: writes that add to what is stored are refused");
+            }
+            (Ok(_), None) => tracing::info!("there is space again: all writes are taken"),
+            // Without a leader nothing is written anyway.
+            (Err(status), _) => tracing::debug!(%status, "cannot tell of the space left yet"),
+        }
+    }
+}

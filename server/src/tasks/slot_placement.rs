@@ -1,0 +1,66 @@
+//! Between the two planes: the registry goes by what is agreed on, and whoever leads agrees on the next slot table.
+
+use std::time::Duration;
+
+use quorate_registry::{Planner, Registry};
+use quorate_store::Catalog;
+
+use crate::member::Member;
+use crate::member::catalog as documents;
+
+/// Between two steps.
+const EVERY: Duration = Duration::from_millis(250);
+
+/// Gives the registry what is agreed on.
+pub(crate) fn hand_over(catalog: &Catalog, registry: &Registry) {
+    if let Some(table) = documents::slot_table(catalog) {
+        registry.adopt(table);
+    }
+    registry.set_overrides(documents::overrides(catalog));
+}
+
+/// Does that with every change, until this future is dropped.
+pub(crate) async fn follow(member: Member, registry: Registry) {
+    let mut changes = member.store().catalog();
+    changes.mark_changed();
+    while changes.changed().await.is_ok() {
+        let (catalog, registry) = (member.catalog(), registry.clone());
+        // It may look at a million instances. It fails only when this process ends.
+        drop(tokio::task::spawn_blocking(move || hand_over(&catalog, &registry)).await);
+    }
+}
+
+/// Brings the slots to where they belong whenever this member leads, until this future is dropped.
+pub(crate) async fn plan(member: Member, registry: Registry, mut planner: Planner) {
+    loop {
+        tokio::time::sleep(EVERY).await;
+        if !member.node().is_leader() {
+            continue;
+        }
+        let (catalog, members) = (member.catalog(), registry.members());
+        // Whoever is missing would be taken for removed.
+        let agreed = member.node().status().members;
+        if !agreed
+            .iter()
+            .map(|one| one.id)
+            .eq(members.iter().map(|one| one.id))
+        {
+            continue;
+        }
+        let Some(next) = planner.next(documents::slot_table(&catalog).as_ref(), &members) else {
+            continue;
+        };
+        match member
+            .amend(documents::set_slot_table(&catalog, &next))
+            .await
+        {
+            Ok(true) if members.len() > 1 => tracing::info!(
+                epoch = next.epoch,
+                slots_to_move = next.unsettled,
+                "a new slot table"
+            ),
+            Ok(_) => {}
+            Err(status) => tracing::debug!(%status, "the next slot table has to wait"),
+        }
+    }
+}
