@@ -1,8 +1,8 @@
-/* Prints the median milliseconds of acquiring and of releasing a lock that nobody else wants. */
+/* Prints the seconds to acquire and to release an uncontended lock, one line per lock. */
 #define _DEFAULT_SOURCE
 #include "measure.h"
 
-enum { LOCKS = 300 };
+enum { LOCKS = 1000 };
 
 int main(int argc, char **argv) {
   if (argc != 2) {
@@ -22,7 +22,9 @@ int main(int argc, char **argv) {
     released[count] = nanoseconds() - held;
     quorate_lock_free(&lock);
   }
-  printf("%f %f\n", median(acquired, LOCKS) / 1e6, median(released, LOCKS) / 1e6);
+  for (int count = 0; count < LOCKS; count++) {
+    printf("%.9f %.9f\n", acquired[count] / 1e9, released[count] / 1e9);
+  }
   close_client(&client);
   return EXIT_SUCCESS;
 }

@@ -1,11 +1,7 @@
-// Prints the median milliseconds of acquiring and of releasing a lock that nobody else wants.
+// Prints the seconds to acquire and to release an uncontended lock, one line per lock.
 import { Client } from '../../bindings/node/dist/index.mjs';
 
-const LOCKS = 300;
-
-function median(values) {
-  return values.sort((one, other) => one - other)[Math.floor(values.length / 2)];
-}
+const LOCKS = 1000;
 
 const client = new Client(process.argv[2]);
 await client.connected();
@@ -19,5 +15,5 @@ for (let count = 0; count < LOCKS; count += 1) {
   acquired.push(held - began);
   released.push(performance.now() - held);
 }
-console.log(median(acquired), median(released));
+console.log(acquired.map((ms, count) => `${ms / 1e3} ${released[count] / 1e3}`).join('\n'));
 await client.close();

@@ -1,12 +1,11 @@
-"""Prints the median milliseconds of acquiring and of releasing a lock that nobody else wants."""
+"""Prints the seconds to acquire and to release an uncontended lock, one line per lock."""
 
-import statistics
 import sys
 import time
 
 import quorate
 
-LOCKS = 300
+LOCKS = 1000
 
 
 def main() -> None:
@@ -20,7 +19,8 @@ def main() -> None:
             began = time.perf_counter()
             guard.unlock()
             released.append(time.perf_counter() - began)
-    print(statistics.median(acquired) * 1e3, statistics.median(released) * 1e3)
+    for latencies in zip(acquired, released):
+        print(*latencies)
 
 
 if __name__ == "__main__":

@@ -8,19 +8,19 @@ use quorate::Client;
 use serde_json::json;
 use tokio::signal::unix::{SignalKind, signal};
 
-/// Stands for an election, and leads until it is terminated.
+/// Campaigns in an election, and leads until it is terminated.
 #[derive(Debug, Parser)]
 struct Arguments {
     /// `host:port` of the server.
     #[arg(long)]
     server: String,
-    /// What is to be led.
+    /// Name of the election.
     #[arg(long, default_value = "reports")]
     election: String,
-    /// What the others see of the leader.
+    /// Value that observers see while this candidate leads.
     #[arg(long)]
     name: String,
-    /// Milliseconds by which leadership outlives a program that vanishes.
+    /// Lease TTL in milliseconds: how long leadership outlasts a crash.
     #[arg(long, default_value_t = 3_000)]
     ttl_ms: u64,
 }

@@ -1,9 +1,9 @@
-"""The main job, end to end, with real processes in four languages; what it prints it has measured.
+"""An end-to-end demo with real processes in four languages. Every figure it prints is measured.
 
 Starts a server, three HTTP providers of one service in Python with weights 3:1:1, and a consumer in
 Node.js that calls them. A C and a Python program contend for a lock, a Node.js and a Rust program
-stand for an election. Then it kills a provider, kills and restarts the server, and checks what
-everybody saw. Exits with 1 if an expectation does not hold. Leaves nothing behind.
+campaign in an election. Then it kills a provider, kills and restarts the server, and checks what
+the clients saw. Exits with 1 if a check fails. Removes its processes and files.
 """
 
 import argparse
@@ -67,7 +67,7 @@ class Demo:
     # The story
 
     def run(self) -> None:
-        print("Quorate: programs in four languages that find each other", flush=True)
+        print("Quorate demo: discovery, a lock and an election in four languages", flush=True)
         self.server.start()
         consumer = self.begin()
         self.shares(consumer)
@@ -122,9 +122,9 @@ class Demo:
                 f"share of {instance}, weight {weight}",
                 f"{share:.1%}",
                 abs(share - ideal) <= 0.05 * ideal,
-                f"{ideal:.0%}, 5 % off at most",
+                f"{ideal:.0%}, within 5 % of that",
             )
-        self.show(f"failed of {total} calls", str(failed), failed == 0, "0")
+        self.show(f"failed calls, out of {total}", str(failed), failed == 0, "0")
 
     def lock(self) -> None:
         print("\nA C and a Python program contend for one lock", flush=True)
@@ -143,19 +143,19 @@ class Demo:
         overlaps = sum(before["ended"] > after["began"] for before, after in pairs)
         handed = [after["began"] - before["ended"] for before, after in pairs if before["by"] != after["by"]]
         times = LOCK_ROUNDS * len(lockers)
-        self.show("times held", str(len(held)), len(held) == times, str(times))
-        self.show("times held by both at once", str(overlaps), overlaps == 0, "0")
+        self.show("acquisitions", str(len(held)), len(held) == times, str(times))
+        self.show("overlapping acquisitions", str(overlaps), overlaps == 0, "0")
         greater = sum(before["token"] < after["token"] for before, after in pairs)
-        self.show("fencing tokens greater than the one before", str(greater), greater == len(pairs), str(times - 1))
+        self.show("fencing tokens greater than the previous one", str(greater), greater == len(pairs), str(times - 1))
         few = LOCK_ROUNDS // 2
         self.show(
-            "times handed from one language to the other", str(len(handed)), len(handed) >= few, f"{few} at least"
+            "handovers between the two languages", str(len(handed)), len(handed) >= few, f"at least {few}"
         )
         if handed:
-            self.show("hand-over time, median", f"{statistics.median(handed) * 1000:.1f} ms")
+            self.show("median handover time", f"{statistics.median(handed) * 1000:.1f} ms")
 
     def election(self) -> None:
-        print("\nA Node.js and a Rust program stand for an election; the leader is killed", flush=True)
+        print("\nA Node.js and a Rust program campaign in an election; the leader is killed", flush=True)
         first = self.stand("anna", "candidate.mjs")
         token = self.leads(first, "anna")["token"]
         second = self.stand("berta", self.candidate)
@@ -165,12 +165,12 @@ class Demo:
         won = self.leads(second, "berta")
         took = since_killed(won["at"])
         self.show(
-            "from kill -9 of Node.js to Rust's leading",
+            "failover after SIGKILL (Node.js to Rust)",
             f"{took:.2f} s",
             took <= CANDIDATE_TTL + 1.5,
-            f"TTL {CANDIDATE_TTL:.0f} s + 1.5 s at most",
+            f"at most TTL {CANDIDATE_TTL:.0f} s + 1.5 s",
         )
-        self.show("its fencing token is greater", str(won["token"]), won["token"] > token, f"> {token}")
+        self.show("the new leader's fencing token", str(won["token"]), won["token"] > token, f"> {token}")
         third = self.stand("clara", "candidate.mjs")
         third.until_told("stands")
         since_terminated = self.clock.start()
@@ -178,10 +178,10 @@ class Demo:
         won = self.leads(third, "clara")
         took = since_terminated(won["at"])
         self.show(
-            "from SIGTERM of Rust, which resigns, to Node.js's",
+            "failover after resigning on SIGTERM (Rust to Node.js)",
             f"{took * 1000:.0f} ms",
             took <= CANDIDATE_TTL / 2,
-            "long before its TTL",
+            "at most half the TTL",
         )
         third.kill()
 
@@ -195,7 +195,7 @@ class Demo:
         with quorate.Client(self.server.address) as client:
             leader = client.election("reports").leader()
         named = leader.value.decode() if leader else "nobody"
-        self.show("the leader, as a Python program sees it", named, named == name, name)
+        self.show("leader seen by a Python client", named, named == name, name)
         return won
 
     def kill_provider(self, consumer: Program) -> None:
@@ -210,22 +210,22 @@ class Demo:
         attempts, unserved = sum(report["failed"].values()), sum(report["unserved"].values())
         answered = sum(report["answered"].values())
         self.show(
-            f"failed attempts until it was ejected, of {answered + attempts}",
+            f"failed attempts before its ejection, out of {answered + attempts}",
             str(attempts),
             attempts <= 10,
-            "a handful: 10 at most",
+            "at most 10",
         )
-        self.show("calls without an answer, retries included", str(unserved), unserved == 0, "0")
+        self.show("calls that failed even after retries", str(unserved), unserved == 0, "0")
         self.show(
-            "time until it was gone from the consumer's cache",
+            "time until it left the consumer's cache",
             f"{took:.2f} s",
             took <= PROVIDER_TTL + 1.0,
-            f"TTL {PROVIDER_TTL:.0f} s + 1 s at most",
+            f"at most TTL {PROVIDER_TTL:.0f} s + 1 s",
         )
-        self.show("the reason given", str(gone["reason"]), gone["reason"] == "session_lost", "session_lost")
+        self.show("removal reason", str(gone["reason"]), gone["reason"] == "session_lost", "session_lost")
 
     def kill_and_restart_server(self, consumer: Program) -> None:
-        print("\nThe server is killed with SIGKILL, and started again later", flush=True)
+        print("\nThe server is killed with SIGKILL, then restarted", flush=True)
         consumer.ask()
         self.server.kill()
         killed = time.monotonic()
@@ -238,14 +238,14 @@ class Demo:
             answered += sum(report["answered"].values())
             stale += report["states"].get("stale", 0)
             failed += failures(report)
-        self.show(f"calls answered in the {down:.1f} s it was down", str(answered), answered > 0, "all")
-        self.show("of these picks marked stale", str(stale), stale > answered / 2, "most")
-        self.show("picks refused or calls failed", str(failed), failed == 0, "0")
+        self.show(f"successful calls during the {down:.1f} s outage", str(answered), answered > 0, "all")
+        self.show("picks marked stale among them", str(stale), stale > answered / 2, "most")
+        self.show("failed picks or calls", str(failed), failed == 0, "0")
         restarted = time.monotonic()
         self.server.start()
         found = self.registrations(set(self.providers))
         self.show(
-            "registrations back",
+            "registrations restored",
             f"{len(found)} after {time.monotonic() - restarted:.2f} s",
             found == set(self.providers),
             str(len(self.providers)),
@@ -254,9 +254,9 @@ class Demo:
         self.show("the consumer's view is live again", f"after {live['at'] - restarted:.2f} s")
         running = [consumer, *(program for program, _ in self.providers.values())]
         alive = sum(program.runs() for program in running)
-        self.show("of its clients never restarted", str(alive), alive == len(running), str(len(running)))
+        self.show("clients that kept running", str(alive), alive == len(running), str(len(running)))
         failed = failures(consumer.ask())
-        self.show("picks refused or calls failed meanwhile", str(failed), failed == 0, "0")
+        self.show("failed picks or calls during the restart", str(failed), failed == 0, "0")
 
     def registrations(self, expected: set[str]) -> set[str]:
         """What a client that knows nothing finds, once it is what is expected or it took too long."""
@@ -288,8 +288,8 @@ def executable(name: str) -> str:
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--quorate", required=True, type=executable, help="path of the quorate binary")
-    parser.add_argument("--locker", required=True, type=executable, help="path of locker.c, built")
-    parser.add_argument("--candidate", required=True, type=executable, help="path of candidate.rs, built")
+    parser.add_argument("--locker", required=True, type=executable, help="path of the program built from locker.c")
+    parser.add_argument("--candidate", required=True, type=executable, help="path of the program built from candidate.rs")
     parser.add_argument("--node", default="node", type=executable, help="Node.js, 20 or newer")
     arguments = parser.parse_args()
     # A terminated demo cleans up, too.
@@ -305,11 +305,11 @@ def main() -> int:
         finally:
             demo.end()
     if demo.failures:
-        print("\nNot as expected:")
+        print("\nFailed checks:")
         for failure in demo.failures:
             print(f"  {failure}")
         return 1
-    print("\nEverything as expected.")
+    print("\nAll checks passed.")
     return 0
 
 

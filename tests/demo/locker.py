@@ -1,4 +1,4 @@
-"""A program that wants one lock again and again, and tells when it had it.
+"""Acquires one lock repeatedly and prints when it held the lock.
 
 It begins when it is given a line on its standard input.
 """

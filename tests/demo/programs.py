@@ -76,9 +76,9 @@ class Program:
             try:
                 event = self.events.get(timeout=max(0.0, deadline - time.monotonic()))
             except queue.Empty:
-                raise Failed(f"{self.name}: no such event within {within:.0f} s") from None
+                raise Failed(f"{self.name}: the expected event did not arrive within {within:.0f} s") from None
             if event is None:
-                raise Failed(f"{self.name} has ended: {self.said()}")
+                raise Failed(f"{self.name} has exited: {self.said()}")
             if wanted(event):
                 return event
 
@@ -92,7 +92,7 @@ class Program:
             self.process.stdin.write("\n")
             self.process.stdin.flush()
         except BrokenPipeError:
-            raise Failed(f"{self.name} has ended: {self.said()}") from None
+            raise Failed(f"{self.name} has exited: {self.said()}") from None
 
     def ask(self) -> Event:
         """What a consumer counted since it was asked last."""
@@ -108,7 +108,7 @@ class Program:
                 events.append(event)
             status = self.process.wait(max(0.0, deadline - time.monotonic()))
         except (queue.Empty, subprocess.TimeoutExpired):
-            raise Failed(f"{self.name} has not ended within {PATIENCE:.0f} s") from None
+            raise Failed(f"{self.name} did not exit within {PATIENCE:.0f} s") from None
         if status != 0:
             raise Failed(f"{self.name} failed: {self.said()}")
         return events

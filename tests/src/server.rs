@@ -319,10 +319,7 @@ pub fn binary() -> Result<PathBuf> {
     }
     let path = directory.join("quorate");
     if !path.is_file() {
-        bail!(
-            "{} does not exist: run `cargo build -p quorate-server` first",
-            path.display()
-        );
+        bail!("{} does not exist: run `make debug` first", path.display());
     }
     Ok(path)
 }

@@ -44,7 +44,7 @@ pub fn compare(
         Answer::Ok(fields) => {
             if !expected.errors.is_empty() && !expected.errors.iter().any(|code| code == "ok") {
                 bail!(
-                    "it succeeded, but should fail: {}",
+                    "the call succeeded; expected error {}",
                     expected.errors.join(" or ")
                 );
             }
@@ -60,10 +60,10 @@ pub fn compare(
             let allowed = |one: &String| one == code || (host && one == "host");
             if !expected.errors.iter().any(allowed) {
                 let wanted = match expected.errors.as_slice() {
-                    [] => "it should succeed".to_owned(),
-                    codes => format!("expected is {}", codes.join(" or ")),
+                    [] => "expected success".to_owned(),
+                    codes => format!("expected {}", codes.join(" or ")),
                 };
-                bail!("it failed with {code}: {message}; {wanted}");
+                bail!("the call failed with {code}: {message}; {wanted}");
             }
             let mut fields = Fields::new();
             fields.set("message", message);
@@ -105,7 +105,7 @@ fn check_code(code: &str, retryable: bool, message: &str) -> Result<()> {
     }
     let known = ErrorCode::ALL.iter().find(|known| known.name() == code);
     let Some(known) = known else {
-        bail!("{code:?} is no stable code: {message}");
+        bail!("{code:?} is not a stable error code: {message}");
     };
     if known.is_retryable() != retryable {
         bail!("{code} with retryable={retryable}: {message}");
@@ -162,7 +162,7 @@ impl Found {
         match self {
             Self::List(list) | Self::Field(Some(_), list) => Ok(list),
             Self::Field(None, _) => bail!("is not there"),
-            Self::Raw(_) => bail!("is no list"),
+            Self::Raw(_) => bail!("is not a list"),
         }
     }
 
@@ -244,7 +244,7 @@ fn condition(
             }
         }
         "as" => {
-            let name = argument.as_str().context("a variable's name")?;
+            let name = argument.as_str().context("expected a variable name")?;
             variables.set(name, found.single()?);
             Ok(())
         }
@@ -272,7 +272,7 @@ fn condition(
         }
         "tolerance" => Ok(()),
         "any_of" => {
-            let list = argument.as_array().context("any_of is a list")?;
+            let list = argument.as_array().context("any_of must be a list")?;
             let mut tried = list.iter();
             if tried.any(|one| holds(found, one, &mut variables.clone()).is_ok()) {
                 return Ok(());
@@ -291,7 +291,7 @@ fn condition(
             Ok(())
         }
         "set" | "includes" => {
-            let list = argument.as_array().context("a list")?;
+            let list = argument.as_array().context("expected a list")?;
             let (mut wanted, mut value) = (all(list, variables)?, found.list()?.to_vec());
             wanted.sort();
             value.sort();
@@ -319,7 +319,7 @@ fn condition(
             }
             Ok(())
         }
-        other => bail!("there is no condition {other:?}"),
+        other => bail!("unknown condition {other:?}"),
     }
 }
 
@@ -330,7 +330,7 @@ fn all(list: &[Value], variables: &Variables) -> Result<Vec<Vec<u8>>> {
 fn number(bytes: &[u8]) -> Result<f64> {
     let text = String::from_utf8_lossy(bytes);
     let number = text.parse();
-    number.with_context(|| format!("{text:?} is no number"))
+    number.with_context(|| format!("{text:?} is not a number"))
 }
 
 fn show(bytes: &[u8]) -> String {

@@ -110,7 +110,7 @@ impl Fields {
                 .with_context(|| format!("no '=' in {field:?}"))?;
             let key = String::from_utf8(decode(key)).context("a key that is not UTF-8")?;
             if fields.raw.insert(key, value.to_owned()).is_some() {
-                bail!("twice the same key in {field:?}");
+                bail!("duplicate key in {field:?}");
             }
         }
         Ok(fields)

@@ -70,7 +70,11 @@ impl Performer {
         let lacks = match timeout(HELLO, hello(&mut lines, &language.name)).await {
             Ok(Ok(lacks)) => lacks,
             Ok(Err(error)) => bail!("{}: {error:#}\n{}", language.name, tail(stderr)),
-            Err(_) => bail!("{} does not say hello\n{}", language.name, tail(stderr)),
+            Err(_) => bail!(
+                "the {} driver sent no hello line\n{}",
+                language.name,
+                tail(stderr)
+            ),
         };
         let waiting = Arc::new(Mutex::new(Waiting::default()));
         tokio::spawn(read(lines, waiting.clone()));
@@ -98,21 +102,27 @@ impl Performer {
         let id = self.next.fetch_add(1, Ordering::Relaxed);
         let (sender, answer) = oneshot::channel();
         {
-            let mut waiting = self.waiting.lock().expect("nobody panics with it");
+            let mut waiting = self
+                .waiting
+                .lock()
+                .expect("no thread panics while holding the lock");
             if let Some(why) = &waiting.ended {
-                bail!("the program has ended: {why}");
+                bail!("the driver has exited: {why}");
             }
             waiting.answers.insert(id, sender);
         }
         let mut line = format!("{id} {op}");
         fields.write(&mut line);
-        let stdin = self.stdin.as_mut().context("its stdin is closed")?;
+        let stdin = self
+            .stdin
+            .as_mut()
+            .context("the driver's stdin is closed")?;
         let sent = line.clone();
         line.push('\n');
         stdin
             .write_all(line.as_bytes())
             .await
-            .context("its stdin")?;
+            .context("cannot write to the driver")?;
         stdin.flush().await?;
         Ok((Pending { id, answer }, sent))
     }
@@ -125,8 +135,10 @@ impl Performer {
         self.stdin = None;
         let ended = timeout(within, self.child.wait()).await;
         ended
-            .with_context(|| format!("it still runs {within:?} after its stdin was closed"))?
-            .context("waiting for it")
+            .with_context(|| {
+                format!("the driver is still running {within:?} after its stdin was closed")
+            })?
+            .context("cannot wait for the driver")
     }
 
     /// Ends it with SIGKILL.
@@ -152,7 +164,7 @@ impl Pending {
     pub async fn answer(&mut self, within: Duration) -> Result<Answer> {
         match timeout(within, &mut self.answer).await {
             Ok(Ok(answer)) => Ok(answer),
-            Ok(Err(_)) => bail!("the program ended without an answer to {}", self.id),
+            Ok(Err(_)) => bail!("the driver exited without a response to {}", self.id),
             Err(_) => bail!("no answer to {} within {within:?}", self.id),
         }
     }
@@ -166,7 +178,9 @@ async fn hello(lines: &mut Lines<BufReader<ChildStdout>>, name: &str) -> Result<
     if language != name.as_bytes() {
         bail!("it calls itself {}", language.escape_ascii());
     }
-    let lacks = fields.get_list("lacks").context("no lacks")?;
+    let lacks = fields
+        .get_list("lacks")
+        .context("the hello line has no 'lacks' field")?;
     let lacks = lacks.into_iter().map(String::from_utf8);
     Ok(lacks.collect::<Result<_, _>>()?)
 }
@@ -180,17 +194,21 @@ async fn read(mut lines: Lines<BufReader<ChildStdout>>, waiting: Arc<Mutex<Waiti
         };
         match Answer::read(&line) {
             Ok((id, answer)) => {
-                let mut waiting = waiting.lock().expect("nobody panics with it");
+                let mut waiting = waiting
+                    .lock()
+                    .expect("no thread panics while holding the lock");
                 let Some(sender) = waiting.answers.remove(&id) else {
-                    break format!("it answered {id}, which nobody asked or it had answered");
+                    break format!("unexpected or duplicate response to {id}");
                 };
                 // Whoever waited may have given up.
                 drop(sender.send(answer));
             }
-            Err(error) => break format!("it said {line:?}: {error:#}"),
+            Err(error) => break format!("invalid line {line:?}: {error:#}"),
         }
     };
-    let mut waiting = waiting.lock().expect("nobody panics with it");
+    let mut waiting = waiting
+        .lock()
+        .expect("no thread panics while holding the lock");
     for (_, sender) in waiting.answers.drain() {
         drop(sender.send(Answer::refused("performer:ended", why.clone())));
     }

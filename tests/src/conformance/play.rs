@@ -82,7 +82,7 @@ impl Player<'_> {
                 let mut background = self
                     .background
                     .remove(name)
-                    .with_context(|| format!("nothing goes on under {name:?}"))?;
+                    .with_context(|| format!("no background call is named {name:?}"))?;
                 let answer = background.pending.answer(within).await;
                 let took = background.told.elapsed();
                 self.transcript
@@ -92,7 +92,7 @@ impl Player<'_> {
             Action::Cancel(name) => {
                 let background = self.background.get(name);
                 let background =
-                    background.with_context(|| format!("nothing goes on under {name:?}"))?;
+                    background.with_context(|| format!("no background call is named {name:?}"))?;
                 let mut fields = Fields::new();
                 fields.show("id", background.pending.id);
                 let program = background.program.clone();
@@ -114,13 +114,13 @@ impl Player<'_> {
                 self.transcript.note(&format!("{call:?}"));
                 let done = call.perform(&self.world.variables);
                 let done = tokio::time::timeout(within, done).await;
-                done.context("it takes too long")?
+                done.context("timed out")?
             }
             Action::Control(control, name) => {
                 self.transcript.note(&format!("{control:?} {name}"));
                 let done = self.world.control(*control, name, within);
                 let done = tokio::time::timeout(within, done).await;
-                done.with_context(|| format!("{control:?} {name} takes too long"))?
+                done.with_context(|| format!("{control:?} {name} timed out"))?
             }
         }
     }
@@ -157,7 +157,10 @@ impl Player<'_> {
         loop {
             // What was asked just before the deadline may still be answered.
             let left = deadline.saturating_duration_since(Instant::now()) + LAST_ANSWER;
-            let (answer, took) = self.call(call, left).await.context("until it is so")?;
+            let (answer, took) = self
+                .call(call, left)
+                .await
+                .context("while retrying the call")?;
             tries += 1;
             let Err(error) = self.compare(&call.expected, &answer, took) else {
                 return Ok(());

@@ -177,7 +177,7 @@ fn read_file(stem: &str, text: &str) -> Result<Vec<Scenario>> {
 fn read_scenario(stem: &str, value: Value) -> Result<Scenario> {
     let mut map = object(value)?;
     let name = text(&mut map, "name")?.context("no name")?;
-    let says = text(&mut map, "says")?.context("it does not say what it shows")?;
+    let says = text(&mut map, "says")?.context("no description in 'says'")?;
     let strings = |map: &mut Map<String, Value>, key: &str| -> Result<BTreeMap<String, String>> {
         let object = optional_object(map, key)?;
         let pairs = object.into_iter().map(|(name, value)| {
@@ -188,9 +188,13 @@ fn read_scenario(stem: &str, value: Value) -> Result<Scenario> {
     };
     let mut servers = BTreeMap::new();
     for (name, flags) in optional_object(&mut map, "servers")? {
-        let flags = flags.as_array().context("flags of a server")?;
+        let flags = flags
+            .as_array()
+            .context("a server's flags must be a list")?;
         let flags = flags.iter().map(|flag| flag.as_str().map(str::to_owned));
-        let flags = flags.collect::<Option<_>>().context("a flag is text")?;
+        let flags = flags
+            .collect::<Option<_>>()
+            .context("a flag must be a string")?;
         servers.insert(name, flags);
     }
     let programs = optional_object(&mut map, "programs")?.into_iter();
@@ -272,7 +276,7 @@ fn read_step(value: Value) -> Result<Step> {
         let times = times.as_u64().context("repeat")?;
         Action::Repeat(times, steps.collect::<Result<_>>()?)
     } else {
-        bail!("it does nothing this version knows");
+        bail!("the step has no known action");
     };
     nothing_left(&map)?;
     Ok(Step { action, within })
@@ -285,11 +289,11 @@ fn expected(map: &mut Map<String, Value>) -> Result<Expected> {
         Some(Value::Array(codes)) => {
             let codes = codes.into_iter().map(|code| match code {
                 Value::String(code) => Ok(code),
-                other => bail!("{other} is no error code"),
+                other => bail!("{other} is not an error code"),
             });
             codes.collect::<Result<_>>()?
         }
-        Some(other) => bail!("{other} is no error code"),
+        Some(other) => bail!("{other} is not an error code"),
     };
     Ok(Expected {
         errors,
@@ -334,7 +338,7 @@ impl Scenario {
     fn check(&self) -> Result<()> {
         for server in self.proxies.values() {
             if server != "server" && !self.servers.contains_key(server) {
-                bail!("a proxy in front of {server:?}, which is no server");
+                bail!("a proxy in front of {server:?}, which is not a server");
             }
         }
         self.check_steps(&self.steps)
@@ -355,7 +359,7 @@ impl Scenario {
                 bail!("no program {:?}", call.program)
             }
             Action::Call(call) if call.until && call.background.is_some() => {
-                bail!("either until or in the background")
+                bail!("a background call cannot have 'until'")
             }
             Action::Repeat(_, steps) => self.check_steps(steps),
             Action::Control(control, name) => {
@@ -368,7 +372,7 @@ impl Scenario {
                     _ => self.servers.contains_key(name),
                 };
                 if !known {
-                    bail!("{control:?}: {name:?} is none of this scenario's own");
+                    bail!("{control:?}: {name:?} is not defined by this scenario");
                 }
                 Ok(())
             }
@@ -380,7 +384,7 @@ impl Scenario {
 fn object(value: Value) -> Result<Map<String, Value>> {
     match value {
         Value::Object(map) => Ok(map),
-        other => bail!("{other} is no object"),
+        other => bail!("{other} is not an object"),
     }
 }
 
@@ -399,14 +403,14 @@ fn text(map: &mut Map<String, Value>, key: &str) -> Result<Option<String>> {
     match map.remove(key) {
         None => Ok(None),
         Some(Value::String(text)) => Ok(Some(text)),
-        Some(other) => bail!("{key}: {other} is no text"),
+        Some(other) => bail!("{key}: {other} is not a string"),
     }
 }
 
 fn nothing_left(map: &Map<String, Value>) -> Result<()> {
     match map.keys().next() {
         None => Ok(()),
-        Some(key) => bail!("nobody knows what {key:?} is for"),
+        Some(key) => bail!("unknown key {key:?}"),
     }
 }
 
@@ -457,7 +461,7 @@ mod tests {
             (r#"{"name": "a", "steps": []}"#, "say"),
             (
                 r#"{"name": "a", "says": "b", "steps": [{}]}"#,
-                "does nothing",
+                "no known action",
             ),
             (
                 r#"{"name": "a", "says": "b", "steps": [], "x": 1}"#,
@@ -465,11 +469,11 @@ mod tests {
             ),
             (
                 r#"{"name": "a", "says": "b", "steps": [{"kill": "server"}]}"#,
-                "own",
+                "not defined",
             ),
             (
                 r#"{"name": "a", "says": "b", "steps": [{"await": "a", "call": 1}]}"#,
-                "no text",
+                "not a string",
             ),
             (
                 r#"{"name": "a", "says": "b", "steps": [{"call": "x", "program": "p"}]}"#,

@@ -68,15 +68,15 @@ impl Variables {
             Value::String(text) => self.put_in(text),
             Value::Number(_) | Value::Bool(_) => Ok(value.to_string().into_bytes()),
             Value::Object(map) if map.contains_key("hex") => {
-                let text = map["hex"].as_str().context("hex is text")?;
-                hex(text).with_context(|| format!("{text:?} is no hexadecimal number"))
+                let text = map["hex"].as_str().context("'hex' must be a string")?;
+                hex(text).with_context(|| format!("{text:?} is not hexadecimal"))
             }
             Value::Object(map) if map.contains_key("times") => {
-                let text = map.get("text").context("times what?")?;
-                let times = map["times"].as_u64().context("times is a number")?;
+                let text = map.get("text").context("'times' needs 'text'")?;
+                let times = map["times"].as_u64().context("'times' must be a number")?;
                 Ok(self.bytes(text)?.repeat(usize::try_from(times)?))
             }
-            other => bail!("{other} is no single value"),
+            other => bail!("{other} is not a single value"),
         }
     }
 

@@ -122,7 +122,7 @@ impl World {
             Control::Terminate => {
                 let status = block_in_place(|| self.server(name)?.terminate())?;
                 if !status.success() {
-                    bail!("the server ended with {status}");
+                    bail!("the server exited with {status}");
                 }
             }
             Control::Kill => match self.programs.get_mut(name) {
@@ -132,7 +132,7 @@ impl World {
             Control::Exit => {
                 let status = self.program(name)?.exit(within).await?;
                 if !status.success() {
-                    bail!("the program ended with {status}");
+                    bail!("the driver exited with {status}");
                 }
             }
         }
@@ -141,7 +141,7 @@ impl World {
 
     fn server(&mut self, name: &str) -> Result<&mut Server> {
         let server = self.servers.get_mut(name);
-        server.with_context(|| format!("no server {name:?} of its own"))
+        server.with_context(|| format!("the scenario defines no server {name:?}"))
     }
 
     fn proxy(&self, name: &str) -> Result<&Proxy> {

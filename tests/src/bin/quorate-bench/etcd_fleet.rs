@@ -81,7 +81,7 @@ pub(crate) async fn on_one_server(binary: &Path) -> Result<()> {
     side.kill_leader()?;
     side.restart().await?;
     println!(
-        "  it is killed: it serves from its disk after {:.1?}",
+        "  server killed: serving from disk again after {:.1?}",
         begin.elapsed()
     );
     Ok(())

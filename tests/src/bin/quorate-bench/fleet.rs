@@ -126,7 +126,7 @@ async fn until_counted(servers: &[Server], of: fn(&ServiceSummary) -> u32, all: 
     };
     timeout(PATIENCE, counted)
         .await
-        .context("not all have come")
+        .context("not all instances were registered in time")
 }
 
 /// Loads a million instances through some servers, keeps them, and adds to them; says what that costs each of `all`.
@@ -170,7 +170,7 @@ async fn load_and_change(
     while latencies.len() < added.len() {
         if let (ServiceEvent::Changed { added: seen, .. }, at) = timeout(PATIENCE, changes.recv())
             .await?
-            .context("nobody follows")?
+            .context("the subscription ended")?
         {
             for one in seen {
                 latencies.push(at - added[one.id.parse::<usize>()?].0);
@@ -180,9 +180,10 @@ async fn load_and_change(
     let seen = sequence(&latencies, cpu()? - before);
     let share = seen.server_cpu.div_duration_f64(begin.elapsed());
     println!(
-        "  2,000 more a second, until in a subscriber's cache: p50 {:.1?}, p99 {:.1?}, {:.0} % of a core",
+        "  2,000 registrations/s, latency to a subscriber's cache: p50 {:.1?}, p99 {:.1?}, p99.9 {:.1?}, {:.0} % of a core",
         seen.p50,
         seen.p99,
+        seen.p999,
         100.0 * share
     );
 
@@ -193,7 +194,7 @@ async fn load_and_change(
 /// Of a server's CPU time when all were loaded and a [`WINDOW`] later, and its resident bytes then.
 pub(crate) fn print_cost(name: &str, loaded: Duration, kept: Duration, resident: u64) {
     println!(
-        "  {name}: loaded with {loaded:.1?} of CPU, kept alive by {:.1} % of a core, in {} resident bytes each",
+        "  {name}: {loaded:.1?} of CPU to register, {:.1} % of a core for heartbeats, {} resident bytes per instance",
         100.0 * (kept - loaded).div_duration_f64(WINDOW),
         resident / ALL
     );
@@ -213,7 +214,7 @@ pub(crate) async fn on_one_server(binary: &Path) -> Result<()> {
     )
     .await?;
     println!(
-        "  the server is killed: all are there again after {:.1?}",
+        "  server killed: all instances restored after {:.1?}",
         begin.elapsed()
     );
     fleet.close().await;
@@ -250,7 +251,7 @@ pub(crate) async fn on_a_data_node(binary: &Path) -> Result<()> {
     )
     .await?;
     println!(
-        "  the data node is killed: all are there again after {:.1?}",
+        "  data node killed: all instances restored after {:.1?}",
         begin.elapsed()
     );
     fleet.close().await;
@@ -277,7 +278,7 @@ pub(crate) async fn without_its_session_node(binary: &Path) -> Result<()> {
     sleep_until((begin + 2 * TTL).into()).await;
     let lost = CLIENTS - count(&cluster.members()[..1], |service| service.instances).await?;
     println!(
-        "  all are elsewhere after {back:.1?}; programs are told of {} changes; {lost} instances are lost",
+        "  all clients failed over after {back:.1?}; subscribers saw {} changes; {lost} instances were lost",
         changes.len()
     );
     fleet.close().await;

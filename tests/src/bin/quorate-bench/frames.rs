@@ -226,7 +226,7 @@ impl Frames {
                 frame(&mut self.output, SETTINGS, ACK, 0, &[]);
             }
             (PING, _) if flags & ACK == 0 => frame(&mut self.output, PING, ACK, 0, payload),
-            (GOAWAY, _) => bail!("the server goes away: {}", payload.escape_ascii()),
+            (GOAWAY, _) => bail!("the server sent GOAWAY: {}", payload.escape_ascii()),
             _ => {}
         }
         Ok(())

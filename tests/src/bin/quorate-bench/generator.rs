@@ -29,9 +29,9 @@ const READ: usize = 64 << 10;
 /// Which client makes the load.
 #[derive(Clone, Copy, Debug, ValueEnum)]
 pub(crate) enum Generator {
-    /// tonic's, as a program would have it.
+    /// A tonic client, as an application would use.
     Tonic,
-    /// One that only writes and reads frames, and so leaves the cores to the servers.
+    /// A minimal HTTP/2 client, which leaves more CPU to the servers.
     Lean,
 }
 
@@ -112,11 +112,12 @@ impl Connection {
                 let id = lean.frames.lock().open(M::PATH);
                 lean.send(id, &request, true);
                 let answer = lean.message(id).await?;
-                let answer = answer
-                    .with_context(|| format!("{} failed; --generator tonic says why", M::PATH))?;
+                let answer = answer.with_context(|| {
+                    format!("{} failed; --generator tonic shows the error", M::PATH)
+                })?;
                 ensure!(
                     lean.message::<()>(id).await?.is_none(),
-                    "an answer too many"
+                    "unexpected extra response"
                 );
                 Ok(answer)
             }

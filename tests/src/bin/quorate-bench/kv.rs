@@ -80,7 +80,7 @@ pub(crate) async fn compare_and_swap(side: &Side, load: Load) -> Result<Measure>
             .of(caller)
             .call(put_request(own_key(caller)))
             .await?;
-        let header = written.header.context("an answer without a header")?;
+        let header = written.header.context("response without a header")?;
         revision.store(header.revision, Ordering::Relaxed);
     }
     calls(side, load, connections, move |connections, caller, _| {
@@ -106,8 +106,8 @@ pub(crate) async fn compare_and_swap(side: &Side, load: Load) -> Result<Measure>
                     failure: Vec::new(),
                 })
                 .await?;
-            anyhow::ensure!(answer.succeeded, "somebody else wrote the key");
-            let header = answer.header.context("an answer without a header")?;
+            anyhow::ensure!(answer.succeeded, "another client wrote the key");
+            let header = answer.header.context("response without a header")?;
             revisions[caller].store(header.revision, Ordering::Relaxed);
             Ok(())
         }

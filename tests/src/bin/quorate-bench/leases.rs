@@ -109,7 +109,8 @@ async fn keep_alive_over(side: &Side, load: Load, connections: Connections) -> R
                 while !record.is_over() {
                     let answer = renewals.answer().await?;
                     anyhow::ensure!(answer.ttl > 0, "a lease is gone");
-                    let now = record.count(began.pop_front().context("an answer too many")?, 1);
+                    let now =
+                        record.count(began.pop_front().context("unexpected extra response")?, 1);
                     began.push_back(now);
                     renewals.send(LeaseKeepAliveRequest { id: answer.id });
                 }

@@ -21,7 +21,7 @@ pub(crate) struct Stuck;
 
 impl std::fmt::Display for Stuck {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "callers got no answer within {PATIENCE:?}")
+        write!(f, "no response within {PATIENCE:?}")
     }
 }
 
@@ -43,6 +43,8 @@ pub(crate) struct Measure {
     pub(crate) p50: Duration,
     /// 99th percentile of the latencies.
     pub(crate) p99: Duration,
+    /// 99.9th percentile of the latencies.
+    pub(crate) p999: Duration,
     /// The longest: in a closed loop few meet a stall, so only this shows it.
     pub(crate) longest: Duration,
     /// CPU time the servers spent meanwhile, all threads.
@@ -202,6 +204,7 @@ fn measure(latencies: &Histogram<u64>, elapsed: Duration, server_cpu: Duration) 
         elapsed,
         p50: at(0.5),
         p99: at(0.99),
+        p999: at(0.999),
         longest: at(1.0),
         server_cpu,
         own_cpu: None,

@@ -8,17 +8,19 @@ use quorate::kv::RangeOptions;
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 
+use crate::load::{Measure, sequence};
+use crate::programs::Programs;
 use crate::side::Side;
 
-/// Locks taken one after the other.
-const LOCKS: usize = 300;
+/// Locks taken one after the other, here and in `tests/bench/lock.*`.
+const LOCKS: usize = 1_000;
 /// Clients among which those in line are spread.
 const CLIENTS: usize = 8;
 /// Nothing expires meanwhile.
 const TTL: Duration = Duration::from_secs(60);
 
-/// Medians, in milliseconds, of acquiring and of releasing a lock that nobody else wants.
-pub(crate) async fn alone(side: &Side) -> Result<[f64; 2]> {
+/// Latencies of acquiring and of releasing an uncontended lock.
+pub(crate) async fn alone(side: &Side) -> Result<[Measure; 2]> {
     let client = connected(side).await?;
     let (mut acquired, mut released) = (Vec::new(), Vec::new());
     for _ in 0..LOCKS {
@@ -30,12 +32,24 @@ pub(crate) async fn alone(side: &Side) -> Result<[f64; 2]> {
         released.push(begin.elapsed());
     }
     client.close().await;
-    Ok([median(acquired), median(released)])
+    Ok([acquired, released].map(|latencies| sequence(&latencies, Duration::ZERO)))
 }
 
-/// With so many in line: the median, in milliseconds, from the release of the lock to the next one's
-/// having it; and the server's CPU time for each, from entering the line to having left it.
-pub(crate) async fn in_line(side: &Side, waiting: usize) -> Result<[f64; 2]> {
+/// The same in another language, whose program prints both latencies of every lock in seconds.
+pub(crate) fn alone_in(program: &Programs, side: &Side) -> Result<[Measure; 2]> {
+    let seconds: [f64; 2 * LOCKS] = program.numbers("lock", &[side.address()])?;
+    Ok([0, 1].map(|column| {
+        let latencies: Vec<_> = seconds
+            .chunks(2)
+            .map(|lock| Duration::from_secs_f64(lock[column]))
+            .collect();
+        sequence(&latencies, Duration::ZERO)
+    }))
+}
+
+/// With `waiting` waiters: the latencies from a release to the next waiter's acquisition, and the
+/// server's CPU time from the first waiter's arrival to the last release.
+pub(crate) async fn in_line(side: &Side, waiting: usize) -> Result<Measure> {
     let mut clients = Vec::new();
     for _ in 0..CLIENTS {
         clients.push(connected(side).await?);
@@ -63,8 +77,14 @@ pub(crate) async fn in_line(side: &Side, waiting: usize) -> Result<[f64; 2]> {
         let token = holder.token();
         let begin = Instant::now();
         holder.unlock().await?;
-        let (next, at) = holders.recv().await.context("nobody has it")?;
-        ensure!(next.token() > token, "the line was not kept");
+        let (next, at) = holders
+            .recv()
+            .await
+            .context("no waiter acquired the lock")?;
+        ensure!(
+            next.token() > token,
+            "waiters acquired the lock out of order"
+        );
         handed_over.push(at - begin);
         holder = next;
     }
@@ -72,11 +92,11 @@ pub(crate) async fn in_line(side: &Side, waiting: usize) -> Result<[f64; 2]> {
     while let Some(done) = tasks.join_next().await {
         done??;
     }
-    let spent = (side.cpu()? - cpu_before).as_secs_f64() * 1e3;
+    let spent = side.cpu()? - cpu_before;
     for client in clients {
         client.close().await;
     }
-    Ok([median(handed_over), spent / waiting as f64])
+    Ok(sequence(&handed_over, spent))
 }
 
 async fn connected(side: &Side) -> Result<Client> {
@@ -86,9 +106,4 @@ async fn connected(side: &Side) -> Result<Client> {
         .build()?;
     client.connected().await?;
     Ok(client)
-}
-
-fn median(mut latencies: Vec<Duration>) -> f64 {
-    latencies.sort();
-    latencies[latencies.len() / 2].as_secs_f64() * 1e3
 }

@@ -31,12 +31,12 @@ use anyhow::{Context, Result};
 use clap::{Parser, Subcommand, ValueEnum};
 
 use crate::generator::Generator;
-use crate::load::Load;
+use crate::load::{Load, Measure};
 use crate::programs::Programs;
-use crate::rows::{Plan, heading, median};
+use crate::rows::{Plan, heading, median, percentiles};
 use crate::side::Side;
 
-/// Measures Quorate beside etcd.
+/// Benchmarks Quorate against etcd.
 #[derive(Debug, Parser)]
 #[command(subcommand_negates_reqs = true)]
 struct Arguments {
@@ -46,37 +46,37 @@ struct Arguments {
     /// The etcd binary.
     #[arg(long, required = true)]
     etcd: Option<PathBuf>,
-    /// The r-nacos binary (cargo install rnacos --locked); without it, no rows beside that.
+    /// The r-nacos binary (cargo install rnacos --locked); without it, the r-nacos comparison is skipped.
     #[arg(long)]
     rnacos: Option<PathBuf>,
-    /// A Python interpreter that has the quorate package; without it, no row for Python.
+    /// A Python interpreter that has the quorate package; without it, Python is skipped.
     #[arg(long)]
     python: Option<PathBuf>,
-    /// Node.js; without it, no row for Node.js. The package in bindings/node must be built.
+    /// The Node.js binary; without it, Node.js is skipped. The package in bindings/node must be built.
     #[arg(long)]
     node: Option<PathBuf>,
-    /// Where the programs of tests/bench/*.c are, built; without it, no row for C.
+    /// Directory of the programs built from tests/bench/*.c; without it, C is skipped.
     #[arg(long)]
     c: Option<PathBuf>,
-    /// Seconds of each turn.
+    /// Duration of each run, in seconds.
     #[arg(long, default_value_t = 1.0)]
     seconds: f64,
-    /// Turns of each row.
+    /// Runs per row; the median run is printed.
     #[arg(long, default_value_t = 3)]
     turns: usize,
-    /// How many callers the servers have at a time, by comma.
+    /// Numbers of concurrent callers, comma-separated.
     #[arg(long, value_delimiter = ',', default_values_t = [64, 256])]
     clients: Vec<usize>,
-    /// The client that loads both servers, in the parts alone and three. Not in registrations; in the SDK's rows only etcd.
+    /// Load generator for the parts alone and three. Registration rows ignore it; SDK rows use it for etcd only.
     #[arg(long, value_enum, default_value_t = Generator::Tonic)]
     generator: Generator,
-    /// How many stand in line for a lock.
+    /// Number of waiters for the contended lock.
     #[arg(long, default_value_t = 500)]
     in_line: usize,
-    /// Only these parts, by comma.
+    /// Run only these parts, comma-separated.
     #[arg(long, value_delimiter = ',')]
     only: Vec<Part>,
-    /// Only rows with this in their name as it is printed, of the parts alone and three. May be repeated.
+    /// In the parts alone and three, run only rows whose printed name contains this text. May be repeated.
     #[arg(long)]
     row: Vec<String>,
     #[command(subcommand)]
@@ -99,19 +99,19 @@ enum Probe {
 enum Part {
     /// One server under load.
     Alone,
-    /// Three servers under load, and the loss of one.
+    /// Three servers under load, and leader failover.
     Three,
     /// A million keys.
     Million,
-    /// Registering, and being seen.
+    /// Registration throughput and propagation latency.
     Registry,
-    /// A million instances, and a member lost with thousands of clients. Takes some 8 GiB, and 11,000 open files.
+    /// A million instances, and the loss of a node with thousands of clients. Needs about 8 GiB and 11,000 open files.
     Fleet,
     /// Picking an endpoint, in every language.
     Picks,
     /// Locks, in every language.
     Locks,
-    /// What clients hold in memory.
+    /// Client memory use.
     Memory,
 }
 
@@ -123,8 +123,8 @@ async fn main() -> Result<()> {
     }
     let wanted = |part| arguments.only.is_empty() || arguments.only.contains(&part);
     println!(
-        "Quorate beside etcd: generator {:?}, {} connections, 256-byte values, medians of {} turns of {:.1} s. CPU is server \
-         CPU-seconds per 10,000 operations, of all members; bench is the same of this process while it loads Quorate.",
+        "Quorate and etcd: generator {:?}, {} connections, 256-byte values, median of {} runs of {:.1} s. CPU is server \
+         CPU-seconds per 10,000 operations, summed over members; bench is the load generator's CPU while it drives Quorate.",
         arguments.generator,
         side::CONNECTIONS,
         arguments.turns,
@@ -215,7 +215,7 @@ async fn three(arguments: &Arguments) -> Result<()> {
         return Ok(());
     }
     println!(
-        "\nThe leader is killed: until the first write elsewhere, median and longest of {}:",
+        "\nTime from killing the leader to the next successful write, median and maximum of {}:",
         plan.turns
     );
     for (name, side) in [("Quorate", &mut ours), ("etcd", &mut theirs)] {
@@ -227,10 +227,12 @@ async fn three(arguments: &Arguments) -> Result<()> {
 }
 
 async fn a_million_keys(arguments: &Arguments) -> Result<()> {
-    println!("\nA million keys of 200 bytes, ten thousand leases: loading, memory, restart:");
+    println!(
+        "\nA million keys of 200 bytes, ten thousand leases: load time, resident memory, restart time:"
+    );
     for is_watched in [false, true] {
         if is_watched {
-            println!("The same while somebody watches them all and reads nothing:");
+            println!("The same with a stalled watcher on all keys:");
         }
         let (mut ours, mut theirs) = arguments.sides(1).await?;
         for (name, side) in [("Quorate", &mut ours), ("etcd", &mut theirs)] {
@@ -299,31 +301,29 @@ async fn picks(programs: &[Programs]) -> Result<()> {
 }
 
 async fn locks(programs: &[Programs], ours: &Side, theirs: &Side, in_line: usize) -> Result<()> {
-    println!("\nA lock that nobody else wants, p50, acquire and release:");
-    let row = |name: &str, [acquire, release]: [f64; 2]| {
-        println!("  {name:<38} {acquire:>8.2} ms {release:>8.2} ms");
+    println!("\nUncontended lock: acquire and release, p50/p99/p99.9:");
+    let row = |name: &str, [acquire, release]: [Measure; 2]| {
+        let (acquire, release) = (percentiles(&acquire), percentiles(&release));
+        println!("  {name:<38} {acquire} ms {release} ms");
     };
     row("Rust", lock::alone(ours).await?);
     row("Rust, etcd as the server", lock::alone(theirs).await?);
     for program in programs {
-        let figures = program.numbers("lock", &[ours.address()])?;
-        row(program.language, figures);
+        row(program.language, lock::alone_in(program, ours)?);
     }
-    println!(
-        "\nA lock that {in_line} stand in line for: handing it over, p50; server CPU for each:"
-    );
-    row("Rust", lock::in_line(ours, in_line).await?);
-    row(
-        "Rust, etcd as the server",
-        lock::in_line(theirs, in_line).await?,
-    );
+    println!("\nLock with {in_line} waiters: handover, p50/p99/p99.9, and server CPU per waiter:");
+    for (name, side) in [("Rust", ours), ("Rust, etcd as the server", theirs)] {
+        let handover = lock::in_line(side, in_line).await?;
+        let cpu = handover.server_cpu.as_secs_f64() * 1e3 / in_line as f64;
+        println!("  {name:<38} {} ms {cpu:>8.2} ms", percentiles(&handover));
+    }
     Ok(())
 }
 
 async fn memory_of_clients(programs: &[Programs], ours: &Side) -> Result<()> {
     let provided = memory::provide(ours.address()).await?;
     println!(
-        "\nMemory: one more client, one more followed service of {} instances:",
+        "\nMemory per client, and per subscribed service of {} instances:",
         memory::INSTANCES
     );
     let row = |name: &str, figures: [f64; 2]| {

@@ -110,7 +110,7 @@ pub(crate) async fn beside(ours: &Path, theirs: &Path, plan: &Plan) -> Result<()
     };
     tokio::time::timeout(Duration::from_secs(30), starting)
         .await
-        .context("r-nacos does not answer")?;
+        .context("r-nacos does not respond")?;
 
     heading_beside("r-nacos", "Simple clients, HTTP");
     let load = Load {

@@ -67,7 +67,7 @@ pub(crate) async fn under_updates(binary: &Path) -> Result<()> {
     const BATCH: usize = 200;
     const TIME: Duration = Duration::from_secs(2);
     println!(
-        "\nA pick alone, 1,000 endpoints, while 100 changes a second arrive; median and p99 of batches of {BATCH}:"
+        "\nPick without its report, 1,000 endpoints, 100 updates/s; p50, p99 and p99.9 of batches of {BATCH}:"
     );
     let server = Server::start_binary(binary, &["--push-interval", "0s"])?;
     let builder = Client::builder().endpoints([server.address()]);
@@ -110,10 +110,11 @@ pub(crate) async fn under_updates(binary: &Path) -> Result<()> {
         }
         times.sort_unstable();
         println!(
-            "  {:<38} {:>8?} {:>8?}",
+            "  {:<38} {:>8?} {:>8?} {:>8?}",
             algorithm.to_string() + latency.map_or(", timing the call too", |_| ""),
             times[times.len() / 2],
-            times[times.len() * 99 / 100]
+            times[times.len() * 99 / 100],
+            times[times.len() * 999 / 1000]
         );
         client.close().await;
     }

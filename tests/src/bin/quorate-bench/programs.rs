@@ -1,5 +1,5 @@
 //! The clients of other languages measure themselves: a program per language and figure, which
-//! prints its numbers in one line. A language more is an entry more in [`Programs::of`].
+//! prints its numbers, separated by white space. A language more is an entry more in [`Programs::of`].
 
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};

@@ -269,7 +269,7 @@ pub(crate) async fn etcd_propagation(side: &Side, times: u64) -> Result<Measure>
         .await?
         .into_inner();
     let created = events.message().await?.context("the watch has ended")?;
-    anyhow::ensure!(created.created, "unexpected first answer {created:?}");
+    anyhow::ensure!(created.created, "unexpected first response {created:?}");
     let mut latencies = Vec::new();
     let cpu_before = side.cpu()?;
     for number in 0..times {

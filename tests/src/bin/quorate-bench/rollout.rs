@@ -71,7 +71,7 @@ pub(crate) async fn of_a_thousand(binary: &Path) -> Result<()> {
     println!("\n1,000 instances are replaced, one every {APART:?}, with 1,000 subscribers:");
     let naive = 2 * SIZE * SIZE;
     println!(
-        "  {} messages, {} MiB; the whole list with each change would be {naive} messages, {} MiB",
+        "  {} messages, {} MiB; pushing the full list on every change would take {naive} messages, {} MiB",
         messages.iter().sum::<u64>(),
         bytes.iter().sum::<u64>() >> 20,
         (naive * whole) >> 20

@@ -146,7 +146,7 @@ impl Plan {
                 }
                 if stuck > 0 {
                     println!(
-                        "  etcd got stuck, and was replaced, in {stuck} of these turns: they do not count"
+                        "  etcd hung and was replaced in {stuck} of these runs, which are not counted"
                     );
                 }
             }
@@ -163,8 +163,16 @@ pub(crate) fn heading(what: &str) {
 /// The same, with another peer.
 pub(crate) fn heading_beside(peer: &str, what: &str) {
     println!(
-        "\n{what:<36} {:>9} {:>20} {:>7}   {:>9} {:>20} {:>7}   {:>6} {:>6} {:>7}",
-        "ops/s", "p50/p99/max ms", "CPU", peer, "p50/p99/max ms", "CPU", "ops", "CPU", "bench"
+        "\n{what:<36} {:>9} {:>28} {:>7}   {:>9} {:>28} {:>7}   {:>6} {:>6} {:>7}",
+        "ops/s",
+        "p50/p99/p99.9/max ms",
+        "CPU",
+        peer,
+        "p50/p99/p99.9/max ms",
+        "CPU",
+        "ops",
+        "CPU",
+        "bench"
     );
 }
 
@@ -183,13 +191,19 @@ pub(crate) fn print(name: &str, ours: &Measure, theirs: &Measure) {
 
 fn columns(measure: &Measure) -> String {
     format!(
-        "{:>9.0} {:>7.2}/{:>7.2}/{:>4} {:>7.3}",
+        "{:>9.0} {}/{:>4} {:>7.3}",
         measure.rate(),
-        measure.p50.as_secs_f64() * 1e3,
-        measure.p99.as_secs_f64() * 1e3,
+        percentiles(measure),
         measure.longest.as_millis(),
         measure.cpu_per_10k()
     )
+}
+
+/// p50, p99 and p99.9, in milliseconds.
+pub(crate) fn percentiles(measure: &Measure) -> String {
+    [measure.p50, measure.p99, measure.p999]
+        .map(|latency| format!("{:>7.2}", latency.as_secs_f64() * 1e3))
+        .join("/")
 }
 
 /// The turn with the median rate.

@@ -111,7 +111,7 @@ async fn open(
     }
     for _ in 0..watches {
         let created = events.answer().await?;
-        ensure!(created.created, "unexpected answer {created:?}");
+        ensure!(created.created, "unexpected response {created:?}");
     }
     Ok(events)
 }

@@ -21,39 +21,39 @@ use tokio::task::JoinSet;
 /// The longest a scenario may take, whatever its steps say.
 const SCENARIO: Duration = Duration::from_secs(180);
 
-/// Plays language-neutral scenarios against real servers, in each language's binding.
+/// Runs language-neutral scenarios against real servers, through each language's SDK.
 #[derive(Debug, Parser)]
 #[command(after_help = "Examples:
   quorate-conformance --list
   quorate-conformance --scenario locks/ --languages rust,python
       Every scenario of locks.json in two languages
   quorate-conformance --scenario locks/hand-over --jobs 1 --verbose
-      One, with everything that was said
+      One scenario, with its transcript
 
-Exit code 0: all is as expected; 1: something failed, or a language asked for is not there.")]
+Exit code 0: every scenario passed; 1: a scenario failed, or a requested language is not built.")]
 struct Arguments {
-    /// Languages to play, separated by commas; each must be built. Default: all that are
+    /// Languages to run, comma-separated; each must be built. Default: all that are built
     #[arg(long, value_name = "LIST", value_delimiter = ',')]
     languages: Vec<String>,
-    /// Only scenarios whose name contains this; may be given several times
+    /// Only scenarios whose name contains this; may be repeated
     #[arg(long, value_name = "TEXT")]
     scenario: Vec<String>,
-    /// List the scenarios and what each shows, and play none
+    /// List the scenarios and what each checks, without running them
     #[arg(long)]
     list: bool,
-    /// Play on after a failure
+    /// Continue after a failure
     #[arg(long)]
     keep_going: bool,
-    /// Scenarios played at a time
+    /// Number of scenarios to run concurrently
     #[arg(long, value_name = "N", default_value_t = 6, value_parser = clap::value_parser!(u32).range(1..=64))]
     jobs: u32,
-    /// Play each so many times, to find what fails now and then
+    /// Run each scenario N times, to find flaky ones
     #[arg(long, value_name = "N", default_value_t = 1)]
     times: u32,
-    /// Print what was said, also of what passed
+    /// Print the transcripts of passing scenarios too
     #[arg(long)]
     verbose: bool,
-    /// The repository
+    /// Root of the repository
     #[arg(long, value_name = "DIR", default_value = concat!(env!("CARGO_MANIFEST_DIR"), "/.."))]
     root: PathBuf,
     /// Python interpreter with the binding [default: .venv/bin/python of the repository]
@@ -87,7 +87,7 @@ async fn run(arguments: Arguments) -> Result<bool> {
     let wanted = &arguments.scenario;
     scenarios.retain(|one| wanted.is_empty() || wanted.iter().any(|w| one.name.contains(w)));
     if scenarios.is_empty() {
-        bail!("no scenario is named like {}", wanted.join(" or "));
+        bail!("no scenario name contains {}", wanted.join(" or "));
     }
     if arguments.list {
         for scenario in &scenarios {
@@ -144,7 +144,7 @@ async fn run(arguments: Arguments) -> Result<bool> {
         };
         let bad = matches!(verdict, Verdict::Failed(_));
         if bad {
-            println!("FAILED {} in {language}; more below", scenario.name);
+            println!("FAILED {} in {language}; details below", scenario.name);
         } else if arguments.verbose {
             println!("ok {} in {language}\n{said}", scenario.name);
         }
@@ -155,7 +155,7 @@ async fn run(arguments: Arguments) -> Result<bool> {
         }
     }
     println!("\n{}", report.text());
-    println!("the slowest:\n{}", report.slowest(5));
+    println!("slowest scenarios:\n{}", report.slowest(5));
     println!(
         "{} ok, {} failed, {} not applicable, in {:.0} s",
         report.count(|verdict| matches!(verdict, Verdict::Ok(_))),
@@ -181,7 +181,9 @@ fn places(arguments: &Arguments, root: &Path) -> Result<Places> {
 fn asked(all: &[Language], asked: &[String]) -> Result<Vec<Language>> {
     for name in asked {
         let known = all.iter().find(|language| language.name == *name);
-        let language = known.with_context(|| format!("no language {name:?} has a performer"))?;
+        let language = known.with_context(|| {
+            format!("no conformance driver for language {name:?} in tests/conformance/performers")
+        })?;
         if let Some((file, build)) = &language.not_built {
             bail!(
                 "{name} is not built, {} is missing: run `{build}`",
@@ -215,7 +217,7 @@ async fn greet(
         let status = performer.exit(Duration::from_secs(20)).await?;
         if !status.success() {
             bail!(
-                "{} ends with {status}: {}",
+                "the {} driver exited with {status}: {}",
                 language.name,
                 performer.stderr()
             );
@@ -244,7 +246,7 @@ fn why_not(
     let mut others = others.filter(|other| !all.contains_key(*other));
     others
         .next()
-        .map(|other| format!("it needs a program in {other}"))
+        .map(|other| format!("needs the {other} driver"))
 }
 
 type Game = (Arc<Scenario>, String, Verdict, String);
@@ -265,7 +267,9 @@ async fn game(run: Arc<Run>, scenario: Arc<Scenario>, language: String, round: u
     let mut logs = String::new();
     let played = async {
         let built = World::build(&scenario, &name, &run.languages, &language, &run.server);
-        let mut world = built.await.context("the world could not be built")?;
+        let mut world = built
+            .await
+            .context("cannot start the scenario's servers and drivers")?;
         let outcome = play(&scenario, &mut world, &mut transcript).await;
         if outcome.is_err() {
             logs = world.logs();
@@ -274,14 +278,14 @@ async fn game(run: Arc<Run>, scenario: Arc<Scenario>, language: String, round: u
     };
     let outcome = match tokio::time::timeout(SCENARIO, played).await {
         Ok(outcome) => outcome,
-        Err(_) => Err(anyhow::anyhow!("it takes more than {SCENARIO:?}")),
+        Err(_) => Err(anyhow::anyhow!("the scenario timed out after {SCENARIO:?}")),
     };
     let said = transcript.text();
     let verdict = match outcome {
         Ok(()) => Verdict::Ok(transcript.elapsed()),
         Err(error) => Verdict::Failed(format!(
-            "{}\n{said}\n{error:#}\n{logs}-- to play it again:\n\
-             cargo run -q -p quorate-tests --bin quorate-conformance -- --verbose --languages {language} --scenario {}",
+            "{}\n{said}\n{error:#}\n{logs}-- to run it again:\n\
+             target/debug/quorate-conformance --verbose --languages {language} --scenario {}",
             scenario.says, scenario.name
         )),
     };
