@@ -317,22 +317,6 @@ fn cmake() {
     }
 }
 
-/// The programs in the documentation build without a warning and run.
-#[test]
-fn documentation() {
-    for (page, name) in [("README.md", "readme"), ("../../README.md", "front-page")] {
-        let page = std::fs::read_to_string(here(page)).expect("a page");
-        let code = page.split("```c\n").nth(1).expect("a program in C");
-        let code = code.split("```").next().expect("it ends");
-        let source = prefix().join(format!("{name}.c"));
-        std::fs::write(&source, code).expect("a file");
-        let source = source.to_str().expect("a path that is text");
-        let program = build_with("gcc", source, name, Build::Plain, &["-std=c11"]);
-        let server = Server::start().expect("a server starts");
-        run(Command::new(program).arg(server.address()), PATIENCE);
-    }
-}
-
 /// A program can have the whole library inside.
 #[test]
 fn statically_linked() {

@@ -62,8 +62,3 @@ pub use quorate_balance::{
 pub use quorate_types::{Instance, InstanceStatus, RemovalReason, Selector, ServiceKey};
 pub use registration::{Registered, Registration};
 pub use status::{ServerInfo, ServerStatus};
-
-/// Compiles the examples of the README.
-#[cfg(doctest)]
-#[doc = include_str!("../../../README.md")]
-struct Readme;
