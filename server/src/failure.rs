@@ -66,7 +66,9 @@ impl fmt::Display for Failure {
 pub(crate) fn no_resources(error: std::io::Error) -> Failure {
     Failure::new(
         Exit::Failed,
-        format!("the system gives no more threads or file descriptors: {error}"),
+        format!(
+            "cannot allocate a thread or file descriptor: {error}; check ulimit -u and ulimit -n"
+        ),
     )
 }
 

@@ -1,25 +1,27 @@
-//! The quorate binary: configuration, listeners, front doors, command line.
+//! The `quorate` binary: the server and the command line.
 //!
-//! - `cli`: the command line, and how its mistakes are told;
-//! - `config`: what `quorate serve` runs with: flag over environment over file over default;
-//! - `data_dir`: the data directory's identity and its lock;
-//! - `bootstrap`: how a member comes to its cluster;
-//! - `peers`: the connections to the other members;
-//! - `voters`: what a number of voters risks;
-//! - `serve`: a server from start to drained: listeners, runtimes, background tasks;
-//! - `compaction_schedule`: when history is compacted by itself;
-//! - `documents`: what the registry keeps in the consistent plane;
-//! - `doors`: one module per front door, etcd's and our own;
-//! - `executor`: calls that come together are proposed and answered together;
-//! - `probe`: finding out whether a persistent instance is up;
-//! - `pulse`: noticing that this process stood still;
-//! - `logging`, `failure`: what a person or a program is told, and the exit code.
+//! A request passes four layers, and each depends only on those after it:
+//!
+//! ```text
+//! listener/  ->  api/  ->  service/  ->  member/
+//! sockets        decode,   checks and    Raft node, store,
+//!                encode    operations    leases, catalog
+//! ```
+//!
+//! Beside them:
+//! - `serve`: startup and shutdown; `tasks`: background loops; `monitoring`: metrics and health;
+//! - `peers`: member-to-member traffic; `dial`: outgoing connections; `probe`: health checks of persistent instances;
+//! - `cli`, `config`: the command line, and the server's settings (flag over environment over file over default);
+//! - `bootstrap`, `voters`: creating or joining a cluster; `data_dir`: the data directory's identity and lock;
+//! - `executor`: proposes requests that arrive together as one batch;
+//! - `status`, `failure`, `logging`: gRPC errors, exit codes and logs.
 
 mod api;
 mod bootstrap;
 mod cli;
 mod config;
 mod data_dir;
+mod dial;
 mod executor;
 mod failure;
 mod listener;
@@ -30,6 +32,7 @@ mod peers;
 mod probe;
 mod serve;
 mod service;
+mod status;
 mod tasks;
 mod voters;
 

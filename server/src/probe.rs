@@ -1,6 +1,7 @@
 //! Finding out whether a persistent instance is up: by TCP, HTTP, or gRPC's health protocol, with rise and fall as
 //! HAProxy has them.
 
+use std::convert::identity;
 use std::time::Duration;
 
 use anyhow::{Context, ensure};
@@ -11,10 +12,11 @@ use quorate_proto::v1::probe::Kind;
 use quorate_types::{Error, ErrorCode};
 use tokio::net::TcpStream;
 use tokio_util::task::AbortOnDropHandle;
-use tonic::transport::Endpoint;
 use tonic_health::pb::HealthCheckRequest;
 use tonic_health::pb::health_check_response::ServingStatus;
 use tonic_health::pb::health_client::HealthClient;
+
+use crate::dial::dial;
 
 /// # Errors
 /// `InvalidArgument` if it can't be carried out.
@@ -62,7 +64,7 @@ pub(crate) async fn run(probe: &Probe, address: &str) -> anyhow::Result<()> {
     let time = Duration::from_millis(probe.timeout_ms.into());
     tokio::time::timeout(time, probing)
         .await
-        .context("no answer in time")?
+        .context("the probe timed out")?
 }
 
 async fn get(address: &str, path: &str) -> anyhow::Result<()> {
@@ -79,15 +81,13 @@ async fn get(address: &str, path: &str) -> anyhow::Result<()> {
         .status();
     ensure!(
         status.is_success() || status.is_redirection(),
-        "it answers {status}"
+        "the response status is {status}"
     );
     Ok(())
 }
 
 async fn ask_health(address: &str, service: &str) -> anyhow::Result<()> {
-    let channel = Endpoint::from_shared(format!("http://{address}"))?
-        .connect()
-        .await?;
+    let channel = dial(address, identity).await.map_err(anyhow::Error::msg)?;
     let answer = HealthClient::new(channel)
         .check(HealthCheckRequest {
             service: service.to_owned(),
@@ -96,7 +96,7 @@ async fn ask_health(address: &str, service: &str) -> anyhow::Result<()> {
     let status = answer.get_ref().status();
     ensure!(
         status == ServingStatus::Serving,
-        "it answers {}",
+        "the health status is {}",
         status.as_str_name()
     );
     Ok(())

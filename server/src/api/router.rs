@@ -1,4 +1,4 @@
-//! Finds a request's door.
+//! Routes a request to its gRPC service, or to the HTTP routes.
 
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -13,12 +13,12 @@ use tonic::service::Routes;
 use tower::Service;
 
 type Answer = BoxFuture<'static, Result<Response<Body>, Infallible>>;
-type Door = Arc<dyn Fn(Request<Incoming>) -> Answer + Send + Sync>;
+type Handler = Arc<dyn Fn(Request<Incoming>) -> Answer + Send + Sync>;
 
 /// Services of gRPC by name, in front of axum's routes: those allocate for each call.
 #[derive(Clone)]
 pub(crate) struct Router {
-    services: Vec<(&'static str, Door)>,
+    services: Vec<(&'static str, Handler)>,
     others: Routes,
 }
 
@@ -60,7 +60,7 @@ impl Service<Request<Incoming>> for &Router {
     fn call(&mut self, request: Request<Incoming>) -> Answer {
         let wanted = request.uri().path().split('/').nth(1);
         match self.services.iter().find(|(name, _)| Some(*name) == wanted) {
-            Some((_, door)) => door(request),
+            Some((_, handler)) => handler(request),
             None => self.others.clone().call(request).boxed(),
         }
     }

@@ -75,7 +75,7 @@ impl ClientThreads {
             dealer: Dealer::new(
                 ways,
                 limits.connections,
-                "too many client connections, closed one (--max-connections)",
+                "too many client connections (--max-connections); closed the newest",
             ),
         })
     }
@@ -119,7 +119,7 @@ async fn serve(
     tokio::select! {
         () = serving => {}
         () = too_long => {
-            tracing::warn!("calls still run after {:?}, cutting them", limits.drain_timeout);
+            tracing::warn!("requests still in flight after {:?} (--drain-timeout); closing their connections", limits.drain_timeout);
         }
     }
 }
@@ -178,7 +178,7 @@ impl Dealer {
             return;
         };
         if let Err(error) = socket.set_nodelay(true) {
-            return tracing::debug!(%from, %error, "a connection broke at once");
+            return tracing::debug!(%from, %error, "cannot set up a new connection");
         }
         if let Some(way) = turn.and_then(|turn| self.ways.get(turn)) {
             // Refused only when that thread is gone, and then all is ending.
@@ -195,7 +195,7 @@ async fn pause_after(error: &io::Error) {
         io::ErrorKind::Interrupted,
     ];
     if !broken.contains(&error.kind()) {
-        tracing::warn!(%error, "cannot accept connections, trying again");
+        tracing::warn!(%error, "cannot accept connections; retrying");
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
 }

@@ -26,7 +26,8 @@ pub(crate) struct Accepted {
 }
 
 impl Accepted {
-    /// Enters the runtime this is called on.
+    /// Turns the socket into a connection on the current runtime. Every connection that the server accepts, from
+    /// a client or a peer, starts here.
     pub(crate) fn enter(self) -> io::Result<ClientConnection> {
         Ok(ClientConnection {
             socket: TcpStream::from_std(self.socket)?,

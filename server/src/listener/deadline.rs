@@ -14,7 +14,7 @@ use tokio::time::error::Elapsed;
 use tonic::body::Body;
 use tower::Service;
 
-use crate::member::error::too_late;
+use crate::status::too_late;
 
 /// A service within its callers' deadlines. They end with the answer's headers: a stream that has
 /// begun is the client's to end.

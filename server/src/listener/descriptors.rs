@@ -17,15 +17,15 @@ pub(crate) fn connections(wanted: usize, threads: usize) -> usize {
         maximum,
     };
     if let Err(error) = setrlimit(Resource::Nofile, raised) {
-        tracing::debug!(%error, "the limit of open files stays as it is");
+        tracing::debug!(%error, "cannot raise the open file limit");
     }
     let limit = getrlimit(Resource::Nofile).current;
     let allowed = allowed(limit, wanted, threads);
     if allowed < wanted {
         tracing::warn!(
             open_files = limit,
-            "at most {allowed} client connections instead of {wanted}: the system allows no more \
-             open files (ulimit -n)"
+            "the open file limit allows only {allowed} client connections instead of {wanted}; \
+             raise it with ulimit -n"
         );
     }
     allowed

@@ -55,7 +55,7 @@ impl HttpServer {
     pub(super) fn serve(&self, accepted: Accepted) {
         let socket = match accepted.enter() {
             Ok(socket) => TokioIo::new(socket.tracked_by(&self.sockets)),
-            Err(error) => return tracing::debug!(%error, "a connection broke at once"),
+            Err(error) => return tracing::debug!(%error, "cannot set up a new connection"),
         };
         let routes = Arc::clone(&self.routes);
         let service = service_fn(move |request| Deadline(&*routes).call(request));
@@ -75,7 +75,7 @@ impl HttpServer {
                 }
             };
             if let Err(error) = ended {
-                tracing::debug!(%error, "a connection broke");
+                tracing::debug!(%error, "connection failed");
             }
         });
     }

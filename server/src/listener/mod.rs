@@ -11,6 +11,7 @@ use std::io;
 use std::net::{SocketAddr, TcpListener};
 use std::time::Duration;
 
+use futures::FutureExt as _;
 use tokio::runtime::Handle;
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
@@ -24,9 +25,7 @@ use self::client_threads::Dealer;
 use self::connection::Accepted;
 use crate::config::{Config, ListenAddress};
 use crate::failure::{Exit, Failure, no_resources};
-use crate::member::Member;
 use crate::peers::{CONNECTION_WINDOW, STREAM_WINDOW};
-use crate::tasks::corruption_check::until_trusted;
 
 /// Connections of other members at a time: one each would do.
 const PEER_CONNECTIONS: usize = 32;
@@ -74,26 +73,28 @@ impl Listeners {
         })
     }
 
-    /// Starts accepting: clients on the runtime this is called on, members on theirs.
+    /// Starts accepting: clients on the runtime this is called on, once `may_serve` resolves; members on theirs.
     ///
     /// # Errors
     /// When a runtime cannot take a socket.
     pub(crate) fn accept(
         self,
-        member: &Member,
+        may_serve: impl Future<Output = ()> + Send + 'static,
         dealer: &Dealer,
         peer_routes: Routes,
         peers_runtime: &Handle,
     ) -> Result<Accepting, Failure> {
         let enter = |listener| tokio::net::TcpListener::from_std(listener).map_err(no_resources);
         let stopping = CancellationToken::new();
+        let may_serve = may_serve.shared();
         let mut tasks = Vec::new();
         for listener in self.clients {
-            let (member, dealer, listener) = (member.clone(), dealer.clone(), enter(listener)?);
+            let (may_serve, dealer, listener) =
+                (may_serve.clone(), dealer.clone(), enter(listener)?);
             let stopping = stopping.clone();
             tasks.push(tokio::spawn(async move {
                 tokio::select! {
-                    () = until_trusted(&member) => {}
+                    () = may_serve => {}
                     () = stopping.cancelled() => return,
                 }
                 dealer.accept_from(listener, stopping).await;
@@ -101,7 +102,7 @@ impl Listeners {
         }
         let _on_peers_runtime = peers_runtime.enter();
         let (way, accepted) = mpsc::channel(PEER_CONNECTIONS);
-        let full = "too many peer connections, closed one";
+        let full = "too many peer connections; closed the newest";
         let peers = Dealer::new(vec![way], PEER_CONNECTIONS, full);
         for listener in self.peers {
             let accepting = peers
@@ -162,7 +163,7 @@ fn bind(address: &ListenAddress, purpose: &str, flag: &str) -> Result<TcpListene
                 format!("stop the other process, or choose another address with {flag}")
             }
             io::ErrorKind::PermissionDenied => {
-                format!("choose a port above 1023 with {flag}, or allow this one")
+                format!("choose a port above 1023 with {flag}, or grant CAP_NET_BIND_SERVICE")
             }
             _ => format!("choose an address of this machine with {flag}"),
         };
@@ -175,9 +176,12 @@ fn bind(address: &ListenAddress, purpose: &str, flag: &str) -> Result<TcpListene
 }
 
 fn actual(listener: &TcpListener) -> Result<SocketAddr, Failure> {
-    listener
-        .local_addr()
-        .map_err(|error| Failure::new(Exit::Listen, format!("a bound socket is gone: {error}")))
+    listener.local_addr().map_err(|error| {
+        Failure::new(
+            Exit::Listen,
+            format!("cannot read the address of a listening socket: {error}"),
+        )
+    })
 }
 
 #[cfg(test)]

@@ -9,5 +9,5 @@ pub(crate) async fn away<T: Send + 'static>(
 ) -> Result<T, Status> {
     AbortOnDropHandle::new(tokio::task::spawn_blocking(work))
         .await
-        .map_err(|error| Status::internal(format!("a call panicked: {error}")))?
+        .map_err(|error| Status::internal(format!("a request handler panicked: {error}")))?
 }

@@ -75,7 +75,13 @@ pub(crate) fn decide(
             let kind = |one: &v1::Override| one.effect.as_ref().map(std::mem::discriminant);
             delete = named(&|old| old.target == new.target && kind(&old) == kind(&new));
             if delete.is_empty() {
-                check_room(catalog, OVERRIDES, MOST_OVERRIDES)?;
+                check_room(
+                    catalog,
+                    OVERRIDES,
+                    MOST_OVERRIDES,
+                    "override",
+                    "override clear",
+                )?;
             }
             new.signature = Some(signature.clone());
             put.push(document(next_name(catalog, OVERRIDES), &new));
@@ -87,7 +93,9 @@ pub(crate) fn decide(
             if delete.is_empty() {
                 return Err(Error::new(
                     ErrorCode::NotFound,
-                    format!("no override is for exactly {target}"),
+                    format!(
+                        "no override has exactly the target {target}; 'quorate override' lists them"
+                    ),
                 ));
             }
             format!("clear overrides: {target}")
@@ -102,7 +110,13 @@ pub(crate) fn decide(
                 .get(&name)
                 .is_none_or(|old| old.len() < new.encoded_len())
             {
-                check_room(catalog, INSTANCES, MOST_INSTANCES)?;
+                check_room(
+                    catalog,
+                    INSTANCES,
+                    MOST_INSTANCES,
+                    "persistent instance",
+                    "persistent remove",
+                )?;
             }
             put.push(document(name, &new));
             format!("add persistent instance {} to {service}", instance.id)
@@ -205,14 +219,16 @@ fn check_override(target: &v1::OverrideTarget, effect: Option<Effect>) -> Result
         .any(|text| !text.is_empty());
     let why = match effect {
         None | Some(Effect::OutOfService(false)) => "the override has no effect",
-        Some(Effect::Weight(65_536..)) => "a weight is at most 65535",
-        Some(Effect::EvictionPercent(101..)) => "a budget is at most 100%",
-        Some(Effect::EvictionPercent(_)) if names_instances => "a budget is for whole services",
+        Some(Effect::Weight(65_536..)) => "the weight must be at most 65535",
+        Some(Effect::EvictionPercent(101..)) => "the eviction budget must be at most 100%",
+        Some(Effect::EvictionPercent(_)) if names_instances => {
+            "an eviction budget applies to whole services, not to an instance, host or zone"
+        }
         Some(Effect::EvictionPercent(_)) => return Ok(()),
         _ if target.host.contains(':') && !target.host.ends_with(']') => {
-            "a host has no port, and is in brackets if it is IPv6"
+            "give the host without a port, and an IPv6 address in brackets"
         }
-        _ if !names_instances => "name an instance, a host or a zone",
+        _ if !names_instances => "the override needs an instance, a host or a zone",
         _ => return Ok(()),
     };
     Err(Error::new(ErrorCode::InvalidArgument, why))
@@ -224,18 +240,24 @@ fn check_texts<const N: usize>(texts: [&String; N]) -> Result<(), Error> {
         .any(|text| text.len() > LONGEST_TEXT || text.contains(char::is_control))
     {
         let why = format!(
-            "names and reasons have at most {LONGEST_TEXT} bytes, and no control characters"
+            "names and reasons must be at most {LONGEST_TEXT} bytes long, without control characters"
         );
         return Err(Error::new(ErrorCode::InvalidArgument, why));
     }
     Ok(())
 }
 
-fn check_room(catalog: &Catalog, prefix: &str, most: usize) -> Result<(), Error> {
+fn check_room(
+    catalog: &Catalog,
+    prefix: &str,
+    most: usize,
+    kind: &str,
+    command: &str,
+) -> Result<(), Error> {
     let sizes = || catalog.under(prefix).map(|(_, content)| content.len());
     if sizes().count() >= most || sizes().sum::<usize>() >= MOST_BYTES {
         let why = format!(
-            "there are {most} of these, or {} MiB, the limit",
+            "{kind} limit reached ({most} {kind}s or {} MiB); remove some with 'quorate {command}'",
             MOST_BYTES >> 20
         );
         return Err(Error::new(ErrorCode::ResourceExhausted, why));
@@ -266,7 +288,7 @@ fn document(name: String, content: &impl Message) -> Document {
 fn all<T: Message + Default>(catalog: &Catalog, prefix: &str) -> Vec<T> {
     let read = |(name, content)| {
         T::decode(content)
-            .inspect_err(|error| tracing::error!(name, %error, "a document does not read"))
+            .inspect_err(|error| tracing::error!(name, %error, "cannot decode a catalog entry"))
             .ok()
     };
     catalog.under(prefix).filter_map(read).collect()

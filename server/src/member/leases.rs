@@ -16,7 +16,7 @@ use tokio::time::Instant;
 use tonic::Status;
 
 use crate::member::Member;
-use crate::member::error as status;
+use crate::status;
 
 /// Pause before the leader is looked for again, if nothing is heard of one before.
 const TRY_AGAIN: Duration = Duration::from_millis(20);

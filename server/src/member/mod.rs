@@ -2,7 +2,6 @@
 
 pub(crate) mod blocking;
 pub(crate) mod catalog;
-pub(crate) mod error;
 pub(crate) mod hash_check;
 mod leases;
 pub(crate) mod quota;
@@ -32,9 +31,9 @@ use tonic::Status;
 
 use crate::executor;
 use crate::member::blocking::away;
-use crate::member::error as status;
 use crate::member::hash_check::Hashed;
 use crate::member::stall::Pulse;
+use crate::status;
 
 /// The version of etcd whose protocol is spoken; clients decide by it what they dare use.
 pub(crate) const ETCD_VERSION: &str = "3.6.0";
@@ -153,7 +152,7 @@ impl Member {
         self.0.pulse.feel(|missed| {
             tracing::warn!(
                 ?missed,
-                "this process stood still; leases get the time back"
+                "process stall detected; extending all leases by its duration"
             );
             self.0.store.leases().credit(missed);
         });
@@ -224,7 +223,7 @@ impl Member {
                 alarm: known.alarm,
             };
             if let Err(status) = self.alarm(request).await {
-                tracing::warn!(%status, "an alarm of a removed member is still on; 'etcdctl alarm disarm' ends it");
+                tracing::warn!(%status, "cannot clear an alarm of a removed member; run 'etcdctl alarm disarm'");
             }
         }
     }
@@ -388,7 +387,9 @@ impl Member {
             .await
             .is_err()
         {
-            tracing::warn!("some abandoned lock and election tickets are left to their leases");
+            tracing::warn!(
+                "stopping before the keys of some cancelled lock and campaign requests are deleted; they stay until their leases expire"
+            );
         }
     }
 }
@@ -411,6 +412,11 @@ impl<T> Drop for Begun<'_, T> {
 fn mismatch(reply: &Reply) -> Status {
     // Which variant, and not what it holds: values are not for logs.
     let got = std::mem::discriminant(reply);
-    tracing::error!(?got, "a command got another command's reply");
-    Status::internal("a command got another command's reply; report it")
+    tracing::error!(
+        ?got,
+        "the state machine returned a response of the wrong type"
+    );
+    Status::internal(
+        "the state machine returned a response of the wrong type; report this as a bug",
+    )
 }

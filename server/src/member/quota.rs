@@ -64,11 +64,11 @@ impl fmt::Display for Shortage {
             Self::Quota { stored, quota } => write!(
                 f,
                 "{stored} bytes are stored, and --quota allows {quota}; delete keys and compact the history, or \
-                 raise it"
+                 raise --quota"
             ),
             Self::Disk { free } => write!(
                 f,
-                "the disk of the data directory has {free} bytes left, and {DISK_RESERVE} are needed; make room there"
+                "the disk of the data directory has {free} bytes free, and {DISK_RESERVE} are needed; free some space"
             ),
         }
     }

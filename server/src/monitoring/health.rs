@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 use tonic::Status;
 
 use super::Watched;
-use crate::member::error as status;
+use crate::status;
 
 /// How long a majority may take to answer. Who asks has rarely more patience.
 const PATIENCE: Duration = Duration::from_secs(3);
@@ -82,7 +82,11 @@ async fn majority(watched: &Watched) -> Result<(), Status> {
         return Err(status::no_leader());
     }
     let answered = tokio::time::timeout(PATIENCE, watched.member.read_barrier());
-    let too_late = |_| Err(Status::unavailable("no majority answers"));
+    let too_late = |_| {
+        Err(Status::unavailable(
+            "no response from a majority of members",
+        ))
+    };
     answered.await.unwrap_or_else(too_late)
 }
 

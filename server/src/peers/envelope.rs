@@ -20,7 +20,9 @@ pub(crate) enum Refused {
     Cluster,
     #[error("the message is for another member")]
     Member,
-    #[error("the members speak different protocols; bring them to the same version")]
+    #[error(
+        "the members use different peer protocol versions; run the same release on all of them"
+    )]
     Protocol,
 }
 

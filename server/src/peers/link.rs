@@ -16,11 +16,12 @@ use tokio::runtime::Handle;
 use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
-use tonic::transport::{Channel, Endpoint};
+use tonic::transport::Channel;
 use tonic::{Code, Status};
 
 use super::parts::Parts;
 use super::{CONNECTION_WINDOW, Outbox, Party, STREAM_WINDOW, client};
+use crate::dial::dial;
 
 /// How long connecting may take, and the first sign of life after it.
 const CONNECT_WITHIN: Duration = Duration::from_secs(2);
@@ -97,7 +98,7 @@ impl Link {
                     let pushed = self.shared.outbox.push(bytes, (request, replier));
                     pushed
                         .is_err()
-                        .then(|| "too many requests wait for it".to_owned())
+                        .then(|| "too many requests are queued for the peer".to_owned())
                 }
             }
         };
@@ -106,7 +107,7 @@ impl Link {
                 Some(why) => Err(PeerError::not_sent(why)),
                 None => answered
                     .await
-                    .unwrap_or_else(|_| Err(PeerError::unanswered("the connection was given up"))),
+                    .unwrap_or_else(|_| Err(PeerError::unanswered("the connection was closed"))),
             }
         }
     }
@@ -135,9 +136,9 @@ async fn run(shared: Arc<Shared>) {
         // A member that is away is away for long: once is enough.
         if was_up || last_told.as_ref() != Some(&why) {
             if refused {
-                tracing::error!(to = format_args!("{:x}", shared.to), name = shared.name(), %why, "refused by a member");
+                tracing::error!(to = format_args!("{:x}", shared.to), name = shared.name(), %why, "rejected by a peer");
             } else {
-                tracing::info!(to = format_args!("{:x}", shared.to), name = shared.name(), %why, "a member is out of reach");
+                tracing::info!(to = format_args!("{:x}", shared.to), name = shared.name(), %why, "peer is unreachable");
             }
             last_told = Some(why.clone());
         }
@@ -185,7 +186,7 @@ impl Shared {
                 (ended, true)
             }
             Ok(Err(status)) => (status, false),
-            Err(_) => (Status::unavailable("it does not answer"), false),
+            Err(_) => (Status::unavailable("the peer does not respond"), false),
         };
         drop(ends);
         under_way.end(status.message());
@@ -200,7 +201,7 @@ impl Shared {
         };
         match url {
             Some(url) => connect(&url).await,
-            None => Err(Status::unavailable("its address is not known")),
+            None => Err(Status::unavailable("the peer's address is unknown")),
         }
     }
 
@@ -213,12 +214,16 @@ impl Shared {
         loop {
             let message = match answers.message().await {
                 Ok(Some(message)) => message,
-                Ok(None) => return Status::unavailable("it closed the connection"),
+                Ok(None) => return Status::unavailable("the peer closed the connection"),
                 Err(status) => return status,
             };
             match self.party.sender(message.envelope.as_ref()) {
                 Ok(from) if from == self.to => {}
-                Ok(_) => return Status::failed_precondition("another member answers there"),
+                Ok(_) => {
+                    return Status::failed_precondition(
+                        "a different member responds at this address",
+                    );
+                }
                 Err(refused) => return Status::failed_precondition(refused.to_string()),
             }
             answering::together(|| {
@@ -305,7 +310,7 @@ impl UnderWay {
         let whole = match answer.body {
             Some(PeerAnswer::Part(part)) => waiting.parts.add(&part),
             Some(body) => Ok(Some(body)),
-            None => Err("an empty answer"),
+            None => Err("the peer sent an empty response"),
         };
         let Some(answered) = whole.transpose() else {
             let mut state = self.state.lock();
@@ -332,25 +337,16 @@ impl UnderWay {
 
 /// Connects to a member.
 pub(super) async fn connect(url: &str) -> Result<Channel, Status> {
-    let endpoint = Endpoint::from_shared(url.to_owned())
-        .map_err(|error| Status::unavailable(format!("{url}: {error}")))?;
-    let connected = endpoint
-        .connect_timeout(CONNECT_WITHIN)
-        .initial_stream_window_size(STREAM_WINDOW)
-        .initial_connection_window_size(CONNECTION_WINDOW)
-        .http2_keep_alive_interval(KEEPALIVE_INTERVAL)
-        .keep_alive_timeout(KEEPALIVE_TIMEOUT)
-        .keep_alive_while_idle(true)
-        .connect()
-        .await;
-    connected.map_err(|error| Status::unavailable(format!("{url}: {}", root_cause(&error))))
-}
-
-/// What the system said, below what the libraries wrap around it.
-fn root_cause(error: &dyn std::error::Error) -> String {
-    let mut cause = error;
-    while let Some(source) = cause.source() {
-        cause = source;
-    }
-    cause.to_string()
+    let connected = dial(url, |endpoint| {
+        endpoint
+            .connect_timeout(CONNECT_WITHIN)
+            .initial_stream_window_size(STREAM_WINDOW)
+            .initial_connection_window_size(CONNECTION_WINDOW)
+            .http2_keep_alive_interval(KEEPALIVE_INTERVAL)
+            .keep_alive_timeout(KEEPALIVE_TIMEOUT)
+            .keep_alive_while_idle(true)
+    });
+    connected
+        .await
+        .map_err(|cause| Status::unavailable(format!("{url}: {cause}")))
 }

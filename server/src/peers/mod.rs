@@ -113,7 +113,7 @@ pub(crate) async fn identify(
 }
 
 fn stranger(id: u64) -> PeerError {
-    PeerError::not_sent(format!("{id:x} is no member of this cluster"))
+    PeerError::not_sent(format!("{id:x} is not a member of this cluster"))
 }
 
 /// A client of what another member serves.

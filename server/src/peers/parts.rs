@@ -41,7 +41,7 @@ impl Parts {
     /// Takes a part; gives the answer with the last. An error is a clause for people.
     pub(super) fn add(&mut self, part: &AnswerPart) -> Result<Option<Body>, &'static str> {
         if self.0.len() + part.bytes.len() > LARGEST_ANSWER {
-            return Err("its answer is too large");
+            return Err("the peer's response is too large");
         }
         self.0.extend_from_slice(&part.bytes);
         if !part.is_last {
@@ -49,7 +49,7 @@ impl Parts {
         }
         let whole = PeerAnswer::decode(Bytes::from(std::mem::take(&mut self.0)));
         let body = whole.ok().and_then(|whole| whole.body);
-        body.map(Some).ok_or("its answer does not read")
+        body.map(Some).ok_or("cannot decode the peer's response")
     }
 }
 

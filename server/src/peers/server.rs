@@ -116,9 +116,9 @@ impl Peer for PeerDoor {
         request: Request<Streaming<SnapshotMessage>>,
     ) -> Result<Response<SnapshotAnswer>, Status> {
         let received = self.receive(request.into_inner()).await;
-        received
-            .map(Response::new)
-            .inspect_err(|status| tracing::warn!(%status, "a snapshot was not taken over"))
+        received.map(Response::new).inspect_err(
+            |status| tracing::warn!(%status, "cannot install a snapshot from the leader"),
+        )
     }
 }
 
@@ -136,13 +136,13 @@ impl PeerDoor {
         loop {
             let message = tokio::time::timeout(PIECE_WITHIN, messages.message()).await;
             let message = message.map_err(|_| {
-                Status::deadline_exceeded("the next piece of a snapshot is missing")
+                Status::deadline_exceeded("timed out waiting for the next snapshot chunk")
             })??;
             let Some(message) = message else { break };
             self.sender(message.envelope.as_ref())?;
             begun = match (message.body, begun) {
                 (Some(snapshot_message::Body::Begin(begin)), None) => {
-                    tracing::info!("receives a snapshot");
+                    tracing::info!("receiving a snapshot from the leader");
                     let node = self.member.node().clone();
                     let incoming = blocking(move || node.receive_snapshot()).await?;
                     Some((begin.vote.unwrap_or_default(), incoming))
@@ -151,11 +151,15 @@ impl PeerDoor {
                     let incoming = blocking(move || incoming.write(&piece).map(|()| incoming));
                     Some((vote, incoming.await?))
                 }
-                _ => return Err(Status::invalid_argument("a snapshot out of order")),
+                _ => {
+                    return Err(Status::invalid_argument(
+                        "snapshot chunks arrived out of order",
+                    ));
+                }
             };
         }
         let (vote, incoming) =
-            begun.ok_or_else(|| Status::invalid_argument("an empty snapshot"))?;
+            begun.ok_or_else(|| Status::invalid_argument("the snapshot is empty"))?;
         let state = blocking(move || incoming.finish()).await?;
         let installed = self.member.node().install_snapshot(&vote, state).await;
         let vote = installed.map_err(|refused| Status::failed_precondition(refused.message))?;
@@ -276,7 +280,7 @@ impl PeerDoor {
             Some(body) => node.answer(from, body).await,
             None => peer_answer::Body::Refused(Refusal {
                 reason: RefusalReason::Invalid.into(),
-                message: "this version does not know the request".to_owned(),
+                message: "this version does not support the request".to_owned(),
             }),
         };
         PeerAnswer {
@@ -301,7 +305,7 @@ impl PeerDoor {
             Ok(Ok(answer @ peer_answer::Body::Registry(_))) => answer,
             _ => peer_answer::Body::Refused(Refusal {
                 reason: RefusalReason::Timeout.into(),
-                message: "it does not answer this member either".to_owned(),
+                message: "the target does not respond to the relaying member either".to_owned(),
             }),
         }
     }
@@ -327,7 +331,7 @@ impl PeerDoor {
             tracing::warn!(
                 cluster = format_args!("{cluster_id:016x}"),
                 member = format_args!("{member_id:016x}"),
-                "refused a member: {why}"
+                "rejected a peer: {why}"
             );
         }
     }

@@ -13,7 +13,7 @@ use super::{Party, client};
 
 /// Connects to the first address that answers.
 async fn reach(urls: &[String]) -> Result<Channel, PeerError> {
-    let mut why = "its address is not known".to_owned();
+    let mut why = "the peer's address is unknown".to_owned();
     for url in urls {
         match connect(url).await {
             Ok(channel) => return Ok(channel),
@@ -56,11 +56,13 @@ pub(super) async fn send(
     let installing = client.install_snapshot(ReceiverStream::new(sent));
     let (error, answer) = tokio::join!(reading, installing);
     if let Some(error) = error {
-        return Err(PeerError::unanswered(format!("reading it: {error}")));
+        return Err(PeerError::unanswered(format!(
+            "cannot read the snapshot: {error}"
+        )));
     }
     let answer = answer.map_err(|status| PeerError::unanswered(status.message()))?;
     let vote = answer.into_inner().vote;
-    vote.ok_or_else(|| PeerError::unanswered("an empty answer"))
+    vote.ok_or_else(|| PeerError::unanswered("the peer sent an empty response"))
 }
 
 #[cfg(test)]

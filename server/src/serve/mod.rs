@@ -33,7 +33,9 @@ use crate::failure::{Exit, Failure, no_resources};
 use crate::listener::client_threads::{ClientLimits, ClientThreads};
 use crate::listener::{self, Addresses, Listeners, descriptors};
 use crate::member::{Member, MemberOptions};
-use crate::peers::{Party, PeerLinks};
+use crate::monitoring;
+use crate::peers::{self, Party, PeerLinks};
+use crate::service::Service;
 use crate::tasks::{
     compaction, corruption_check, lease_expiry, persistent_instances, quota_alarm, registry_expiry,
     registry_replication, slot_placement, voter_warning,
@@ -161,19 +163,19 @@ impl Server {
         }
 
         let health = HealthReporter::new();
-        let base = Routes::new(crate::monitoring::grpc_health::service(&health, &stopping));
+        let base = Routes::new(monitoring::grpc_health::service(&health, &stopping));
         let origins = Origins::new(config.cors.iter().map(config::Origin::header));
-        let client_routes = api::registry(&registry, &origins, base.clone());
-        let client_routes = api::operations(&member, &registry, client_routes);
-        let client_routes = api::etcd(&member, client_routes);
+        let monitoring = monitoring::router(&member, &registry);
+        let monitored = base.clone().into_axum_router().merge(monitoring).into();
+        let service = Service::new(member.clone(), registry.clone());
+        let client_routes = api::router(&service, &origins, monitored);
         let threads = ClientThreads::start(client_limits(config), &client_routes, &stopping)
             .map_err(no_resources)?;
-        let peer_routes = base.add_service(crate::peers::server::service(
-            member.clone(),
-            registry.clone(),
-        ));
+        let peer_routes =
+            base.add_service(peers::server::service(member.clone(), registry.clone()));
+        let trusted = corruption_check::until_trusted(member.clone());
         let accepting =
-            listeners.accept(&member, &threads.dealer(), peer_routes, &peers_runtime)?;
+            listeners.accept(trusted, &threads.dealer(), peer_routes, &peers_runtime)?;
         Ok(Self {
             member,
             registry,
@@ -229,9 +231,9 @@ impl Server {
             }
             () = self.member.node().removed() => {
                 let id = data_dir.identity().member_id;
-                tracing::warn!(member = %id, "this member was removed from the cluster: it stops, for good");
+                tracing::warn!(member = %id, "this member was removed from the cluster and stops permanently");
                 if let Err(error) = data_dir.mark_removed() {
-                    tracing::warn!(%error, "cannot note the removal; the next start learns it from the others");
+                    tracing::warn!(%error, "cannot record the removal in the data directory; the next start will learn it from the other members");
                 }
                 Ok(())
             }
@@ -251,7 +253,9 @@ impl Server {
             .await
             .is_err()
         {
-            tracing::warn!("nobody took the leadership over in time; the others elect somebody");
+            tracing::warn!(
+                "leadership transfer timed out; the other members will hold an election"
+            );
         }
         self.accepting.stop().await;
         self.registry
@@ -289,9 +293,9 @@ fn check_identity(
     Err(Failure::new(
         Exit::DataDirectory,
         format!(
-            "data directory {}: it belongs to member {} of cluster {}, and --initial-cluster founds member \
-             {:016x} of cluster {:016x}; choose another with --data-dir, or leave --initial-cluster out: the \
-             directory remembers its own",
+            "data directory {}: it belongs to member {} of cluster {}, and --initial-cluster describes member \
+             {:016x} of cluster {:016x}; choose another directory with --data-dir, or omit \
+             --initial-cluster: the directory records its cluster",
             config.data_dir.display(),
             identity.member_id,
             identity.cluster_id,
@@ -392,7 +396,7 @@ fn client_limits(config: &Config) -> ClientLimits {
 /// Tells the service manager, such as systemd, if one wants to know.
 fn tell_manager(state: NotifyState<'_>) {
     if let Err(error) = sd_notify::notify(&[state]) {
-        tracing::warn!(%error, "the service manager cannot be told");
+        tracing::warn!(%error, "cannot notify the service manager");
     }
 }
 

@@ -11,10 +11,10 @@ use tokio_util::sync::CancellationToken;
 use tonic::Status;
 
 use crate::member::Member;
-use crate::member::error::server_stopped;
+use crate::status::server_stopped;
 
 /// A single watch, its events flattened.
-pub(crate) struct KeyEvents {
+pub(super) struct KeyEvents {
     stopping: CancellationToken,
     watches: WatchStream,
     waiting: VecDeque<Event>,
@@ -22,7 +22,7 @@ pub(crate) struct KeyEvents {
 
 impl KeyEvents {
     /// Watches a key, or a range if `range_end` is not empty, from a revision on.
-    pub(crate) fn of(
+    pub(super) fn of(
         member: &Member,
         key: Vec<u8>,
         range_end: Vec<u8>,
@@ -48,7 +48,7 @@ impl KeyEvents {
     /// The next event; `None` if what is next is compacted, so that one has to look again.
     ///
     /// Fails when this member stops.
-    pub(crate) async fn next(&mut self) -> Result<Option<Event>, Status> {
+    pub(super) async fn next(&mut self) -> Result<Option<Event>, Status> {
         loop {
             if let Some(event) = self.waiting.pop_front() {
                 return Ok(Some(event));

@@ -1,5 +1,42 @@
-//! Operations that the APIs share.
+//! Every operation that a client can request, written once for all APIs.
+//!
+//! An operation is a method of [`Service`] or [`RegistryService`] that takes a [`Caller`]. It gets the member or the
+//! registry from `admission`, the one place where requests are checked.
+//!
+//! - `kv`, `watch`, `lease`, `lock`, `election`, `cluster`, `maintenance`: etcd's operations;
+//! - `registry`, `session`: registration and discovery; `admin`: operators' changes to the registry;
+//! - `wait_queue`, `key_events`: the queue behind locks and elections.
 
-pub(crate) mod key_events;
-pub(crate) mod maintenance;
-pub(crate) mod wait_queue;
+mod admin;
+mod admission;
+mod caller;
+mod cluster;
+mod election;
+mod key_events;
+mod kv;
+mod lease;
+mod lock;
+mod maintenance;
+mod registry;
+mod session;
+mod wait_queue;
+mod watch;
+
+use futures::Stream;
+use futures::stream::BoxStream;
+pub(crate) use quorate_registry::ServiceWatch;
+use tonic::Status;
+
+pub(crate) use self::admission::{RegistryService, Service};
+pub(crate) use self::caller::Caller;
+
+/// The decoded requests of a stream, from any protocol.
+pub(crate) trait Requests<T>:
+    Stream<Item = Result<T, Status>> + Unpin + Send + 'static
+{
+}
+
+impl<T, S: Stream<Item = Result<T, Status>> + Unpin + Send + 'static> Requests<T> for S {}
+
+/// The responses of a stream. An error ends it: an API must not poll further.
+pub(crate) type Responses<T> = BoxStream<'static, Result<T, Status>>;

@@ -18,14 +18,14 @@ use quorate_proto::mvccpb::{Event, KeyValue};
 use tonic::Status;
 
 use super::key_events::KeyEvents;
-use crate::api::etcd::lease as etcd_lease;
+use super::lease::grant;
 use crate::member::Member;
 
 /// What etcd grants who brings no lease of his own.
 const DEFAULT_TTL_SECONDS: i64 = 60;
 
 /// A place in a queue. Dropped, it is given up; [`Ticket::keep`] keeps it.
-pub(crate) struct Ticket {
+pub(super) struct Ticket {
     member: Member,
     prefix: Vec<u8>,
     place: Place,
@@ -37,10 +37,10 @@ pub(crate) struct Ticket {
 
 /// Where a ticket stands.
 #[derive(Clone, Debug)]
-pub(crate) struct Place {
-    pub(crate) key: Vec<u8>,
+pub(super) struct Place {
+    pub(super) key: Vec<u8>,
     /// Its create revision: the order, and the fencing token.
-    pub(crate) revision: i64,
+    pub(super) revision: i64,
     /// Which of several calls with the same lease spoke last; only that one may give up the key.
     written: i64,
     /// Of the transaction that took the place.
@@ -52,7 +52,7 @@ impl Ticket {
     /// Takes a place in the queue of `name`, or the one its lease has already.
     ///
     /// Safe to drop at any moment: a place taken for nobody is given up.
-    pub(crate) async fn take(
+    pub(super) async fn take(
         member: &Member,
         name: &[u8],
         lease: i64,
@@ -65,7 +65,7 @@ impl Ticket {
     }
 
     /// Waits until no ticket is before this one. The header is that of the last read.
-    pub(crate) async fn wait_for_turn(&self) -> Result<ResponseHeader, Status> {
+    pub(super) async fn wait_for_turn(&self) -> Result<ResponseHeader, Status> {
         if self.place.is_first {
             return Ok(self.place.header);
         }
@@ -108,7 +108,7 @@ impl Ticket {
     }
 
     /// The place is wanted: from here on it belongs to its lease alone.
-    pub(crate) fn keep(mut self) -> (Place, i64) {
+    pub(super) fn keep(mut self) -> (Place, i64) {
         self.kept = true;
         (self.place.clone(), self.lease)
     }
@@ -140,7 +140,7 @@ impl Drop for Ticket {
                 member.txn(delete).await.map(drop)
             };
             if let Err(status) = given_up {
-                tracing::warn!(%status, lease, "an abandoned ticket is left to its lease");
+                tracing::warn!(%status, lease, "cannot delete the key of a cancelled lock or campaign request; it stays until its lease expires");
             }
         });
     }
@@ -155,7 +155,7 @@ async fn enter(
 ) -> Result<Ticket, Status> {
     let own_lease = lease == 0;
     let lease = if own_lease {
-        etcd_lease::grant(&member, 0, DEFAULT_TTL_SECONDS).await?.id
+        grant(&member, 0, DEFAULT_TTL_SECONDS).await?.id
     } else {
         lease
     };
@@ -185,7 +185,11 @@ async fn enter(
         })
         .await?;
     let (own, first) = (kv_of(&response, 1), kv_of(&response, 2));
-    let own = own.ok_or_else(|| Status::internal("a ticket just written is not there"))?;
+    let own = own.ok_or_else(|| {
+        Status::internal(
+            "a lock key is missing from the transaction that wrote it; report this as a bug",
+        )
+    })?;
     let is_first = first.is_none_or(|first| first.create_revision == own.create_revision);
     let place = Place {
         key,
@@ -212,12 +216,12 @@ fn ticket_name(lease: i64) -> String {
 }
 
 /// Where the tickets of a name are.
-pub(crate) fn prefix(name: &[u8]) -> Vec<u8> {
+pub(super) fn prefix(name: &[u8]) -> Vec<u8> {
     [name, b"/"].concat()
 }
 
 /// A range over all tickets of a prefix.
-pub(crate) fn within(prefix: Vec<u8>) -> RangeRequest {
+pub(super) fn within(prefix: Vec<u8>) -> RangeRequest {
     let mut range_end = prefix.clone();
     // Prefixes end in '/', so the last byte can grow by one.
     if let Some(last) = range_end.last_mut() {
@@ -231,7 +235,7 @@ pub(crate) fn within(prefix: Vec<u8>) -> RangeRequest {
 }
 
 /// The range that finds the first ticket: the owner, the leader.
-pub(crate) fn first_in(prefix: Vec<u8>) -> RangeRequest {
+pub(super) fn first_in(prefix: Vec<u8>) -> RangeRequest {
     RangeRequest {
         limit: 1,
         sort_order: SortOrder::Ascend as i32,
@@ -241,7 +245,7 @@ pub(crate) fn first_in(prefix: Vec<u8>) -> RangeRequest {
 }
 
 /// A compare that holds if the key's `target` equals `value`.
-pub(crate) fn equals(key: &[u8], target: CompareTarget, value: TargetUnion) -> Compare {
+pub(super) fn equals(key: &[u8], target: CompareTarget, value: TargetUnion) -> Compare {
     Compare {
         result: CompareResult::Equal as i32,
         target: target as i32,
@@ -252,7 +256,7 @@ pub(crate) fn equals(key: &[u8], target: CompareTarget, value: TargetUnion) -> C
 }
 
 /// An operation that deletes one key.
-pub(crate) fn delete(key: Vec<u8>) -> RequestOp {
+pub(super) fn delete(key: Vec<u8>) -> RequestOp {
     RequestOp {
         request: Some(Request::RequestDeleteRange(DeleteRangeRequest {
             key,

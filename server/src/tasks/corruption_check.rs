@@ -61,19 +61,23 @@ async fn compare_once(member: &Member) -> Option<Verdict> {
     said.insert(own_id, own);
     let verdict = compare(&said, members.len());
     match &verdict {
-        Verdict::Same => tracing::debug!(revision, members = said.len(), "members hold the same"),
+        Verdict::Same => tracing::debug!(revision, members = said.len(), "corruption check passed"),
         Verdict::NotComparable => {}
         Verdict::Undecided => {
             tracing::error!(
                 revision,
                 ?said,
-                "members hold different data, and no majority the same"
+                "corruption check failed: the members' hashes differ, and no majority agrees"
             );
             // It is nobody's in particular.
             doubt(member, 0).await;
         }
         Verdict::Differ(odd) => {
-            tracing::error!(revision, ?said, "members hold other data than the majority");
+            tracing::error!(
+                revision,
+                ?said,
+                "corruption check failed: some members' hashes differ from the majority's"
+            );
             for id in odd {
                 doubt(member, *id).await;
             }
@@ -89,12 +93,12 @@ async fn doubt(member: &Member, member_id: u64) {
         alarm: AlarmType::Corrupt.into(),
     };
     if let Err(status) = member.alarm(request).await {
-        tracing::warn!(%status, "cannot tell of it yet");
+        tracing::warn!(%status, "cannot raise the CORRUPT alarm; the next check will retry");
     }
 }
 
 /// Returns at once, unless this member's state is doubted: no client may be answered from it then.
-pub(crate) async fn until_trusted(member: &Member) {
+pub(crate) async fn until_trusted(member: Member) {
     while member.is_doubted() {
         tokio::time::sleep(EVERY).await;
     }
@@ -116,9 +120,9 @@ pub(crate) async fn is_doubted(member: &Member) -> Failure {
     Failure::new(
         Exit::Storage,
         format!(
-            "data directory {}: what it holds differs from what the majority of the members holds, so this member \
-             answers no one; check its disk and memory, then remove member {id:016x} from the cluster, and let it \
-             join anew with an empty directory",
+            "data directory {}: its data differs from the majority's, so this member \
+             serves no requests; check its disk and memory, then remove member {id:016x} from the cluster and \
+             --join again with an empty directory",
             path.display()
         ),
     )

@@ -51,7 +51,7 @@ fn start_due(member: &Member, job: &mut JoinSet<()>) {
     job.spawn(async move {
         revoke(&member, term, expired).await;
         if checkpoint_is_due && let Err(status) = member.lease_checkpoint(term).await {
-            tracing::warn!(%status, "cannot note how much time leases have left");
+            tracing::warn!(%status, "cannot checkpoint the remaining TTL of leases");
         }
     });
 }
@@ -60,7 +60,7 @@ async fn revoke(member: &Member, term: u64, expired: Vec<i64>) {
     if expired.is_empty() {
         return;
     }
-    tracing::debug!(leases = expired.len(), "leases ran out");
+    tracing::debug!(leases = expired.len(), "leases expired");
     let outcomes = member.lease_expire(term, &expired).await;
     for (id, outcome) in expired.iter().zip(outcomes) {
         match outcome {
@@ -68,7 +68,9 @@ async fn revoke(member: &Member, term: u64, expired: Vec<i64>) {
             // Its holder revoked it at the same moment.
             Err(status) if status.code() == Code::NotFound => {}
             // The store names it again in a few seconds.
-            Err(status) => tracing::warn!(lease = id, %status, "cannot revoke a lease yet"),
+            Err(status) => {
+                tracing::warn!(lease = id, %status, "cannot revoke an expired lease; will retry")
+            }
         }
     }
 }

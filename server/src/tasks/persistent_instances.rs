@@ -14,8 +14,7 @@ use tokio::sync::{Semaphore, watch};
 use tokio::time::{sleep, timeout};
 use tokio_util::task::AbortOnDropHandle;
 
-use crate::member::Member;
-use crate::member::catalog as documents;
+use crate::member::{Member, catalog};
 use crate::probe::{self, Verdict};
 
 /// How soon it is noticed that this node leads other slots.
@@ -40,7 +39,7 @@ pub(crate) async fn keep(member: Member, registry: Registry) {
     let mut kept: HashMap<Name, AbortOnDropHandle<()>> = HashMap::new();
     loop {
         if timeout(LOOK, changes.changed()).await.is_ok() {
-            let found = documents::persistent_instances(&member.catalog()).into_iter();
+            let found = catalog::persistent_instances(&member.catalog()).into_iter();
             let before = std::mem::replace(
                 &mut all,
                 found.filter_map(|one| Some((name(&one)?, one))).collect(),
@@ -131,7 +130,7 @@ async fn keep_one(
                     majority: false,
                 };
                 if let Err(error) = registry.register(request).await {
-                    tracing::warn!(service = %key, id, %error, "a persistent instance is not registered");
+                    tracing::warn!(service = %key, id, %error, "cannot register a persistent instance");
                 }
             }
             drop(timeout(REFRESH, status.changed()).await);

@@ -37,11 +37,13 @@ pub(crate) async fn keep(member: Member) {
         };
         match (member.alarm(request).await, shortage) {
             (Ok(_), Some(why)) => {
-                tracing::warn!(%why, "no space: writes that add to what is stored are refused");
+                tracing::warn!(%why, "NOSPACE alarm raised: writes that add data are rejected");
             }
-            (Ok(_), None) => tracing::info!("there is space again: all writes are taken"),
+            (Ok(_), None) => tracing::info!("NOSPACE alarm cleared: all writes are accepted again"),
             // Without a leader nothing is written anyway.
-            (Err(status), _) => tracing::debug!(%status, "cannot tell of the space left yet"),
+            (Err(status), _) => {
+                tracing::debug!(%status, "cannot update the NOSPACE alarm; will retry")
+            }
         }
     }
 }

@@ -5,18 +5,17 @@ use std::time::Duration;
 use quorate_registry::{Planner, Registry};
 use quorate_store::Catalog;
 
-use crate::member::Member;
-use crate::member::catalog as documents;
+use crate::member::{Member, catalog};
 
 /// Between two steps.
 const EVERY: Duration = Duration::from_millis(250);
 
 /// Gives the registry what is agreed on.
 pub(crate) fn hand_over(catalog: &Catalog, registry: &Registry) {
-    if let Some(table) = documents::slot_table(catalog) {
+    if let Some(table) = catalog::slot_table(catalog) {
         registry.adopt(table);
     }
-    registry.set_overrides(documents::overrides(catalog));
+    registry.set_overrides(catalog::overrides(catalog));
 }
 
 /// Does that with every change, until this future is dropped.
@@ -47,20 +46,19 @@ pub(crate) async fn plan(member: Member, registry: Registry, mut planner: Planne
         {
             continue;
         }
-        let Some(next) = planner.next(documents::slot_table(&catalog).as_ref(), &members) else {
+        let Some(next) = planner.next(catalog::slot_table(&catalog).as_ref(), &members) else {
             continue;
         };
-        match member
-            .amend(documents::set_slot_table(&catalog, &next))
-            .await
-        {
+        match member.amend(catalog::set_slot_table(&catalog, &next)).await {
             Ok(true) if members.len() > 1 => tracing::info!(
                 epoch = next.epoch,
                 slots_to_move = next.unsettled,
-                "a new slot table"
+                "slot table updated"
             ),
             Ok(_) => {}
-            Err(status) => tracing::debug!(%status, "the next slot table has to wait"),
+            Err(status) => {
+                tracing::debug!(%status, "cannot commit the next slot table; will retry")
+            }
         }
     }
 }

@@ -1,10 +1,129 @@
-//! etcd v3's gRPC services.
+//! etcd v3's gRPC services: which operation serves each RPC.
 
-pub(crate) mod auth;
-pub(crate) mod cluster;
-pub(crate) mod election;
-pub(crate) mod kv;
-pub(crate) mod lease;
-pub(crate) mod lock;
-pub(crate) mod maintenance;
-pub(crate) mod watch;
+use quorate_proto::etcdserverpb::auth_server::{Auth, AuthServer};
+use quorate_proto::etcdserverpb::cluster_server::{Cluster, ClusterServer};
+use quorate_proto::etcdserverpb::kv_server::{Kv, KvServer};
+use quorate_proto::etcdserverpb::lease_server::{Lease, LeaseServer};
+use quorate_proto::etcdserverpb::maintenance_server::{Maintenance, MaintenanceServer};
+use quorate_proto::etcdserverpb::watch_server::{Watch, WatchServer};
+use quorate_proto::v3electionpb::election_server::{Election, ElectionServer};
+use quorate_proto::v3lockpb::lock_server::{Lock, LockServer};
+use quorate_proto::{etcdserverpb as pb, v3electionpb as election, v3lockpb as lock};
+use tonic::Streaming;
+
+use super::{Grpc, Router, handlers};
+use crate::service::Service;
+
+/// Adds etcd's services to a router.
+pub(super) fn add(service: &Service, router: Router) -> Router {
+    let (grpc, max_bytes) = (|| Grpc(service.clone()), service.max_message_bytes());
+    router
+        .add_service(KvServer::new(grpc()).max_decoding_message_size(max_bytes))
+        .add_service(WatchServer::new(grpc()))
+        .add_service(LeaseServer::new(grpc()))
+        .add_service(LockServer::new(grpc()).max_decoding_message_size(max_bytes))
+        .add_service(ElectionServer::new(grpc()).max_decoding_message_size(max_bytes))
+        .add_service(ClusterServer::new(grpc()))
+        .add_service(MaintenanceServer::new(grpc()))
+        .add_service(AuthServer::new(grpc()))
+}
+
+handlers! {
+    Kv {
+        range(pb::RangeRequest) -> pb::RangeResponse;
+        put(pb::PutRequest) -> pb::PutResponse;
+        delete_range(pb::DeleteRangeRequest) -> pb::DeleteRangeResponse;
+        txn(pb::TxnRequest) -> pb::TxnResponse;
+        compact(pb::CompactionRequest) -> pb::CompactionResponse;
+    }
+}
+
+handlers! {
+    Watch {
+        watch(Streaming<pb::WatchRequest>) -> Self::WatchStream;
+    }
+    streams { WatchStream = pb::WatchResponse; }
+}
+
+handlers! {
+    Lease {
+        lease_grant(pb::LeaseGrantRequest) -> pb::LeaseGrantResponse;
+        lease_revoke(pb::LeaseRevokeRequest) -> pb::LeaseRevokeResponse;
+        lease_time_to_live(pb::LeaseTimeToLiveRequest) -> pb::LeaseTimeToLiveResponse;
+        lease_leases(pb::LeaseLeasesRequest) -> pb::LeaseLeasesResponse;
+        lease_keep_alive(Streaming<pb::LeaseKeepAliveRequest>) -> Self::LeaseKeepAliveStream;
+    }
+    streams { LeaseKeepAliveStream = pb::LeaseKeepAliveResponse; }
+}
+
+handlers! {
+    Lock {
+        lock(lock::LockRequest) -> lock::LockResponse;
+        unlock(lock::UnlockRequest) -> lock::UnlockResponse;
+    }
+}
+
+handlers! {
+    Election {
+        campaign(election::CampaignRequest) -> election::CampaignResponse;
+        proclaim(election::ProclaimRequest) -> election::ProclaimResponse;
+        leader(election::LeaderRequest) -> election::LeaderResponse;
+        resign(election::ResignRequest) -> election::ResignResponse;
+        observe(election::LeaderRequest) -> Self::ObserveStream;
+    }
+    streams { ObserveStream = election::LeaderResponse; }
+}
+
+handlers! {
+    Cluster {
+        member_list(pb::MemberListRequest) -> pb::MemberListResponse;
+        member_add(pb::MemberAddRequest) -> pb::MemberAddResponse;
+        member_remove(pb::MemberRemoveRequest) -> pb::MemberRemoveResponse;
+        member_update(pb::MemberUpdateRequest) -> pb::MemberUpdateResponse;
+        member_promote(pb::MemberPromoteRequest) -> pb::MemberPromoteResponse;
+    }
+}
+
+handlers! {
+    Maintenance {
+        status(pb::StatusRequest) -> pb::StatusResponse;
+        alarm(pb::AlarmRequest) -> pb::AlarmResponse;
+        defragment(pb::DefragmentRequest) -> pb::DefragmentResponse;
+        hash(pb::HashRequest) -> pb::HashResponse;
+        hash_kv(pb::HashKvRequest) -> pb::HashKvResponse;
+        move_leader(pb::MoveLeaderRequest) -> pb::MoveLeaderResponse;
+        snapshot(pb::SnapshotRequest) -> Self::SnapshotStream;
+    }
+    streams { SnapshotStream = pb::SnapshotResponse; }
+    unimplemented {
+        downgrade(pb::DowngradeRequest) -> pb::DowngradeResponse, "Maintenance.Downgrade";
+    }
+}
+
+handlers! {
+    Auth {}
+    unimplemented {
+        auth_enable(pb::AuthEnableRequest) -> pb::AuthEnableResponse, "Auth.AuthEnable";
+        auth_disable(pb::AuthDisableRequest) -> pb::AuthDisableResponse, "Auth.AuthDisable";
+        auth_status(pb::AuthStatusRequest) -> pb::AuthStatusResponse, "Auth.AuthStatus";
+        authenticate(pb::AuthenticateRequest) -> pb::AuthenticateResponse, "Auth.Authenticate";
+        user_add(pb::AuthUserAddRequest) -> pb::AuthUserAddResponse, "Auth.UserAdd";
+        user_get(pb::AuthUserGetRequest) -> pb::AuthUserGetResponse, "Auth.UserGet";
+        user_list(pb::AuthUserListRequest) -> pb::AuthUserListResponse, "Auth.UserList";
+        user_delete(pb::AuthUserDeleteRequest) -> pb::AuthUserDeleteResponse, "Auth.UserDelete";
+        user_change_password(pb::AuthUserChangePasswordRequest) -> pb::AuthUserChangePasswordResponse,
+            "Auth.UserChangePassword";
+        user_grant_role(pb::AuthUserGrantRoleRequest) -> pb::AuthUserGrantRoleResponse,
+            "Auth.UserGrantRole";
+        user_revoke_role(pb::AuthUserRevokeRoleRequest) -> pb::AuthUserRevokeRoleResponse,
+            "Auth.UserRevokeRole";
+        role_add(pb::AuthRoleAddRequest) -> pb::AuthRoleAddResponse, "Auth.RoleAdd";
+        role_get(pb::AuthRoleGetRequest) -> pb::AuthRoleGetResponse, "Auth.RoleGet";
+        role_list(pb::AuthRoleListRequest) -> pb::AuthRoleListResponse, "Auth.RoleList";
+        role_delete(pb::AuthRoleDeleteRequest) -> pb::AuthRoleDeleteResponse, "Auth.RoleDelete";
+        role_grant_permission(pb::AuthRoleGrantPermissionRequest) -> pb::AuthRoleGrantPermissionResponse,
+            "Auth.RoleGrantPermission";
+        role_revoke_permission(pb::AuthRoleRevokePermissionRequest) -> pb::AuthRoleRevokePermissionResponse,
+            "Auth.RoleRevokePermission";
+    }
+}

@@ -39,7 +39,7 @@ impl HttpError {
     pub(super) fn wrong_method(method: &Method, path: &str) -> Self {
         Self {
             status: StatusCode::METHOD_NOT_ALLOWED,
-            ..Self::invalid(format!("{path} knows no {method}"))
+            ..Self::invalid(format!("method {method} is not allowed for {path}"))
         }
     }
 
@@ -47,7 +47,7 @@ impl HttpError {
     pub(super) fn too_large(most: usize) -> Self {
         Self {
             status: StatusCode::PAYLOAD_TOO_LARGE,
-            ..Self::invalid(format!("the body is larger than {most} bytes"))
+            ..Self::invalid(format!("the request body is larger than {most} bytes"))
         }
     }
 
@@ -55,7 +55,7 @@ impl HttpError {
     pub(super) fn too_slow(within: Duration) -> Self {
         Self {
             status: StatusCode::REQUEST_TIMEOUT,
-            ..Self::invalid(format!("the body did not come within {within:?}"))
+            ..Self::invalid(format!("the request body did not arrive within {within:?}"))
         }
     }
 

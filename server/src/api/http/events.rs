@@ -12,7 +12,6 @@ use axum::response::{IntoResponse, Response};
 use futures::{Stream, stream};
 use http::{HeaderMap, HeaderValue, header};
 use quorate_proto::v1;
-use quorate_registry::ServiceWatch;
 use quorate_types::ErrorCode;
 use serde::Deserialize;
 
@@ -20,7 +19,8 @@ use super::error::HttpError;
 use super::extract::{Asked, Names};
 use super::json::Event;
 use super::services::key;
-use super::{Door, index};
+use super::{Api, index};
+use crate::service::{Caller, ServiceWatch};
 
 /// How often a reader hears something, if only that this server is there.
 const SIGN_OF_LIFE: Duration = Duration::from_secs(15);
@@ -42,7 +42,8 @@ pub(super) struct Following {
 
 /// Everything first, then each change; or only what has changed since an index.
 pub(super) async fn follow(
-    State(door): State<Door>,
+    State(api): State<Api>,
+    caller: Caller,
     Names(name): Names<String>,
     Asked(following): Asked<Following>,
     upgrade: Result<WebSocketUpgrade, WebSocketUpgradeRejection>,
@@ -58,17 +59,20 @@ pub(super) async fn follow(
     // Some clients offer to go on with HTTP/2, which is no reason to refuse them.
     let upgrade_to = headers.get(header::UPGRADE).map(HeaderValue::as_bytes);
     let wants_socket = upgrade_to.is_some_and(|to| to.eq_ignore_ascii_case(b"websocket"));
-    if wants_socket && !door.origins.may_connect(&headers) {
+    if wants_socket && !api.origins.may_connect(&headers) {
         return Err(HttpError::new(
             ErrorCode::PermissionDenied,
-            "web pages of this origin may not connect: see 'quorate serve --cors'",
+            "this origin is not allowed to open a WebSocket; allow it with 'quorate serve --cors'",
         ));
     }
-    let watch = door.registry.watch(&v1::WatchServiceRequest {
-        service: Some(key(&following.namespace, &name)),
-        known,
-        selector: following.select,
-    })?;
+    let watch = api.registry.watch(
+        &caller,
+        &v1::WatchServiceRequest {
+            service: Some(key(&following.namespace, &name)),
+            known,
+            selector: following.select,
+        },
+    )?;
     if !wants_socket {
         let alive = KeepAlive::new().interval(SIGN_OF_LIFE);
         return Ok(Sse::new(events(watch)).keep_alive(alive).into_response());

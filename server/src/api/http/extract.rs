@@ -61,6 +61,6 @@ impl<T: DeserializeOwned, S: Send + Sync> FromRequest<S> for Given<T> {
         let text: &[u8] = if body.is_empty() { b"{}" } else { &body };
         serde_json::from_slice(text)
             .map(Self)
-            .map_err(|error| HttpError::invalid(format!("the body can't be read: {error}")))
+            .map_err(|error| HttpError::invalid(format!("invalid request body: {error}")))
     }
 }

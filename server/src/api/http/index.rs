@@ -37,7 +37,7 @@ pub(super) fn read(text: &str) -> Result<Option<ViewVersion>, HttpError> {
     };
     let not_ours = || {
         HttpError::invalid(format!(
-            "index {text:?} is none: use that of the last answer, or 0"
+            "invalid index {text:?}: pass the index from the previous response, or 0"
         ))
     };
     version.map(Some).ok_or_else(not_ours)

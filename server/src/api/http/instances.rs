@@ -8,11 +8,12 @@ use quorate_proto::v1;
 use quorate_types::ErrorCode;
 use serde::{Deserialize, Serialize};
 
-use super::Door;
+use super::Api;
 use super::error::HttpError;
 use super::extract::{Asked, Given, Names};
 use super::json::{GivenInstance, Instance, Removal};
 use super::services::{key, snapshot};
+use crate::service::Caller;
 
 /// Where the service is.
 #[derive(Default, Deserialize)]
@@ -50,18 +51,22 @@ type ServiceAndInstance = Names<(String, String)>;
 
 /// Registers an instance, or renews it: the same again changes nothing, and is a sign of life.
 pub(super) async fn register(
-    State(door): State<Door>,
+    State(api): State<Api>,
+    caller: Caller,
     Names((service, id)): ServiceAndInstance,
     Asked(place): Asked<Registering>,
     Given(instance): Given<GivenInstance>,
 ) -> Result<Json<Registered>, HttpError> {
-    let registered = door
+    let registered = api
         .registry
-        .register(v1::RegisterRequest {
-            service: Some(key(&place.namespace, &service)),
-            instance: Some(instance.named(id)?),
-            majority: place.majority,
-        })
+        .register(
+            &caller,
+            v1::RegisterRequest {
+                service: Some(key(&place.namespace, &service)),
+                instance: Some(instance.named(id)?),
+                majority: place.majority,
+            },
+        )
         .await?;
     Ok(Json(Registered {
         id: registered.id,
@@ -71,34 +76,43 @@ pub(super) async fn register(
 }
 
 pub(super) async fn heartbeat(
-    State(door): State<Door>,
+    State(api): State<Api>,
+    caller: Caller,
     Names((service, id)): ServiceAndInstance,
     Asked(place): Asked<Place>,
 ) -> Result<Json<Alive>, HttpError> {
     let service = Some(key(&place.namespace, &service));
     let request = v1::HeartbeatRequest { service, id };
-    let v1::HeartbeatResponse { ttl_ms } = door.registry.heartbeat(&request).await?;
+    let v1::HeartbeatResponse { ttl_ms } = api.registry.heartbeat(&caller, request).await?;
     Ok(Json(Alive { ttl_ms }))
 }
 
 pub(super) async fn deregister(
-    State(door): State<Door>,
+    State(api): State<Api>,
+    caller: Caller,
     Names((service, id)): ServiceAndInstance,
     Asked(place): Asked<Place>,
 ) -> Result<Json<Removed>, HttpError> {
     let service = Some(key(&place.namespace, &service));
     let request = v1::DeregisterRequest { service, id };
-    let v1::DeregisterResponse { removed } = door.registry.deregister(&request).await?;
+    let v1::DeregisterResponse { removed } = api.registry.deregister(&caller, request).await?;
     Ok(Json(Removed { removed }))
 }
 
 /// One instance; of one that is gone, why.
 pub(super) async fn get(
-    State(door): State<Door>,
+    State(api): State<Api>,
+    caller: Caller,
     Names((service, id)): ServiceAndInstance,
     Asked(place): Asked<Place>,
 ) -> Result<Json<Instance>, HttpError> {
-    let known = snapshot(&door, key(&place.namespace, &service), String::new()).await?;
+    let known = snapshot(
+        &api,
+        &caller,
+        key(&place.namespace, &service),
+        String::new(),
+    )
+    .await?;
     let instance = known.instances.into_iter().find(|one| one.id == id);
     instance.map(Json).ok_or_else(|| {
         let gone = known.removed.iter().find(|one| one.id == id);

@@ -99,7 +99,7 @@ impl GivenInstance {
     pub(super) fn named(self, id: String) -> Result<v1::Instance, HttpError> {
         if let Some(other) = self.id.filter(|other| *other != id) {
             return Err(HttpError::invalid(format!(
-                "the path names instance {id:?} and the body {other:?}"
+                "the instance id is {id:?} in the path but {other:?} in the body"
             )));
         }
         let status = match self.status {

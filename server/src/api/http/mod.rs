@@ -3,7 +3,7 @@
 //! `openapi.json` is the reference. From the outside in:
 //! - `cors`: which web pages may use it;
 //! - `extract`: what comes in, read strictly, so that a misspelt name is told and not ignored;
-//! - `services`, `instances`, `events`: a module per subject, each a relay to the available plane, whose rules live there;
+//! - `services`, `instances`, `events`: a module per subject, each a thin adapter over `RegistryService`;
 //! - `json`: the documents; `index`: where a reader stands; `error`: how refusals look.
 
 mod cors;
@@ -22,28 +22,28 @@ use axum::extract::{DefaultBodyLimit, Request};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{get, post, put};
 use http::header::CONTENT_TYPE;
-use quorate_registry::Registry;
 use quorate_types::ErrorCode;
 use tonic::Status;
 use tonic::service::Routes;
 
 pub(crate) use self::cors::Origins;
 use self::error::HttpError;
+use crate::service::RegistryService;
 
 /// Largest body: an instance with all the metadata it may have, each character escaped.
 const LARGEST_BODY: usize = 64 << 10;
 
 /// What the handlers share.
 #[derive(Clone)]
-struct Door {
-    registry: Registry,
+struct Api {
+    registry: RegistryService,
     /// Whose web pages may read.
     origins: Origins,
 }
 
 /// Adds the paths below `/v1` to the gRPC services of a listener.
-pub(super) fn add(registry: &Registry, origins: &Origins, routes: Routes) -> Routes {
-    let door = Door {
+pub(super) fn add(registry: &RegistryService, origins: &Origins, routes: Routes) -> Routes {
+    let api = Api {
         registry: registry.clone(),
         origins: origins.clone(),
     };
@@ -64,7 +64,7 @@ pub(super) fn add(registry: &Registry, origins: &Origins, routes: Routes) -> Rou
         )
         .method_not_allowed_fallback(wrong_method)
         .layer(DefaultBodyLimit::max(LARGEST_BODY))
-        .with_state(door);
+        .with_state(api);
     let router = origins.allow(router);
     routes
         .into_axum_router()
@@ -89,7 +89,7 @@ async fn nothing_here(request: Request) -> Response {
         return Status::unimplemented("").into_http();
     }
     let message = format!(
-        "there is nothing at {}; /v1/openapi.json lists what there is",
+        "no route for {}; /v1/openapi.json lists the routes",
         request.uri().path()
     );
     HttpError::new(ErrorCode::NotFound, message).into_response()

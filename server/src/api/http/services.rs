@@ -10,8 +10,9 @@ use serde::{Deserialize, Serialize};
 use super::error::HttpError;
 use super::extract::{Asked, Names};
 use super::json::{Service, Summary};
-use super::{Door, index};
+use super::{Api, index};
 use crate::config::Period;
+use crate::service::Caller;
 
 /// How long a reader waits for news who does not say.
 const WAIT: Duration = Duration::from_secs(30);
@@ -38,7 +39,8 @@ pub(super) struct Services {
 
 /// One page of the services, in the order of their names.
 pub(super) async fn list(
-    State(door): State<Door>,
+    State(api): State<Api>,
+    caller: Caller,
     Asked(listing): Asked<Listing>,
 ) -> Result<Json<Services>, HttpError> {
     let after = listing
@@ -47,13 +49,16 @@ pub(super) async fn list(
             Some((namespace, name)) => key(namespace, name),
             None => key(&listing.namespace, &after),
         });
-    let page = door
+    let page = api
         .registry
-        .list_services(&v1::ListServicesRequest {
-            namespace: listing.namespace,
-            limit: listing.limit,
-            after,
-        })
+        .list_services(
+            &caller,
+            v1::ListServicesRequest {
+                namespace: listing.namespace,
+                limit: listing.limit,
+                after,
+            },
+        )
         .await?;
     let last = page.services.last().filter(|_| page.more);
     let next = last.and_then(|last| last.service.as_ref());
@@ -78,7 +83,8 @@ pub(super) struct Reading {
 
 /// A service as it is; with an index, as soon as it is no longer what the reader knows, or after some time.
 pub(super) async fn get(
-    State(door): State<Door>,
+    State(api): State<Api>,
+    caller: Caller,
     Names(name): Names<String>,
     Asked(reading): Asked<Reading>,
 ) -> Result<Json<Service>, HttpError> {
@@ -86,38 +92,44 @@ pub(super) async fn get(
     let wait = reading.wait.map_or(WAIT, |wait| wait.0);
     if wait > LONGEST_WAIT {
         return Err(HttpError::invalid(format!(
-            "'wait' is {wait:?}, over {LONGEST_WAIT:?}"
+            "'wait' is {wait:?}; the maximum is {LONGEST_WAIT:?}"
         )));
     }
     match reading.index {
         Some(index) => {
             if let Some(known) = index::read(&index)? {
-                news(&door, &service, &reading.select, known, wait).await?;
+                news(&api, &caller, &service, &reading.select, known, wait).await?;
             }
         }
         None if reading.wait.is_some() => {
             return Err(HttpError::invalid(
-                "'wait' needs an 'index': that of the last answer, or 0",
+                "'wait' needs an 'index': pass the index from the previous response, or 0",
             ));
         }
         None => {}
     }
-    snapshot(&door, service, reading.select).await.map(Json)
+    snapshot(&api, &caller, service, reading.select)
+        .await
+        .map(Json)
 }
 
 /// Returns when there is something newer, or after a while.
 async fn news(
-    door: &Door,
+    api: &Api,
+    caller: &Caller,
     service: &v1::ServiceKey,
     selector: &str,
     known: v1::ViewVersion,
     wait: Duration,
 ) -> Result<(), HttpError> {
-    let watch = door.registry.watch(&v1::WatchServiceRequest {
-        service: Some(service.clone()),
-        known: Some(known),
-        selector: selector.to_owned(),
-    })?;
+    let watch = api.registry.watch(
+        caller,
+        &v1::WatchServiceRequest {
+            service: Some(service.clone()),
+            known: Some(known),
+            selector: selector.to_owned(),
+        },
+    )?;
     // All who are told of a change together would otherwise come back together for good.
     let wait = wait + wait.mul_f64(fastrand::f64() / 16.0);
     match tokio::time::timeout(wait, watch.next()).await {
@@ -128,14 +140,15 @@ async fn news(
 
 /// Everything known of a service now.
 pub(super) async fn snapshot(
-    door: &Door,
+    api: &Api,
+    caller: &Caller,
     service: v1::ServiceKey,
     selector: String,
 ) -> Result<Service, HttpError> {
     let service = Some(service);
-    let answer = door
+    let answer = api
         .registry
-        .discover(&v1::DiscoverRequest { service, selector })
+        .discover(caller, v1::DiscoverRequest { service, selector })
         .await?;
     Ok(answer.snapshot.unwrap_or_default().into())
 }

@@ -22,7 +22,11 @@ fn registry() -> Registry {
 
 fn door(registry: &Registry, origins: &[&'static str]) -> Routes {
     let origins = origins.iter().copied().map(http::HeaderValue::from_static);
-    add(registry, &Origins::new(origins), Routes::default())
+    add(
+        &RegistryService::new(registry.clone()),
+        &Origins::new(origins),
+        Routes::default(),
+    )
 }
 
 async fn send(routes: &Routes, request: http::request::Builder, body: &str) -> Response<Body> {
@@ -118,7 +122,7 @@ async fn refusals_say_what_is_wrong_and_what_to_do() {
     let one = "/v1/services/web/instances/h:1";
     for (method, path, body, status, words) in [
         (Method::GET, "/nowhere", "", 404_u16, "openapi.json"),
-        (Method::POST, web, "", 405, "knows no POST"),
+        (Method::POST, web, "", 405, "POST is not allowed"),
         (Method::GET, "/v1/services/a%20b", "", 400, "contains ' '"),
         (Method::GET, "/v1/services/%ff", "", 400, "UTF-8"),
         (
@@ -164,7 +168,7 @@ async fn refusals_say_what_is_wrong_and_what_to_do() {
             400,
             "expected host:port",
         ),
-        (Method::PUT, one, "{", 400, "can't be read"),
+        (Method::PUT, one, "{", 400, "invalid request body"),
         (Method::PUT, one, r#"{"wieght": 1}"#, 400, "`weight`"),
         (Method::PUT, one, r#"{"weight": 65536}"#, 400, "over 65535"),
         (

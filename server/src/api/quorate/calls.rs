@@ -1,4 +1,4 @@
-//! `quorate.v1.Calls`: etcd's small calls, many in one message. What each means is its own door's business.
+//! `quorate.v1.Calls`: etcd's small calls, many in one message. Each is the same operation as its etcd RPC.
 
 use std::collections::HashMap;
 use std::pin::Pin;
@@ -10,41 +10,37 @@ use futures::stream::{self, BoxStream, FuturesUnordered};
 use futures::{FutureExt, Stream, StreamExt};
 use prost::Message as _;
 use quorate_proto::calls::{LARGEST_MESSAGE, MOST_UNANSWERED, nothing_done};
-use quorate_proto::log::LeaseRevoke;
 use quorate_proto::v1::call_answer::Body as Answer;
 use quorate_proto::v1::call_request::Body as Call;
 use quorate_proto::v1::calls_server::{Calls, CallsServer};
 use quorate_proto::v1::{CallAnswer, CallAnswers, CallRequest, CallRequests};
 use tonic::{Request, Response, Status, Streaming};
 
-use crate::api::etcd::{kv as etcd_kv, lease as etcd_lease};
-use crate::member::Member;
-use crate::member::error as status;
+use crate::api::{Grpc, caller};
+use crate::service::{Caller, Service};
+use crate::status;
 
 /// Size from which a message of answers is full.
 const MESSAGE_BYTES: usize = 256 << 10;
 
-struct CallsDoor {
-    member: Member,
-}
-
-/// The service.
-pub(crate) fn service(member: Member) -> CallsServer<impl Calls> {
-    CallsServer::new(CallsDoor { member }).max_decoding_message_size(LARGEST_MESSAGE)
+pub(crate) fn server(service: Service) -> CallsServer<impl Calls> {
+    CallsServer::new(Grpc(service)).max_decoding_message_size(LARGEST_MESSAGE)
 }
 
 #[tonic::async_trait]
-impl Calls for CallsDoor {
+impl Calls for Grpc {
     type ExchangeStream = BoxStream<'static, Result<CallAnswers, Status>>;
 
     async fn exchange(
         &self,
         request: Request<Streaming<CallRequests>>,
     ) -> Result<Response<Self::ExchangeStream>, Status> {
+        let (caller, requests) = caller::split(request);
         let exchange = Exchange {
-            end: status::end_of_stream(request.metadata(), &self.member),
-            member: self.member.clone(),
-            requests: request.into_inner(),
+            end: self.0.end_of_stream(&caller),
+            service: self.0.clone(),
+            caller,
+            requests,
             begun: FuturesUnordered::new(),
             withdrawals: HashMap::new(),
             takes_more: true,
@@ -58,7 +54,9 @@ impl Calls for CallsDoor {
 
 /// The answers of one stream. Calls are taken only while the client reads them, and are dropped with the stream.
 struct Exchange {
-    member: Member,
+    service: Service,
+    /// The sender of every call on the stream.
+    caller: Caller,
     requests: Streaming<CallRequests>,
     end: BoxFuture<'static, Status>,
     begun: FuturesUnordered<BoxFuture<'static, CallAnswer>>,
@@ -85,14 +83,23 @@ impl Exchange {
                 .filter_map(|number| self.withdrawals.get(number))
                 .for_each(AbortHandle::abort);
             if self.begun.len() + requests.len() > MOST_UNANSWERED {
-                let why = format!("a stream may have {MOST_UNANSWERED} calls without an answer");
+                let why = format!(
+                    "too many requests in flight on one stream (the limit is {MOST_UNANSWERED})"
+                );
                 return Poll::Ready(Err(Status::resource_exhausted(why)));
             }
             for request in requests {
                 let (withdrawal, withdrawn) = AbortHandle::new_pair();
                 self.withdrawals.insert(request.number, withdrawal);
-                self.begun
-                    .push(answer(self.member.clone(), request, withdrawn).boxed());
+                self.begun.push(
+                    answer(
+                        self.service.clone(),
+                        self.caller.clone(),
+                        request,
+                        withdrawn,
+                    )
+                    .boxed(),
+                );
             }
         }
         Poll::Ready(Ok(()))
@@ -127,13 +134,21 @@ impl Stream for Exchange {
     }
 }
 
-async fn answer(member: Member, request: CallRequest, withdrawn: AbortRegistration) -> CallAnswer {
+async fn answer(
+    service: Service,
+    caller: Caller,
+    request: CallRequest,
+    withdrawn: AbortRegistration,
+) -> CallAnswer {
     let time = match request.timeout_ms {
         0 => Duration::MAX,
         milliseconds => Duration::from_millis(milliseconds.into()),
     };
-    let made =
-        tokio::time::timeout(time, Abortable::new(make(&member, request.body), withdrawn)).await;
+    let made = tokio::time::timeout(
+        time,
+        Abortable::new(make(&service, &caller, request.body), withdrawn),
+    )
+    .await;
     let made = match made {
         Ok(Ok(made)) => made,
         Ok(Err(_)) => Err(Status::cancelled("etcdserver: request canceled")),
@@ -145,18 +160,20 @@ async fn answer(member: Member, request: CallRequest, withdrawn: AbortRegistrati
     }
 }
 
-async fn make(member: &Member, call: Option<Call>) -> Result<Answer, Status> {
+async fn make(service: &Service, caller: &Caller, call: Option<Call>) -> Result<Answer, Status> {
     Ok(
         match call.ok_or_else(|| status::unimplemented("this kind of call"))? {
-            Call::Range(request) => Answer::Range(etcd_kv::range(member, request).await?),
-            Call::Put(request) => Answer::Put(member.put(request).await?),
-            Call::DeleteRange(request) => Answer::DeleteRange(member.delete_range(request).await?),
-            Call::Txn(request) => Answer::Txn(etcd_kv::txn(member, request).await?),
+            Call::Range(request) => Answer::Range(service.range(caller, request).await?),
+            Call::Put(request) => Answer::Put(service.put(caller, request).await?),
+            Call::DeleteRange(request) => {
+                Answer::DeleteRange(service.delete_range(caller, request).await?)
+            }
+            Call::Txn(request) => Answer::Txn(service.txn(caller, request).await?),
             Call::LeaseGrant(request) => {
-                Answer::LeaseGrant(etcd_lease::grant(member, request.id, request.ttl).await?)
+                Answer::LeaseGrant(service.lease_grant(caller, request).await?)
             }
             Call::LeaseRevoke(request) => {
-                Answer::LeaseRevoke(member.lease_revoke(LeaseRevoke { id: request.id }).await?)
+                Answer::LeaseRevoke(service.lease_revoke(caller, request).await?)
             }
         },
     )

@@ -9,11 +9,11 @@ use tokio::sync::{Mutex, oneshot};
 use tonic::Status;
 
 use crate::member::Member;
-use crate::member::error::{from_code, server_stopped};
 use crate::member::quota::Space;
+use crate::status::{from_code, server_stopped};
 
 #[derive(Clone, Default)]
-pub(crate) struct Defragmenter(Arc<Turns>);
+pub(super) struct Defragmenter(Arc<Turns>);
 
 #[derive(Default)]
 struct Turns {
@@ -24,7 +24,7 @@ struct Turns {
 
 impl Defragmenter {
     /// Defragments the store, or waits for the one that is under way.
-    pub(crate) async fn run(&self, member: &Member) -> Result<(), Status> {
+    pub(super) async fn run(&self, member: &Member) -> Result<(), Status> {
         let before = self.0.done.load(Ordering::Acquire);
         let (end, ended) = oneshot::channel();
         let (this, defragmenting) = (self.clone(), member.clone());
@@ -48,7 +48,7 @@ impl Defragmenter {
 async fn defragment(member: &Member) -> Result<(), Status> {
     if let Some(missing) = Space::of(member).missing_for_copy() {
         let why = format!(
-            "the disk has {missing} bytes too few for a copy of what is stored; make room there"
+            "not enough disk space for a copy of the store; free at least {missing} more bytes"
         );
         return Err(from_code(ErrorCode::ResourceExhausted, &why));
     }
@@ -57,7 +57,7 @@ async fn defragment(member: &Member) -> Result<(), Status> {
     done.await.map_err(|error| match error {
         DefragmentError::GivenUp => server_stopped(),
         error => {
-            tracing::warn!(%error, "the store is not defragmented");
+            tracing::warn!(%error, "defragmentation failed");
             from_code(ErrorCode::Io, &error.to_string())
         }
     })

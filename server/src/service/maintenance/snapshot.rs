@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::stream::{self, BoxStream, Stream, StreamExt as _};
+use futures::stream::{self, Stream, StreamExt as _};
 use quorate_proto::etcdserverpb::SnapshotResponse;
 use quorate_store::snapshot::SnapshotSource;
 use tokio::sync::{Semaphore, mpsc, oneshot};
@@ -13,7 +13,8 @@ use tonic::Status;
 use crate::member::ETCD_VERSION;
 use crate::member::Member;
 use crate::member::blocking::away;
-use crate::member::error::{refused, server_stopped};
+use crate::service::Responses;
+use crate::status::{refused, server_stopped};
 
 /// Snapshots made at a time. Each keeps what compaction would delete.
 const AT_A_TIME: usize = 4;
@@ -24,22 +25,25 @@ const LARGEST_BLOB: usize = 1 << 20;
 /// A reader that takes nothing for so long has gone: compaction can't wait for it for ever.
 const PATIENCE: Duration = Duration::from_secs(60);
 
-pub(crate) type Responses = BoxStream<'static, Result<SnapshotResponse, Status>>;
-
 /// Makes snapshots, a few at a time.
-pub(crate) struct Snapshots {
+pub(super) struct Snapshots {
     turns: Arc<Semaphore>,
 }
 
-impl Snapshots {
-    pub(crate) fn new() -> Self {
+impl Default for Snapshots {
+    fn default() -> Self {
         Self {
             turns: Arc::new(Semaphore::new(AT_A_TIME)),
         }
     }
+}
 
+impl Snapshots {
     /// Begins one of what is applied here so far.
-    pub(crate) async fn begin(&self, member: &Member) -> Result<Responses, Status> {
+    pub(super) async fn begin(
+        &self,
+        member: &Member,
+    ) -> Result<Responses<SnapshotResponse>, Status> {
         let turn = Arc::clone(&self.turns)
             .try_acquire_owned()
             .map_err(|_| Status::resource_exhausted("etcdserver: too many requests"))?;
@@ -110,7 +114,7 @@ async fn produce(
                 Ok(Err(_)) => return Ok(()),
                 Err(_) => {
                     return Err(Status::deadline_exceeded(format!(
-                        "nobody took the snapshot's next piece for {PATIENCE:?}"
+                        "the client read no snapshot data for {PATIENCE:?}; request the snapshot again"
                     )));
                 }
             }

@@ -33,7 +33,7 @@ pub(crate) async fn compact(member: Member, retention: Retention) {
                 Err(status) if status.message() == EtcdError::Compacted.message() => {
                     schedule.done(origin.elapsed(), revision);
                 }
-                Err(status) => tracing::warn!(%status, "cannot compact the history yet"),
+                Err(status) => tracing::warn!(%status, "automatic compaction failed; will retry"),
             }
         }
         tokio::time::sleep(schedule.interval()).await;

@@ -8,7 +8,7 @@ use quorate_proto::v1;
 use quorate_proto::v1::registry_client::RegistryClient;
 use quorate_proto::v1::session_command::Body as Command;
 use quorate_proto::v1::session_event::Body as Event;
-use quorate_registry::{RegistryOptions, SystemClock};
+use quorate_registry::{Registry, RegistryOptions, SystemClock};
 use tokio::net::TcpListener;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::{ReceiverStream, TcpListenerStream};
@@ -27,9 +27,9 @@ struct Running {
 async fn start(open_within: Duration) -> Running {
     let clock = Arc::new(SystemClock::new());
     let registry = Registry::new(RegistryOptions::new(1, 2, 3), clock);
-    let door = RegistryServer::new(RegistryDoor {
-        registry: registry.clone(),
-        open_within,
+    let door = RegistryServer::new(RegistryApi {
+        service: RegistryService::new(registry.clone()),
+        open_timeout: open_within,
     });
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = format!("http://{}", listener.local_addr().unwrap());

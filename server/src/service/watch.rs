@@ -3,52 +3,40 @@
 use std::time::Duration;
 
 use futures::future::BoxFuture;
-use futures::stream::{self, BoxStream, StreamExt};
-use quorate_proto::etcdserverpb::watch_server::{Watch, WatchServer};
+use futures::stream::{self, StreamExt, TryStreamExt};
 use quorate_proto::etcdserverpb::{WatchRequest, WatchResponse};
 use quorate_store::{WatchLimits, WatchStream};
 use tokio::time::{Instant, Interval, MissedTickBehavior};
-use tonic::{Request, Response, Status, Streaming};
+use tonic::Status;
 
+use super::{Caller, Requests, Responses, Service};
 use crate::member::MESSAGE_OVERHEAD;
 use crate::member::Member;
-use crate::member::error::{end_of_stream, require_leader};
 
 /// About how many bytes are sent before the client's requests are looked at again.
 const BURST: usize = 32 << 10;
 /// What a response takes beside keys and values, about.
 const FRAMING: usize = 64;
 
-struct WatchDoor {
-    member: Member,
-}
-
-/// The service.
-pub(crate) fn service(member: Member) -> WatchServer<impl Watch> {
-    WatchServer::new(WatchDoor { member })
-}
-
-#[tonic::async_trait]
-impl Watch for WatchDoor {
-    type WatchStream = BoxStream<'static, Result<WatchResponse, Status>>;
-
-    async fn watch(
+impl Service {
+    pub(crate) async fn watch(
         &self,
-        request: Request<Streaming<WatchRequest>>,
-    ) -> Result<Response<Self::WatchStream>, Status> {
-        require_leader(request.metadata(), &self.member)?;
-        let end = end_of_stream(request.metadata(), &self.member);
+        caller: &Caller,
+        requests: impl Requests<WatchRequest>,
+    ) -> Result<Responses<WatchResponse>, Status> {
+        let member = self.admit(caller)?;
+        let end = caller.end_of_stream(member);
         let relay = Relay {
-            requests: request.into_inner(),
+            requests,
             asks_on: true,
             burst: 0,
-            watches: self.member.store().watch_stream(WatchLimits {
-                fragment_bytes: self.member.options().max_request_bytes + MESSAGE_OVERHEAD,
+            watches: member.store().watch_stream(WatchLimits {
+                fragment_bytes: member.options().max_request_bytes + MESSAGE_OVERHEAD,
                 ..WatchLimits::default()
             }),
-            progress: progress_interval(self.member.options().watch_progress_interval),
+            progress: progress_interval(member.options().watch_progress_interval),
             end,
-            member: self.member.clone(),
+            member: member.clone(),
         };
         // Only asked for more when the client has room: a slow one holds up nobody.
         let relay = Some(Box::new(relay));
@@ -59,12 +47,12 @@ impl Watch for WatchDoor {
                 Err(status) => Some((Err(status), None)),
             }
         });
-        Ok(Response::new(responses.boxed()))
+        Ok(responses.boxed())
     }
 }
 
-struct Relay {
-    requests: Streaming<WatchRequest>,
+struct Relay<R> {
+    requests: R,
     /// The client has not closed its side yet. When it has, as in etcd, its watches go on.
     asks_on: bool,
     /// What is left of a [`BURST`].
@@ -75,7 +63,7 @@ struct Relay {
     member: Member,
 }
 
-impl Relay {
+impl<R: Requests<WatchRequest>> Relay<R> {
     /// The next response, or the error that ends the stream.
     async fn next(&mut self) -> Result<WatchResponse, Status> {
         let ready = (self.burst > 0).then(|| self.watches.try_next());
@@ -100,7 +88,7 @@ impl Relay {
         loop {
             tokio::select! {
                 status = &mut self.end => return Err(status),
-                request = self.requests.message(), if self.asks_on => match request? {
+                request = self.requests.try_next(), if self.asks_on => match request? {
                     Some(request) => {
                         // There may be more of them.
                         self.burst = 0;

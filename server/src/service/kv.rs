@@ -1,117 +1,101 @@
 //! `etcdserverpb.KV`: ranges, puts, deletes, transactions, compaction.
 
-use quorate_proto::etcdserverpb::kv_server::{Kv, KvServer};
 use quorate_proto::etcdserverpb::range_request::SortTarget;
 use quorate_proto::etcdserverpb::{
     CompactionRequest, CompactionResponse, DeleteRangeRequest, DeleteRangeResponse, PutRequest,
     PutResponse, RangeRequest, RangeResponse, TxnRequest, TxnResponse, request_op,
 };
 use quorate_store::is_read_only;
-use tonic::{Request, Response, Status};
+use tonic::Status;
 
-use crate::member::Member;
+use super::{Caller, Service};
 use crate::member::blocking::away;
-use crate::member::error::{require_leader, server_stopped};
+use crate::status::server_stopped;
 
 /// A range that can return more keys than this is read away from the thread that serves others.
 const SMALL_RANGE: i64 = 64;
 /// So is one that may have to count more keys than this, whatever its limit.
 const FEW_KEYS: usize = 10_000;
 
-struct KvDoor {
-    member: Member,
-}
-
-/// The service.
-pub(crate) fn service(member: Member) -> KvServer<impl Kv> {
-    KvServer::new(KvDoor { member })
-}
-
-/// Reads keys.
-pub(crate) async fn range(member: &Member, request: RangeRequest) -> Result<RangeResponse, Status> {
-    if !request.serializable {
-        member.read_barrier().await?;
-    }
-    if is_small(&request, || member.store().indexed_keys()) {
-        return member.range(&request);
-    }
-    let member = member.clone();
-    away(move || member.range(&request)).await
-}
-
-/// Does a transaction; through the log if it may write.
-pub(crate) async fn txn(member: &Member, request: TxnRequest) -> Result<TxnResponse, Status> {
-    if !is_read_only(&request) {
-        return member.txn(request).await;
-    }
-    // Nothing to remember: a read, at one moment for all its ranges.
-    let all = |holds: &dyn Fn(&RangeRequest) -> bool| {
-        ranges(&request).all(|range| range.is_some_and(holds))
-    };
-    let stale_will_do = all(&|range| range.serializable) && ranges(&request).next().is_some();
-    if !stale_will_do {
-        member.read_barrier().await?;
-    }
-    let compares_points = request
-        .compare
-        .iter()
-        .all(|compare| compare.range_end.is_empty());
-    if compares_points && all(&|range| is_small(range, || member.store().indexed_keys())) {
-        return member.read_txn(&request);
-    }
-    let member = member.clone();
-    away(move || member.read_txn(&request)).await
-}
-
-#[tonic::async_trait]
-impl Kv for KvDoor {
-    async fn range(
+impl Service {
+    pub(crate) async fn range(
         &self,
-        request: Request<RangeRequest>,
-    ) -> Result<Response<RangeResponse>, Status> {
-        require_leader(request.metadata(), &self.member)?;
-        range(&self.member, request.into_inner())
-            .await
-            .map(Response::new)
+        caller: &Caller,
+        request: RangeRequest,
+    ) -> Result<RangeResponse, Status> {
+        let member = self.admit(caller)?;
+        if !request.serializable {
+            member.read_barrier().await?;
+        }
+        if is_small(&request, || member.store().indexed_keys()) {
+            return member.range(&request);
+        }
+        let member = member.clone();
+        away(move || member.range(&request)).await
     }
 
-    async fn put(&self, request: Request<PutRequest>) -> Result<Response<PutResponse>, Status> {
-        require_leader(request.metadata(), &self.member)?;
-        let put = self.member.put(request.into_inner());
-        put.await.map(Response::new)
-    }
-
-    async fn delete_range(
+    pub(crate) async fn put(
         &self,
-        request: Request<DeleteRangeRequest>,
-    ) -> Result<Response<DeleteRangeResponse>, Status> {
-        require_leader(request.metadata(), &self.member)?;
-        let delete = self.member.delete_range(request.into_inner());
-        delete.await.map(Response::new)
+        caller: &Caller,
+        request: PutRequest,
+    ) -> Result<PutResponse, Status> {
+        let member = self.admit(caller)?;
+        member.put(request).await
     }
 
-    async fn txn(&self, request: Request<TxnRequest>) -> Result<Response<TxnResponse>, Status> {
-        require_leader(request.metadata(), &self.member)?;
-        txn(&self.member, request.into_inner())
-            .await
-            .map(Response::new)
-    }
-
-    async fn compact(
+    pub(crate) async fn delete_range(
         &self,
-        request: Request<CompactionRequest>,
-    ) -> Result<Response<CompactionResponse>, Status> {
-        require_leader(request.metadata(), &self.member)?;
-        let request = request.into_inner();
-        let compacted = self.member.compact(request).await?;
+        caller: &Caller,
+        request: DeleteRangeRequest,
+    ) -> Result<DeleteRangeResponse, Status> {
+        let member = self.admit(caller)?;
+        member.delete_range(request).await
+    }
+
+    /// Goes through the log only if it may write.
+    pub(crate) async fn txn(
+        &self,
+        caller: &Caller,
+        request: TxnRequest,
+    ) -> Result<TxnResponse, Status> {
+        let member = self.admit(caller)?;
+        if !is_read_only(&request) {
+            return member.txn(request).await;
+        }
+        // Nothing to remember: a read, at one moment for all its ranges.
+        let all = |holds: &dyn Fn(&RangeRequest) -> bool| {
+            ranges(&request).all(|range| range.is_some_and(holds))
+        };
+        let stale_will_do = all(&|range| range.serializable) && ranges(&request).next().is_some();
+        if !stale_will_do {
+            member.read_barrier().await?;
+        }
+        let compares_points = request
+            .compare
+            .iter()
+            .all(|compare| compare.range_end.is_empty());
+        if compares_points && all(&|range| is_small(range, || member.store().indexed_keys())) {
+            return member.read_txn(&request);
+        }
+        let member = member.clone();
+        away(move || member.read_txn(&request)).await
+    }
+
+    pub(crate) async fn compact(
+        &self,
+        caller: &Caller,
+        request: CompactionRequest,
+    ) -> Result<CompactionResponse, Status> {
+        let member = self.admit(caller)?;
+        let compacted = member.compact(request).await?;
         if request.physical {
-            let stopping = self.member.stopping();
+            let stopping = member.stopping();
             tokio::select! {
-                () = self.member.store().compaction_finished(request.revision) => {}
+                () = member.store().compaction_finished(request.revision) => {}
                 () = stopping.cancelled() => return Err(server_stopped()),
             }
         }
-        Ok(Response::new(compacted))
+        Ok(compacted)
     }
 }
 

@@ -1,43 +1,35 @@
 //! `v3electionpb.Election`: a leader is who is first in a queue; its ticket's value is its word.
 
-use futures::stream::{self, BoxStream, StreamExt};
+use futures::stream::{self, StreamExt};
 use quorate_proto::etcdserverpb::compare::{CompareTarget, TargetUnion};
 use quorate_proto::etcdserverpb::request_op;
 use quorate_proto::etcdserverpb::{Compare, PutRequest, RequestOp, TxnRequest};
 use quorate_proto::mvccpb::KeyValue;
 use quorate_proto::mvccpb::event::EventType;
-use quorate_proto::v3electionpb::election_server::{Election, ElectionServer};
 use quorate_proto::v3electionpb::{
     CampaignRequest, CampaignResponse, LeaderKey, LeaderRequest, LeaderResponse, ProclaimRequest,
     ProclaimResponse, ResignRequest, ResignResponse,
 };
-use tonic::{Request, Response, Status};
+use tonic::Status;
 
+use super::key_events::KeyEvents;
+use super::wait_queue::{Ticket, delete, equals, first_in, prefix, within};
+use super::{Caller, Responses, Service};
 use crate::member::Member;
-use crate::service::key_events::KeyEvents;
-use crate::service::wait_queue::{Ticket, delete, equals, first_in, prefix, within};
 
-struct ElectionDoor {
-    member: Member,
-}
-
-/// The service.
-pub(crate) fn service(member: Member) -> ElectionServer<impl Election> {
-    ElectionServer::new(ElectionDoor { member })
-}
-
-#[tonic::async_trait]
-impl Election for ElectionDoor {
+impl Service {
     /// Answers when elected. A caller that goes away meanwhile gives its candidacy up.
-    async fn campaign(
+    pub(crate) async fn campaign(
         &self,
-        request: Request<CampaignRequest>,
-    ) -> Result<Response<CampaignResponse>, Status> {
-        let CampaignRequest { name, lease, value } = request.into_inner();
-        let ticket = Ticket::take(&self.member, &name, lease, value).await?;
+        caller: &Caller,
+        request: CampaignRequest,
+    ) -> Result<CampaignResponse, Status> {
+        let member = self.admit(caller)?;
+        let CampaignRequest { name, lease, value } = request;
+        let ticket = Ticket::take(member, &name, lease, value).await?;
         let header = ticket.wait_for_turn().await?;
         let (place, lease) = ticket.keep();
-        Ok(Response::new(CampaignResponse {
+        Ok(CampaignResponse {
             header: Some(header),
             leader: Some(LeaderKey {
                 name,
@@ -45,14 +37,16 @@ impl Election for ElectionDoor {
                 rev: place.revision,
                 lease,
             }),
-        }))
+        })
     }
 
-    async fn proclaim(
+    pub(crate) async fn proclaim(
         &self,
-        request: Request<ProclaimRequest>,
-    ) -> Result<Response<ProclaimResponse>, Status> {
-        let ProclaimRequest { leader, value } = request.into_inner();
+        caller: &Caller,
+        request: ProclaimRequest,
+    ) -> Result<ProclaimResponse, Status> {
+        let member = self.admit(caller)?;
+        let ProclaimRequest { leader, value } = request;
         let leader = leader.ok_or_else(missing_leader)?;
         let put = RequestOp {
             request: Some(request_op::Request::RequestPut(PutRequest {
@@ -62,8 +56,7 @@ impl Election for ElectionDoor {
                 ..PutRequest::default()
             })),
         };
-        let said = self
-            .member
+        let said = member
             .txn(TxnRequest {
                 compare: vec![still(&leader)],
                 success: vec![put],
@@ -73,38 +66,38 @@ impl Election for ElectionDoor {
         if !said.succeeded {
             return Err(Status::failed_precondition("election: not leader"));
         }
-        Ok(Response::new(ProclaimResponse {
+        Ok(ProclaimResponse {
             header: said.header,
-        }))
+        })
     }
 
-    async fn leader(
+    pub(crate) async fn leader(
         &self,
-        request: Request<LeaderRequest>,
-    ) -> Result<Response<LeaderResponse>, Status> {
-        self.member.read_barrier().await?;
-        let mut first = self
-            .member
-            .range(&first_in(prefix(&request.into_inner().name)))?;
+        caller: &Caller,
+        request: LeaderRequest,
+    ) -> Result<LeaderResponse, Status> {
+        let member = self.admit(caller)?;
+        member.read_barrier().await?;
+        let mut first = member.range(&first_in(prefix(&request.name)))?;
         let kv = first
             .kvs
             .pop()
             .ok_or_else(|| Status::not_found("election: no leader"))?;
-        Ok(Response::new(LeaderResponse {
+        Ok(LeaderResponse {
             header: first.header,
             kv: Some(kv),
-        }))
+        })
     }
 
-    type ObserveStream = BoxStream<'static, Result<LeaderResponse, Status>>;
-
-    async fn observe(
+    pub(crate) async fn observe(
         &self,
-        request: Request<LeaderRequest>,
-    ) -> Result<Response<Self::ObserveStream>, Status> {
+        caller: &Caller,
+        request: LeaderRequest,
+    ) -> Result<Responses<LeaderResponse>, Status> {
+        let member = self.admit(caller)?;
         let observer = Observer {
-            member: self.member.clone(),
-            prefix: prefix(&request.into_inner().name),
+            member: member.clone(),
+            prefix: prefix(&request.name),
             waits_for: WaitsFor::AnyAnswer,
         };
         let leaders = stream::unfold(Some(observer), |observer| async {
@@ -114,25 +107,26 @@ impl Election for ElectionDoor {
                 Err(status) => Some((Err(status), None)),
             }
         });
-        Ok(Response::new(leaders.boxed()))
+        Ok(caller.while_served(member, leaders.boxed()).boxed())
     }
 
-    async fn resign(
+    pub(crate) async fn resign(
         &self,
-        request: Request<ResignRequest>,
-    ) -> Result<Response<ResignResponse>, Status> {
-        let leader = request.into_inner().leader.ok_or_else(missing_leader)?;
-        let resigned = self
-            .member
+        caller: &Caller,
+        request: ResignRequest,
+    ) -> Result<ResignResponse, Status> {
+        let member = self.admit(caller)?;
+        let leader = request.leader.ok_or_else(missing_leader)?;
+        let resigned = member
             .txn(TxnRequest {
                 compare: vec![still(&leader)],
                 success: vec![delete(leader.key)],
                 failure: Vec::new(),
             })
             .await?;
-        Ok(Response::new(ResignResponse {
+        Ok(ResignResponse {
             header: resigned.header,
-        }))
+        })
     }
 }
 

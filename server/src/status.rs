@@ -1,14 +1,11 @@
 //! From what went wrong inside to what a gRPC client is told. The only place that knows both.
 
-use futures::future::BoxFuture;
 use quorate_proto::calls::nothing_done;
 use quorate_raft::ProposeError;
 use quorate_store::EtcdError;
-use quorate_types::ErrorCode;
-use tonic::metadata::{MetadataMap, MetadataValue};
+use quorate_types::{Error, ErrorCode};
+use tonic::metadata::MetadataValue;
 use tonic::{Code, Status};
-
-use crate::member::Member;
 
 /// A refusal, with etcd's code and exact text.
 pub(crate) fn refused(error: EtcdError) -> Status {
@@ -51,7 +48,7 @@ pub(crate) fn too_late() -> Status {
 
 /// This member takes no writes.
 pub(crate) fn read_only() -> Status {
-    Status::failed_precondition("this member is a read-only proxy: write to another")
+    Status::failed_precondition("this member is a read-only proxy; send writes to another member")
 }
 
 /// Nobody leads, as far as this member knows.
@@ -101,31 +98,9 @@ pub(crate) fn from_code(code: ErrorCode, message: &str) -> Status {
     status
 }
 
-/// What clients ask for with the metadata `hasleader`: an error at once, not an answer of old,
-/// where there is no leader.
-pub(crate) fn require_leader(metadata: &MetadataMap, member: &Member) -> Result<(), Status> {
-    if wants_leader(metadata) && !member.has_leader() {
-        return Err(no_leader());
-    }
-    Ok(())
-}
-
-fn wants_leader(metadata: &MetadataMap) -> bool {
-    metadata
-        .get("hasleader")
-        .is_some_and(|value| value == "true")
-}
-
-/// Waits for what ends a stream from this side: the member stops, or is cut off from a leader that the client
-/// [requires](require_leader). Another member may have one.
-pub(crate) fn end_of_stream(metadata: &MetadataMap, member: &Member) -> BoxFuture<'static, Status> {
-    let (wanted, member) = (wants_leader(metadata), member.clone());
-    Box::pin(async move {
-        tokio::select! {
-            () = member.stopping().cancelled_owned() => server_stopped(),
-            () = member.node().cut_off(), if wanted => no_leader(),
-        }
-    })
+/// One of our own errors, with its code in the metadata.
+pub(crate) fn from_error(error: Error) -> Status {
+    from_code(error.code(), error.message())
 }
 
 #[cfg(test)]

@@ -1,0 +1,33 @@
+//! Builds the [`Caller`] of a request from its headers, for gRPC and HTTP alike.
+
+use std::convert::Infallible;
+
+use axum::extract::FromRequestParts;
+use http::HeaderMap;
+use http::request::Parts;
+
+use crate::service::Caller;
+
+/// Splits a gRPC request into its caller and its message.
+pub(super) fn split<T>(request: tonic::Request<T>) -> (Caller, T) {
+    (
+        from_headers(request.metadata().as_ref()),
+        request.into_inner(),
+    )
+}
+
+impl<S: Sync> FromRequestParts<S> for Caller {
+    type Rejection = Infallible;
+
+    async fn from_request_parts(parts: &mut Parts, _state: &S) -> Result<Self, Infallible> {
+        Ok(from_headers(&parts.headers))
+    }
+}
+
+fn from_headers(headers: &HeaderMap) -> Caller {
+    Caller {
+        requires_leader: headers
+            .get("hasleader")
+            .is_some_and(|value| value == "true"),
+    }
+}

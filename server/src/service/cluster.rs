@@ -1,0 +1,161 @@
+//! `etcdserverpb.Cluster`: who the members are, and changing that while they run.
+//!
+//! As etcd 3.6, with one difference: a member that is added to vote is a learner until it has caught up, and then gets
+//! its vote by itself. So it never counts for a majority that it can't help to make.
+
+use quorate_proto::etcdserverpb::{
+    self as pb, MemberAddRequest, MemberAddResponse, MemberListRequest, MemberListResponse,
+    MemberPromoteRequest, MemberPromoteResponse, MemberRemoveRequest, MemberRemoveResponse,
+    MemberUpdateRequest, MemberUpdateResponse,
+};
+use quorate_raft::{Member as NodeMember, MemberChange, Suffrage};
+use quorate_store::EtcdError;
+use tonic::Status;
+
+use super::{Caller, Service};
+use crate::config::PeerUrl;
+use crate::data_dir::random_id;
+use crate::member::Member;
+use crate::status::refused;
+
+fn members(member: &Member) -> Vec<pb::Member> {
+    let members = member.node().status().members.into_iter();
+    let members = members.map(|known| pb::Member {
+        id: known.id,
+        name: known.member.name,
+        peer_ur_ls: known.member.peer_urls,
+        client_ur_ls: known.member.client_urls,
+        is_learner: known.is_learner,
+    });
+    members.collect()
+}
+
+/// As in etcd, membership responses carry no revision.
+fn header(member: &Member) -> Option<pb::ResponseHeader> {
+    Some(member.header_at(0))
+}
+
+/// Addresses as they are kept. etcd has them with a scheme, without a path, and sorted.
+fn peer_urls(given: Vec<String>) -> Result<Vec<String>, Status> {
+    let urls = given.iter().map(|url| match url.parse::<PeerUrl>() {
+        Ok(parsed) if url.starts_with("http://") => Ok(parsed.to_string()),
+        _ => Err(refused(EtcdError::BadMemberUrls)),
+    });
+    let mut urls = urls.collect::<Result<Vec<_>, _>>()?;
+    urls.sort();
+    urls.dedup();
+    if urls.is_empty() {
+        return Err(refused(EtcdError::BadMemberUrls));
+    }
+    Ok(urls)
+}
+
+impl Service {
+    pub(crate) async fn member_list(
+        &self,
+        caller: &Caller,
+        request: MemberListRequest,
+    ) -> Result<MemberListResponse, Status> {
+        let member = self.admit(caller)?;
+        if request.linearizable {
+            member.read_barrier().await?;
+        }
+        Ok(MemberListResponse {
+            header: header(member),
+            members: members(member),
+        })
+    }
+
+    pub(crate) async fn member_add(
+        &self,
+        caller: &Caller,
+        request: MemberAddRequest,
+    ) -> Result<MemberAddResponse, Status> {
+        let member = self.admit(caller)?;
+        let id = random_id().0;
+        let added = NodeMember {
+            peer_urls: peer_urls(request.peer_ur_ls)?,
+            suffrage: if request.is_learner {
+                Suffrage::OnPromotion
+            } else {
+                Suffrage::OnceInSync
+            },
+            ..NodeMember::default()
+        };
+        let change = MemberChange::Add { id, member: added };
+        member.change_members(change).await?;
+        let members = members(member);
+        Ok(MemberAddResponse {
+            header: header(member),
+            member: members.iter().find(|member| member.id == id).cloned(),
+            members,
+        })
+    }
+
+    pub(crate) async fn member_remove(
+        &self,
+        caller: &Caller,
+        request: MemberRemoveRequest,
+    ) -> Result<MemberRemoveResponse, Status> {
+        let member = self.admit(caller)?;
+        let id = request.id;
+        let change = MemberChange::Remove { id };
+        member.change_members(change).await?;
+        member.withdraw_alarms(id).await;
+        Ok(MemberRemoveResponse {
+            header: header(member),
+            members: members(member),
+        })
+    }
+
+    pub(crate) async fn member_update(
+        &self,
+        caller: &Caller,
+        request: MemberUpdateRequest,
+    ) -> Result<MemberUpdateResponse, Status> {
+        let member = self.admit(caller)?;
+        let change = MemberChange::Move {
+            id: request.id,
+            peer_urls: peer_urls(request.peer_ur_ls)?,
+        };
+        member.change_members(change).await?;
+        Ok(MemberUpdateResponse {
+            header: header(member),
+            members: members(member),
+        })
+    }
+
+    pub(crate) async fn member_promote(
+        &self,
+        caller: &Caller,
+        request: MemberPromoteRequest,
+    ) -> Result<MemberPromoteResponse, Status> {
+        let member = self.admit(caller)?;
+        let id = request.id;
+        let change = MemberChange::Promote { id };
+        member.change_members(change).await?;
+        Ok(MemberPromoteResponse {
+            header: header(member),
+            members: members(member),
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn addresses_are_checked_and_sorted() {
+        let read = |urls: &[&str]| peer_urls(urls.iter().map(ToString::to_string).collect());
+        let sorted = read(&["http://b:2", "http://a:1/", "http://b:2"]).unwrap();
+        assert_eq!(sorted, ["http://a:1", "http://b:2"]);
+        for bad in [&["a:1"][..], &["http://a"], &["ftp://a:1"], &[]] {
+            let refused = read(bad).unwrap_err();
+            assert_eq!(
+                refused.message(),
+                "etcdserver: given member URLs are invalid"
+            );
+        }
+    }
+}
