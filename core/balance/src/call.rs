@@ -35,7 +35,7 @@ impl PickContext<'_> {
 
 /// The answer to a pick. Report how the call went with its handle, also when it was given up.
 #[derive(Debug)]
-#[must_use = "a pick that is not reported counts as under way"]
+#[must_use = "an unreported pick counts as in flight"]
 pub struct Picked<P> {
     /// Whom to call.
     pub endpoint: Arc<Endpoint<P>>,

@@ -29,10 +29,10 @@ pub struct Setting {
 #[derive(Clone, Debug, PartialEq, thiserror::Error)]
 pub enum SettingError {
     /// There is no such setting.
-    #[error("the balancer has no setting {0:?}: it has {known}", known = known_names())]
+    #[error("unknown balancer setting {0:?}; valid settings: {known}", known = known_names())]
     Unknown(String),
     /// The number is out of range, not whole, or no number.
-    #[error("the balancer's {name} must be {wanted}, not {given}")]
+    #[error("balancer setting {name} must be {wanted}, got {given}")]
     Invalid {
         /// The setting.
         name: &'static str,
@@ -132,55 +132,60 @@ impl Setting {
     /// All of them.
     pub const ALL: &'static [Self] = settings! {
         "panic_threshold", panic_threshold, PART,
-            "under this part of healthy instances, all of them are used";
+            "Panic mode: when the fraction of healthy instances falls below this, pick from all \
+             instances, ejected ones included";
         "max_outstanding", max_outstanding, (1.0, 1_048_576.0),
-            "picks that may be under way at once; the oldest beyond count as cancelled";
+            "Maximum number of picks in flight, rounded up to a power of two; beyond it the \
+             oldest counts as cancelled";
         "slow_start_window_ms", slow_start.window, MILLIS_OR_NONE,
-            "how long a new instance warms up; 0: not at all";
+            "Time over which a new instance ramps up to its full weight; 0 disables slow start";
         "slow_start_aggression", slow_start.aggression, (0.1, 100.0),
-            "1 grows linearly; more grows faster at first";
+            "Shape of the ramp: 1 is linear, and higher values rise faster at first";
         "slow_start_least", slow_start.least, PART,
-            "the least part of its weight a new instance gets";
+            "Minimum fraction of its weight that a new instance gets";
         "breaker_consecutive_failures", breaker.consecutive_failures, COUNT,
-            "an instance is left alone after this many failures in a row";
+            "Open an instance's circuit breaker after this many consecutive failures";
         "breaker_connect_failure_counts", breaker.connect_failure_counts, COUNT,
-            "what a failed connect counts in that row";
+            "Number of consecutive failures that one connection failure counts as";
         "breaker_failure_rate", breaker.failure_rate, RATE,
-            "or when this part of the last 10 s' requests failed; above 1: never";
+            "Open the breaker when this fraction of the instance's requests in the last 10 s \
+             failed; above 1 disables the check";
         "breaker_min_requests", breaker.min_requests, COUNT,
-            "... if there were at least this many";
+            "Minimum number of requests in the last 10 s for `breaker_failure_rate` to apply";
         "breaker_backoff_ms", breaker.backoff, MILLIS,
-            "the first time it is left alone; each further one is twice as long";
+            "Time the breaker stays open before it allows a probe request; doubles each time it \
+             opens again without a success";
         "breaker_max_backoff_ms", breaker.max_backoff, MILLIS,
-            "the longest";
+            "Maximum time the breaker stays open, jitter included";
         "breaker_jitter", breaker.jitter, PART,
-            "up to this part is added, at random";
+            "Maximum random fraction added to each breaker backoff";
         "breaker_probe_timeout_ms", breaker.probe_timeout, MILLIS,
-            "a probing request that is not reported for this long counts as lost";
+            "Time after which an unreported probe request counts as lost and another is allowed";
         "outlier_enabled", outlier.enabled, PART,
-            "1: instances are compared with each other; 0: not";
+            "1 enables outlier detection, which compares the success rates of instances; 0 disables it";
         "outlier_interval_ms", outlier.interval, MILLIS,
-            "time between comparisons, of the last 10 s each";
+            "Time between outlier detection sweeps; each sweep looks at the last 10 s";
         "outlier_ejection_ms", outlier.ejection, MILLIS,
-            "how long one that stands out is left alone, times how often it did lately";
+            "Base ejection time, multiplied by the number of the instance's recent ejections";
         "outlier_max_ejection_ms", outlier.max_ejection, MILLIS,
-            "the longest";
+            "Maximum ejection time before jitter; a larger `outlier_ejection_ms` takes precedence";
         "outlier_jitter", outlier.jitter, PART,
-            "up to this part is added, at random";
+            "Maximum random fraction added to each ejection time";
         "outlier_max_ejected", outlier.max_ejected, PART,
-            "no more than this part of the instances, but one always may be";
+            "Maximum fraction of instances ejected at once; one instance can always be ejected";
         "outlier_deviations", outlier.deviations, (0.0, 100.0),
-            "who is this many standard deviations below the mean success rate stands out";
+            "Eject an instance whose success rate is more than this many standard deviations below the mean";
         "outlier_failure_rate", outlier.failure_rate, RATE,
-            "and who fails this part of requests, whatever the others do; above 1: nobody";
+            "Eject an instance when this fraction of its requests failed, regardless of the mean; \
+             above 1 disables the check";
         "outlier_min_requests", outlier.min_requests, COUNT,
-            "instances with fewer requests are not compared";
+            "Minimum number of requests in the last 10 s for an instance to be included in a sweep";
         "outlier_min_hosts", outlier.min_hosts, COUNT,
-            "with fewer instances to compare, nothing is";
+            "Minimum number of instances with enough requests for a sweep to eject any";
         "retry_budget_ratio", retry_budget.ratio, PART,
-            "retries of the last 10 s may be this part of the requests";
+            "Retries allowed as a fraction of the requests in the last 10 s";
         "retry_budget_per_second", retry_budget.per_second, (0.0, 1_000_000.0),
-            "and this many per second";
+            "Retries allowed per second in addition to `retry_budget_ratio`";
     };
 
     /// The number it has where nobody sets it.
@@ -194,11 +199,7 @@ impl Setting {
     }
 
     fn wanted(&self) -> String {
-        let kind = if self.whole {
-            "a whole number"
-        } else {
-            "a number"
-        };
+        let kind = if self.whole { "an integer" } else { "a number" };
         format!("{kind} from {} to {}", self.least, self.most)
     }
 }
@@ -264,6 +265,51 @@ mod tests {
         }
     }
 
+    const PAGE_INTRO: &str = "\
+<!-- Generated from core/balance/src/setting.rs by `make docs`. Do not edit. -->
+
+# Balancer settings
+
+These settings tune the client-side load balancer: slow start, circuit breakers, outlier detection and the retry budget.
+The [load balancing guide](../guides/load-balancing.md) explains them and the algorithms. They are set when a client is
+created and apply to every service that it picks from.
+
+| Language | How to set one |
+| --- | --- |
+| Rust | `Client::builder().balancer_setting(\"panic_threshold\", 0.3)` |
+| Python | `Client(balancer={\"panic_threshold\": 0.3})` |
+| Node.js | `balancer: { panic_threshold: 0.3 }` in the client's options |
+| C | `balancer` and `balancer_count` in `quorate_client_options_t` |
+
+Names are the same in every language, and every value is a number. A name that ends in `_ms` takes milliseconds. An unknown
+name or a value outside its range fails with [`invalid_argument`](errors.md).
+
+| Setting | Default | Range | Description |
+| --- | --- | --- | --- |
+";
+
+    #[test]
+    fn reference_page_lists_every_setting() {
+        let mut page = PAGE_INTRO.to_owned();
+        for setting in Setting::ALL {
+            let Setting {
+                name,
+                meaning,
+                least,
+                most,
+                ..
+            } = setting;
+            let default = setting.default_value();
+            let kind = if setting.whole { ", integer" } else { "" };
+            page += &format!("| `{name}` | {default} | {least} to {most}{kind} | {meaning} |\n");
+        }
+        let path = concat!(
+            env!("CARGO_MANIFEST_DIR"),
+            "/../../docs/reference/balancer-settings.md"
+        );
+        expect_test::expect_file![path].assert_eq(&page);
+    }
+
     #[test]
     fn every_field_has_a_name() {
         let mut config = BalancerConfig::default();
@@ -292,12 +338,12 @@ mod tests {
         assert!(refused("panic", 0.5).contains("panic_threshold"));
         assert_eq!(
             refused("panic_threshold", 1.5),
-            "the balancer's panic_threshold must be a number from 0 to 1, not 1.5"
+            "balancer setting panic_threshold must be a number from 0 to 1, got 1.5"
         );
         assert!(refused("panic_threshold", f64::NAN).contains("NaN"));
-        assert!(refused("breaker_min_requests", 2.5).contains("whole"));
+        assert!(refused("breaker_min_requests", 2.5).contains("integer"));
         assert!(refused("breaker_backoff_ms", -1.0).contains("-1"));
-        assert!(refused("outlier_enabled", 0.5).contains("whole"));
+        assert!(refused("outlier_enabled", 0.5).contains("integer"));
         assert_eq!(config, BalancerConfig::default());
     }
 }

@@ -187,7 +187,7 @@ impl Options {
         let invalid = |message: String| Err(Error::new(ErrorCode::InvalidArgument, message));
         if self.endpoints.len() > MAX_ENDPOINTS {
             return invalid(format!(
-                "{} server addresses, over {MAX_ENDPOINTS}",
+                "{} server addresses given; the maximum is {MAX_ENDPOINTS}",
                 self.endpoints.len()
             ));
         }
@@ -196,7 +196,9 @@ impl Options {
             ("connect_timeout", self.connect_timeout),
         ] {
             if timeout.is_zero() || timeout > MAX_TIMEOUT {
-                return invalid(format!("{name} must be over 0 and at most one hour"));
+                return invalid(format!(
+                    "{name} must be greater than 0 and at most one hour"
+                ));
             }
         }
         if self.client_name.is_empty()

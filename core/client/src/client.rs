@@ -151,7 +151,7 @@ impl Client {
         };
         let limit = inner.options.request_timeout;
         if tokio::time::timeout(limit, end).await.is_err() {
-            tracing::warn!("closed before everything was given up; leases end by their time");
+            tracing::warn!("timed out closing the client; remaining leases expire at their TTL");
             inner.abandon.cancel();
         }
     }

@@ -255,7 +255,7 @@ impl Observer {
 }
 
 /// Leadership, renewed in the background. Dropping it resigns in the background.
-#[must_use = "dropped leadership is given up"]
+#[must_use = "dropping the leadership resigns it"]
 pub struct Leadership {
     name: String,
     inner: Arc<Inner>,

@@ -103,7 +103,7 @@ impl Failure {
         Self {
             code: ErrorCode::Timeout,
             reach: Reach::Unknown,
-            cause: format!("no answer within {} ms", waited.as_millis()),
+            cause: format!("no response within {} ms", waited.as_millis()),
             retry_after: None,
         }
     }

@@ -76,7 +76,7 @@ impl Registered {
         if !(Duration::from_millis(10)..=Duration::from_secs(3600)).contains(&interval) {
             return Err(Error::new(
                 ErrorCode::InvalidArgument,
-                "the interval of a check must be 10 ms to 1 h",
+                "the health check interval must be between 10 ms and 1 h",
             ));
         }
         let (questions, stream) = mpsc::channel(1);

@@ -91,14 +91,14 @@ impl Wanted {
 
     fn check(&self) -> Result<(), Error> {
         if self.name.is_empty() {
-            let message = format!("the name of the {} is empty", self.kind);
+            let message = format!("the {} name is empty", self.kind);
             return Err(Error::new(ErrorCode::InvalidArgument, message));
         }
         Ok(())
     }
 
     fn busy(&self) -> Error {
-        let message = format!("{} \"{}\" is held by somebody else", self.kind, self.name);
+        let message = format!("{} \"{}\" is already held", self.kind, self.name);
         Error::new(ErrorCode::Conflict, message)
     }
 
@@ -134,7 +134,10 @@ impl Wanted {
                     return Err(closed(Operation::on(self.kind, self.name.as_bytes())));
                 }
                 _ => {
-                    tracing::info!(name = self.name, "place in line lost, taking a new one");
+                    tracing::info!(
+                        name = self.name,
+                        "lost the position in the wait queue; queueing again"
+                    );
                     *slot = None;
                     let wait = backoff.next(&mut inner.fork_rng());
                     tokio::time::sleep(wait).await;
@@ -179,7 +182,7 @@ pub(crate) async fn patient_range(
     loop {
         match range(&inner.calls, request).await {
             Err(error) if matches!(error.code(), ErrorCode::Unavailable | ErrorCode::Timeout) => {
-                tracing::debug!(%error, "asking again");
+                tracing::debug!(%error, "retrying a read");
                 let wait = backoff.next(&mut inner.fork_rng());
                 tokio::time::sleep(wait).await;
             }
@@ -274,7 +277,7 @@ impl Holding {
 pub(crate) fn lost_before(what: &str) -> Error {
     Error::new(
         ErrorCode::LockLost,
-        format!("{what} was lost before: its lease ended or its key was deleted"),
+        format!("{what} was already lost: its lease ended or its key was deleted"),
     )
 }
 
@@ -293,7 +296,7 @@ async fn watch_over(
             match deletion(&inner, key.clone(), from).await {
                 Ok(()) => {}
                 Err(error) => {
-                    tracing::debug!(%error, "a held key is not watched");
+                    tracing::debug!(%error, "cannot watch the key of a held lock");
                     return std::future::pending().await;
                 }
             }

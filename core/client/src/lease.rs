@@ -171,7 +171,7 @@ fn whole_seconds(ttl: Duration) -> Result<i64, Error> {
         Ok(seconds) if seconds > 0 => Ok(seconds),
         _ => Err(Error::new(
             ErrorCode::InvalidArgument,
-            format!("a time to live of {seconds} s is not possible"),
+            format!("invalid lease TTL of {seconds} s"),
         )),
     }
 }

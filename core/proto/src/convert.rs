@@ -6,8 +6,12 @@ use crate::v1;
 
 /// Reads a service's name; an absent message or an invalid name is an error.
 pub fn service_key(wire: Option<&v1::ServiceKey>) -> Result<ServiceKey, Error> {
-    let wire =
-        wire.ok_or_else(|| Error::new(ErrorCode::InvalidArgument, "the request names no service"))?;
+    let wire = wire.ok_or_else(|| {
+        Error::new(
+            ErrorCode::InvalidArgument,
+            "the request has no service name",
+        )
+    })?;
     ServiceKey::new(&wire.namespace, &wire.name)
 }
 
@@ -22,16 +26,12 @@ impl From<&ServiceKey> for v1::ServiceKey {
 
 /// Reads an instance and checks its limits; an absent message is an error.
 pub fn instance(wire: Option<v1::Instance>) -> Result<Instance, Error> {
-    let wire = wire.ok_or_else(|| {
-        Error::new(
-            ErrorCode::InvalidArgument,
-            "the request carries no instance",
-        )
-    })?;
+    let wire =
+        wire.ok_or_else(|| Error::new(ErrorCode::InvalidArgument, "the request has no instance"))?;
     let weight = u16::try_from(wire.weight).map_err(|_| {
         Error::new(
             ErrorCode::InvalidArgument,
-            format!("weight {} is over 65535", wire.weight),
+            format!("weight {} exceeds the maximum of 65535", wire.weight),
         )
     })?;
     let instance = Instance {

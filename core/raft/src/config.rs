@@ -218,7 +218,7 @@ impl NodeConfig {
             && !members.contains_key(&self.member_id)
         {
             return Err(RaftFault::InvalidConfig(
-                "this member is not among those that found the cluster".to_owned(),
+                "this member is not one of the cluster's initial members".to_owned(),
             ));
         }
         let propose = &self.limits.propose;
@@ -227,12 +227,12 @@ impl NodeConfig {
             || self.limits.apply.batch_entries == 0
         {
             return Err(RaftFault::InvalidConfig(
-                "batches must hold something".to_owned(),
+                "batch limits must be greater than 0".to_owned(),
             ));
         }
         if self.timing.heartbeat.is_zero() || self.timing.election < 2 * self.timing.heartbeat {
             return Err(RaftFault::InvalidConfig(
-                "an election timeout must last for several heartbeats".to_owned(),
+                "the heartbeat interval must be greater than 0 and at most half the election timeout".to_owned(),
             ));
         }
         let election = self.timing.election.as_millis() as u64;

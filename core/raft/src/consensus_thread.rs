@@ -70,7 +70,7 @@ impl ConsensusThread {
             .spawn(async move { drop(ready.send(setup.await)) });
         is_ready.recv().unwrap_or_else(|_| {
             Err(RaftFault::Failed(Fault::Consensus(
-                "it panicked while starting".to_owned(),
+                "the Raft thread panicked during startup".to_owned(),
             )))
         })
     }

@@ -23,7 +23,7 @@ pub(crate) struct Unreadable(String);
 
 impl Unreadable {
     pub(crate) fn new(what: &str, why: impl std::fmt::Display) -> Self {
-        Self(format!("{what} is not readable: {why}"))
+        Self(format!("cannot decode {what}: {why}"))
     }
 }
 
@@ -82,7 +82,7 @@ pub(crate) fn decode_entry(bytes: Bytes) -> Result<Entry, Unreadable> {
 pub(crate) fn entry_from_wire(entry: wire::LogEntry) -> Result<Entry, Unreadable> {
     let id = entry
         .id
-        .ok_or_else(|| Unreadable::new("a log entry", "it has no id"))?;
+        .ok_or_else(|| Unreadable::new("a log entry", "the id is missing"))?;
     let payload = match entry.payload {
         None => EntryPayload::Blank,
         Some(WirePayload::Batch(encoded)) => EntryPayload::Normal(Payload::received(encoded)),

@@ -25,8 +25,8 @@ pub enum RaftFault {
     Store(#[from] StoreFault),
     /// The log is another member's.
     #[error(
-        "the log in {} belongs to member {:x} of cluster {:x}, and this is member {:x} of cluster {:x}; \
-         check that this is the right data directory",
+        "the log in {} belongs to member {:x} of cluster {:x}, but this is member {:x} of cluster \
+         {:x}; check that this is the right data directory",
         directory.display(), found.member_id, found.cluster_id, expected.member_id, expected.cluster_id
     )]
     Foreign {
@@ -39,14 +39,14 @@ pub enum RaftFault {
     },
     /// Log and state don't fit together, or hold what makes no sense.
     #[error(
-        "{what}; restore this member's data directory from a backup, or remove it and start anew"
+        "{what}; restore this member's data directory from a backup, or remove it and start with an empty one"
     )]
     Damaged {
         /// What was found, and where.
         what: String,
     },
     /// The system refuses a thread.
-    #[error("can't start a thread: {0}")]
+    #[error("cannot start a thread: {0}")]
     Thread(#[from] io::Error),
     /// Consensus did not start.
     #[error(transparent)]
@@ -90,13 +90,13 @@ pub enum ProposeError {
     #[error("the leader changed; the command may or may not have taken effect")]
     LeaderChanged,
     /// The deadline passed while the command waited to be proposed; it never will be.
-    #[error("not proposed within the time allowed")]
+    #[error("timed out before the command was proposed")]
     NotProposed,
     /// The deadline passed; the command may still take effect.
-    #[error("no answer within the time allowed; the command may or may not have taken effect")]
+    #[error("timed out waiting for the result; the command may or may not have taken effect")]
     Timeout,
     /// The command is larger than a log entry may be; nothing was proposed.
-    #[error("a command of {bytes} bytes is over the limit of {limit}")]
+    #[error("a command of {bytes} bytes exceeds the limit of {limit}")]
     TooLarge {
         /// The command's size.
         bytes: usize,
@@ -104,7 +104,7 @@ pub enum ProposeError {
         limit: usize,
     },
     /// Too much is waiting; nothing was proposed.
-    #[error("too many commands are waiting")]
+    #[error("too many pending commands")]
     TooManyRequests,
     /// The node is shutting down; nothing was proposed.
     #[error("this member is shutting down")]

@@ -70,7 +70,7 @@ impl FaultCell {
             if first.is_some() {
                 return false;
             }
-            tracing::error!(%fault, "this node can't go on");
+            tracing::error!(%fault, "fatal error; this member is stopping");
             *first = Some(fault);
             self.shared.is_set.store(true, Ordering::Release);
             true

@@ -34,13 +34,14 @@ pub(crate) fn on_state(
 ) -> Result<AppliedState, RaftFault> {
     let members = match &config.founding {
         _ if !log.is_pristine() => {
-            return Err(config.damaged_log("it has entries, and the store is not of any log"));
+            return Err(config.damaged_log("it has entries, but the store records no log position"));
         }
         Founding::Alone => BTreeMap::from([(config.member_id, config.member.clone())]),
         Founding::Together(members) => members.clone(),
         Founding::Joins => {
             return Err(RaftFault::InvalidConfig(
-                "a restored state begins a new cluster; it can't join another".to_owned(),
+                "a restored snapshot bootstraps a new cluster; it cannot join an existing one"
+                    .to_owned(),
             ));
         }
     };

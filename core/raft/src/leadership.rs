@@ -194,13 +194,13 @@ pub(crate) async fn follow(
             Route::Nowhere | Route::To(_) => None,
         };
         if let Some(term) = term_led.filter(|_| leads != term_led) {
-            tracing::info!(term, "no longer the leader");
+            tracing::info!(term, "lost leadership");
             store.leases().step_down();
             term_led = None;
         }
         if *route.borrow() != now {
             if let Route::To(Leader { id, term }) = now {
-                tracing::info!(term, leader = format_args!("{id:x}"), "follows");
+                tracing::info!(term, leader = format_args!("{id:x}"), "following a leader");
             }
             route.send_replace(now);
         }
@@ -218,9 +218,9 @@ pub(crate) async fn follow(
                 store.leases().become_primary();
                 contact.heard();
                 leadership.ready_in(term);
-                tracing::info!(term, "the leader");
+                tracing::info!(term, "became leader");
             } else {
-                tracing::debug!(term, "leadership is not confirmed");
+                tracing::debug!(term, "leadership not confirmed yet");
                 let changed = tokio::time::timeout(CONFIRM_AGAIN, metrics.changed()).await;
                 if !matches!(changed, Ok(Err(_))) {
                     continue;

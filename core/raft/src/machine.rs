@@ -134,7 +134,7 @@ impl RaftStateMachine<TypeConfig> for Machine {
     ) -> Result<(), io::Error> {
         let Checkpoint::Received(received) = snapshot else {
             return Err(io::Error::other(format!(
-                "snapshot {meta} is this member's own"
+                "cannot install snapshot {meta}: it is a local checkpoint, not a received snapshot"
             )));
         };
         let (_, state) =

@@ -35,13 +35,13 @@ pub(crate) fn append_from_wire(
         let index = entry.log_id.index;
         if index != expected {
             return Err(Unreadable::new(
-                "an append",
-                format_args!("entry {index} comes where entry {expected} should be"),
+                "an append request",
+                format_args!("found entry {index}, expected entry {expected}"),
             ));
         }
     }
     Ok(AppendEntriesRequest {
-        vote: required_vote("an append", request.vote.as_ref())?,
+        vote: required_vote("an append request", request.vote.as_ref())?,
         prev_log_id: previous,
         entries,
         leader_commit: request.committed.as_ref().map(log_id_from_wire),
@@ -71,7 +71,10 @@ pub(crate) fn appended_from_wire(
         Some(AppendOutcome::HigherVote(vote)) => {
             Ok(AppendEntriesResponse::HigherVote(vote_from_wire(vote)))
         }
-        None => Err(Unreadable::new("an answer to an append", "it is empty")),
+        None => Err(Unreadable::new(
+            "an append response",
+            "the message is empty",
+        )),
     }
 }
 
@@ -87,7 +90,7 @@ pub(crate) fn vote_request_from_wire(
     request: &wire::VoteRequest,
 ) -> Result<VoteRequest<TypeConfig>, Unreadable> {
     Ok(VoteRequest {
-        vote: required_vote("a request for a vote", request.vote.as_ref())?,
+        vote: required_vote("a vote request", request.vote.as_ref())?,
         last_log_id: request.last_log.as_ref().map(log_id_from_wire),
         leadership_transfer: request.leadership_transfer,
     })
@@ -105,7 +108,7 @@ pub(crate) fn vote_answer_from_wire(
     answer: &wire::VoteAnswer,
 ) -> Result<VoteResponse<TypeConfig>, Unreadable> {
     Ok(VoteResponse {
-        vote: required_vote("an answer to a candidate", answer.vote.as_ref())?,
+        vote: required_vote("a vote response", answer.vote.as_ref())?,
         vote_granted: answer.granted,
         last_log_id: answer.last_log.as_ref().map(log_id_from_wire),
     })
@@ -125,7 +128,7 @@ pub(crate) fn take_over_from_wire(
     request: &wire::TakeOverRequest,
 ) -> Result<TransferLeaderRequest<TypeConfig>, Unreadable> {
     Ok(TransferLeaderRequest::new(
-        required_vote("a change of leaders", request.leader.as_ref())?,
+        required_vote("a leadership transfer request", request.leader.as_ref())?,
         request.to,
         request.last_log.as_ref().map(log_id_from_wire),
     ))
@@ -136,7 +139,7 @@ fn required_vote(
     vote: Option<&quorate_proto::log::Vote>,
 ) -> Result<crate::types::Vote, Unreadable> {
     vote.map(vote_from_wire)
-        .ok_or_else(|| Unreadable::new(what, "it has no vote"))
+        .ok_or_else(|| Unreadable::new(what, "the vote is missing"))
 }
 
 /// An answer that says that nothing was done.

@@ -128,7 +128,7 @@ impl Peer {
                 Ok(Ok(PeerAnswer::Refused(refusal))) => Err(peer.unreachable(refusal.message)),
                 Ok(Ok(answer)) => Ok(answer),
                 Ok(Err(error)) => Err(peer.unreachable(error)),
-                Err(_) => Err(peer.unreachable(format_args!("no answer within {within:?}"))),
+                Err(_) => Err(peer.unreachable(format_args!("no response within {within:?}"))),
             }
         }
     }
@@ -169,7 +169,7 @@ impl Peer {
 
     fn mismatch(&self, answer: &PeerAnswer) -> RpcError {
         let got = std::mem::discriminant(answer);
-        self.unreachable(format_args!("it answered another question ({got:?})"))
+        self.unreachable(format_args!("unexpected response type ({got:?})"))
     }
 }
 
@@ -262,7 +262,7 @@ impl RaftNetworkV2<TypeConfig> for Peer {
         tracing::info!(
             to = format_args!("{:x}", self.id),
             name,
-            "sends a snapshot: the member is further behind than the log goes back"
+            "sending a snapshot: the entries the member needs are no longer in the log"
         );
         let last = snapshot.meta.last_log_id.map_or(0, |id| id.index);
         let sending = self.receivers.send(self.id, last);
@@ -277,7 +277,7 @@ impl RaftNetworkV2<TypeConfig> for Peer {
                     Ok(SnapshotResponse::new(vote_from_wire(&vote)))
                 }
                 Err(error) => {
-                    tracing::warn!(to = format_args!("{:x}", self.id), name, %error, "the snapshot did not arrive");
+                    tracing::warn!(to = format_args!("{:x}", self.id), name, %error, "snapshot transfer failed");
                     let why = format!("snapshot to member {name} ({:x}): {error}", self.id);
                     Err(StreamingError::Unreachable(Unreachable::from_string(why)))
                 }

@@ -321,7 +321,10 @@ impl Node {
             .await
             .is_err()
         {
-            tracing::warn!(?within, "commands under way were not answered in time");
+            tracing::warn!(
+                ?within,
+                "in-flight commands did not finish before the shutdown timeout"
+            );
         }
         inner.proposer.close();
         inner.leadership.stops();
@@ -329,7 +332,10 @@ impl Node {
             .await
             .is_err()
         {
-            tracing::warn!(?within, "the last checkpoint was not made in time");
+            tracing::warn!(
+                ?within,
+                "the final checkpoint did not finish before the shutdown timeout"
+            );
         }
         // The core is joined on its own runtime; an error says it panicked, which was reported as a fault.
         let _ = inner.raft.shutdown().await;
@@ -340,9 +346,9 @@ impl Node {
             log.sync()
         });
         match ended.await {
-            Ok(Ok(())) => tracing::info!("stopped"),
-            Ok(Err(error)) => tracing::warn!(%error, "the log was not synced"),
-            Err(error) => tracing::warn!(%error, "the log was not synced"),
+            Ok(Ok(())) => tracing::info!("Raft stopped"),
+            Ok(Err(error)) => tracing::warn!(%error, "cannot sync the log at shutdown"),
+            Err(error) => tracing::warn!(%error, "cannot sync the log at shutdown"),
         }
     }
 }

@@ -116,8 +116,9 @@ impl Peers for NoPeers {
     fn part(&self, _id: u64) {}
 
     fn call(&self, id: u64, _request: PeerRequest) -> PeerCall {
-        let error =
-            PeerError::not_sent(format!("member {id:x} is out of reach: this one is alone"));
+        let error = PeerError::not_sent(format!(
+            "member {id:x} is unreachable: this member has no peer transport"
+        ));
         std::future::ready(Err(error)).boxed()
     }
 
@@ -127,8 +128,9 @@ impl Peers for NoPeers {
         _vote: WireVote,
         _pieces: SnapshotPieces,
     ) -> BoxFuture<'static, Result<WireVote, PeerError>> {
-        let error =
-            PeerError::not_sent(format!("member {id:x} is out of reach: this one is alone"));
+        let error = PeerError::not_sent(format!(
+            "member {id:x} is unreachable: this member has no peer transport"
+        ));
         std::future::ready(Err(error)).boxed()
     }
 }

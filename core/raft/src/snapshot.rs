@@ -51,7 +51,10 @@ pub(crate) fn pieces(store: Store) -> SnapshotPieces {
 pub(crate) fn received(state: Received, cluster_id: u64) -> Result<Snapshot, Unreadable> {
     let (of, applied) = encoding::decode_applied(&state.mark().raft_state)?;
     if of != Some(cluster_id) {
-        return Err(Unreadable::new("a snapshot", "it is of another cluster"));
+        return Err(Unreadable::new(
+            "a snapshot",
+            "it belongs to another cluster",
+        ));
     }
     Ok(Snapshot {
         meta: SnapshotMetaOf::<TypeConfig> {

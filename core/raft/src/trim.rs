@@ -106,7 +106,8 @@ impl Receivers {
             if is_too_late {
                 tracing::warn!(
                     to = format_args!("{id:x}"),
-                    "the log goes on without a member that gets a snapshot: it takes too long, and will need another"
+                    "a member is too slow to catch up from a snapshot; truncating the log anyway, \
+                     so it will need another snapshot"
                 );
             }
             let needs = !caught_up && !is_too_late;

@@ -106,7 +106,7 @@ pub(crate) async fn beat(raft: Raft, contact: Contact, timing: Timing) {
             .send_if_modified(|was| std::mem::replace(was, is_cut_off) != is_cut_off)
             && is_cut_off
         {
-            tracing::warn!("no leader: a majority of the voters is out of reach");
+            tracing::warn!("no leader: a majority of the voters is unreachable");
         }
     }
 }

@@ -29,7 +29,7 @@ impl Directory {
             return Err(Error::new(
                 ErrorCode::ResourceExhausted,
                 format!(
-                    "namespace {} has {limit} services, the limit",
+                    "service limit reached in namespace {} ({limit} services)",
                     key.namespace()
                 ),
             ));

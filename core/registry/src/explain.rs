@@ -47,7 +47,7 @@ impl Plane {
         if request.id.is_empty() {
             return Err(Error::new(
                 ErrorCode::InvalidArgument,
-                "an instance's id is needed",
+                "an instance id is required",
             ));
         }
         let is_one = !request.service.is_empty();

@@ -129,7 +129,7 @@ impl LeaseClock {
         tracing::warn!(
             stall_ms = stall,
             credited_ms = stall + way_back,
-            "this server stood still; every instance and session is given that time"
+            "process stall detected; extending every instance and session TTL to compensate"
         );
     }
 }

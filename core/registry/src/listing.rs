@@ -47,7 +47,7 @@ impl Plane {
         }
         Err(Error::new(
             ErrorCode::Unavailable,
-            "data nodes do not answer this server",
+            "this server cannot reach the data nodes",
         ))
     }
 

@@ -111,7 +111,7 @@ impl Plane {
                 tracing::warn!(
                     service = %key,
                     budget_percent = budget.percent,
-                    "many instances are silent at once, more than may go: the others stay until they are back, or their turn comes"
+                    "eviction budget exhausted; keeping expired instances until they return or the budget refills"
                 );
             }
             let at = self.lease.moment().unix;
@@ -136,7 +136,9 @@ impl Plane {
         }
         state.suspects.remove(key);
         if state.suspects.is_empty() {
-            tracing::info!("no silent instance is kept any more: all are back or gone");
+            tracing::info!(
+                "no expired instances are kept any more: all have returned or been evicted"
+            );
         }
         1
     }

@@ -138,10 +138,7 @@ impl Plane {
             }
         }
         if slots > 0 {
-            tracing::info!(
-                slots,
-                "the warm-up has ended: views are complete from now on"
-            );
+            tracing::info!(slots, "registry warm-up finished; views are now complete");
         }
     }
 }

@@ -60,7 +60,7 @@ impl Watches {
         if open.mailboxes.len() >= limit {
             return Err(Error::new(
                 ErrorCode::ResourceExhausted,
-                format!("the server has {limit} watches, the limit"),
+                format!("watch limit reached ({limit} per server)"),
             ));
         }
         open.last_number += 1;

@@ -60,7 +60,7 @@ impl Alarms {
 
     pub(crate) fn decode(row: &[u8]) -> Result<Self, StoreFault> {
         let all = AlarmResponse::decode(row)
-            .map_err(|_| StoreFault::damaged("the row of its alarms does not read"))?;
+            .map_err(|_| StoreFault::damaged("cannot decode the alarms row"))?;
         Ok(all.alarms.into_iter().collect())
     }
 }

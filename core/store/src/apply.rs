@@ -72,7 +72,7 @@ impl Writing<'_> {
         let Some(op) = command.command.op else {
             // Skipping it would let this node's state drift from the others'.
             return Err(StoreFault::damaged(
-                "the log holds a command this version does not know; start the newer version",
+                "the log contains a command unknown to this version; run the newer version",
             ));
         };
         match self.operation(op) {
@@ -81,7 +81,7 @@ impl Writing<'_> {
                 Ok(Ok(reply))
             }
             Err(Stop::Refused(error)) => {
-                debug_assert!(self.is_untouched(), "refused after a write");
+                debug_assert!(self.is_untouched(), "rejected after a write");
                 Ok(Err(error))
             }
             Err(Stop::Fault(fault)) => Err(fault),

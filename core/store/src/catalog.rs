@@ -94,7 +94,7 @@ impl Catalog {
         };
         let version = version.value().try_into().map(u64::from_le_bytes);
         let version =
-            version.map_err(|_| StoreFault::damaged("the catalog's version has a wrong size"))?;
+            version.map_err(|_| StoreFault::damaged("the catalog version has the wrong size"))?;
         let mut documents = BTreeMap::new();
         for row in meta.iter().map_err(disk(action))? {
             let (name, content) = row.map_err(disk(action))?;

@@ -43,7 +43,7 @@ pub(crate) fn remove_unfinished(directory: &dyn Disk) -> Result<(), StoreFault> 
 pub(crate) fn is_store_there(directory: &dyn Disk) -> Result<bool, StoreFault> {
     let names = directory
         .list()
-        .map_err(io_fault("looking for the store"))?;
+        .map_err(io_fault("checking for the store file"))?;
     Ok(names.iter().any(|name| name == FILE))
 }
 
@@ -105,7 +105,7 @@ impl Draft {
     /// Makes durable what is written so far.
     pub(crate) fn sync(&self) -> Result<(), StoreFault> {
         let txn = self.begin(Durability::Immediate)?;
-        txn.commit().map_err(disk("writing a file"))
+        txn.commit().map_err(disk("writing a new store file"))
     }
 
     /// Writes where the state stands, and the last log entry of the snapshot it began with, or 0; and makes all of it
@@ -120,14 +120,14 @@ impl Draft {
             standing.catalog.write(&Catalog::default(), &mut meta)?;
             tables::write_received(&mut meta, received)?;
         }
-        txn.commit().map_err(disk("finishing a file"))
+        txn.commit().map_err(disk("committing a new store file"))
     }
 
     /// Gives it the store's name, in the place of whatever has that.
     pub(crate) fn take_into_use(mut self) -> Result<OpenFile, StoreFault> {
         if let Some(file) = self.file.take() {
             file.keep_as(FILE)
-                .map_err(io_fault("taking a file into use"))?;
+                .map_err(io_fault("renaming a new store file"))?;
         }
         Ok(self.db.take().expect("it is there until now"))
     }

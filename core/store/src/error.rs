@@ -61,7 +61,7 @@ macro_rules! errors {
 
 errors! {
     /// A read whose answer would be larger than [`crate::StoreOptions::most_answer_bytes`].
-    AnswerTooLarge = InvalidArgument, InvalidArgument, "answer is too large: read it in parts, with a limit";
+    AnswerTooLarge = InvalidArgument, InvalidArgument, "response is too large: set a limit and read the range in pages";
     /// A member is short of space: see [`crate::Store::alarms`].
     NoSpace = ResourceExhausted, ResourceExhausted, "mvcc: database space exceeded";
     /// The key is empty.
@@ -111,7 +111,7 @@ errors! {
     /// Only the leader knows how long leases have left.
     NotLeader = FailedPrecondition, Unavailable, "not leader";
     /// Another member's state took the place of the one that was being saved.
-    TakenOver = Unavailable, Unavailable, "this member took another's state over meanwhile: try again";
+    TakenOver = Unavailable, Unavailable, "this member installed a snapshot from the leader during the request; try again";
     /// The local state could not be read; see [`crate::Store::fault`].
     Corrupt = DataLoss, Corrupt, "corrupt cluster";
 }
@@ -151,7 +151,7 @@ pub enum StoreFault {
     },
     /// The file was written by a newer version.
     #[error(
-        "{path} has format {found}, this version reads up to {known}; start the newer version again"
+        "{path} has format {found}, but this version supports up to {known}; run the newer version"
     )]
     Newer {
         /// The file.

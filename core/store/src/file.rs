@@ -116,7 +116,7 @@ impl Drop for Unfinished {
             && let Err(error) = self.directory.remove(name)
         {
             let path: PathBuf = self.directory.directory().join(name);
-            tracing::warn!(path = %path.display(), %error, "a file is left behind");
+            tracing::warn!(path = %path.display(), %error, "cannot remove an unused store file");
         }
     }
 }
@@ -132,7 +132,7 @@ impl fmt::Debug for Backend {
 impl Backend {
     fn to_write(&self) -> io::Result<&dyn DiskFile> {
         if self.0.closing.load(Ordering::Acquire) {
-            return Err(io::Error::other("the file is given up"));
+            return Err(io::Error::other("the store file is being closed"));
         }
         Ok(self.0.file.as_ref())
     }

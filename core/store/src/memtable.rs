@@ -123,7 +123,7 @@ impl Layers {
         let committed = committed.map_err(disk(action))?.map(move |row| {
             let (key, row) = row.map_err(disk(action))?;
             let revision = Revision::from_row_key(key.value())
-                .ok_or_else(|| StoreFault::damaged("a row has an impossible revision"))?;
+                .ok_or_else(|| StoreFault::damaged("a row has an invalid revision"))?;
             Ok((revision, Row::Committed(row)))
         });
         let is_before =

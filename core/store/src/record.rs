@@ -96,7 +96,7 @@ impl<'a> Record<'a> {
     /// Reads a row; anything [`Self::encode`] would not write is damage.
     pub(crate) fn decode(row: &'a [u8]) -> Result<Self, StoreFault> {
         Self::parse(row).ok_or_else(|| {
-            StoreFault::damaged(format!("a row of {} bytes does not read", row.len()))
+            StoreFault::damaged(format!("cannot decode a row of {} bytes", row.len()))
         })
     }
 

@@ -24,7 +24,7 @@ pub(crate) fn load_index(db: &Database, newest: i64) -> Result<(Index, u64), Sto
         let (key, row) = row.map_err(disk(action))?;
         let revision = Revision::from_row_key(key.value())
             .filter(|revision| revision.main <= newest)
-            .ok_or_else(|| StoreFault::damaged("a row has an impossible revision"))?;
+            .ok_or_else(|| StoreFault::damaged("a row has an invalid revision"))?;
         stored_bytes += stored_size(row.value());
         let record = Record::decode(row.value())?;
         let head = match record {

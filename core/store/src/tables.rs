@@ -85,7 +85,7 @@ impl Standing {
 
     pub(crate) fn decode(mut row: &[u8]) -> Result<Self, StoreFault> {
         if row.len() < 40 {
-            return Err(StoreFault::damaged("the row of its standing is too short"));
+            return Err(StoreFault::damaged("the metadata row is too short"));
         }
         Ok(Self {
             revision: row.get_i64_le(),
@@ -103,9 +103,9 @@ impl Standing {
 
     /// Reads it as a transaction sees it.
     fn read(meta: &impl ReadableTable<&'static str, &'static [u8]>) -> Result<Self, StoreFault> {
-        let get = |name| meta.get(name).map_err(disk("reading where it stands"));
+        let get = |name| meta.get(name).map_err(disk("reading the store metadata"));
         let row = get(STANDING)?;
-        let row = row.ok_or_else(|| StoreFault::damaged("the row of its standing is missing"))?;
+        let row = row.ok_or_else(|| StoreFault::damaged("the metadata row is missing"))?;
         let mut standing = Self::decode(row.value())?;
         if let Some(alarms) = get(ALARMS)? {
             standing.alarms = Alarms::decode(alarms.value())?;
@@ -130,7 +130,7 @@ impl Standing {
         meta: &mut redb::Table<'_, &'static str, &'static [u8]>,
     ) -> Result<(), StoreFault> {
         meta.insert(STANDING, &self.encode()[..])
-            .map_err(disk("writing the applied mark"))?;
+            .map_err(disk("writing the applied index"))?;
         Ok(())
     }
 }
@@ -154,13 +154,13 @@ pub(crate) fn append_rows<R, E: From<StoreFault>>(
 
 /// The last log entry of the snapshot this state began with; 0 if it was never another member's.
 pub(crate) fn received(db: &Database) -> Result<u64, StoreFault> {
-    let action = "reading where it comes from";
+    let action = "reading the store's origin";
     let read = db.begin_read().map_err(disk(action))?;
     let meta = read.open_table(META).map_err(disk(action))?;
     let row = meta.get(RECEIVED).map_err(disk(action))?;
     row.map_or(Ok(0), |row| {
         let index = row.value().try_into().map(u64::from_le_bytes);
-        index.map_err(|_| StoreFault::damaged("the row of its origin has a wrong size"))
+        index.map_err(|_| StoreFault::damaged("the origin row has the wrong size"))
     })
 }
 
@@ -170,7 +170,7 @@ pub(crate) fn write_received(
     index: u64,
 ) -> Result<(), StoreFault> {
     meta.insert(RECEIVED, &index.to_le_bytes()[..])
-        .map_err(disk("writing where it comes from"))?;
+        .map_err(disk("writing the store's origin"))?;
     Ok(())
 }
 

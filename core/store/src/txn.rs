@@ -31,9 +31,10 @@ impl Writing<'_> {
         let response = self.run(request, &mut path.into_iter());
         response.map_err(|stop| match stop {
             // Half of it may be written: going on would be worse than stopping.
-            Stop::Refused(error) => {
-                StoreFault::damaged(format!("a checked operation was refused: {error}")).into()
-            }
+            Stop::Refused(error) => StoreFault::damaged(format!(
+                "an operation failed after passing validation: {error}"
+            ))
+            .into(),
             fault @ Stop::Fault(_) => fault,
         })
     }

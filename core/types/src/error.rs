@@ -3,13 +3,13 @@
 use std::fmt;
 
 macro_rules! codes {
-    ($($(#[$doc:meta])* $variant:ident = $number:literal, $name:literal, retry $retry:literal, $next:literal;)*) => {
+    ($(#[doc = $doc:literal] $variant:ident = $number:literal, $name:literal, retry $retry:literal, $next:literal;)*) => {
         /// What went wrong, as a number and a name that never change their meaning.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
         #[repr(u16)]
         #[non_exhaustive]
         pub enum ErrorCode {
-            $($(#[$doc])* $variant = $number,)*
+            $(#[doc = $doc] $variant = $number,)*
         }
 
         impl ErrorCode {
@@ -39,6 +39,14 @@ macro_rules! codes {
                 }
             }
 
+            /// The variant's doc comment, for the reference page.
+            #[cfg(test)]
+            fn meaning(self) -> &'static str {
+                match self {
+                    $(Self::$variant => $doc.trim(),)*
+                }
+            }
+
             /// Whether the same call may succeed later, without a change by the caller.
             #[must_use]
             pub const fn is_retryable(self) -> bool {
@@ -59,46 +67,46 @@ macro_rules! codes {
 }
 
 codes! {
-    /// The arguments can never be right.
+    /// An argument is invalid, whatever the state of the cluster.
     InvalidArgument = 1, "invalid_argument", retry false, "correct the arguments";
-    /// No server answers, or the cluster has no leader.
+    /// No server is reachable, or the cluster has no leader; a write may or may not have taken effect.
     Unavailable = 2, "unavailable", retry true, "check the server addresses and that a server is up, then retry";
     /// The caller's deadline passed; the call may or may not have taken effect.
     Timeout = 3, "timeout", retry true, "retry with a longer timeout";
-    /// Somebody else was first: a lock is held, a compare failed, an id is taken.
-    Conflict = 4, "conflict", retry false, "read the current state and decide again";
-    /// There is no such thing.
-    NotFound = 5, "not_found", retry false, "check the name";
-    /// Not known who calls.
-    Unauthenticated = 6, "unauthenticated", retry false, "log in again";
-    /// Known who calls, and it is not allowed.
-    PermissionDenied = 7, "permission_denied", retry false, "ask for the permission";
+    /// The request conflicts with another client, for example over a held lock or an id that is in use.
+    Conflict = 4, "conflict", retry false, "read the current state before retrying";
+    /// The key, lease, instance or member does not exist.
+    NotFound = 5, "not_found", retry false, "check the name or id";
+    /// The caller is not authenticated.
+    Unauthenticated = 6, "unauthenticated", retry false, "authenticate again";
+    /// The caller lacks permission for the operation.
+    PermissionDenied = 7, "permission_denied", retry false, "request the permission from an administrator";
     /// A lock or leadership is no longer held.
     LockLost = 8, "lock_lost", retry false, "stop the protected work, then acquire again";
     /// The session or lease behind a handle has ended.
-    SessionExpired = 9, "session_expired", retry false, "open a new session";
+    SessionExpired = 9, "session_expired", retry false, "open a new session or grant a new lease";
     /// The client was closed.
     Closed = 10, "closed", retry false, "open a new client";
     /// The handle was inherited across a fork; only the parent may use it.
     Forked = 11, "forked", retry false, "open a new client in the child process";
-    /// The caller cancelled it.
-    Cancelled = 12, "cancelled", retry false, "nothing: it was asked for";
-    /// A limit was reached: size, rate, quota, queue.
-    ResourceExhausted = 13, "resource_exhausted", retry true, "slow down, or make room";
-    /// The revision asked for is compacted away or in the future.
+    /// The caller cancelled the call.
+    Cancelled = 12, "cancelled", retry false, "no action is needed";
+    /// A size, count, quota or queue limit was reached.
+    ResourceExhausted = 13, "resource_exhausted", retry true, "reduce the load, free up space or raise the limit";
+    /// The requested revision has been compacted or is in the future.
     OutOfRange = 14, "out_of_range", retry false, "start again from the current revision";
-    /// There are no instances to choose from.
+    /// The service has no instance to pick.
     NoEndpoints = 15, "no_endpoints", retry true, "wait for an instance, or check the service name";
-    /// This server does not have the operation.
+    /// The server does not support the operation.
     Unimplemented = 16, "unimplemented", retry false, "use a newer server";
-    /// The state of the system does not allow it.
-    FailedPrecondition = 17, "failed_precondition", retry false, "change the state first";
+    /// The operation is not allowed in the current state.
+    FailedPrecondition = 17, "failed_precondition", retry false, "resolve the condition in the message, then retry";
     /// Stored data is damaged.
     Corrupt = 18, "corrupt", retry false, "restore from a backup or another member";
     /// Reading or writing local files failed.
     Io = 19, "io", retry false, "check the path, its permissions and the free space";
-    /// A defect in Quorate.
-    Internal = 20, "internal", retry false, "report it with the message";
+    /// A bug in Quorate.
+    Internal = 20, "internal", retry false, "report a bug and include the message";
 }
 
 impl fmt::Display for ErrorCode {
@@ -157,6 +165,37 @@ mod tests {
             assert_eq!(ErrorCode::from_number(code.number()), Some(code));
             assert_ne!(code.number(), 0);
         }
+    }
+
+    const PAGE_INTRO: &str = "\
+<!-- Generated from core/types/src/error.rs by `make docs`. Do not edit. -->
+
+# Error codes
+
+Every SDK error has a code, a one-line message, a retryable flag and a suggested next step. A code's number and name are
+stable; messages and next steps are for people and can change, so match on the code. The [HTTP API](http-api.md) returns
+the same names. [SDK operations](sdk-operations.md#error-codes) lists each code's class or constant in each language.
+
+Retryable means that the same call may succeed later. It does not mean that repeating the call is safe: a write that fails
+with `unavailable` or `timeout` may have taken effect. See [guarantees](../guarantees.md).
+
+| Number | Name | Meaning | Retryable | Next step |
+| --- | --- | --- | --- | --- |
+";
+
+    #[test]
+    fn reference_page_lists_every_code() {
+        let mut page = PAGE_INTRO.to_owned();
+        for &code in ErrorCode::ALL {
+            let (number, meaning, step) = (code.number(), code.meaning(), code.next_step());
+            let retryable = if code.is_retryable() { "yes" } else { "no" };
+            page += &format!("| {number} | `{code}` | {meaning} | {retryable} | {step} |\n");
+        }
+        let path = concat!(
+            env!("CARGO_MANIFEST_DIR"),
+            "/../../docs/reference/errors.md"
+        );
+        expect_test::expect_file![path].assert_eq(&page);
     }
 
     #[test]

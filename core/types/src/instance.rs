@@ -123,7 +123,7 @@ pub fn check_metadata(metadata: &BTreeMap<String, String>) -> Result<(), Error> 
         return Err(Error::new(
             ErrorCode::InvalidArgument,
             format!(
-                "metadata has {} entries, over {MAX_METADATA_ENTRIES}",
+                "metadata has {} entries; the maximum is {MAX_METADATA_ENTRIES}",
                 metadata.len()
             ),
         ));
@@ -138,7 +138,7 @@ pub fn check_metadata(metadata: &BTreeMap<String, String>) -> Result<(), Error> 
     if bytes > MAX_METADATA_BYTES {
         return Err(Error::new(
             ErrorCode::InvalidArgument,
-            format!("metadata has {bytes} bytes, over {MAX_METADATA_BYTES}"),
+            format!("metadata has {bytes} bytes; the maximum is {MAX_METADATA_BYTES}"),
         ));
     }
     Ok(())
@@ -154,7 +154,7 @@ fn check_text(what: &str, text: &str, min: usize, max: usize) -> Result<(), Erro
     if text.len() > max {
         return Err(Error::new(
             ErrorCode::InvalidArgument,
-            format!("{what} has {} bytes, over {max}", text.len()),
+            format!("{what} has {} bytes; the maximum is {max}", text.len()),
         ));
     }
     if let Some(bad) = text.chars().find(|c| c.is_control()) {
@@ -320,7 +320,7 @@ impl Ttl {
             _ if (Self::MIN.0..=Self::MAX.0).contains(&millis) => Ok(Self(millis)),
             _ => Err(Error::new(
                 ErrorCode::InvalidArgument,
-                format!("TTL of {millis} ms is not within 1 s and 1 h"),
+                format!("TTL must be between 1 s and 1 h, got {millis} ms"),
             )),
         }
     }

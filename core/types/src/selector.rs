@@ -64,7 +64,7 @@ impl FromStr for Selector {
         if text.len() > LONGEST {
             return Err(Error::new(
                 ErrorCode::InvalidArgument,
-                format!("a selector has at most {LONGEST} bytes"),
+                format!("selector is longer than {LONGEST} bytes"),
             ));
         }
         let mut selector = Self::default();
@@ -103,7 +103,9 @@ impl FromStr for Selector {
                 }
             };
             if is_repeated {
-                return Err(wrong("it is there twice, and all conditions must hold"));
+                return Err(wrong(
+                    "duplicate key; conditions are combined with AND, so each key may appear once",
+                ));
             }
         }
         Ok(selector)

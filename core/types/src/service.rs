@@ -106,7 +106,10 @@ fn check_name(what: &str, name: &str) -> Result<(), Error> {
         return invalid("is empty".to_owned());
     }
     if name.len() > MAX_NAME {
-        return invalid(format!("has {} bytes, over {MAX_NAME}", name.len()));
+        return invalid(format!(
+            "has {} bytes; the maximum is {MAX_NAME}",
+            name.len()
+        ));
     }
     let first = name.as_bytes()[0];
     if !(first.is_ascii_alphanumeric() || first == b'_') {
@@ -117,7 +120,7 @@ fn check_name(what: &str, name: &str) -> Result<(), Error> {
         .find(|c| !(c.is_ascii_alphanumeric() || "._-:/@+".contains(*c)))
     {
         Some(bad) => invalid(format!(
-            "{name:?} contains {bad:?}; allowed are letters, digits and . _ - : / @ +"
+            "{name:?} contains {bad:?}; only letters, digits and . _ - : / @ + are allowed"
         )),
         None => Ok(()),
     }

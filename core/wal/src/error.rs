@@ -30,8 +30,9 @@ pub enum WalError {
     },
     /// Data that was once durable is damaged or gone. Opening changes nothing.
     #[error(
-        "log segment {} is damaged at offset {offset}, where record {sequence} should be: {reason}; \
-         restore this member's data directory from a backup, or remove it and let the member join again as a new one",
+        "log segment {} is damaged at offset {offset} (record {sequence}): {reason}; restore this \
+         member's data directory from a backup, or remove it and add the member again as a new \
+         one",
         path.display()
     )]
     Corrupt {
@@ -46,7 +47,7 @@ pub enum WalError {
     },
     /// A file in the log's place that this log did not write.
     #[error(
-        "{} is not a log segment of Quorate ({reason}); check that this is the right data directory",
+        "{} is not a Quorate log segment ({reason}); check that this is the right data directory",
         path.display()
     )]
     Foreign {
@@ -57,7 +58,7 @@ pub enum WalError {
     },
     /// A segment written by a later release.
     #[error(
-        "log segment {} has format {found}, and this release knows up to {known}; start the newer release again",
+        "log segment {} has format {found}, but this version supports up to {known}; run the newer version",
         path.display()
     )]
     NewerFormat {
@@ -72,7 +73,7 @@ pub enum WalError {
     #[error("invalid log options: {0}")]
     InvalidOptions(&'static str),
     /// A payload that does not fit into a segment.
-    #[error("a record of {bytes} bytes is over the limit of {limit}")]
+    #[error("a record of {bytes} bytes exceeds the limit of {limit}")]
     RecordTooLarge {
         /// The payload's size.
         bytes: usize,

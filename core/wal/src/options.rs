@@ -47,7 +47,7 @@ impl WalOptions {
         }
         if self.group_bytes == 0 || self.queue_bytes == 0 || self.queue_appends == 0 {
             return Err(WalError::InvalidOptions(
-                "group_bytes, queue_bytes and queue_appends must be over 0",
+                "group_bytes, queue_bytes and queue_appends must be greater than 0",
             ));
         }
         Ok(())

@@ -166,12 +166,12 @@ fn finish(disk: &dyn Disk, segment: &Segment, end: End) -> Result<Option<TornTai
     let path = disk.directory().join(segment::name(segment.header.first));
     let tail = tail::inspect(disk, segment, end)?;
     if tail.sealed {
-        let reason = "the segment is complete and the next one is missing";
+        let reason = "the segment is sealed, but the next segment is missing";
         return Err(WalError::corrupt(path, end.offset, end.sequence, reason));
     }
     if tail.durable >= end.sequence {
         let reason = format!(
-            "it is not whole, but what follows proves that record {} was durable",
+            "the record is incomplete, but later data shows that record {} was durable",
             tail.durable
         );
         return Err(WalError::corrupt(path, end.offset, end.sequence, reason));
@@ -191,7 +191,7 @@ fn finish(disk: &dyn Disk, segment: &Segment, end: End) -> Result<Option<TornTai
         offset = torn.offset,
         sequence = torn.sequence,
         bytes = torn.bytes,
-        "erased the unacknowledged end of an interrupted log write"
+        "discarded the unacknowledged tail of an interrupted log write"
     );
     Ok(Some(torn))
 }

@@ -40,7 +40,7 @@ pub(crate) fn first_by_name(disk: &dyn Disk, file_name: &str) -> Result<Option<u
         Ok(first) if name(first) == file_name => Ok(Some(first)),
         _ => Err(WalError::Foreign {
             path: disk.directory().join(file_name),
-            reason: "its name is not a sequence in 16 hex digits",
+            reason: "the file name is not a sequence number of 16 hex digits",
         }),
     }
 }
@@ -84,7 +84,7 @@ impl Segment {
         let file = disk.open(&file_name).attempt("open", &path)?;
         let size = file.size().attempt("read the size of", &path)?;
         if size < u64::from(HEADER_BLOCK) {
-            return Err(WalError::corrupt(path, 0, first, "the file is cut short"));
+            return Err(WalError::corrupt(path, 0, first, "the file is truncated"));
         }
         let mut bytes = [0; FIELDS];
         file.read_at(0, &mut bytes).attempt("read", &path)?;
@@ -94,7 +94,7 @@ impl Segment {
         if bytes[..8] != MAGIC {
             return Err(WalError::Foreign {
                 path,
-                reason: "its first bytes are not ours",
+                reason: "wrong magic number",
             });
         }
         let found = word(8);
@@ -116,11 +116,14 @@ impl Segment {
                 path,
                 0,
                 first,
-                "the segment's header fails its checksum",
+                "segment header checksum mismatch",
             ));
         }
         if header.first != first {
-            let reason = format!("the file belongs to record {}", header.first);
+            let reason = format!(
+                "the segment header starts at record {}, which does not match the file name",
+                header.first
+            );
             return Err(WalError::corrupt(path, 0, first, reason));
         }
         if u64::from(header.capacity) != size {

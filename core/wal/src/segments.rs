@@ -97,12 +97,12 @@ impl Segments {
                 header
             }
             _ => {
-                let reason = "the record's header fails its checksum";
+                let reason = "record header checksum mismatch";
                 return Err(WalError::corrupt(path, offset, sequence, reason));
             }
         };
         if !header.matches(&payload[HEADER..]) {
-            let reason = "the record's payload fails its checksum";
+            let reason = "record payload checksum mismatch";
             return Err(WalError::corrupt(path, offset, sequence, reason));
         }
         payload.drain(..HEADER);

@@ -92,7 +92,7 @@ pub(crate) fn erase(disk: &dyn Disk, segment: &Segment, tail: &Tail) -> Result<(
         segment
             .file
             .write_at(range.start.into(), &ZEROS[..range.len()])
-            .attempt("erase the torn end of", &path)?;
+            .attempt("erase the torn tail of", &path)?;
     }
     segment.file.sync_data().attempt("sync", &path)
 }

@@ -15,7 +15,7 @@ pub(crate) fn run(mut appender: Appender, queue: &Queue) {
     let Err(error) = served.unwrap_or(Err(WalError::WriterPanicked)) else {
         return;
     };
-    tracing::error!(%error, "the log has failed and takes no more records");
+    tracing::error!(%error, "the write-ahead log failed and accepts no more records");
     group.extend(queue.fail(error.clone()));
     while !group.is_empty() {
         // Completions are called one after the other; those behind one that panics still have to know.

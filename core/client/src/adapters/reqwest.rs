@@ -163,7 +163,7 @@ impl Resolver {
             picks.push(pick.id().to_owned());
         }
         if addresses.is_empty() {
-            let message = format!("no instance of {name} has an address that can be resolved");
+            let message = format!("no instance of {name} has a resolvable address");
             return Err(Error::new(ErrorCode::NoEndpoints, message));
         }
         Ok(addresses)

@@ -77,7 +77,7 @@ impl Client {
         found.unwrap_or_else(|_| {
             Err(Error::new(
                 ErrorCode::Timeout,
-                format!("nothing is known of service {service} after {timeout:?}"),
+                format!("no data for service {service} after {timeout:?}"),
             ))
         })
     }
@@ -167,7 +167,9 @@ impl Client {
             if services.len() >= MOST_LISTED {
                 return Err(Error::new(
                     ErrorCode::ResourceExhausted,
-                    format!("there are more than {MOST_LISTED} services; ask for one namespace"),
+                    format!(
+                        "there are more than {MOST_LISTED} services; list one namespace at a time"
+                    ),
                 ));
             }
         }
@@ -236,12 +238,12 @@ fn nothing_known(service: &ServiceKey, published: &Published, waited: Duration) 
         Some(why) => Error::new(
             ErrorCode::Unavailable,
             format!(
-                "nothing is known of service {service}, and no server answered within {seconds} s: {why}"
+                "no data for service {service}, and no server responded within {seconds} s: {why}"
             ),
         ),
         None => Error::new(
             ErrorCode::Timeout,
-            format!("no answer about service {service} within {seconds} s"),
+            format!("no response for service {service} within {seconds} s"),
         ),
     }
 }

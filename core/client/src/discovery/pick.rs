@@ -154,7 +154,7 @@ fn nothing(service: &Service, closed: bool) -> Error {
     };
     Error::new(
         ErrorCode::NoEndpoints,
-        format!("nothing is known of service {} yet{why}", service.key),
+        format!("no data for service {} yet{why}", service.key),
     )
 }
 
@@ -164,7 +164,7 @@ fn none_up(service: &Service, state: CacheState) -> Error {
     let what = if known == 0 {
         "has no instances".to_owned()
     } else {
-        format!("has {known} instances, none of them up with a weight")
+        format!("has {known} instances, but none is up with a weight above 0")
     };
     Error::new(
         ErrorCode::NoEndpoints,
@@ -174,7 +174,7 @@ fn none_up(service: &Service, state: CacheState) -> Error {
 
 /// An instance chosen for one call. Say how the call went with [`report`](Self::report); dropping
 /// it without a report means the call was cancelled, which says nothing about the instance.
-#[must_use = "a pick counts as a call under way until it is reported or dropped"]
+#[must_use = "a pick counts as an in-flight request until it is reported or dropped"]
 pub struct Pick {
     endpoint: Arc<Endpoint<Arc<Instance>>>,
     /// Taken by the report.

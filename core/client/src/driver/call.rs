@@ -136,7 +136,8 @@ impl Calls {
             }
             Some(until) => {
                 let pause = until.saturating_duration_since(now()).as_millis();
-                let cause = format!("{operation}: the servers ask to be left alone for {pause} ms");
+                let cause =
+                    format!("{operation}: the servers requested a backoff; retry in {pause} ms");
                 return Err(Error::new(ErrorCode::Unavailable, cause));
             }
         };

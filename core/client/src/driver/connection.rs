@@ -90,7 +90,7 @@ macro_rules! requests {
             fn answer(body: call_answer::Body) -> Result<$answer, Status> {
                 match body {
                     call_answer::Body::$variant(answer) => Ok(answer),
-                    _ => Err(Status::internal("the server answered another kind of call")),
+                    _ => Err(Status::internal("the server returned an unexpected response type")),
                 }
             }
 

@@ -57,7 +57,7 @@ impl Disk {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return None,
             Err(error) => {
                 self.counts.bad.fetch_add(1, Ordering::Relaxed);
-                tracing::warn!(path = %path.display(), %error, "cannot read a cached service");
+                tracing::warn!(path = %path.display(), %error, "cannot read a service cache file");
                 return None;
             }
         };
@@ -67,7 +67,7 @@ impl Disk {
                 self.counts.bad.fetch_add(1, Ordering::Relaxed);
                 tracing::warn!(
                     path = %path.display(), ?unusable,
-                    "ignoring a cached service that cannot be used"
+                    "ignoring an invalid service cache file"
                 );
                 None
             }
@@ -81,7 +81,7 @@ impl Disk {
         let result = if bytes.len() as u64 > LARGEST {
             Err(io::Error::new(
                 io::ErrorKind::FileTooLarge,
-                format!("{} bytes, over {LARGEST}", bytes.len()),
+                format!("{} bytes exceeds the limit of {LARGEST}", bytes.len()),
             ))
         } else {
             self.replace(&name, &bytes)
@@ -94,7 +94,7 @@ impl Disk {
                 self.counts.failed.fetch_add(1, Ordering::Relaxed);
                 tracing::warn!(
                     directory = %self.directory.display(), %service, %error,
-                    "cannot cache a service on disk"
+                    "cannot write a service cache file"
                 );
             }
         }
@@ -165,7 +165,7 @@ fn read_bounded(path: &Path) -> io::Result<Vec<u8>> {
     if !metadata.is_file() || metadata.len() > LARGEST {
         return Err(io::Error::new(
             io::ErrorKind::InvalidData,
-            "not a regular file of reasonable size",
+            "not a regular file, or too large",
         ));
     }
     let mut bytes = Vec::new();

@@ -295,7 +295,7 @@ async fn revoke_quietly(calls: &Calls, id: i64) {
     if let Err(error) = revoke(calls, id).await
         && error.code() != ErrorCode::NotFound
     {
-        tracing::debug!(%error, "a lease is left to expire");
+        tracing::debug!(%error, "cannot revoke a lease; it expires at its TTL");
     }
 }
 

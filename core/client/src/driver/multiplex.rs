@@ -116,7 +116,7 @@ impl Multiplex {
         )?;
         let ended = |_| {
             Some(Err(Status::unavailable(
-                "the runtime of the connection has ended",
+                "the connection's runtime has shut down",
             )))
         };
         let mut waiting = Waiting {
@@ -266,7 +266,7 @@ impl Open {
                 caller.tell(Some(match answer.body {
                     Some(Answer::Failure(failure)) => Err(failure.into()),
                     Some(body) => Ok(body),
-                    None => Err(Status::internal("the server's answer is empty")),
+                    None => Err(Status::internal("the server returned an empty response")),
                 }));
             }
         }

@@ -224,7 +224,7 @@ impl Servers {
     pub(crate) fn succeeded(&self, server: ServerId) {
         let ended_a_pause = self.shared.set.lock().succeeded(server);
         if ended_a_pause {
-            tracing::debug!(server = self.address(server), "servers answer again");
+            tracing::debug!(server = self.address(server), "servers are reachable again");
             self.shared.recovered.notify_waiters();
         }
     }
@@ -268,13 +268,13 @@ impl Server {
             )
         };
         if address.starts_with("https://") {
-            return Err(invalid("asks for TLS, which this version does not have"));
+            return Err(invalid("requires TLS, which this version does not support"));
         }
         let authority = address.strip_prefix("http://").unwrap_or(address);
         let authority = authority.strip_suffix('/').unwrap_or(authority);
         let uri: http::Uri = format!("http://{authority}")
             .parse()
-            .map_err(|_| invalid("cannot be read"))?;
+            .map_err(|_| invalid("cannot be parsed"))?;
         if uri.port_u16().is_none() {
             return Err(invalid("has no port"));
         }

@@ -244,7 +244,9 @@ impl WatchSet {
         let next = self.watches.remove(&watch).map_or(0, |w| w.next_revision);
         let message = match compacted {
             Some(compacted) => {
-                format!("watch: revision {next} is compacted away, up to {compacted}")
+                format!(
+                    "watch: revision {next} has been compacted (compaction revision: {compacted})"
+                )
             }
             None => format!("watch: {reason}"),
         };

@@ -174,7 +174,7 @@ fn compaction_ends_a_watch_and_says_where_the_history_begins() {
     assert!(
         end.error
             .message()
-            .contains("revision 3 is compacted away, up to 50")
+            .contains("revision 3 has been compacted (compaction revision: 50)")
     );
     assert!(set.is_empty());
     assert!(set.connected(now).is_empty());

@@ -108,7 +108,7 @@ impl Client {
         if revision <= 0 {
             return Err(Error::new(
                 ErrorCode::InvalidArgument,
-                format!("compact to revision {revision}: revisions begin at 1"),
+                format!("cannot compact to revision {revision}: revisions start at 1"),
             ));
         }
         let request = CompactionRequest {

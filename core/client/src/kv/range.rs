@@ -106,7 +106,9 @@ impl RangeOptions {
             // NUL is the smallest key.
             (None, start, Some(end)) => Ok(Self::between(start.unwrap_or_else(|| vec![0]), end)),
             (None, None, None) => invalid("a range needs a prefix, a start or an end"),
-            (Some(_), _, _) => invalid("a range has either a prefix or a start and end"),
+            (Some(_), _, _) => {
+                invalid("a range takes either a prefix or a start and end, not both")
+            }
         }
     }
 

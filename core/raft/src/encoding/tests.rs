@@ -116,7 +116,7 @@ fn nothing_is_the_empty_state() {
 #[test]
 fn an_entry_without_an_id_is_refused() {
     let refused = decode_entry(Bytes::new()).unwrap_err();
-    assert!(refused.to_string().contains("no id"), "{refused}");
+    assert!(refused.to_string().contains("id is missing"), "{refused}");
     assert!(decode_entry(Bytes::from_static(b"\xff\xff")).is_err());
 }
 

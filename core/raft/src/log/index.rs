@@ -96,7 +96,7 @@ impl LogIndex {
         if self.slots.is_empty() {
             self.first = entry.log_id.index;
         }
-        debug_assert_eq!(entry.log_id.index, self.end(), "the log would have a hole");
+        debug_assert_eq!(entry.log_id.index, self.end(), "the log would have a gap");
         self.slots.push_back(Slot {
             leader: entry.log_id.leader_id,
             position,

@@ -70,7 +70,7 @@ pub(crate) fn open(disk: Arc<dyn Disk>, config: &NodeConfig) -> Result<Recovered
         tracing::info!(
             segment = %torn.path.display(),
             bytes = torn.bytes,
-            "erased the end of an interrupted write, which no one was told is durable"
+            "discarded the unacknowledged tail of an interrupted write"
         );
     }
     replay.finish(wal, config)
@@ -101,7 +101,7 @@ impl Replay {
             kind::IDENTITY => {
                 let identity = encoding::decode_identity(record.payload)?;
                 if self.identity.is_some_and(|known| known != identity) {
-                    return Err(Unreadable::new("the log", "it has two owners"));
+                    return Err(Unreadable::new("the log", "it has two identity records"));
                 }
                 self.identity = Some(identity);
             }
@@ -116,7 +116,7 @@ impl Replay {
             unknown => {
                 return Err(Unreadable::new(
                     "the log",
-                    format_args!("this release knows no records of kind {unknown}"),
+                    format_args!("record kind {unknown} is unknown to this version"),
                 ));
             }
         }
@@ -139,7 +139,7 @@ impl Replay {
         {
             return Err(Unreadable::new(
                 "the log",
-                format_args!("entry {index} comes where entry {expected} should be"),
+                format_args!("found entry {index}, expected entry {expected}"),
             ));
         }
         self.index.push(entry, record.position);
@@ -165,14 +165,14 @@ impl Replay {
                 wal.append_relaxed(record)?;
                 wal.sync()?;
             }
-            None => return Err(config.damaged_log("it does not say whose it is")),
+            None => return Err(config.damaged_log("it has no identity record")),
         }
         let begin = self.index.purged().map_or(0, |purged| purged.index + 1);
         if let Some(first) = self.index.first()
             && first != begin
         {
             return Err(config.damaged_log(&format!(
-                "it begins with entry {first}, and entry {begin} should be the first"
+                "it starts at entry {first}, expected entry {begin}"
             )));
         }
         Ok(Recovered {

@@ -211,12 +211,15 @@ fn records_that_make_no_sense_are_refused() {
     };
     let entry = |index| (kind::ENTRY, encoding::encode_entry(&entry(1, index, 3)));
     for (records, words) in [
-        (vec![entry(0)], "whose it is"),
+        (vec![entry(0)], "no identity record"),
         (
             vec![identity(), entry(0), entry(2)],
-            "entry 2 comes where entry 1 should be",
+            "found entry 2, expected entry 1",
         ),
-        (vec![identity(), entry(3)], "entry 0 should be the first"),
+        (
+            vec![identity(), entry(3)],
+            "starts at entry 3, expected entry 0",
+        ),
         (vec![identity(), (77, Vec::new())], "kind 77"),
         (vec![identity(), (kind::VOTE, vec![0xff])], "vote"),
     ] {

@@ -97,7 +97,7 @@ impl Drop for Ends {
     fn drop(&mut self) {
         if thread::panicking() {
             self.fault
-                .report(Fault::Consensus("the applier panicked".to_owned()));
+                .report(Fault::Consensus("the apply thread panicked".to_owned()));
         }
         self.queue.close();
     }
@@ -216,7 +216,7 @@ impl Applier {
         // with the new state.
         self.log.sync().map_err(Fault::Log)?;
         let mark = self.store.install(received).map_err(Fault::Store)?;
-        tracing::info!(entry = mark.index, "took over a snapshot");
+        tracing::info!(entry = mark.index, "installed a snapshot");
         self.state = state;
         self.dirty = None;
         self.compacting = true;

@@ -191,6 +191,6 @@ fn from_wire(request: ChangeRequest) -> Result<MemberChange, &'static str> {
         Some(Change::Move(NewAddress { id, peer_urls })) => MemberChange::Move { id, peer_urls },
         Some(Change::Promote(id)) => MemberChange::Promote { id },
         Some(Change::Lead(id)) => MemberChange::Lead { id },
-        None => return Err("this version does not know the change"),
+        None => return Err("this version does not support the membership change"),
     })
 }

@@ -235,7 +235,7 @@ impl Shared {
             )) => Ok(None),
             Err(RaftError::APIError(ClientWriteError::ChangeMembershipError(error))) => {
                 // The rules allow nothing that openraft refuses.
-                tracing::error!(%error, "a change of the membership was refused by consensus");
+                tracing::error!(%error, "Raft rejected a membership change");
                 Err(ProposeError::Etcd(EtcdError::Unhealthy))
             }
         }
@@ -243,7 +243,7 @@ impl Shared {
 
     /// Has this voter lead. Until it does, or somebody else, nothing is written.
     async fn lead(&self, term: u64, id: u64) -> Made {
-        tracing::info!(to = format_args!("{id:x}"), "hands the leadership over");
+        tracing::info!(to = format_args!("{id:x}"), "transferring leadership");
         let asked = self.parts.raft.trigger().transfer_leader(id).await;
         asked.map_err(|_| ProposeError::Stopped)?;
         let mut routing = self.parts.routing.clone();

@@ -87,7 +87,7 @@ impl Presence {
                 Route::Here(_) if !is_known => {
                     let described = self.changer.describe(self.member_id, self.announcement());
                     if let Err(error) = described.await {
-                        tracing::debug!(%error, "not announced yet");
+                        tracing::debug!(%error, "member attributes not published yet");
                     }
                 }
                 Route::To(leader) if !is_known => self.ask(leader.id).await,
@@ -128,9 +128,9 @@ impl Presence {
         let call = self.peers.call(id, request);
         match tokio::time::timeout(ANSWER_WITHIN, call).await {
             Ok(Ok(PeerAnswer::Refused(refused))) => {
-                tracing::debug!(why = refused.message, "not announced yet");
+                tracing::debug!(why = refused.message, "member attributes not published yet");
             }
-            Ok(Err(error)) => tracing::debug!(%error, "not announced yet"),
+            Ok(Err(error)) => tracing::debug!(%error, "member attributes not published yet"),
             Ok(Ok(_)) | Err(_) => {}
         }
     }

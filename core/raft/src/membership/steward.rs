@@ -25,7 +25,7 @@ pub(crate) async fn serve(
         let mut candidates = Vec::new();
         if leads {
             if is_joint && let Err(error) = changer.finish().await {
-                tracing::debug!(%error, "the last change of voters is not finished yet");
+                tracing::debug!(%error, "the previous membership change is still in progress");
             }
             candidates = changer.candidates(promotes_all);
             for (id, _) in candidates.iter().filter(|(_, can_vote)| *can_vote) {
@@ -54,8 +54,10 @@ async fn promote(changer: &Changer, id: u64) {
     match changer.make(MemberChange::Promote { id }, true).await {
         Ok(_) => tracing::info!(
             member = format_args!("{id:x}"),
-            "has the log, and votes now"
+            "learner caught up; promoted to voter"
         ),
-        Err(error) => tracing::debug!(member = format_args!("{id:x}"), %error, "has no vote yet"),
+        Err(error) => {
+            tracing::debug!(member = format_args!("{id:x}"), %error, "learner not promoted yet")
+        }
     }
 }

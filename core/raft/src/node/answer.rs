@@ -46,7 +46,7 @@ impl Node {
             request,
             PeerRequest::Change(ChangeRequest { change: Some(Change::Add(member)), .. }) if member.id == from
         );
-        let message = "this is no member of the cluster, as far as is known here";
+        let message = "the sender is not a known member of this cluster";
         (!is_raft && !asks_to_join).then(|| refusal(RefusalReason::Stranger, message))
     }
 
@@ -74,7 +74,7 @@ impl Node {
                 | PeerRequest::Hash(_)
                 | PeerRequest::Registry(_)
                 | PeerRequest::Detour(_) => {
-                    Err(refusal(RefusalReason::Invalid, "it is not for consensus"))
+                    Err(refusal(RefusalReason::Invalid, "not a Raft request"))
                 }
             }
         });
@@ -106,7 +106,7 @@ impl Node {
         let last = snapshot.meta.last_log_id;
         if last.is_some_and(|last| last.leader_id > vote.leader_id) {
             // It was replaced before it began to read the state out, and has applied what came after it.
-            let why = "the sender no longer led when it made the snapshot";
+            let why = "the sender was no longer the leader when it created the snapshot";
             return Err(refusal(RefusalReason::NotLeader, why));
         }
         inner.contact.heard();
@@ -169,8 +169,9 @@ impl Inner {
             return Ok(());
         }
         let why = format!(
-            "it goes on from entry {here}, and the leader has entry {there} there; all founders of a cluster must be \
-             restored from the same snapshot, or none"
+            "this member's log continues from entry {here}, but the leader has entry {there} at \
+             that index; either all initial members of a cluster are restored from the same \
+             snapshot, or none"
         );
         self.fault.report(Fault::Damaged(why.clone()));
         Err(refusal(RefusalReason::Invalid, why))

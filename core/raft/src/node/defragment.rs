@@ -22,7 +22,7 @@ pub enum DefragmentError {
     #[error(transparent)]
     Disk(#[from] StoreFault),
     /// It was given up, or this member stops.
-    #[error("the defragmentation was given up")]
+    #[error("defragmentation was cancelled")]
     GivenUp,
 }
 
@@ -41,7 +41,7 @@ impl Node {
         // Otherwise it makes new holes, in the new file: no harm.
         let _ = tokio::time::timeout(COMPACTED_WITHIN, compacted).await;
         let (began, before) = (Instant::now(), store.size_bytes());
-        tracing::info!(bytes = before, "defragments the store");
+        tracing::info!(bytes = before, "defragmentation started");
         let copied = tokio::task::spawn_blocking({
             let store = store.clone();
             move || copy(&store, is_wanted)
@@ -50,7 +50,7 @@ impl Node {
         let changed = Machine::change_file(&self.inner.queue, new).await;
         changed.map_err(|_| DefragmentError::GivenUp)??;
         let (took, now) = (began.elapsed(), store.size_bytes());
-        tracing::info!(before, now, ?took, "the store is defragmented");
+        tracing::info!(before, now, ?took, "defragmentation finished");
         Ok(())
     }
 }

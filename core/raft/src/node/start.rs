@@ -250,7 +250,7 @@ fn applied_state(config: &NodeConfig, store: &Store) -> Result<AppliedState, Raf
         encoding::decode_applied(&mark.raft_state).map_err(|error| damaged(error.to_string()))?;
     match cluster_id {
         Some(found) if found != config.cluster_id => Err(damaged(format!(
-            "it belongs to cluster {found:x}, and this is cluster {:x}",
+            "it belongs to cluster {found:x}, but this is cluster {:x}",
             config.cluster_id
         ))),
         _ => Ok(state),
@@ -274,13 +274,13 @@ fn check_fit(
         && log.is_pristine()
     {
         return Err(config.damaged_log(&format!(
-            "it is empty, and the store has applied {applied} entries"
+            "it is empty, but the store has applied {applied} entries"
         )));
     }
     let last = log.last_log_id().map(|id| id.index);
     if last < applied {
         return Err(config.damaged_log(&format!(
-            "it ends before what the store has applied, which is entry {}",
+            "it ends before entry {}, which the store has applied",
             applied.unwrap_or_default(),
         )));
     }
@@ -288,7 +288,7 @@ fn check_fit(
         && applied.is_none_or(|applied| applied < purged.index)
     {
         return Err(config.damaged_log(&format!(
-            "it begins behind entry {}, and the store has applied up to {}",
+            "it starts after entry {}, but the store has only applied up to {}",
             purged.index,
             applied.map_or("none".to_owned(), |index| format!("entry {index}")),
         )));
@@ -382,7 +382,7 @@ async fn report_end(raft: Raft, fault: FaultCell) {
         }
         if metrics.changed().await.is_err() {
             // Stopping it is told above; here its task is gone without a word.
-            return fault.report(Fault::Consensus("it panicked".to_owned()));
+            return fault.report(Fault::Consensus("the Raft task panicked".to_owned()));
         }
     }
 }

@@ -94,7 +94,7 @@ async fn answered(
             Shared::retry(place, Waiting::into_batch(payload, waiting));
         }
         Err(error) if !error.sent => {
-            tracing::debug!(%error, "the leader is out of reach");
+            tracing::debug!(%error, "the leader is unreachable");
             Shared::retry(place, Waiting::into_batch(payload, waiting));
         }
         Ok(PeerAnswer::Refused(refused)) => answer_all(waiting, &unanswered(&refused)),

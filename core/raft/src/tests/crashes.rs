@@ -207,7 +207,7 @@ async fn log_and_state_that_do_not_fit_are_refused() {
         .err()
         .unwrap();
     assert!(
-        refused.to_string().contains("begins behind entry"),
+        refused.to_string().contains("starts after entry"),
         "{refused}"
     );
 }

@@ -146,21 +146,22 @@ pub fn change_slots(mut table: SlotTable, change: Change) -> Result<SlotTable, E
     match change {
         Change::Replicas(replicas @ 1..=MAX_REPLICAS) => table.replicas = replicas,
         Change::Replicas(other) => {
-            let why = format!("a slot has 1 to {MAX_REPLICAS} replicas, not {other}");
+            let why =
+                format!("the replica count must be between 1 and {MAX_REPLICAS}, got {other}");
             return Err(Error::new(ErrorCode::InvalidArgument, why));
         }
         Change::Drain(id) | Change::Fill(id) => {
             let Some(node) = table.nodes.iter_mut().find(|node| node.id == id) else {
                 return Err(Error::new(
                     ErrorCode::NotFound,
-                    format!("member {id:016x} is no data node"),
+                    format!("member {id:016x} is not a data node"),
                 ));
             };
             node.draining = change == Change::Drain(id);
             if node.draining && table.nodes.iter().all(|node| node.draining || node.away) {
                 return Err(Error::new(
                     ErrorCode::FailedPrecondition,
-                    "no other data node could take its slots: add one first",
+                    "no other data node can take over its slots; add one first",
                 ));
             }
         }

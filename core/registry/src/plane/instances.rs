@@ -256,7 +256,7 @@ impl Plane {
         } else {
             return Err(Error::new(
                 ErrorCode::Conflict,
-                format!("instance {id} of service {key} is kept by a session"),
+                format!("instance {id} of service {key} is owned by a session"),
             ));
         }
         Ok(ttl)

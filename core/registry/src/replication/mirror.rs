@@ -97,7 +97,9 @@ impl Plane {
     ) -> Result<&'a mut Service, Error> {
         let (is_whole, limit) = (slot.is_whole(), self.options.limits.mirrors);
         if !is_whole && slot.get(&key).is_none() && self.counters.mirrors.get() >= limit as u64 {
-            let why = format!("the server follows {limit} services of other nodes, the limit");
+            let why = format!(
+                "mirror limit reached: this server mirrors {limit} services from other nodes"
+            );
             return Err(Error::new(ErrorCode::ResourceExhausted, why));
         }
         let (service, made) = self.slots.open(slot, key)?;

@@ -107,7 +107,7 @@ impl Plane {
         if all.len() >= MOST {
             return Err(Error::new(
                 ErrorCode::ResourceExhausted,
-                format!("{MOST} registrations wait for their replicas, the limit"),
+                format!("too many registrations waiting for replication (limit: {MOST})"),
             ));
         }
         all.push_back(receipt.clone());
@@ -231,10 +231,7 @@ impl Plane {
             } else {
                 "none"
             };
-            let why = format!(
-                "{who} of the data nodes that keep service {} answers",
-                receipt.key
-            );
+            let why = format!("{who} of the replicas of service {} responded", receipt.key);
             receipt.end(Err(Error::new(ErrorCode::Unavailable, why)));
         }
     }

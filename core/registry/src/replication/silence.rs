@@ -67,7 +67,8 @@ impl Plane {
                 member = format_args!("{:x}", run.member),
                 silent_ms = silence,
                 instances = run.instances(),
-                "a node is silent; what its clients registered goes at its TTL unless they are back elsewhere"
+                "a node is missing heartbeats; its clients' instances expire at their TTL unless \
+                 the clients reconnect to another node"
             );
         }
         let mut done = 1;

@@ -145,7 +145,9 @@ pub(super) fn read(
 
 fn instance(wire: v1::RegistryInstance, runs: &[Arc<Run>]) -> Result<Fact, Error> {
     let run = runs.get(wire.run as usize);
-    let run = run.ok_or_else(|| invalid("names no run"))?.clone();
+    let run = run
+        .ok_or_else(|| invalid("has an unknown node incarnation"))?
+        .clone();
     check_revisions(wire.revision, wire.claim)?;
     Ok(Fact::Instance {
         claim: wire.claim,
@@ -158,11 +160,13 @@ fn instance(wire: v1::RegistryInstance, runs: &[Arc<Run>]) -> Result<Fact, Error
 }
 
 fn removal(wire: v1::RegistryRemoval, moment: Moment) -> Result<Fact, Error> {
-    let removal = wire.removal.ok_or_else(|| invalid("has no removal"))?;
+    let removal = wire
+        .removal
+        .ok_or_else(|| invalid("has no removal record"))?;
     let reason = convert::removal_reason(removal.reason);
     check_revisions(removal.revision, wire.claim)?;
     Ok(Fact::Removal(Tombstone {
-        reason: reason.ok_or_else(|| invalid("has no reason"))?,
+        reason: reason.ok_or_else(|| invalid("has no removal reason"))?,
         id: removal.id.into(),
         revision: removal.revision,
         claim: wire.claim,
@@ -177,14 +181,14 @@ fn check_revisions(revision: u64, claim: u64) -> Result<(), Error> {
     if revision.max(claim) < LATEST {
         Ok(())
     } else {
-        Err(invalid("is of a distant future"))
+        Err(invalid("has a revision too far in the future"))
     }
 }
 
 fn invalid(what: &str) -> Error {
     Error::new(
         ErrorCode::InvalidArgument,
-        format!("a fact of another node {what}"),
+        format!("a replicated update from another node {what}"),
     )
 }
 

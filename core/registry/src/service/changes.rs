@@ -211,7 +211,7 @@ impl Service {
             return Err(Error::new(
                 ErrorCode::ResourceExhausted,
                 format!(
-                    "service {} has {} instances, the limit",
+                    "instance limit reached for service {} ({} instances)",
                     self.key, limits.instances_per_service
                 ),
             ));
@@ -221,7 +221,7 @@ impl Service {
             return Err(Error::new(
                 ErrorCode::ResourceExhausted,
                 format!(
-                    "the instances of service {} would take {bytes} bytes, over {}",
+                    "the instances of service {} would take {bytes} bytes; the limit is {}",
                     self.key, limits.bytes_per_service
                 ),
             ));

@@ -66,7 +66,8 @@ impl Reading {
         if selector.subset.is_some() && selector.consumer.is_none() {
             return Err(Error::new(
                 ErrorCode::InvalidArgument,
-                "a subset needs consumer=NAME in its selector, or all would get the same",
+                "a selector with subset= also needs consumer=NAME; otherwise all clients would \
+                 get the same subset",
             ));
         }
         let selector = (selector != Selector::default()).then(|| selector.into());

@@ -52,7 +52,8 @@ impl Session {
         let why = SessionEnd::Refused(Error::new(
             ErrorCode::ResourceExhausted,
             format!(
-                "over {limit} commands are unread or unanswered: read the answers, send less at once"
+                "more than {limit} commands are pending or have unread responses; read the \
+                 responses or send fewer commands at once"
             ),
         ));
         self.mailbox.end(why.clone());
@@ -96,7 +97,7 @@ impl Session {
             }
             Some(Command::Open(_)) => {
                 let error =
-                    Error::new(ErrorCode::FailedPrecondition, "the session is open already");
+                    Error::new(ErrorCode::FailedPrecondition, "the session is already open");
                 if request_id == 0 {
                     return Err(SessionEnd::Refused(error));
                 }
@@ -104,7 +105,7 @@ impl Session {
             }
             None => Err(Error::new(
                 ErrorCode::Unimplemented,
-                "this server does not know the command",
+                "this server does not support the command",
             )),
         };
         self.answer(request_id, result);
@@ -154,7 +155,7 @@ impl Session {
         if held.len() >= limit && !held.contains(&key, instance.id.as_bytes()) {
             return Err(Error::new(
                 ErrorCode::ResourceExhausted,
-                format!("the session has {limit} instances, the limit"),
+                format!("instance limit reached ({limit} per session)"),
             ));
         }
         let standing = self
@@ -221,7 +222,7 @@ impl Session {
         if subscriptions.len() >= limit {
             return Err(Error::new(
                 ErrorCode::ResourceExhausted,
-                format!("the session has {limit} subscriptions, the limit"),
+                format!("subscription limit reached ({limit} per session)"),
             ));
         }
         let subscription = self.plane.subscribe(key, &self.mailbox, reading)?;
@@ -282,7 +283,7 @@ fn check_weight(weight: u32) -> Result<u16, Error> {
     u16::try_from(weight).map_err(|_| {
         Error::new(
             ErrorCode::InvalidArgument,
-            format!("weight {weight} is over 65535"),
+            format!("weight {weight} exceeds the maximum of 65535"),
         )
     })
 }

@@ -91,7 +91,7 @@ impl SessionEnd {
             ),
             Self::Expired => (
                 ErrorCode::SessionExpired,
-                "no sign of life came within the session's TTL",
+                "no heartbeat received within the session's TTL",
             ),
             Self::Stopped => (ErrorCode::Unavailable, "the server is stopping"),
             Self::Refused(error) => return Some(error.clone()),

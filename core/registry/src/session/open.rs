@@ -120,7 +120,7 @@ impl Session {
         if !plane.options.node.takes_sessions {
             return Err(Error::new(
                 ErrorCode::Unavailable,
-                "this server takes no sessions: it was started without that role",
+                "this server accepts no sessions: it was started without the session role",
             ));
         }
         check_client_text("client id", &open.client_id, 1)?;
@@ -176,7 +176,7 @@ impl Session {
         if known.by_token.len() >= limit {
             return Err(Error::new(
                 ErrorCode::ResourceExhausted,
-                format!("the server has {limit} sessions, the limit"),
+                format!("session limit reached ({limit} per server)"),
             ));
         }
         let state = Arc::new(SessionState {
@@ -338,7 +338,7 @@ fn new_token() -> Result<[u8; 16], Error> {
     getrandom::fill(&mut token).map_err(|error| {
         Error::new(
             ErrorCode::Internal,
-            format!("the operating system gives no randomness: {error}"),
+            format!("cannot get random bytes from the operating system: {error}"),
         )
     })?;
     Ok(token)

@@ -20,7 +20,7 @@ pub enum SnapshotError {
         cause: io::Error,
     },
     /// The file is something else.
-    #[error("{path} is not a snapshot of Quorate's; save one with 'quorate snapshot save'")]
+    #[error("{path} is not a Quorate snapshot; create one with 'quorate snapshot save'")]
     Foreign {
         /// The file.
         path: PathBuf,
@@ -34,7 +34,9 @@ pub enum SnapshotError {
         what: String,
     },
     /// The file was written by a newer version.
-    #[error("{path} has format {found}, this version reads up to {known}; use the newer version")]
+    #[error(
+        "{path} has format {found}, but this version supports up to {known}; use the newer version"
+    )]
     Newer {
         /// The file.
         path: PathBuf,

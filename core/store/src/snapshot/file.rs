@@ -128,8 +128,8 @@ impl Input {
         let what = match self.look_over() {
             Err(cause) => return SnapshotError::Read { path, cause },
             Ok(Some(Seal::Foreign)) => return SnapshotError::Foreign { path },
-            Ok(Some(Seal::Cut)) => "its end is missing".to_owned(),
-            Ok(Some(Seal::Broken)) => "its checksum is wrong".to_owned(),
+            Ok(Some(Seal::Cut)) => "the file is truncated".to_owned(),
+            Ok(Some(Seal::Broken)) => "checksum mismatch".to_owned(),
             Ok(None) => match problem {
                 Problem::Newer(found) => {
                     return SnapshotError::Newer {

@@ -48,9 +48,9 @@ impl SnapshotSummary {
 /// What is wrong with a snapshot.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum Problem {
-    #[error("it is not a snapshot")]
+    #[error("not a snapshot")]
     Foreign,
-    #[error("it has format {0}")]
+    #[error("unsupported snapshot format {0}")]
     Newer(u32),
     #[error("{0}")]
     Damage(String),
@@ -91,7 +91,7 @@ impl Parser {
         }
         if self.contents.end.is_some() {
             if self.rest.len() >= BLOCK + CHECKSUM {
-                return Err(Problem::damage("there is more behind its end"));
+                return Err(Problem::damage("unexpected data after the end marker"));
             }
             return Ok(None);
         }
@@ -103,7 +103,7 @@ impl Parser {
         }
         let part = self.take(prefix + length).slice(prefix..);
         let part = Part::decode(part).ok().and_then(|part| part.part);
-        let part = part.ok_or_else(|| Problem::damage("a part does not read"))?;
+        let part = part.ok_or_else(|| Problem::damage("cannot decode a section"))?;
         self.contents.add(&part)?;
         Ok(Some(part))
     }
@@ -115,7 +115,9 @@ impl Parser {
             length |= usize::from(byte & 0x7f) << (7 * index);
             if byte & 0x80 == 0 {
                 if !(1..=LARGEST_PART).contains(&length) {
-                    return Err(Problem::damage(format!("a part of {length} bytes")));
+                    return Err(Problem::damage(format!(
+                        "invalid section length of {length} bytes"
+                    )));
                 }
                 return Ok(Some((length, index + 1)));
             }
@@ -123,7 +125,7 @@ impl Parser {
         if self.rest.len() < LONGEST_LENGTH {
             return Ok(None);
         }
-        Err(Problem::damage("the length of a part does not read"))
+        Err(Problem::damage("cannot decode a section length"))
     }
 
     fn take(&mut self, bytes: usize) -> Bytes {
@@ -135,7 +137,7 @@ impl Parser {
 
     /// All of it has come: whether it is whole, and what it holds.
     pub(super) fn finish(mut self) -> Result<SnapshotSummary, Problem> {
-        let early = || Problem::damage("it ends too early");
+        let early = || Problem::damage("the file is truncated");
         let padding = self.rest.len().checked_sub(CHECKSUM).ok_or_else(early)?;
         self.take(padding);
         let is_whole = self.taken.is_multiple_of(BLOCK as u64) && self.contents.end.is_some();
@@ -143,11 +145,11 @@ impl Parser {
             return Err(early());
         }
         if self.checksum.finalize()[..] != self.rest[..] {
-            return Err(Problem::damage("its checksum is wrong"));
+            return Err(Problem::damage("checksum mismatch"));
         }
         let bytes = self.taken + CHECKSUM as u64;
         let summary = self.contents.summary(bytes);
-        summary.ok_or_else(|| Problem::damage("it has no head"))
+        summary.ok_or_else(|| Problem::damage("the header is missing"))
     }
 }
 
@@ -171,21 +173,21 @@ impl Contents {
                     return Err(Problem::Newer(head.format));
                 }
                 if head.revision < 1 || !(0..=head.revision).contains(&head.compacted_revision) {
-                    return damage("its revisions make no sense");
+                    return damage("the header has invalid revisions");
                 }
                 self.head = Some(head.clone());
             }
-            (Kind::Head(_), Some(_)) => return damage("it has two heads"),
-            (_, None) => return damage("it has no head"),
+            (Kind::Head(_), Some(_)) => return damage("duplicate header"),
+            (_, None) => return damage("the header is missing"),
             (Kind::Leases(leases), Some(_)) => self.leases += leases.leases.len() as u64,
             (Kind::Rows(rows), Some(head)) => {
                 for row in &rows.rows {
                     let at = Revision::new(row.main, row.sub);
                     if row.main < 1 || row.main > head.revision || self.last >= Some(at) {
-                        return damage("its rows are not in order");
+                        return damage("rows are out of order");
                     }
                     if Record::decode(&row.record).is_err() {
-                        return damage("a row does not read");
+                        return damage("cannot decode a row");
                     }
                     self.last = Some(at);
                     hash::add_row(&mut self.history, &at.row_key(), &row.record);
@@ -195,7 +197,7 @@ impl Contents {
             (Kind::End(end), Some(_)) => {
                 let read = (self.rows, self.leases, self.history.digest());
                 if read != (end.rows, end.leases, end.hash) {
-                    return damage("it does not hold what it says it does");
+                    return damage("the contents do not match the recorded counts or hash");
                 }
                 self.end = Some(*end);
             }

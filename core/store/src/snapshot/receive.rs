@@ -43,7 +43,7 @@ impl std::fmt::Debug for Received {
 impl From<Problem> for StoreFault {
     fn from(problem: Problem) -> Self {
         Self::Damaged {
-            what: format!("a snapshot that was received is not what was sent: {problem}"),
+            what: format!("a received snapshot failed verification: {problem}"),
         }
     }
 }

@@ -63,7 +63,7 @@ impl Default for WatchLimits {
 
 /// The client asks on without reading its answers; end the stream.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("too many watch requests without reading their answers")]
+#[error("too many watch requests with unread responses")]
 pub struct StreamOverrun;
 
 /// A stream's part that the hub knows.

@@ -69,7 +69,7 @@ where
 
     fn call(&mut self, mut request: http::Request<B>) -> Self::Future {
         let Some(uri) = self.uri(request.uri()) else {
-            let error = "the instance's address cannot stand in a URI";
+            let error = "the instance address is not a valid URI authority";
             return Either::Left(ready(Err(error.into())));
         };
         *request.uri_mut() = uri;

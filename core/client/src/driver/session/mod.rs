@@ -256,7 +256,7 @@ impl SessionDriver {
         if index.len() >= MOST_SERVICES {
             return Err(Error::new(
                 ErrorCode::ResourceExhausted,
-                format!("this client follows {MOST_SERVICES} services, the most one may follow"),
+                format!("subscription limit reached ({MOST_SERVICES} services per client)"),
             ));
         }
         let mut balancer = self.shared.options.balancer.clone();

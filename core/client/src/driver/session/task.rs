@@ -329,7 +329,7 @@ impl Task {
         }
         let loading = core.engine.loading();
         for service in loading.intersection(&self.slow_loads) {
-            tracing::warn!(%service, "the cache directory does not answer; asking the server");
+            tracing::warn!(%service, "reading the cache directory timed out; querying the server instead");
             core.engine.loaded(service, None);
         }
         core.settle();

@@ -58,7 +58,7 @@ impl Session {
             }
             session_event::Body::Drain(drain) => {
                 let after = Duration::from_millis(u64::from(drain.reconnect_after_ms));
-                let why = format!("the server is about to stop: {}", drain.reason);
+                let why = format!("the server is shutting down: {}", drain.reason);
                 self.part(now, Parting::Drained(after), &why);
             }
         }
@@ -86,7 +86,7 @@ impl Session {
         tracing::debug!(
             session = opened.session_id,
             resumed = opened.resumed,
-            "session open"
+            "session opened"
         );
     }
 

@@ -240,13 +240,17 @@ impl Session {
     pub(crate) fn timer(&mut self, now: Instant) {
         match &mut self.phase {
             Phase::Opening { deadline } if *deadline <= now => {
-                self.part(now, Parting::Failed, "the server did not answer");
+                self.part(now, Parting::Failed, "the server did not respond");
             }
             Phase::Live(live) => {
                 live.observe(now);
                 match live.check(now) {
                     Verdict::Fine => {}
-                    Verdict::Silent => self.part(now, Parting::Failed, "the server fell silent"),
+                    Verdict::Silent => self.part(
+                        now,
+                        Parting::Failed,
+                        "the server stopped responding to heartbeats",
+                    ),
                     Verdict::Rotate => {
                         tracing::debug!("moving the session to another server");
                         self.part(now, Parting::Rotated, "moved to another server");
@@ -441,7 +445,7 @@ impl Session {
         };
         if parting == Parting::Failed && was_live {
             self.counts.broken += 1;
-            tracing::info!(why, "session broken; opening another");
+            tracing::info!(why, "session disconnected; reconnecting");
         }
         self.last_failure = Some(why.to_owned());
         self.open_unsent = false;
@@ -487,15 +491,15 @@ impl Session {
         match (&self.phase, &self.last_failure) {
             (Phase::Live(_), _) => Error::new(
                 ErrorCode::Timeout,
-                format!("the server did not answer within {seconds} s"),
+                format!("the server did not respond within {seconds} s"),
             ),
             (_, Some(why)) => Error::new(
                 ErrorCode::Unavailable,
-                format!("no server answered within {seconds} s: {why}"),
+                format!("no server responded within {seconds} s: {why}"),
             ),
             (_, None) => Error::new(
                 ErrorCode::Unavailable,
-                format!("no server answered within {seconds} s"),
+                format!("no server responded within {seconds} s"),
             ),
         }
     }

@@ -195,7 +195,7 @@ impl Subscriptions {
                 }
             }
             Err(error) => {
-                tracing::warn!(%service, %error, "the server refuses a subscription; trying again");
+                tracing::warn!(%service, %error, "the server rejected a subscription; retrying");
                 subscription.refused = Some(error);
                 subscription.in_contact = false;
                 self.fetches
@@ -275,7 +275,7 @@ impl Subscriptions {
                 if subscription.view.counts().shrinks_held > held_before {
                     tracing::warn!(
                         %service,
-                        "most instances went at once; keeping them until that is confirmed"
+                        "an update removes most instances at once; keeping them until a full fetch confirms it"
                     );
                 }
                 self.changed.insert(service.clone());
@@ -292,7 +292,7 @@ impl Subscriptions {
                     self.counts.hash_mismatches += 1;
                     self.changed.insert(service.clone());
                 }
-                tracing::debug!(%service, ?misfit, "a message does not fit; fetching the service whole");
+                tracing::debug!(%service, ?misfit, "an update does not match the cached view; fetching the full service");
             }
         }
     }
@@ -313,7 +313,7 @@ impl Subscriptions {
     pub(crate) fn session_opened(&mut self, cluster: u64) {
         for (service, subscription) in &mut self.services {
             if subscription.cluster.is_some_and(|known| known != cluster) {
-                tracing::warn!(%service, "another cluster answers now; fetching the service whole");
+                tracing::warn!(%service, "connected to a different cluster; fetching the full service");
                 subscription.view.distrust();
             }
         }

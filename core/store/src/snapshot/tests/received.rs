@@ -120,7 +120,7 @@ fn what_is_damaged_or_cut_off_changes_nothing() {
         damaged[piece][middle] ^= 1;
         let refused = receive(&to.store, &damaged).unwrap_err();
         assert!(
-            refused.to_string().contains("not what was sent"),
+            refused.to_string().contains("failed verification"),
             "{refused}"
         );
         let mut short = whole.clone();

@@ -119,7 +119,7 @@ impl Registrations {
         if !self.entries.contains_key(&name) && self.entries.len() >= MOST {
             let error = Error::new(
                 ErrorCode::ResourceExhausted,
-                format!("this client has {MOST} registrations, the most one may have"),
+                format!("registration limit reached ({MOST} per client)"),
             );
             self.notices.push(Notice::Answer(ticket, Err(error)));
             return;
@@ -168,7 +168,7 @@ impl Registrations {
             let error = Error::new(
                 ErrorCode::NotFound,
                 format!(
-                    "{} is no longer registered for {} by this handle",
+                    "instance {} of service {} is no longer registered by this handle",
                     name.1, name.0
                 ),
             );
@@ -212,7 +212,7 @@ impl Registrations {
             (InstanceStatus::Up, false) => InstanceStatus::Down,
             _ => return,
         };
-        tracing::info!(service = %name.0, instance = name.1, %status, "its check has changed an instance's status");
+        tracing::info!(service = %name.0, instance = name.1, %status, "health check changed the instance's status");
         entry.want(Some(Arc::new(Instance {
             status,
             ..Instance::clone(&wanted)
@@ -407,6 +407,9 @@ impl Entry {
 fn gone(name: &Name) -> Error {
     Error::new(
         ErrorCode::Cancelled,
-        format!("{} of {} was deregistered meanwhile", name.1, name.0),
+        format!(
+            "instance {} of service {} was deregistered while the request was pending",
+            name.1, name.0
+        ),
     )
 }

@@ -81,7 +81,7 @@ impl Registrations {
             self.retries.set(Arc::clone(name), now + delay);
             tracing::warn!(
                 service = %name.0, instance = name.1, %error,
-                "the server refused a registration; trying again"
+                "the server rejected a registration; retrying"
             );
         }
         self.answer_up_to(name, version, &Err(error.clone()));
@@ -141,12 +141,12 @@ impl Registrations {
                 let owner = entry.owner;
                 tracing::warn!(
                     service = %name.0, instance = name.1, %reason,
-                    "a registration was taken away by someone else; it stays away"
+                    "instance was removed by another client or an operator; not registering it again"
                 );
                 let error = Error::new(
                     ErrorCode::NotFound,
                     format!(
-                        "{} of {} was taken away by someone else: {reason}",
+                        "instance {} of service {} was removed by another client or an operator: {reason}",
                         name.1, name.0
                     ),
                 );

@@ -167,7 +167,7 @@ fn a_server_that_does_not_answer_open_is_left() {
             .session
             .last_failure()
             .unwrap()
-            .contains("did not answer")
+            .contains("did not respond")
     );
     assert!(bench.wants_server());
 }
