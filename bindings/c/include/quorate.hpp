@@ -96,7 +96,7 @@ void call(F &&function) {
 /* A text as C has it, which cannot hold a NUL. */
 inline const char *text(const std::string &text) {
   if (text.find('\0') != std::string::npos) {
-    throw Error(QUORATE_INVALID_ARGUMENT, "a text has a NUL in it", false, "correct the arguments");
+    throw Error(QUORATE_INVALID_ARGUMENT, "string contains a NUL byte", false, "correct the arguments");
   }
   return text.c_str();
 }

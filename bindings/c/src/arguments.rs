@@ -36,7 +36,7 @@ pub(crate) unsafe fn optional_text<'a>(
     // SAFETY: as the caller promises.
     let text = unsafe { CStr::from_ptr(pointer) }.to_str();
     text.map(Some)
-        .map_err(|_| invalid(format!("the {what} is not UTF-8")))
+        .map_err(|_| invalid(format!("the {what} is not valid UTF-8")))
 }
 
 /// Bytes; NULL is allowed if there are none.
@@ -52,10 +52,14 @@ pub(crate) unsafe fn bytes<'a>(
         return Ok(&[]);
     }
     if pointer.is_null() {
-        return Err(invalid(format!("the {what} is NULL, its size is {size}")));
+        return Err(invalid(format!(
+            "the {what} is NULL, but its size is {size}"
+        )));
     }
     if isize::try_from(size).is_err() {
-        return Err(invalid(format!("the {what} cannot have {size} bytes")));
+        return Err(invalid(format!(
+            "invalid size of {size} bytes for the {what}"
+        )));
     }
     // SAFETY: not null and of a size that can be; the rest as the caller promises.
     Ok(unsafe { slice::from_raw_parts(pointer.cast(), size) })
@@ -75,14 +79,14 @@ pub(crate) unsafe fn array<'a, T>(
     }
     if pointer.is_null() || !pointer.is_aligned() {
         return Err(invalid(format!(
-            "the {what} are NULL, there should be {count}"
+            "the array of {what} is NULL or misaligned, but its count is {count}"
         )));
     }
     if count
         .checked_mul(size_of::<T>())
         .is_none_or(|size| isize::try_from(size).is_err())
     {
-        return Err(invalid(format!("there cannot be {count} {what}")));
+        return Err(invalid(format!("too many {what}: {count}")));
     }
     // SAFETY: not null, aligned and of a size that can be; the rest as the caller promises.
     Ok(unsafe { slice::from_raw_parts(pointer, count) })
@@ -131,9 +135,9 @@ pub(crate) unsafe fn labels(
         .iter()
         .map(|label| {
             // SAFETY: as the caller promises.
-            let key = unsafe { text(label.key, "key of metadata") }?;
+            let key = unsafe { text(label.key, "metadata key") }?;
             // SAFETY: as the caller promises.
-            let value = unsafe { text(label.value, "value of metadata") }?;
+            let value = unsafe { text(label.value, "metadata value") }?;
             Ok((key.to_owned(), value.to_owned()))
         })
         .collect()
@@ -142,7 +146,7 @@ pub(crate) unsafe fn labels(
 /// A time span that must be there.
 pub(crate) fn milliseconds(value: i64, what: &str) -> Result<Duration, Error> {
     let value = u64::try_from(value)
-        .map_err(|_| invalid(format!("{what} of {value} ms is not a time span")))?;
+        .map_err(|_| invalid(format!("{what} must not be negative, got {value} ms")))?;
     Ok(Duration::from_millis(value))
 }
 
@@ -159,12 +163,13 @@ pub(crate) fn choice<T: Copy>(number: i32, what: &str, all: &[(i32, T)]) -> Resu
     let found = all.iter().find(|(other, _)| *other == number);
     found
         .map(|(_, meant)| *meant)
-        .ok_or_else(|| invalid(format!("{number} is no quorate_{what}_t")))
+        .ok_or_else(|| invalid(format!("{number} is not a valid quorate_{what}_t")))
 }
 
 /// A weight.
 pub(crate) fn weight(weight: i32) -> Result<u16, Error> {
-    u16::try_from(weight).map_err(|_| invalid(format!("weight {weight} is not within 0 and 65535")))
+    u16::try_from(weight)
+        .map_err(|_| invalid(format!("weight must be between 0 and 65535, got {weight}")))
 }
 
 /// Where a result goes.
@@ -173,7 +178,9 @@ pub(crate) fn weight(weight: i32) -> Result<u16, Error> {
 /// `place` is null or can be written to.
 pub(crate) unsafe fn place<T>(place: *mut *mut T, what: &str) -> Result<Place<T>, Error> {
     if place.is_null() {
-        return Err(invalid(format!("the place for the {what} is NULL")));
+        return Err(invalid(format!(
+            "the output pointer for the {what} is NULL"
+        )));
     }
     // SAFETY: as the caller promises.
     unsafe { place.write(ptr::null_mut()) };
@@ -257,7 +264,7 @@ pub(crate) unsafe fn options<T: Options>(pointer: *const T) -> Result<T, Error> 
     };
     if unknown.iter().any(|byte| *byte != 0) {
         return Err(invalid(format!(
-            "{} has a field that this version of the library does not know",
+            "{} sets a field that this version of the library does not support",
             T::NAME
         )));
     }
@@ -336,7 +343,7 @@ mod tests {
             assert!(options::<Some>((&raw const newer).cast()).is_ok());
             newer.third = 1;
             let error = options::<Some>((&raw const newer).cast()).unwrap_err();
-            assert!(error.message().contains("does not know"), "{error}");
+            assert!(error.message().contains("does not support"), "{error}");
         }
     }
 
@@ -362,7 +369,7 @@ mod tests {
                     .contains("name is NULL")
             );
             let error = text(c"\xff".as_ptr(), "name").unwrap_err();
-            assert_eq!(error.message(), "the name is not UTF-8");
+            assert_eq!(error.message(), "the name is not valid UTF-8");
             assert_eq!(text(c"é".as_ptr(), "name").unwrap(), "é");
             assert!(bytes(ptr::null(), 1, "key").is_err());
             assert_eq!(bytes(ptr::null(), 0, "key").unwrap(), b"");

@@ -120,7 +120,7 @@ pub unsafe extern "C" fn quorate_cancel_open(
             let made = Cancel::new().map_err(|error| {
                 Error::new(
                     ErrorCode::ResourceExhausted,
-                    format!("cannot make a cancel handle: {error}"),
+                    format!("cannot create a cancel handle: {error}"),
                 )
             })?;
             cancel.put(give(Inherited::new(made)));

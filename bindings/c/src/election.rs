@@ -189,7 +189,7 @@ pub unsafe extern "C" fn quorate_leadership_proclaim(
                 move || {
                     Error::new(
                         ErrorCode::LockLost,
-                        format!("leadership of {name:?} was given up before"),
+                        format!("leadership of {name:?} was already resigned"),
                     )
                 },
             )?;

@@ -74,7 +74,10 @@ pub(crate) unsafe fn borrow<'a, T: Opaque>(pointer: *const T) -> Result<&'a T::S
         if pointer.is_null() {
             invalid(format!("the {} is NULL", T::NAME))
         } else {
-            invalid(format!("this is no {}, or one that was freed", T::NAME))
+            invalid(format!(
+                "the pointer is not a valid {}, or was already freed",
+                T::NAME
+            ))
         }
     })
 }
@@ -118,7 +121,10 @@ mod tests {
         unsafe {
             assert_eq!(borrow(first).unwrap(), "state");
             let other = borrow::<Second>(first.cast()).unwrap_err();
-            assert_eq!(other.message(), "this is no second, or one that was freed");
+            assert_eq!(
+                other.message(),
+                "the pointer is not a valid second, or was already freed"
+            );
             assert!(take::<Second>((&raw mut first).cast()).is_none());
             assert_eq!(take(&raw mut first).as_deref(), Some("state"));
             assert!(first.is_null());

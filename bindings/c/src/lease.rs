@@ -191,7 +191,7 @@ pub unsafe extern "C" fn quorate_lease_time_to_live(
     // SAFETY: as the crate's page asks of every caller.
     unsafe {
         entry(error, || {
-            let place = place(info, "lease's info")?;
+            let place = place(info, "lease info")?;
             let client = self::client(client)?;
             let Some(found) = block(client.lease_time_to_live(id), timeout_ms, cancel)? else {
                 return Ok(());

@@ -225,7 +225,9 @@ pub(crate) unsafe fn wait_lost<T: Send + Sync + 'static>(
     lost: *mut bool,
 ) -> Result<(), quorate::Error> {
     if lost.is_null() {
-        return Err(arguments::invalid("the place for the answer is NULL"));
+        return Err(arguments::invalid(
+            "the output pointer for the result is NULL",
+        ));
     }
     let end = holding.wait_lost(timeout(timeout_ms))?;
     // SAFETY: as the caller promises.

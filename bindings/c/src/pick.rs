@@ -341,8 +341,8 @@ pub unsafe extern "C" fn quorate_pick_report(
                 .transpose()?;
             let known = u8::try_from(outcome).ok();
             let known = known.and_then(|number| Outcome::from_number(number, retry_after));
-            let outcome =
-                known.ok_or_else(|| invalid(format!("{outcome} is no quorate_outcome_t")))?;
+            let outcome = known
+                .ok_or_else(|| invalid(format!("{outcome} is not a valid quorate_outcome_t")))?;
             let latency = u64::try_from(latency_us).ok().map(Duration::from_micros);
             let first = chosen.pick.lock().take();
             if let Some(first) = first {

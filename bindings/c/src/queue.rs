@@ -235,7 +235,7 @@ pub unsafe extern "C" fn quorate_queue_open(
             let made = Queue::new().map_err(|error| {
                 Error::new(
                     ErrorCode::ResourceExhausted,
-                    format!("cannot make a queue: {error}"),
+                    format!("cannot create a queue: {error}"),
                 )
             })?;
             place.put(give(State {
@@ -283,7 +283,7 @@ pub unsafe extern "C" fn quorate_queue_next(
             if queue.dispatched.load(Ordering::SeqCst) {
                 return Err(Error::new(
                     ErrorCode::FailedPrecondition,
-                    "a callback takes this queue's events",
+                    "this queue delivers its events to a callback",
                 ));
             }
             place.put(queue.next(timeout(timeout_ms), cancel)?);
@@ -312,7 +312,7 @@ pub unsafe extern "C" fn quorate_queue_dispatch(
             if queue.dispatched.swap(true, Ordering::SeqCst) {
                 return Err(Error::new(
                     ErrorCode::FailedPrecondition,
-                    "a callback takes this queue's events already",
+                    "this queue already has a callback",
                 ));
             }
             // A number: what it points to is the program's affair.
@@ -337,7 +337,7 @@ pub unsafe extern "C" fn quorate_queue_dispatch(
                 queue.dispatched.store(false, Ordering::SeqCst);
                 Error::new(
                     ErrorCode::ResourceExhausted,
-                    format!("cannot start the thread for callbacks: {error}"),
+                    format!("cannot start the callback thread: {error}"),
                 )
             })?;
             *dispatcher = Some(thread);

@@ -246,7 +246,7 @@ pub unsafe extern "C" fn quorate_registration_update(
                 move || {
                     Error::new(
                         ErrorCode::NotFound,
-                        format!("instance {id:?} was deregistered before"),
+                        format!("instance {id:?} was already deregistered"),
                     )
                 },
             )?;
@@ -334,7 +334,7 @@ pub unsafe extern "C" fn quorate_registration_check(
                 .holding
                 .ask(|registered| registered.checks(interval))?;
             let checks = checks.ok_or_else(|| {
-                Error::new(ErrorCode::NotFound, "the instance was deregistered before")
+                Error::new(ErrorCode::NotFound, "the instance was already deregistered")
             })??;
             let question = Arc::clone(state.question.get()?);
             let events = checks.map(move |check| {

@@ -230,7 +230,7 @@ pub unsafe extern "C" fn quorate_watch(
             let key = bytes(key, key_size, "key")?;
             let given = arguments::options(options)?;
             if given.start_revision < 0 {
-                return Err(invalid("start_revision is below 0"));
+                return Err(invalid("start_revision must not be negative"));
             }
             let queue = queue::queue(queue)?;
             let mut options = WatchOptions::new().start_revision(given.start_revision);

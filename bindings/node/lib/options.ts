@@ -6,7 +6,7 @@ import { InvalidArgumentError } from './errors.js';
 export function known<T extends object>(options: T | undefined, names: readonly (keyof T)[]): Partial<T> {
   if (options === undefined) return {};
   if (options === null || typeof options !== 'object') {
-    throw new InvalidArgumentError(`options are an object, not ${options === null ? 'null' : typeof options}`);
+    throw new InvalidArgumentError(`options must be an object, got ${options === null ? 'null' : typeof options}`);
   }
   for (const name of Object.keys(options)) {
     if (!(names as readonly string[]).includes(name)) {

@@ -131,7 +131,7 @@ export class Picks {
 
   #learn(place: number): Instance {
     const instance = this.#picker.instance(place);
-    if (instance === null) throw new Error('a pick without an instance');
+    if (instance === null) throw new Error('the pick has no instance');
     Object.freeze(instance.metadata);
     this.#instances[place] = Object.freeze(instance);
     return instance;

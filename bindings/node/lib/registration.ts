@@ -72,7 +72,7 @@ export class Registration extends Kept<RegistrationEvents> implements AsyncDispo
    */
   check(healthy: () => boolean | Promise<boolean>, options?: CheckOptions): void {
     const { intervalMs = 3_000 } = known(options, ['intervalMs']);
-    if (typeof healthy !== 'function') throw new InvalidArgumentError('a check is a function');
+    if (typeof healthy !== 'function') throw new InvalidArgumentError('the health check must be a function');
     const questions = call(() => this.#native.checks(intervalMs));
     new Stream<native.Check>(questions, undefined).on('data', async (question) => {
       // A promise that never settles must not hold up the next check.

@@ -25,7 +25,7 @@ impl FromNapiValue for Text {
             let wide = unsafe { Utf16String::from_napi_value(env, value) }?;
             if String::from_utf16(&wide).is_err() {
                 return Err(refused(
-                    "the text holds half of a surrogate pair, which has no UTF-8",
+                    "the string contains a lone surrogate and cannot be encoded as UTF-8",
                 ));
             }
         }
@@ -62,7 +62,7 @@ impl FromNapiValue for Hash {
                 let number = unsafe { BigInt::from_napi_value(env, value) }?;
                 match number.get_u64() {
                     (false, hash, true) => Ok(Self(hash)),
-                    _ => Err(refused("a hash has 64 bits and no sign")),
+                    _ => Err(refused("a hash must be an unsigned 64-bit integer")),
                 }
             }
             _ => {
@@ -92,7 +92,7 @@ fn refused(message: &str) -> napi::Error {
 pub(crate) fn milliseconds(milliseconds: f64) -> Result<Duration> {
     Duration::try_from_secs_f64(milliseconds / 1000.0).map_err(|_| {
         invalid(format!(
-            "{milliseconds} is not a number of milliseconds from 0 on"
+            "expected a non-negative number of milliseconds, got {milliseconds}"
         ))
     })
 }
@@ -104,7 +104,7 @@ pub(crate) fn whole(what: &str, number: f64) -> Result<i64> {
         Ok(number as i64)
     } else {
         Err(invalid(format!(
-            "{what} {number} is not a whole number from 0 to 2^53 - 1"
+            "{what} must be an integer from 0 to 2^53 - 1, got {number}"
         )))
     }
 }
@@ -113,17 +113,18 @@ pub(crate) fn weight(weight: f64) -> Result<u16> {
     let whole = whole("weight", weight).ok();
     whole
         .and_then(|weight| u16::try_from(weight).ok())
-        .ok_or_else(|| invalid(format!("weight {weight} is not within 0 and 65535")))
+        .ok_or_else(|| invalid(format!("weight must be between 0 and 65535, got {weight}")))
 }
 
 pub(crate) fn limit(limit: f64) -> Result<u32> {
     let limit = whole("limit", limit)?;
-    u32::try_from(limit).map_err(|_| invalid(format!("limit {limit} is over {}", u32::MAX)))
+    u32::try_from(limit)
+        .map_err(|_| invalid(format!("limit {limit} exceeds the maximum of {}", u32::MAX)))
 }
 
 pub(crate) fn lease_id(id: &BigInt) -> Result<i64> {
     match id.get_i64() {
         (id, true) => Ok(id),
-        _ => Err(invalid("the id of a lease has 64 bits")),
+        _ => Err(invalid("a lease id must fit in 64 bits")),
     }
 }

@@ -133,9 +133,11 @@ impl Deliveries {
     /// Those of this environment.
     pub(crate) fn of(env: &Env) -> Result<Rc<Self>> {
         let found = env.get_instance_data::<Rc<Self>>().map_err(of_node)?;
-        found
-            .cloned()
-            .ok_or_else(|| of_node(napi::Error::from_reason("the environment has ended")))
+        found.cloned().ok_or_else(|| {
+            of_node(napi::Error::from_reason(
+                "the Node.js environment has shut down",
+            ))
+        })
     }
 
     pub(crate) fn environment(&self) -> u64 {
@@ -242,7 +244,7 @@ impl Deliveries {
         }
         drop(self.queue.drain(usize::MAX));
         logs::forget(self);
-        runtime::close_environment(self.environment);
+        runtime::RUNTIMES.close_environment(self.environment);
         if let Some(Function(function)) = function {
             // SAFETY: nobody else has it any more, and Node has not ended it yet: its own hook,
             // older than the one that calls this, runs later.

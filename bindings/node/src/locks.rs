@@ -93,7 +93,7 @@ impl Leadership {
             move || {
                 Error::new(
                     ErrorCode::LockLost,
-                    format!("leadership of \"{name}\" was given up before"),
+                    format!("leadership of \"{name}\" was already resigned"),
                 )
             },
         );

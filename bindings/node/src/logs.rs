@@ -120,7 +120,7 @@ pub(crate) fn deliver(env: &Env, deliveries: &Deliveries) {
         deliveries.bell().ring();
     }
     if lost > 0 {
-        let message = format!("{lost} log records were dropped: too many at once");
+        let message = format!("{lost} log records were dropped: the buffer was full");
         records.push(quorate_lost(message));
     }
     if !records.is_empty() {

@@ -115,7 +115,7 @@ impl Registration {
             checks.unwrap_or_else(|| {
                 Err(Error::new(
                     ErrorCode::NotFound,
-                    "the instance was deregistered before",
+                    "the instance was already deregistered",
                 ))
             })
         });
@@ -145,7 +145,7 @@ impl Registration {
             move || {
                 Error::new(
                     ErrorCode::NotFound,
-                    format!("instance \"{id}\" was deregistered before"),
+                    format!("instance \"{id}\" was already deregistered"),
                 )
             },
         );

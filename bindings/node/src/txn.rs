@@ -230,7 +230,11 @@ impl Operation {
                 ..
             } => kv::Op::delete(delete.key.0),
             Self { txn: Some(txn), .. } => kv::Op::txn(txn.txn()?),
-            _ => return Err(invalid("an operation is a put, get, range, delete or txn")),
+            _ => {
+                return Err(invalid(
+                    "an operation must be a put, get, range, delete or txn",
+                ));
+            }
         })
     }
 }

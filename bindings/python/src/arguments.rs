@@ -6,7 +6,7 @@ use pyo3::exceptions::PyTypeError;
 use pyo3::prelude::*;
 use pyo3::pybacked::PyBackedStr;
 use pyo3::types::{PyByteArray, PyBytes, PyString};
-use quorate::{Algorithm, ErrorCode, InstanceStatus, PickOptions, Setting};
+use quorate::{Algorithm, ErrorCode, InstanceStatus, PickOptions};
 
 use crate::errors::{raise, raised};
 
@@ -45,7 +45,7 @@ impl<'a, 'py> FromPyObject<'a, 'py> for LeaseId {
         }
         let id = object.getattr("id").and_then(|id| id.extract());
         id.map(Self).map_err(|_| {
-            PyTypeError::new_err("expected a lease, as Client.lease() returns it, or its id")
+            PyTypeError::new_err("expected a lease from Client.lease(), or a lease id")
         })
     }
 }
@@ -72,7 +72,7 @@ pub(crate) fn ids(object: Option<&Bound<'_, PyAny>>) -> PyResult<Vec<PyBackedStr
     };
     if object.is_instance_of::<PyString>() {
         return Err(PyTypeError::new_err(
-            "exclude is a collection of instance ids, not one id",
+            "exclude must be a collection of instance ids, not a single id",
         ));
     }
     object.try_iter()?.map(|id| id?.extract()).collect()
@@ -80,8 +80,11 @@ pub(crate) fn ids(object: Option<&Bound<'_, PyAny>>) -> PyResult<Vec<PyBackedStr
 
 /// Seconds as Python has them.
 pub(crate) fn duration(seconds: f64) -> PyResult<Duration> {
-    Duration::try_from_secs_f64(seconds)
-        .map_err(|_| invalid(format!("{seconds} is not a number of seconds from 0 on")))
+    Duration::try_from_secs_f64(seconds).map_err(|_| {
+        invalid(format!(
+            "expected a non-negative number of seconds, got {seconds}"
+        ))
+    })
 }
 
 pub(crate) fn status(name: &str) -> PyResult<InstanceStatus> {
@@ -89,25 +92,13 @@ pub(crate) fn status(name: &str) -> PyResult<InstanceStatus> {
 }
 
 pub(crate) fn weight(weight: i64) -> PyResult<u16> {
-    u16::try_from(weight).map_err(|_| invalid(format!("weight {weight} is not within 0 and 65535")))
+    u16::try_from(weight)
+        .map_err(|_| invalid(format!("weight must be between 0 and 65535, got {weight}")))
 }
 
 pub(crate) fn algorithm(name: &str) -> PyResult<Algorithm> {
     name.parse()
         .map_err(|error: quorate::UnknownAlgorithm| invalid(error.to_string()))
-}
-
-/// The balancer's settings: name, what it does, least, most, default.
-#[pyfunction]
-pub(crate) fn balancer_settings() -> Vec<(&'static str, &'static str, f64, f64, f64)> {
-    Setting::ALL
-        .iter()
-        .map(|setting| {
-            let default = setting.default_value();
-            let (least, most) = (setting.least, setting.most);
-            (setting.name, setting.meaning, least, most, default)
-        })
-        .collect()
 }
 
 /// An `InvalidArgumentError`.

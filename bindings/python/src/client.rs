@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, HashMap};
 use std::future::Future;
 use std::path::PathBuf;
+use std::sync::Arc;
 
 use futures::StreamExt;
 use pyo3::prelude::*;
@@ -25,14 +26,14 @@ use crate::txn::{self, Compare, Op};
 use crate::{runtime, values};
 
 /// A client.
-#[pyclass(frozen, weakref, module = "quorate._quorate")]
+#[pyclass(frozen, module = "quorate._quorate")]
 pub(crate) struct Core {
-    client: Inherited<Client>,
+    client: Inherited<Arc<Client>>,
 }
 
 impl Core {
-    pub(crate) fn client(&self) -> PyResult<&Client> {
-        self.client.get().map_err(|error| raise(&error))
+    fn client(&self) -> PyResult<&Client> {
+        Ok(self.client.get().map_err(|error| raise(&error))?)
     }
 
     /// An operation on the client.
@@ -95,8 +96,8 @@ impl Core {
         }
         let runtime = runtime::handle()?;
         let _inside = runtime.enter();
-        let client = builder.build().map_err(|error| raise(&error))?;
-        runtime::accompany(&client);
+        let client = Arc::new(builder.build().map_err(|error| raise(&error))?);
+        runtime::close_at_exit(&client);
         Ok(Self {
             client: Inherited::new(client),
         })
@@ -311,7 +312,8 @@ impl Core {
     /// What `Op.range` describes.
     fn range(&self, op: Op) -> PyResult<Operation> {
         let options = op.0.into_range();
-        let options = options.ok_or_else(|| invalid("expected an operation made by Op.range"))?;
+        let options =
+            options.ok_or_else(|| invalid("expected an operation created by Op.range"))?;
         self.run(
             |client| async move { client.range(options).await },
             values::range_result,

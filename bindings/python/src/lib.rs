@@ -32,8 +32,6 @@ mod values;
 #[pymodule]
 mod _quorate {
     #[pymodule_export]
-    use crate::arguments::balancer_settings;
-    #[pymodule_export]
     use crate::client::Core;
     #[pymodule_export]
     use crate::completions::Completions;

@@ -85,7 +85,7 @@ impl Operation {
 
     fn take(&self) -> PyResult<Work> {
         let work = self.state()?.work.lock().take();
-        work.ok_or_else(|| PyRuntimeError::new_err("an operation runs only once"))
+        work.ok_or_else(|| PyRuntimeError::new_err("an operation can run only once"))
     }
 }
 

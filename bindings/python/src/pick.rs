@@ -162,7 +162,7 @@ impl Pick {
         let latency = latency.map(duration).transpose()?;
         let retry_after = retry_after.map(duration).transpose()?;
         let outcome = Outcome::from_number(outcome, retry_after)
-            .ok_or_else(|| invalid(format!("{outcome} is no Outcome")))?;
+            .ok_or_else(|| invalid(format!("{outcome} is not a valid Outcome")))?;
         self.settle(outcome, latency)
     }
 

@@ -75,7 +75,7 @@ impl Registration {
             move || {
                 Error::new(
                     ErrorCode::NotFound,
-                    format!("instance \"{id}\" was deregistered before"),
+                    format!("instance \"{id}\" was already deregistered"),
                 )
             },
         )
@@ -89,7 +89,7 @@ impl Registration {
             .unwrap_or_else(|| {
                 Err(Error::new(
                     ErrorCode::NotFound,
-                    "the instance was deregistered before",
+                    "the instance was already deregistered",
                 ))
             })
             .map_err(|error| raise(&error))?;

@@ -103,4 +103,4 @@ def test_leaving_a_block_while_the_server_is_down_does_not_fail(
         with client.lock("a", ttl=60) as guard:
             own_server.kill()
         assert not guard.is_lost
-    assert "given up in the background" in caplog.text
+    assert "releasing it in the background" in caplog.text

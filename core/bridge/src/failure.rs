@@ -46,7 +46,7 @@ impl From<ErrorCode> for Failure {
 pub fn defect(panic: Box<dyn Any + Send>) -> Error {
     let text = panic.downcast_ref::<&str>().copied();
     let text = text.or_else(|| panic.downcast_ref().map(String::as_str));
-    let message = format!("panic: {}", text.unwrap_or("of unknown kind"));
+    let message = format!("panic: {}", text.unwrap_or("unknown cause"));
     Error::new(ErrorCode::Internal, message)
 }
 

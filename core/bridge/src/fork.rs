@@ -118,8 +118,8 @@ fn take<T>(value: &mut ManuallyDrop<T>) -> T {
 pub fn forked() -> Error {
     Error::new(
         ErrorCode::Forked,
-        "this client was made before the process forked and belongs to the parent; \
-         open a new client in the child",
+        "this client was created before the process forked and belongs to the parent; open a new \
+         client in the child",
     )
 }
 

@@ -4,6 +4,7 @@
 //! process is here, once:
 //! - [`fork`]: noticing that this process is a forked child, and keeping it off what it inherited;
 //! - [`runtime`]: the threads the client works on, made at first use, stopped within a bound;
+//! - [`exit`]: closing the open clients when the process or one of its environments ends;
 //! - [`wait`]: blocking on a future with a deadline, while the host can still be interrupted;
 //! - [`holding`]: what is held until it is given up, once;
 //! - [`stream`]: items read one by one, none lost with a cancelled reader;
@@ -12,6 +13,7 @@
 //! - [`failure`]: errors as plain data, and panics as errors.
 
 pub mod events;
+pub mod exit;
 pub mod failure;
 pub mod fork;
 pub mod holding;
@@ -21,6 +23,7 @@ pub mod stream;
 pub mod wait;
 
 pub use events::{EventQueue, Pushed};
+pub use exit::ClientId;
 pub use failure::{Failure, defect, ending};
 pub use fork::Inherited;
 pub use holding::Holding;

@@ -6,13 +6,15 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use quorate_types::{Error, ErrorCode};
 use tokio::runtime::{Builder, Handle, Runtime};
-use tokio_util::task::TaskTracker;
 
+use crate::exit::OpenClients;
 use crate::fork::{self, MAX_DEPTH};
 
 /// Heartbeats and streams are little work; a second thread keeps one slow task from delaying
 /// them. Not one per core: we are a guest in this process.
 const WORKERS: usize = 2;
+/// Time for the remaining tasks when the runtime stops.
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_millis(100);
 
 /// One runtime per process, also after forks: a child makes its own and never touches the
 /// parent's, whose lock another thread may have held when it forked.
@@ -25,7 +27,7 @@ pub struct Runtimes {
 enum State {
     #[default]
     Unused,
-    Running(Arc<Runtime>, TaskTracker),
+    Running(Arc<Runtime>, OpenClients),
     Stopped,
 }
 
@@ -66,49 +68,35 @@ impl Runtimes {
                         format!("cannot start the client's threads: {error}"),
                     )
                 })?;
-            *state = State::Running(Arc::new(runtime), TaskTracker::new());
+            *state = State::Running(Arc::new(runtime), OpenClients::default());
         }
         match &*state {
             State::Running(runtime, _) => Ok(Arc::clone(runtime)),
             State::Unused | State::Stopped => Err(Error::new(
                 ErrorCode::Closed,
-                "the process is exiting; no client can be used any more",
+                "the process is exiting; clients can no longer be used",
             )),
         }
     }
 
-    /// The runtime of this process, if there is one.
-    #[must_use]
-    pub fn running(&self) -> Option<Handle> {
-        match &*self.state().ok()?.lock() {
-            State::Running(runtime, _) => Some(runtime.handle().clone()),
+    /// Calls `call` under this process's lock, if its runtime is running.
+    pub(crate) fn if_running<R>(
+        &self,
+        call: impl FnOnce(&Arc<Runtime>, &mut OpenClients) -> R,
+    ) -> Option<R> {
+        match &mut *self.state().ok()?.lock() {
+            State::Running(runtime, open) => Some(call(runtime, open)),
             State::Unused | State::Stopped => None,
         }
     }
 
-    /// Has [`departures`](Self::departures) wait for this. For the end of each client: one that is
-    /// dropped still has to say goodbye to its server, when nothing refers to it any more.
-    pub fn accompany(&self, end: impl Future<Output = ()> + Send + 'static) {
-        let Ok(state) = self.state() else { return };
-        if let State::Running(runtime, ends) = &*state.lock() {
-            ends.spawn_on(end, runtime.handle());
-        }
+    /// Stops this process's runtime, if there is one; remaining tasks get 100 ms. For the host's
+    /// exit hook, after [`close_all`](Self::close_all).
+    pub fn shut_down(&self) {
+        self.shut_down_within(SHUTDOWN_TIMEOUT);
     }
 
-    /// Resolves when everything accompanied has ended. Bound it with a timeout.
-    pub fn departures(&self) -> impl Future<Output = ()> + Send + 'static {
-        let ends = match self.state().map(|state| state.lock()).as_deref() {
-            Ok(State::Running(_, ends)) => ends.clone(),
-            _ => TaskTracker::new(),
-        };
-        // Only one that is closed can be waited for; more may still come.
-        ends.close();
-        async move { ends.wait().await }
-    }
-
-    /// Ends this process's runtime; what still runs has this long to finish. Does nothing if
-    /// there is none. For the host's exit hook.
-    pub fn shut_down(&self, at_most: Duration) {
+    fn shut_down_within(&self, at_most: Duration) {
         let Ok(state) = self.state() else { return };
         let state = std::mem::replace(&mut *state.lock(), State::Stopped);
         if let State::Running(runtime, _) = state {
@@ -135,8 +123,6 @@ impl Runtimes {
 mod tests {
     use std::sync::atomic::{AtomicBool, Ordering};
 
-    use futures::FutureExt;
-
     use super::*;
 
     #[test]
@@ -145,9 +131,9 @@ mod tests {
         let handle = runtimes.handle().unwrap();
         assert_eq!(handle.id(), runtimes.handle().unwrap().id());
         assert_eq!(handle.block_on(async { 1 + 1 }), 2);
-        runtimes.shut_down(Duration::from_millis(100));
+        runtimes.shut_down();
         assert_eq!(runtimes.handle().unwrap_err().code(), ErrorCode::Closed);
-        runtimes.shut_down(Duration::from_millis(100));
+        runtimes.shut_down();
     }
 
     #[test]
@@ -172,7 +158,7 @@ mod tests {
             }
         });
         handle.block_on(started.notified());
-        runtimes.shut_down(Duration::from_secs(10));
+        runtimes.shut_down_within(Duration::from_secs(10));
         assert!(ended.load(Ordering::SeqCst));
     }
 
@@ -180,7 +166,7 @@ mod tests {
     fn a_thread_that_blocks_while_the_process_ends_keeps_its_timers() {
         let runtimes = Runtimes::new();
         let held = runtimes.hold().unwrap();
-        runtimes.shut_down(Duration::from_secs(10));
+        runtimes.shut_down_within(Duration::from_secs(10));
         let never = std::future::pending::<Result<(), Error>>();
         let waited =
             crate::wait::wait(held.handle(), never, Some(Duration::from_millis(5)), || {
@@ -191,31 +177,9 @@ mod tests {
     }
 
     #[test]
-    fn departures_are_waited_for() {
-        let runtimes = Runtimes::new();
-        assert!(runtimes.departures().now_or_never().is_some());
-        assert!(runtimes.running().is_none());
-        let handle = runtimes.handle().unwrap();
-        for _ in 0..2 {
-            let (gone, end) = tokio::sync::oneshot::channel::<()>();
-            runtimes.accompany(async { drop(end.await) });
-            let mut departures = Box::pin(runtimes.departures());
-            handle.block_on(async {
-                tokio::select! {
-                    biased;
-                    () = &mut departures => panic!("one has not gone"),
-                    () = tokio::task::yield_now() => {}
-                }
-                drop(gone);
-                departures.await;
-            });
-        }
-    }
-
-    #[test]
     fn shutting_down_an_unused_one_makes_none() {
         let runtimes = Runtimes::new();
-        runtimes.shut_down(Duration::from_millis(1));
+        runtimes.shut_down();
         assert_eq!(runtimes.handle().unwrap_err().code(), ErrorCode::Closed);
     }
 }

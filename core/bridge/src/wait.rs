@@ -41,7 +41,7 @@ pub fn wait<T>(
         if deadline.is_some_and(|deadline| Instant::now() >= deadline) {
             return Err(Error::new(
                 ErrorCode::Timeout,
-                format!("no answer within {:?}", at_most.unwrap_or_default()),
+                format!("no response within {:?}", at_most.unwrap_or_default()),
             ));
         }
     }

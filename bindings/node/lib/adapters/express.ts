@@ -31,7 +31,7 @@ export async function serve(server: Server, client: Client, service: string, opt
   const { signals = ['SIGTERM'], ...register } = known(options, OPTIONS);
   if (!server.listening) {
     const closed = new AbortController();
-    const abort = (): void => closed.abort(new Error('the server was closed before it listened'));
+    const abort = (): void => closed.abort(new Error('the server was closed before it started listening'));
     server.once('close', abort);
     try {
       await once(server, 'listening', { signal: closed.signal });

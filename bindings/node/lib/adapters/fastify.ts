@@ -26,7 +26,7 @@ export interface FastifyOptions extends ServeOptions {
 export async function quorate(app: FastifyInstance, options: FastifyOptions): Promise<void> {
   const { client, service, signals = ['SIGTERM'], ...given } = options;
   if (client === undefined || service === undefined) {
-    throw new InvalidArgumentError('the plugin needs the options client and service');
+    throw new InvalidArgumentError('the plugin requires the client and service options');
   }
   // Fastify passes options of its own along.
   const { address, id, weight, zone, version, metadata, status, ttlMs } = given;

@@ -46,7 +46,7 @@ export class Rules {
   constructor(client: Client, options: HttpOptions | undefined) {
     const { retries = 5, isService: chosen = isService } = known(options, ['retries', 'isService']);
     if (!Number.isInteger(retries) || retries < 0) {
-      throw new InvalidArgumentError(`retries is a whole number from 0 on, not ${String(retries)}`);
+      throw new InvalidArgumentError(`retries must be a non-negative integer, got ${String(retries)}`);
     }
     this.#client = client;
     this.#retries = retries;

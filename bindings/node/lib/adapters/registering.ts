@@ -83,7 +83,7 @@ export class Registering implements AsyncDisposable {
 
 function reachedAt(address: string | undefined, listening: AddressInfo | string | null): string {
   if (listening === null || typeof listening === 'string') {
-    throw new InvalidArgumentError('only a server that listens at a TCP port can be registered');
+    throw new InvalidArgumentError('only a server that listens on a TCP port can be registered');
   }
   if (address === undefined) {
     const everywhere = listening.address === '::' || listening.address === '0.0.0.0';

@@ -124,7 +124,7 @@ class Call implements Dispatcher.DispatchHandler {
     const { outcome, retryAfterMs } = this.#verdict;
     this.#pick.report(outcome, { latencyMs: performance.now() - this.#began, retryAfterMs });
     // Its connection is given up: an instance in trouble may take long to say more.
-    controller.abort(new Error('the request goes to another instance'));
+    controller.abort(new Error('retrying the request on another instance'));
   }
 
   onResponseData(controller: Controller, chunk: Buffer): void {

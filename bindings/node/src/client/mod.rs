@@ -14,19 +14,20 @@ use napi::Env;
 use napi::bindgen_prelude::PromiseRaw;
 use napi_derive::napi;
 use quorate::{Client, Error};
+use quorate_bridge::ClientId;
 
 use crate::delivery::{Cancel, Deliveries, IntoJs, Pending};
 use crate::errors::{Result, raise};
 use crate::options::CoreOptions;
 use crate::pick::Picker;
-use crate::runtime;
+use crate::runtime::{self, RUNTIMES};
 use crate::values::{ServerStatus, number};
 
 /// A client.
 #[napi]
 pub struct Core {
     client: Client,
-    number: u64,
+    id: ClientId,
     picker: Picker,
     deliveries: Rc<Deliveries>,
 }
@@ -60,7 +61,7 @@ impl Core {
         let _inside = runtime.enter();
         let client = builder.build().map_err(|error| raise(&error))?;
         Ok(Self {
-            number: runtime::opened(deliveries.environment(), client.clone()),
+            id: RUNTIMES.keep(deliveries.environment(), client.clone()),
             client,
             picker: Picker::new(),
             deliveries,
@@ -88,10 +89,10 @@ impl Core {
         env: &'env Env,
         cancel: Option<&Cancel>,
     ) -> Result<PromiseRaw<'env, ()>> {
-        let number = self.number;
+        let id = self.id;
         self.run(env, cancel, move |client| async move {
             client.close().await;
-            runtime::closed(number);
+            RUNTIMES.forget(id);
             Ok(())
         })
     }

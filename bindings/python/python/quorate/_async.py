@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
 
-from quorate import _exit, _loop, _quorate
+from quorate import _loop, _quorate
 from quorate._async_handles import (
     AsyncElection,
     AsyncLease,
@@ -42,7 +42,6 @@ class AsyncClient(BaseClient):
         """Ends everything this client does for the program: instances are deregistered, locks
         released, iterators end. Afterwards every call raises ``ClosedError``."""
         await _loop.run(self._core.close())
-        _exit.closed(self._core)
 
     async def __aenter__(self) -> AsyncClient:
         return self

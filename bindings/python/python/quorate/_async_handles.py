@@ -202,7 +202,7 @@ class AsyncLockGuard(Fenced, _AsyncRenewed):
         _loop.start(self._guard.unlock())
 
     def _lost_error(self) -> QuorateError:
-        return LockLostError(f'lock "{self.name}" was lost, and its block cancelled')
+        return LockLostError(f'lock "{self.name}" was lost; the block was cancelled')
 
 
 class AsyncLock:
@@ -272,7 +272,7 @@ class AsyncLeadership(Fenced, _AsyncRenewed):
         _loop.start(self._leadership.resign())
 
     def _lost_error(self) -> QuorateError:
-        return LockLostError(f'leadership of "{self.name}" was lost, and its block cancelled')
+        return LockLostError(f'leadership of "{self.name}" was lost; the block was cancelled')
 
 
 class AsyncElection:
@@ -371,7 +371,7 @@ async def _answer(
             # In a task of its own: if that is cancelled, the checks go on.
             (answer,) = await asyncio.gather(_within(question, healthy), return_exceptions=True)
             if isinstance(answer, BaseException):
-                logger.error("a health check has failed", exc_info=answer)
+                logger.error("a health check raised an exception", exc_info=answer)
             question.report(answer is True)
 
 

@@ -6,7 +6,7 @@ import os
 from collections.abc import Iterable, Mapping
 from typing import Literal
 
-from quorate import _exit, _logging, _quorate
+from quorate import _logging, _quorate
 from quorate._values import Instance
 
 Algorithm = Literal["p2c", "weighted_random", "weighted_round_robin", "maglev"]
@@ -39,7 +39,7 @@ class BaseClient:
         ``request_timeout``: seconds a call may take, failover included.
         ``algorithm``: how instances are picked.
         ``balancer``: settings of breakers, ejection, slow start and the retry budget, by name,
-        such as ``{"panic_threshold": 0.3}``; the README lists them.
+        such as ``{"panic_threshold": 0.3}``; docs/reference/balancer-settings.md lists them.
         ``client_name``: for people who read the servers' logs.
         ``static_instances``: what a service falls back on while neither a server nor the cache
         knows it.
@@ -62,7 +62,6 @@ class BaseClient:
             majority,
         )
         _logging.start()
-        _exit.close_at_exit(self._core)
 
     def service(self, name: str) -> _quorate.Service:
         """A handle for those who pick often from one service, which is followed from now on."""

@@ -5,24 +5,9 @@ from __future__ import annotations
 import atexit
 import os
 import signal
-import weakref
 from types import FrameType
 
 from quorate import _logging, _quorate
-
-#: Seconds for all clients together.
-_AT_MOST = 1.0
-_open: weakref.WeakSet[_quorate.Core] = weakref.WeakSet()
-
-
-def close_at_exit(core: _quorate.Core) -> None:
-    """Closes this client when the process ends, if it was not closed before."""
-    _open.add(core)
-
-
-def closed(core: _quorate.Core) -> None:
-    """It was closed."""
-    _open.discard(core)
 
 
 def close_on_sigterm() -> None:
@@ -36,7 +21,7 @@ def close_on_sigterm() -> None:
     before = signal.getsignal(signal.SIGTERM)
 
     def handle(number: int, frame: FrameType | None) -> None:
-        _close_open()
+        _quorate.close_all()
         if callable(before):
             before(number, frame)
         elif before is not signal.SIG_IGN:
@@ -46,12 +31,8 @@ def close_on_sigterm() -> None:
     signal.signal(signal.SIGTERM, handle)
 
 
-def _close_open() -> None:
-    _quorate.close_all([core for core in _open if not core.is_forked()], _AT_MOST)
-
-
 @atexit.register
 def _end() -> None:
-    _close_open()
+    _quorate.close_all()
     _quorate.shut_down()
     _logging.join(0.2)

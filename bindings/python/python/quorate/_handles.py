@@ -90,7 +90,7 @@ def not_given_up(failure: QuorateError, error: BaseException | None) -> None:
             # It is the parent's; or the client gave it up when it was closed.
             pass
         case UnavailableError() | QuorateTimeoutError():
-            logger.warning("%s; it is given up in the background", failure)
+            logger.warning("%s; releasing it in the background", failure)
         case _ if error is None:
             raise failure
         case _:

@@ -38,5 +38,5 @@ def _hand_on() -> None:
             record.msecs = created % 1 * 1000
             of_module.handle(record)
         if lost:
-            logger.warning("%d log records were dropped: too many at once", lost)
+            logger.warning("%d log records were dropped: the buffer was full", lost)
         _quorate.set_log_level(logger.getEffectiveLevel())

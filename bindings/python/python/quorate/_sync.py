@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
 
-from quorate import _exit, _quorate
+from quorate import _quorate
 from quorate._base import BaseClient, SortBy
 from quorate._sync_handles import Election, Lease, Lock, LockGuard, Registration, Stream
 from quorate._values import (
@@ -34,7 +34,6 @@ class Client(BaseClient):
         """Ends everything this client does for the program: instances are deregistered, locks
         released, iterators end. Afterwards every call raises ``ClosedError``."""
         self._core.close().wait()
-        _exit.closed(self._core)
 
     def __enter__(self) -> Client:
         return self

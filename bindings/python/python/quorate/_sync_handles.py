@@ -237,8 +237,8 @@ def _answer(questions: Stream[_quorate.Check], healthy: Callable[[], bool]) -> N
             try:
                 answer = healthy()
                 if inspect.isawaitable(answer):
-                    raise TypeError("a check that has to be awaited needs an AsyncClient")
+                    raise TypeError("an async health check requires an AsyncClient")
                 question.report(bool(answer))
             except Exception:
-                logger.exception("a health check has failed")
+                logger.exception("a health check raised an exception")
                 question.report(False)

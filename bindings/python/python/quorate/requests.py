@@ -57,8 +57,8 @@ class Adapter(HTTPAdapter):
             return super().send(request, *arguments, **options)
         if url.scheme != "http":
             raise requests.exceptions.InvalidSchema(
-                f"{url.scheme}://{service}: services are called over http with requests; "
-                "quorate.httpx speaks https",
+                f"{url.scheme}://{service}: the requests adapter supports only http; "
+                "use quorate.httpx for https",
                 request=request,
             )
         idempotent = request.method in _http.IDEMPOTENT

@@ -1,0 +1,138 @@
+//! Closing the clients that are still open when the process, or one environment in it, ends.
+//!
+//! Closing deregisters instances and releases locks at once; otherwise they last until their TTL.
+//! The list of open clients is part of the process's runtime, so a forked child starts with an
+//! empty list and a lock of its own. A binding only supplies its host's exit hook.
+
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+use futures::future::join_all;
+use quorate::Client;
+use tokio_util::task::TaskTracker;
+
+use crate::runtime::Runtimes;
+
+/// Time for all clients together to close. Whatever they still hold then expires at its TTL.
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// The open clients of one process.
+#[derive(Debug, Default)]
+pub(crate) struct OpenClients {
+    entries: BTreeMap<ClientId, Entry>,
+    /// One task per tracked client, which ends with the client's background work.
+    background: TaskTracker,
+}
+
+/// Identifies a client given to [`Runtimes::keep`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct ClientId(u64);
+
+#[derive(Debug)]
+enum Entry {
+    Tracked(Weak<Client>),
+    Kept { environment: u64, client: Client },
+}
+
+impl ClientId {
+    fn next() -> Self {
+        static NEXT: AtomicU64 = AtomicU64::new(0);
+        Self(NEXT.fetch_add(1, Ordering::Relaxed))
+    }
+}
+
+impl Entry {
+    fn client(&self) -> Option<Client> {
+        match self {
+            Self::Tracked(client) => client.upgrade().as_deref().cloned(),
+            Self::Kept { client, .. } => Some(client.clone()),
+        }
+    }
+}
+
+impl Runtimes {
+    /// Has [`close_all`](Self::close_all) close this client, without keeping it alive. If it was
+    /// dropped before, `close_all` still waits until it has released what it held.
+    ///
+    /// For hosts that free objects at a predictable time (C, Python).
+    pub fn track(&self, client: &Arc<Client>) {
+        self.if_running(|runtime, open| {
+            open.background.spawn_on(client.ended(), runtime.handle());
+            open.entries.retain(|_, entry| match entry {
+                Entry::Tracked(client) => client.strong_count() > 0,
+                Entry::Kept { .. } => true,
+            });
+            let entry = Entry::Tracked(Arc::downgrade(client));
+            open.entries.insert(ClientId::next(), entry);
+        });
+    }
+
+    /// Keeps this client alive until [`forget`](Self::forget), or until
+    /// [`close_environment`](Self::close_environment) or [`close_all`](Self::close_all) closes it.
+    ///
+    /// For hosts with a garbage collector and several environments in a process (Node's workers).
+    pub fn keep(&self, environment: u64, client: Client) -> ClientId {
+        let id = ClientId::next();
+        let entry = Entry::Kept {
+            environment,
+            client,
+        };
+        self.if_running(|_, open| open.entries.insert(id, entry));
+        id
+    }
+
+    /// Stops keeping a client that the program has closed itself.
+    pub fn forget(&self, id: ClientId) {
+        self.if_running(|_, open| open.entries.remove(&id));
+    }
+
+    /// Closes the clients kept for an environment that ends. Blocks for at most a second.
+    pub fn close_environment(&self, ended: u64) {
+        let mut clients = Vec::new();
+        let runtime = self.if_running(|runtime, open| {
+            open.entries.retain(|_, entry| match entry {
+                Entry::Kept {
+                    environment,
+                    client,
+                } if *environment == ended => {
+                    clients.push(client.clone());
+                    false
+                }
+                _ => true,
+            });
+            Arc::clone(runtime)
+        });
+        if let Some(runtime) = runtime {
+            runtime.block_on(close(&clients, TaskTracker::new()));
+        }
+    }
+
+    /// Closes every open client of this process. Blocks for at most a second. New clients can be
+    /// opened afterwards, until [`shut_down`](Self::shut_down).
+    pub fn close_all(&self) {
+        let taken = self.if_running(|runtime, open| {
+            let entries = std::mem::take(&mut open.entries);
+            (Arc::clone(runtime), entries, open.background.clone())
+        });
+        if let Some((runtime, entries, background)) = taken {
+            let clients: Vec<_> = entries.values().filter_map(Entry::client).collect();
+            runtime.block_on(close(&clients, background));
+        }
+    }
+}
+
+/// Closes `clients` concurrently, then waits for `background`, all within [`CLOSE_TIMEOUT`].
+async fn close(clients: &[Client], background: TaskTracker) {
+    // Only a closed tracker can be awaited. It still accepts new tasks.
+    background.close();
+    let closing = async {
+        join_all(clients.iter().map(Client::close)).await;
+        background.wait().await;
+    };
+    let _ = tokio::time::timeout(CLOSE_TIMEOUT, closing).await;
+}
+
+#[cfg(test)]
+mod tests;
