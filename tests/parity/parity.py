@@ -1,7 +1,7 @@
 """Compares what every language really offers with the one list, `operations.py`.
 
 Fails if a language lacks an operation, an option or an error code, or has one that the list does
-not know. Writes `PARITY.md`, or with `--check` fails if that is not up to date.
+not know. Writes `docs/reference/sdk-operations.md`, or with `--check` fails if that is not up to date.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ from operations import BESIDE, GROUPS, LANGUAGES, Lacks
 from quorate import _quorate
 from surfaces import c, node, python, rust
 
-PAGE = Path(__file__).parent / "PARITY.md"
+PAGE = Path(__file__).resolve().parents[2] / "docs/reference/sdk-operations.md"
 
 SURFACES: dict[str, tuple[Callable[[], set[str]], Callable[[], dict[str, str]]]] = {
     "Rust": (rust.surface, rust.codes),
@@ -47,9 +47,9 @@ def differences(language: str, surface: set[str]) -> Iterable[str]:
         used |= set(patterns)
         # Only a name that the list uses for another thing makes an argument an option in C.
         if not patterns and not (language == "C" and "(" in name):
-            yield f"{language} has {name}, of which the list knows nothing"
+            yield f"{language} has {name}, which operations.py does not list"
     for pattern in BESIDE[language].keys() - used:
-        yield f"{language} has nothing beside the list that is called {pattern}"
+        yield f"{language} has no unlisted name that matches {pattern}"
 
 
 def code_differences(language: str, codes: dict[str, str]) -> Iterable[str]:
@@ -62,11 +62,20 @@ def code_differences(language: str, codes: dict[str, str]) -> Iterable[str]:
 def page(codes: dict[str, dict[str, str]]) -> str:
     """The table, for people."""
     lines = [
-        "# What each language has, and what it is called",
+        "<!-- Generated from tests/parity/operations.py by `make docs`. Do not edit. -->",
         "",
-        "Made by `tests/parity/parity.py`, which compares it with the packages themselves. Times are in",
-        "seconds in Python, and in Node.js and C in what their names say. Python's asyncio classes have",
-        "`Async` before their names.",
+        "# SDK operations",
+        "",
+        "Every SDK wraps the same Rust client. This page gives the name of each operation in each language, and",
+        "`make test-parity` checks it against the packages.",
+        "",
+        "- A bold row is an operation. A row with a dot is one of its options, or a property of a handle.",
+        "- `function(name)` is the parameter or option `name` of `function`.",
+        "- A dash means that the language has no such name; the numbered [note](#notes) says why.",
+        "- Durations are `Duration` in Rust, seconds in Python, and milliseconds in Node.js and C.",
+        "- Python's asyncio classes have the prefix `Async`, as in `AsyncClient`.",
+        "",
+        "[Balancer settings](balancer-settings.md) have the same names in every language.",
     ]
     columns = [language for language in LANGUAGES if language != "asyncio"]
     reasons: list[str] = []
@@ -82,35 +91,23 @@ def page(codes: dict[str, dict[str, str]]) -> str:
         return " ".join(f"`{name}`" for name in spelled.split())
 
     for group, rows in GROUPS.items():
-        lines += ["", f"## {group}", "", table_head(["", *columns])]
+        lines += ["", f"## {group}", "", table_head(["Operation", *columns])]
         for row in rows:
             cells = [cell(row.spelled[language]) for language in columns]
             of_asyncio, of_python = row.spelled["asyncio"], row.spelled["Python"]
             if of_asyncio != of_python:
                 cells[columns.index("Python")] += f"; asyncio: {cell(of_asyncio)}"
             lines.append(table_row([f"**{row.name}**" if "." not in row.name else row.name, *cells]))
-    lines += ["", "## What a language lacks, and why", ""]
+    lines += ["", "## Notes", ""]
     lines += [f"{number}. {reason}" for number, reason in enumerate(reasons, 1)]
-    lines += ["", "## What a language has beside this", "", table_head(["", "", "why"])]
+    lines += ["", "## Language-specific API", "", table_head(["Language", "Name", "Purpose"])]
     for language in LANGUAGES:
         for pattern, reason in BESIDE[language].items():
             lines.append(table_row([language, f"`{pattern}`", reason]))
-    lines += ["", "## Error codes", "", table_head(["", "number", "retry helps", *columns, "what to do"])]
-    for number, name, retryable, step in _quorate.error_codes():
-        spelled = [f"`{codes[language][name]}`" for language in columns]
-        retry = "yes" if retryable else "no"
-        lines.append(table_row([f"`{name}`", str(number), retry, *spelled, step]))
-    lines += [
-        "",
-        "## The balancer's settings",
-        "",
-        "By name, each a number, the same in all languages: `Builder::balancer_setting` in Rust,",
-        "`Client(balancer={…})` in Python, `balancer` among the options in Node.js and C.",
-        "",
-        table_head(["", "what it does", "default", "from", "to"]),
-    ]
-    for name, meaning, least, most, default in _quorate.balancer_settings():
-        lines.append(table_row([f"`{name}`", meaning, *(f"{n:,.10g}" for n in (default, least, most))]))
+    lines += ["", "## Error codes", "", "See [error codes](errors.md) for what each one means.", ""]
+    lines.append(table_head(["Code", *columns]))
+    for _, name, _, _ in _quorate.error_codes():
+        lines.append(table_row([f"`{name}`", *(f"`{codes[language][name]}`" for language in columns)]))
     return "\n".join(lines) + "\n"
 
 
@@ -124,9 +121,9 @@ def table_row(cells: list[str]) -> str:
 
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--check", action="store_true", help="write nothing; fail if it would")
+    parser.add_argument("--check", action="store_true", help="fail if the page is out of date instead of writing it")
     parser.add_argument(
-        "--without", action="append", default=[], choices=LANGUAGES, help="leave a language out, and the page"
+        "--without", action="append", default=[], choices=LANGUAGES, help="skip a language, and do not write the page"
     )
     arguments = parser.parse_args()
     languages = [language for language in LANGUAGES if language not in arguments.without]
@@ -145,7 +142,7 @@ def main() -> int:
         if not arguments.check:
             PAGE.write_text(text)
         elif not PAGE.exists() or PAGE.read_text() != text:
-            wrong.append(f"{PAGE.name} is not up to date: run {Path(__file__).name} and commit it")
+            wrong.append(f"{PAGE.name} is not up to date: run `make docs` and commit it")
     for line in wrong:
         print(f"parity: {line}", file=sys.stderr)
     if wrong:

@@ -23,15 +23,15 @@ def test_a_lacking_operation_and_a_lacking_option_are_named() -> None:
 def test_what_the_list_does_not_know_is_named() -> None:
     more = python.surface() | {"Client.put(colour)", "Client.paint"}
     assert list(differences("Python", more)) == [
-        "Python has Client.paint, of which the list knows nothing",
-        "Python has Client.put(colour), of which the list knows nothing",
+        "Python has Client.paint, which operations.py does not list",
+        "Python has Client.put(colour), which operations.py does not list",
     ]
 
 
 def test_an_exception_that_is_not_needed_any_more_is_named(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setitem(BESIDE["Python"], "Client.gone", "it was there once")
     assert list(differences("Python", python.surface())) == [
-        "Python has nothing beside the list that is called Client.gone"
+        "Python has no unlisted name that matches Client.gone"
     ]
 
 
