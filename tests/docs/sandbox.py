@@ -4,6 +4,7 @@ import contextlib
 import os
 import re
 import select
+import shutil
 import signal
 import socket
 import subprocess
@@ -121,6 +122,7 @@ class Sandbox:
         self.shell.communicate()
         for reserved in self.reserved:
             reserved.close()
+        shutil.rmtree(self.work)  # Each server preallocates 64 MiB of log.
 
     def _processes(self) -> list[int]:
         """The live processes of the shell's session."""
