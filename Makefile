@@ -54,7 +54,7 @@ help: ## List the targets
 
 # With -j, npm downloads while cargo compiles.
 demo: ## Run discovery, a lock and an election in four languages, then kill processes and check the recovery
-	@$(MAKE) -j2 PROFILE=$(PROFILE) server candidate node c $(VENV)/quorate-installed-$(PROFILE)
+	@$(MAKE) -s -j2 PROFILE=$(PROFILE) server candidate node c $(VENV)/quorate-installed-$(PROFILE)
 	$(STEP) "Compiling the demo's C program"
 	@$(CC_QUORATE) -o $(C_PREFIX)/bin/locker tests/demo/locker.c -lquorate
 	$(STEP) "Running the demo"
@@ -172,7 +172,7 @@ test-packages: debug python $(NODE_MODULES) ## Build each SDK on its own with pi
 	PYTHONPATH=$(WHEEL) $(VENV_PYTHON) -m mypy.stubtest quorate._quorate
 	PYTHONPATH=$(WHEEL) $(VENV_PYTHON) -m pytest -q bindings/python/tests/test_surface.py
 	cd $(NODE) && QUORATE_NODE_PROFILE=dev npm run build && node --test test/package.test.mjs
-	$(CARGO_BUILD) -p quorate-c
+	cargo check --locked -p quorate-c
 
 # CHAOS_SEED selects the faults, CHAOS_SECONDS sets the duration and CHAOS_MEMBERS the cluster size.
 chaos: debug ## Inject random process, network, clock and disk faults, and check the clients' histories
