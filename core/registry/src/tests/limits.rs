@@ -15,7 +15,7 @@ fn instances_of_a_service_are_limited_by_number() {
     client.ok(register("web", instance("j", 10)));
     let ack = client.call(register("web", instance("k", 10)));
     assert_eq!(ack.code, u32::from(ResourceExhausted.number()));
-    assert!(ack.message.contains("has 2 instances"), "{}", ack.message);
+    assert!(ack.message.contains("(2 instances)"), "{}", ack.message);
     client.ok(register(
         "web",
         v1::Instance {

@@ -169,7 +169,7 @@ fn the_refusal_says_where_and_what_to_do() {
         "offset 4096",
         &format!("record {first}"),
         "backup",
-        "join again",
+        "add the member again",
     ] {
         assert!(text.contains(part), "{text}");
     }
