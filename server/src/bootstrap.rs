@@ -46,8 +46,8 @@ impl InitialCluster {
         let advertised: BTreeSet<&PeerUrl> = config.advertise_peer.iter().collect();
         if !advertised.is_empty() && advertised != named {
             return Err(format!(
-                "--initial-cluster and --advertise-peer give different URLs for '{}'; make them the same, or \
-                 leave --advertise-peer out",
+                "--initial-cluster and --advertise-peer give different URLs for '{}'; make them match, or remove \
+                 --advertise-peer",
                 config.name
             ));
         }
@@ -61,7 +61,7 @@ impl InitialCluster {
         for member in founders {
             if let Some(other) = owners.insert(&member.url, &member.name) {
                 return Err(format!(
-                    "--initial-cluster gives {} to both '{other}' and '{}'; each member needs its own",
+                    "--initial-cluster assigns {} to both '{other}' and '{}'; each member needs its own address",
                     member.url, member.name
                 ));
             }
@@ -70,8 +70,8 @@ impl InitialCluster {
         if !urls.contains_key(name) {
             let names: Vec<&str> = urls.keys().copied().collect();
             return Err(format!(
-                "--initial-cluster names {}, and this member is '{name}'; add it there, or say with --name which \
-                 of them it is",
+                "this member's name '{name}' is not in --initial-cluster ({}); set --name to one of those names, \
+                 or add this member to the list",
                 names.join(", ")
             ));
         }
@@ -109,8 +109,9 @@ impl InitialCluster {
         let asked = join_all(others.map(|(_, member)| self.is_known_to(member))).await;
         if let Some(by) = asked.into_iter().flatten().next() {
             return Err(format!(
-                "it is empty, but member '{}' of this cluster was started before, says {by}; a member that has \
-                 lost its log must not vote again: restore the directory",
+                "the directory is empty, but {by} reports that member '{}' has already been started, and a member \
+                 that lost its log cannot safely vote again; check --data-dir or, if the data is lost, run \
+                 'quorate member remove' and start with --join instead",
                 config.name
             ));
         }
@@ -167,8 +168,8 @@ pub(crate) async fn identity(
         return match gathering::gather(discovery, &config.name, own).await? {
             Place::Founder(cluster) => cluster.found(config).await,
             Place::Surplus(_) if discovery.fallback.role().is_none() => Err(format!(
-                "the cluster for the token '{}' has all its founders; have this member join it with \
-                 --discovery-fallback learner or proxy, or with --join",
+                "the cluster for discovery token '{}' already has all its initial members; join it with --join, \
+                 or set --discovery-fallback to learner or proxy",
                 discovery.token
             )),
             Place::Surplus(founders) => {
@@ -215,7 +216,8 @@ fn refuse_idle_founder(role: Role) -> Result<(), String> {
         return Ok(());
     }
     Err(
-        "it is empty, and a member that founds a cluster votes; leave --role out, have voter among --roles, or name a cluster with --join"
+        "cannot bootstrap a cluster with a non-voting member; remove --role and include voter in --roles, or use \
+         --join to join an existing cluster"
             .to_owned(),
     )
 }

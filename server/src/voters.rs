@@ -5,21 +5,23 @@ pub(crate) fn advice(voters: usize) -> Option<String> {
     match voters {
         0 | 3 | 5 | 7 => None,
         1 => Some(
-            "one voter: if it fails the cluster stops, and if its disk is lost so is everything; three survive one \
-             failure"
+            "the cluster has one voter: it is unavailable if that member fails, and loses all data if its disk is \
+             lost; use three voters to tolerate one failure"
                 .to_owned(),
         ),
         2 => Some(
-            "two voters: if either fails the cluster stops, which is more likely than with one; add a third".to_owned(),
+            "the cluster has two voters: it loses quorum if either fails, which makes it less available than one; \
+             add a third".to_owned(),
         ),
         even if even.is_multiple_of(2) => Some(format!(
-            "{even} voters survive {} failed, as {} do, and more of them have to agree; add one, or remove one",
+            "the cluster has {even} voters: it tolerates {} of them failing, as {} would, but needs a larger \
+             quorum; add or remove one voter",
             (even - 1) / 2,
             even - 1
         )),
         many => Some(format!(
-            "{many} voters: each write waits for {} of them; more than seven are slower and hardly safer, and \
-             learners or proxies serve clients as well",
+            "the cluster has {many} voters: every write waits for {} of them; keep at most seven, and add \
+             learners or proxies to serve more clients",
             many / 2 + 1
         )),
     }
@@ -37,8 +39,8 @@ mod tests {
         for (voters, word) in [
             (1, "disk"),
             (2, "either"),
-            (4, "survive 1 "),
-            (6, "survive 2 "),
+            (4, "tolerates 1 "),
+            (6, "tolerates 2 "),
             (9, "5 of them"),
         ] {
             let told = advice(voters).unwrap();

@@ -392,7 +392,7 @@ fn a_second_process_is_one_line_and_four_and_the_first_goes_on() {
     let flags = [&ANY_PORTS[..], &["--data-dir", data.to_str().unwrap()]].concat();
     let (code, told) = refused(&flags, &[]);
     assert_eq!(code, 4);
-    assert!(told.contains("is using it"), "{told}");
+    assert!(told.contains("in use by process"), "{told}");
     assert!(server.terminate().unwrap().success());
 }
 

@@ -272,7 +272,7 @@ async fn a_damaged_snapshot_is_refused_and_nothing_is_left_behind() {
     ]);
     assert_eq!(refused.status.code(), Some(5), "{refused:?}");
     let why = String::from_utf8(refused.stderr).unwrap();
-    assert!(why.contains("its checksum is wrong"), "{why}");
+    assert!(why.contains("checksum mismatch"), "{why}");
     let status = quorate(&["snapshot", "status", told]);
     assert_eq!(status.status.code(), Some(5));
     // And a save that fails leaves what was there.

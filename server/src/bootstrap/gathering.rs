@@ -52,19 +52,19 @@ pub(super) async fn gather(
     super::joining::refuse_local(&discovery.endpoints, own)?;
     if name.contains(['=', ',']) {
         return Err(format!(
-            "the list of members can't hold the name '{name}'; choose one without = and , with --name"
+            "member name '{name}' cannot be used with --discovery-token; choose a --name without '=' or ','"
         ));
     }
     let client = Client::builder()
         .endpoints(discovery.endpoints.iter().map(PeerUrl::as_str))
-        .client_name("a member that looks for the others")
+        .client_name("quorate-bootstrap")
         .request_timeout(ANSWERS_WITHIN)
         .build()
-        .map_err(|error| format!("'discovery-endpoints': {error}"))?;
+        .map_err(|error| format!("invalid 'discovery-endpoints': {error}"))?;
     let gathered = wait(&client, &discovery.token, name, own).await;
     client.close().await;
     let token = &discovery.token;
-    let told = |error: String| format!("the list of members for the token '{token}': {error}");
+    let told = |error: String| format!("discovery with token '{token}' failed: {error}");
     let Gathered { founders, own } = gathered.map_err(told)?;
     match own {
         Some(own) => InitialCluster::new(&founders, &own, token)
@@ -86,7 +86,10 @@ async fn wait(
     let size_key = format!("{REGISTRY}/{token}/_config/size");
     let size = client.get(size_key.clone()).await.map_err(told)?;
     let size = size.ok_or_else(|| {
-        format!("it is not there; make one for three founders with 'quorate put {size_key} 3'")
+        format!(
+            "the cluster size is not set; for three members, run 'quorate put {size_key} 3' against the \
+             discovery service"
+        )
     })?;
     let size = read_size(&size.value)?;
 
@@ -106,7 +109,11 @@ async fn wait(
         if let Some(gathered) = decide(&entries, size, own_key.as_bytes())? {
             return Ok(gathered);
         }
-        tracing::info!(there = entries.len(), size, "waits for the other members");
+        tracing::info!(
+            there = entries.len(),
+            size,
+            "waiting for the other members to register with the discovery service"
+        );
         let options = WatchOptions::new()
             .prefix()
             .start_revision(list.revision + 1);
@@ -149,7 +156,9 @@ fn read_size(value: &[u8]) -> Result<usize, String> {
     let text = String::from_utf8_lossy(value);
     let size = text.trim().parse::<usize>().ok();
     size.filter(|size| (1..=MOST_FOUNDERS).contains(size))
-        .ok_or_else(|| format!("its size is '{text}', and not a number from 1 to {MOST_FOUNDERS}"))
+        .ok_or_else(|| {
+            format!("invalid cluster size '{text}': expected a number from 1 to {MOST_FOUNDERS}")
+        })
 }
 
 fn member_id(own: &[String], token: &str) -> Result<u64, String> {
@@ -172,7 +181,7 @@ fn read_line(value: &[u8]) -> Result<Vec<PeerUrl>, String> {
         member.map(|member| member.url)
     });
     let urls: Result<Vec<PeerUrl>, String> = members.collect();
-    urls.map_err(|error| format!("it has '{text}': {error}"))
+    urls.map_err(|error| format!("invalid member entry '{text}': {error}"))
 }
 
 #[cfg(test)]

@@ -44,7 +44,8 @@ pub(super) async fn identify_oneself(initial: &InitialCluster) -> Result<Identit
     let urls: Vec<PeerUrl> = urls.filter_map(|url| url.parse().ok()).collect();
     if urls.is_empty() {
         return Err(
-            "it is empty, and --initial-cluster names nobody else who could know the existing cluster".to_owned(),
+            "--initial-cluster-state is existing, but --initial-cluster lists no other member to contact; add the \
+             existing members to it".to_owned(),
         );
     }
     let found = ask_until(&urls, |known| {
@@ -53,7 +54,7 @@ pub(super) async fn identify_oneself(initial: &InitialCluster) -> Result<Identit
     });
     found.await.map_err(|why| {
         let urls = own.peer_urls.join(" ");
-        format!("{why}; add it with 'quorate member add {urls}', or start it with --join instead")
+        format!("{why}; add this member with 'quorate member add {urls}', or start it with --join instead")
     })
 }
 
@@ -68,8 +69,9 @@ fn find_added(known: &IdentifyResponse, own: &[String]) -> Result<Option<u64>, S
     let mut members = known.members.iter();
     match members.find(|member| sorted(&member.peer_urls) == own) {
         Some(member) if !member.client_urls.is_empty() => Err(format!(
-            "it is empty, but member {id:x} at {urls} was started before; a member that has lost its log must not vote \
-             again: restore the directory, or begin anew after 'quorate member remove {id:x}'",
+            "the directory is empty, but member {id:x} at {urls} has already been started, and a member that lost \
+             its log cannot safely vote again; check --data-dir or, if the data is lost, run 'quorate member \
+             remove {id:x}' and start with --join",
             id = member.id,
             urls = own.join(",")
         )),
@@ -90,21 +92,23 @@ async fn ask_until<T>(
         for (url, answer) in urls.iter().zip(answers) {
             match answer {
                 Ok(known) if known.members.is_empty() => {
-                    why.push(format!("{url} has no cluster yet"));
+                    why.push(format!("{url} is not part of a cluster yet"));
                 }
                 Ok(known) => match look(known)? {
                     Some(found) => return Ok(found),
-                    None => why.push(format!("{url} does not know this member")),
+                    None => why.push(format!("{url} does not list this member")),
                 },
                 Err(error) => why.push(format!("{url}: {error}")),
             }
         }
         let why = why.join("; ");
         if Instant::now() > deadline {
-            return Err(format!("no cluster to join after {PATIENCE:?}: {why}"));
+            return Err(format!(
+                "cannot join the cluster within {PATIENCE:?}: {why}"
+            ));
         }
         if !std::mem::replace(&mut told, true) {
-            tracing::info!(%why, "waits for the cluster to join");
+            tracing::info!(%why, "waiting to join the cluster");
         }
         tokio::time::sleep(TRY_AGAIN).await;
     }
@@ -116,10 +120,11 @@ async fn ask(url: &str) -> Result<IdentifyResponse, String> {
     match tokio::time::timeout(ANSWER_WITHIN, asked).await {
         Ok(Ok(known)) => Ok(known),
         Ok(Err(status)) if status.code() == Code::Unimplemented => Err(
-            "this is where clients connect; members have another address, --listen-peer".to_owned(),
+            "this is a client address; use the member's peer address (its --listen-peer)"
+                .to_owned(),
         ),
         Ok(Err(status)) => Err(status.message().to_owned()),
-        Err(_) => Err("it does not answer".to_owned()),
+        Err(_) => Err("no response".to_owned()),
     }
 }
 
@@ -141,19 +146,19 @@ pub(crate) async fn join(node: &Node, join: &[PeerUrl]) -> Result<(), String> {
             return Ok(Some(known));
         }
         Err(format!(
-            "this data directory was begun for cluster {:016x}, and --join names one of cluster {:016x}; remove \
-             the directory to join that",
+            "the data directory belongs to cluster {:016x}, but --join points to cluster {:016x}; correct --join, \
+             or use an empty directory to join that cluster",
             status.cluster_id, known.cluster_id
         ))
     })
     .await?;
-    tracing::info!("asks to be added to the cluster");
+    tracing::info!("requesting to be added to the cluster");
     let mut others = known.members;
     others.retain(|member| member.id != status.member_id);
     refuse_local(join, others.iter().flat_map(|other| &other.peer_urls))?;
     node.join(others).await.map_err(|error| match error {
-        ProposeError::Etcd(error) => format!("the cluster refuses this member: {error}"),
-        error => format!("the cluster did not add this member: {error}; start it again"),
+        ProposeError::Etcd(error) => format!("the cluster rejected this member: {error}"),
+        error => format!("cannot add this member to the cluster: {error}; restart it to retry"),
     })
 }
 
@@ -172,8 +177,8 @@ pub(crate) fn refuse_local<'a>(
     match advertised.find(|url| is_local(url)) {
         None => Ok(()),
         Some(url) => Err(format!(
-            "a member says that the others reach it at {url}, which holds on its own machine only; give it an \
-             address of its own with --advertise-peer or --listen-peer"
+            "a member advertises the peer URL {url}, which other machines cannot reach; give that member a \
+             routable address with --advertise-peer or --listen-peer"
         )),
     }
 }

@@ -32,10 +32,11 @@ pub(super) async fn cluster(
     token: &str,
 ) -> Result<InitialCluster, String> {
     let found = tokio::time::timeout(ANSWERS_WITHIN, members(discovery)).await;
-    let members = found.map_err(|_| no_answer(discovery, &format!("in {ANSWERS_WITHIN:?}")))??;
+    let members =
+        found.map_err(|_| no_answer(discovery, &format!("within {ANSWERS_WITHIN:?}")))??;
     let own = find_own(&members, own).await?;
     let names: Vec<&str> = members.iter().map(PeerUrl::address).collect();
-    tracing::info!(members = ?names, own = own.address(), "found the members by DNS");
+    tracing::info!(members = ?names, own = own.address(), "discovered the initial members from DNS SRV records");
     let founders: Vec<InitialMember> = members
         .iter()
         .map(|url| InitialMember {
@@ -49,7 +50,7 @@ pub(super) async fn cluster(
 /// Where the records say that members listen for each other; at least one.
 async fn members(discovery: &SrvDiscovery) -> Result<BTreeSet<PeerUrl>, String> {
     let resolver = resolver(discovery.server).map_err(|error| {
-        format!("the system's DNS servers are not known: {error}; name one with --discovery-dns")
+        format!("cannot read the system's DNS configuration: {error}; set a DNS server with --discovery-dns")
     })?;
     let questions = discovery.questions();
     for question in &questions {
@@ -64,13 +65,14 @@ async fn members(discovery: &SrvDiscovery) -> Result<BTreeSet<PeerUrl>, String> 
             RData::SRV(record) => Some((record.target.to_ascii(), record.port)),
             _ => None,
         });
-        let members = read(records).map_err(|error| format!("DNS has {question}, but {error}"))?;
+        let members =
+            read(records).map_err(|error| format!("invalid SRV record in {question}: {error}"))?;
         if !members.is_empty() {
             return Ok(members);
         }
     }
     Err(format!(
-        "DNS has no SRV records {}; add one for each member, with its host and its port for other members",
+        "no SRV records found for {}; add one per member, with its host name and peer port",
         questions.join(" or ")
     ))
 }
@@ -80,7 +82,7 @@ fn no_answer(discovery: &SrvDiscovery, how: &str) -> String {
         || "the system's DNS server".to_owned(),
         |server| format!("the DNS server {server}"),
     );
-    format!("{server} gives no answer {how}; try again, or name another with --discovery-dns")
+    format!("no response from {server} {how}; retry, or set another server with --discovery-dns")
 }
 
 /// What targets and ports of records say.
@@ -93,7 +95,7 @@ fn read(records: impl Iterator<Item = (String, u16)>) -> Result<BTreeSet<PeerUrl
         let address = format!("{host}:{port}");
         address
             .parse::<PeerUrl>()
-            .map_err(|_| format!("'{address}' is no address of a member"))
+            .map_err(|_| format!("'{address}' is not a valid peer address"))
     });
     urls.collect()
 }
@@ -124,13 +126,13 @@ async fn find_own<'a>(
     match same[..] {
         [own] => Ok(own),
         [] => Err(format!(
-            "this member is reached at {}, and the SRV records name {}; add it there, or say with --advertise-peer \
-             which of them it is",
+            "this member's peer URL ({}) matches none of the SRV records ({}); add a record for it, or set \
+             --advertise-peer to one of them",
             own.join(", "),
             list(&members.iter().collect::<Vec<_>>())
         )),
         _ => Err(format!(
-            "the SRV records name this member several times: {}; leave one",
+            "this member appears several times in the SRV records ({}); keep only one record",
             list(&same)
         )),
     }
@@ -203,7 +205,7 @@ mod tests {
         let told = cluster(&discovery, &own(&["http://127.0.0.1:1"]), "token").await;
         let told = told.unwrap_err();
         assert!(
-            told.contains("gives no answer") && told.contains(&server.to_string()),
+            told.contains("no response from") && told.contains(&server.to_string()),
             "{told}"
         );
     }

@@ -91,7 +91,7 @@ impl TryFrom<String> for Id {
     fn try_from(text: String) -> Result<Self, String> {
         match u64::from_str_radix(&text, 16) {
             Ok(id) if id != 0 => Ok(Self(id)),
-            _ => Err(format!("'{text}' is not an id")),
+            _ => Err(format!("invalid ID '{text}'")),
         }
     }
 }
@@ -233,12 +233,15 @@ pub(super) fn read(directory: &Path) -> Result<Option<Identity>, String> {
         format: u32,
     }
     let damaged = |error: serde_json::Error| {
-        format!("its {FILE} is damaged ({error}); restore it from a backup of this directory")
+        format!(
+            "the {FILE} file is corrupt ({error}); restore only that file from a copy, or replace the member: \
+             run 'quorate member remove', then start with an empty directory and --join"
+        )
     };
     let Header { format } = serde_json::from_str(&text).map_err(damaged)?;
     if format > JOINED {
         return Err(format!(
-            "it has format {format}, this program knows up to {JOINED}; use a newer quorate"
+            "format version {format} is newer than this binary supports ({JOINED}); use a newer version of quorate"
         ));
     }
     serde_json::from_str(&text).map(Some).map_err(damaged)

@@ -53,17 +53,17 @@ impl DataDir {
         };
         let attempt = |step: &str, error: &io::Error| {
             refuse(format!(
-                "cannot {step}: {error}; check the path, its owner and its permissions, or choose \
-                 another with --data-dir"
+                "cannot {step}: {error}; check the path, its owner and its permissions, or choose another \
+                 directory with --data-dir"
             ))
         };
-        create(path).map_err(|error| attempt("create it", &error))?;
+        create(path).map_err(|error| attempt("create the directory", &error))?;
         refuse_foreign(path).map_err(&refuse)?;
         let lock = lock(path).map_err(|error| match error {
             Locked::By(holder) => refuse(format!(
-                "{holder} is using it; stop that one first, or choose another with --data-dir"
+                "in use by {holder}; stop that process, or choose another directory with --data-dir"
             )),
-            Locked::Failed(error) => attempt("lock it", &error),
+            Locked::Failed(error) => attempt("lock the directory", &error),
         })?;
         let known = identity::read(path).map_err(&refuse)?;
         let used_before = known.is_some();
@@ -71,8 +71,8 @@ impl DataDir {
             && path.join(REMOVED).exists()
         {
             return Err(refuse(format!(
-                "member {} was removed from cluster {}, for good; to come back as a new member, remove the \
-                 directory, and start with --join",
+                "member {} was removed from cluster {}; to rejoin as a new member, delete the directory and start \
+                 with --join",
                 identity.member_id, identity.cluster_id
             )));
         }
@@ -81,7 +81,7 @@ impl DataDir {
             None => {
                 let identity = found().map_err(&refuse)?;
                 identity::write(path, &identity)
-                    .map_err(|error| attempt("write its identity", &error))?;
+                    .map_err(|error| attempt("write the IDENTITY file", &error))?;
                 identity
             }
         };
@@ -114,7 +114,7 @@ impl DataDir {
     fn write(&self, identity: &Identity) -> Result<(), Failure> {
         identity::write(&self.path, identity).map_err(|error| {
             let path = self.path.display();
-            let message = format!("data directory {path}: cannot write its identity: {error}");
+            let message = format!("data directory {path}: cannot write the IDENTITY file: {error}");
             Failure::new(Exit::DataDirectory, message)
         })
     }
@@ -164,7 +164,7 @@ fn create(path: &Path) -> io::Result<()> {
 fn refuse_foreign(path: &Path) -> Result<(), String> {
     let entries = fs::read_dir(path)
         .and_then(Iterator::collect::<io::Result<Vec<_>>>)
-        .map_err(|error| format!("cannot be read: {error}"))?;
+        .map_err(|error| format!("cannot read the directory: {error}"))?;
     let names: Vec<_> = entries.iter().map(fs::DirEntry::file_name).collect();
     if names.iter().any(|name| name == identity::FILE) {
         return Ok(());
@@ -177,8 +177,8 @@ fn refuse_foreign(path: &Path) -> Result<(), String> {
     {
         None => Ok(()),
         Some(stranger) => Err(format!(
-            "it holds files ('{}') but no {}, so it is not a Quorate data directory; choose an \
-             empty or new one with --data-dir",
+            "not a Quorate data directory: it contains '{}' but no {} file; choose a new or empty directory with \
+             --data-dir",
             stranger.display(),
             identity::FILE
         )),

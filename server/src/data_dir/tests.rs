@@ -85,7 +85,7 @@ fn a_damaged_identity_is_refused_and_kept() {
         r#"{"format": 1, "cluster_id": "0", "member_id": "1", "created_ms": 1}"#,
     ] {
         fs::write(root.path().join(identity::FILE), text).unwrap();
-        assert!(refusal(root.path()).contains("damaged"));
+        assert!(refusal(root.path()).contains("corrupt"));
         assert_eq!(
             fs::read_to_string(root.path().join(identity::FILE)).unwrap(),
             text

@@ -56,32 +56,32 @@ impl Watched {
         let now = self.registry.metrics();
         to.gauge(
             "quorate_registry_instances",
-            "Instances known here now, at whichever member they are registered",
+            "Number of service instances known to this member, wherever they were registered",
             now.instances,
         )?;
         to.gauge(
             "quorate_registry_suspects",
-            "Instances now that are silent and stay, because too many are silent at once",
+            "Number of expired instances kept because the eviction budget is exhausted",
             now.suspects,
         )?;
         to.gauge(
             "quorate_registry_services",
-            "Services in memory now, those included that only have subscribers or removals",
+            "Number of services in memory, including those with only subscribers or tombstones",
             now.services,
         )?;
         to.gauge(
             "quorate_registry_sessions",
-            "Clients' sessions now, connected or waiting to be resumed",
+            "Number of client sessions on this member, connected or waiting to be resumed",
             now.sessions,
         )?;
         to.gauge(
             "quorate_registry_subscriptions",
-            "Subscriptions to services now",
+            "Number of active subscriptions to services",
             now.subscriptions,
         )?;
         to.counters(
             "quorate_registry_registrations",
-            "Registrations, by whether they changed anything",
+            "Registrations handled, by whether they changed the instance",
             "effect",
             &[
                 ("changed", now.registrations),
@@ -90,12 +90,12 @@ impl Watched {
         )?;
         to.counter(
             "quorate_registry_updates",
-            "Changes of an instance's status, weight or metadata",
+            "Updates to an instance's status, weight or metadata",
             now.updates,
         )?;
         to.counters(
             "quorate_registry_removals",
-            "Instances that went, by reason",
+            "Instances removed, by reason",
             "reason",
             &[
                 ("deregistered", now.removed_deregistered),
@@ -107,18 +107,18 @@ impl Watched {
         )?;
         to.counters(
             "quorate_registry_views_sent",
-            "Views of services sent to subscribers, by whether they were whole",
+            "Service updates sent to subscribers, as a full snapshot or a delta",
             "kind",
             &[("snapshot", now.snapshots), ("delta", now.deltas)],
         )?;
         to.counter(
             "quorate_registry_views_encoded",
-            "Views of services encoded: one serves all sessions that stand at the same version",
+            "Service updates encoded; subscribers at the same version share one encoding",
             now.views_encoded,
         )?;
         to.counters(
             "quorate_registry_session_events",
-            "Sessions that began, were found again after their connection broke, ended in silence, or were advised to move",
+            "Client sessions opened, resumed after a disconnect, expired for missed heartbeats, or advised to move to another member (sent_away)",
             "event",
             &[
                 ("opened", now.sessions_opened),
@@ -128,12 +128,12 @@ impl Watched {
         )?;
         to.counter(
             "quorate_registry_stalls",
-            "Times this server stood still for more than a quarter of a second",
+            "Process stalls longer than 250 ms",
             now.stalls,
         )?;
         to.counter(
             "quorate_registry_stall_credit_seconds",
-            "Time given to every instance and session for stalls",
+            "Seconds added to instance and session deadlines to compensate for process stalls",
             now.stall_credited_ms as f64 / 1e3,
         )
     }
@@ -143,12 +143,12 @@ impl Watched {
         let me = self.member.options().member_id;
         to.gauge(
             "quorate_registry_table_epoch",
-            "The epoch of the slot table that this member goes by",
+            "Version of the slot table that this member uses",
             table.epoch,
         )?;
         to.gauge(
             "quorate_registry_slots_held",
-            "Slots of which this member is a replica",
+            "Number of slots of which this member is a replica",
             table
                 .slots
                 .iter()
@@ -157,7 +157,7 @@ impl Watched {
         )?;
         to.gauge(
             "quorate_registry_slots_moving",
-            "Slots that are being handed over, anywhere",
+            "Number of slots being copied to a new replica, across the cluster",
             table
                 .slots
                 .iter()
@@ -166,58 +166,62 @@ impl Watched {
         )?;
         to.gauge(
             "quorate_registry_slots_unsettled",
-            "Slots that are not yet where they belong, those included",
+            "Number of slots not yet at their target placement, including those being moved",
             table.unsettled,
         )?;
         to.counters(
             "quorate_registry_slot_events",
-            "Slots that this member began to keep, or let go of",
+            "Slots that this member acquired (taken) or released (left)",
             "event",
             &[("taken", now.slots_taken), ("left", now.slots_left)],
         )?;
         to.gauge(
             "quorate_registry_mirrors",
-            "Services followed at other members now",
+            "Number of services that this member mirrors from a replica on another member",
             now.mirrors,
         )?;
         to.counter(
             "quorate_registry_repairs",
-            "Parts of slots told again because a replica had something else",
+            "Anti-entropy repairs: a slot's instances resent to a replica after a digest mismatch",
             now.repairs,
         )
     }
 
     fn consensus(&self, to: &mut Sheet<'_>) -> fmt::Result {
         let node = self.member.node().status();
-        to.gauge("quorate_raft_term", "The term this member is in", node.term)?;
+        to.gauge(
+            "quorate_raft_term",
+            "Current Raft term of this member",
+            node.term,
+        )?;
         to.gauge(
             "quorate_raft_has_leader",
-            "Whether this member knows a leader",
+            "1 if this member knows a leader, otherwise 0",
             u64::from(self.member.has_leader()),
         )?;
         to.gauge(
             "quorate_raft_is_leader",
-            "Whether this member leads",
+            "1 if this member is the leader, otherwise 0",
             u64::from(node.is_leader),
         )?;
         to.gauge(
             "quorate_raft_members",
-            "Members of the cluster",
+            "Number of cluster members, including non-voting ones",
             node.members.len(),
         )?;
         to.gauge(
             "quorate_raft_last_log_index",
-            "Last entry of the log here",
+            "Index of the last entry in this member's Raft log",
             node.last_log,
         )?;
         to.gauge(
             "quorate_raft_committed_index",
-            "Last entry known to be committed",
+            "Index of the last Raft entry that this member knows to be committed",
             node.committed,
         )?;
         to.gauge(
             "quorate_raft_applied_index",
-            "Last entry applied to the state here",
+            "Index of the last Raft entry applied to this member's store",
             node.applied,
         )
     }
@@ -226,32 +230,32 @@ impl Watched {
         let store = self.member.store();
         to.gauge(
             "quorate_store_revision",
-            "The newest revision here",
+            "Current revision of this member's key-value store",
             store.revision(),
         )?;
         to.gauge(
             "quorate_store_compacted_revision",
-            "The revision up to which history is gone",
+            "Revision up to which the history is compacted",
             store.compacted_revision(),
         )?;
         to.gauge(
             "quorate_store_keys",
-            "Keys in memory, those included that are deleted and not compacted away",
+            "Number of keys in the index, including deleted keys that are not yet compacted",
             store.indexed_keys(),
         )?;
         to.gauge(
             "quorate_store_leases",
-            "Leases now",
+            "Number of active leases",
             store.leases().ids().len(),
         )?;
         to.gauge(
             "quorate_store_file_bytes",
-            "Size of the state's file",
+            "Size of the store's database file in bytes",
             store.size_bytes(),
         )?;
         to.gauge(
             "quorate_store_stored_bytes",
-            "Bytes of keys and values with their history",
+            "Size of the keys and values with their history in bytes, as counted against the quota",
             store.stored_bytes(),
         )
     }
@@ -265,28 +269,32 @@ fn process(to: &mut Sheet<'_>) -> fmt::Result {
     };
     to.counter(
         "process_cpu_seconds",
-        "CPU time used, of the system and of the user",
+        "User and system CPU time used, in seconds",
         usage.cpu_seconds,
     )?;
     to.gauge(
         "process_resident_memory_bytes",
-        "Memory that is in use",
+        "Resident memory size in bytes",
         usage.resident_bytes,
     )?;
     to.gauge(
         "process_virtual_memory_bytes",
-        "Memory that has an address",
+        "Virtual memory size in bytes",
         usage.virtual_bytes,
     )?;
-    to.gauge("process_threads", "Threads", usage.threads)?;
+    to.gauge("process_threads", "Number of OS threads", usage.threads)?;
     to.gauge(
         "process_open_fds",
-        "Open file descriptors",
+        "Number of open file descriptors",
         usage.open_files,
     )?;
     let limit = rustix::process::getrlimit(rustix::process::Resource::Nofile).current;
     match limit {
-        Some(most) => to.gauge("process_max_fds", "File descriptors that may be open", most),
+        Some(most) => to.gauge(
+            "process_max_fds",
+            "Maximum number of open file descriptors",
+            most,
+        ),
         None => Ok(()),
     }
 }

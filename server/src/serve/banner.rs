@@ -27,7 +27,7 @@ fn text(config: &Config, client: &[SocketAddr], peers: &[SocketAddr]) -> String 
     };
     format!(
         "\nQuorate {version} is ready.\n\
-         \n  clients  {clients}   etcd v3 and quorate.v1, gRPC; HTTP with JSON\
+         \n  clients  {clients}   gRPC (etcd v3, quorate.v1) and HTTP\
          \n  peers    {peers}\
          \n  data     {data}\n\
          \nTry it in another terminal:\n\
@@ -35,7 +35,7 @@ fn text(config: &Config, client: &[SocketAddr], peers: &[SocketAddr]) -> String 
          \n  quorate get greeting{flag}\
          \n  etcdctl --endpoints={one} get greeting\
          \n  curl http://{one}/v1/services\n\
-         \nCtrl-C stops it.\n\n",
+         \nPress Ctrl-C to stop.\n\n",
         version = env!("CARGO_PKG_VERSION"),
         clients = list(client),
         peers = list(peers),

@@ -72,7 +72,7 @@ fn failure(path: &Path, error: &io::Error) -> Failure {
     Failure::new(
         Exit::Usage,
         format!(
-            "cannot write the ready file {}: {error}; choose another with --ready-file",
+            "cannot write the ready file {}: {error}; choose another path with --ready-file",
             path.display()
         ),
     )

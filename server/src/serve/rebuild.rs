@@ -31,7 +31,10 @@ pub(super) async fn decide(data_dir: &mut DataDir) -> Result<(), Failure> {
     };
     let identity = data_dir.identity();
     if !data_dir.used_before() {
-        return refuse("there is nothing to make a new cluster of; leave --force-new-cluster out");
+        return refuse(
+            "--force-new-cluster requires existing data, but the directory is new; check --data-dir, or \
+             remove the flag",
+        );
     }
     let store_failure =
         |fault: quorate_store::StoreFault| failure(data_dir.path(), fault.error_code(), &fault);
@@ -45,14 +48,14 @@ pub(super) async fn decide(data_dir: &mut DataDir) -> Result<(), Failure> {
     let own = identity.member_id.0;
     if members.keys().all(|&id| id == own) {
         tracing::warn!(
-            "this member is alone already: --force-new-cluster changes nothing; leave it out"
+            "--force-new-cluster has no effect because this is already a single-member cluster; remove the flag"
         );
         return Ok(());
     }
     if let Some(alive) = any_alive(identity, &members).await {
         return refuse(&format!(
-            "member '{alive}' of its cluster still runs, and would go on with the others; stop them all, or, if they \
-             are a majority, leave --force-new-cluster out"
+            "cannot force a new cluster while member '{alive}' is still running; stop all other members first or, \
+             if a majority is still running, remove --force-new-cluster"
         ));
     }
     let (cluster, member) = (identity.cluster_id, identity.member_id);
@@ -63,8 +66,8 @@ pub(super) async fn decide(data_dir: &mut DataDir) -> Result<(), Failure> {
         cluster = %new.cluster_id,
         member = %new.member_id,
         members = members.len(),
-        "this member becomes a cluster of its own, with all keys, leases and revisions it has; the other members of the \
-         lost cluster must never run again, and --force-new-cluster is to be left out from now on"
+        "forcing a new single-member cluster from this member's keys, leases and revisions; never restart the \
+         other members of the old cluster, and remove --force-new-cluster before the next start"
     );
     data_dir.become_member(new)
 }

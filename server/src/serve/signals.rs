@@ -33,7 +33,7 @@ impl StopSignals {
     /// Ends the process at the next one, with the code a shell gives for it.
     pub(super) async fn exit_at_next(mut self) -> ! {
         let (name, number) = self.next().await;
-        tracing::warn!("{name} again, exiting at once");
+        tracing::warn!("received {name} during shutdown; exiting immediately");
         std::process::exit(128 + number)
     }
 }

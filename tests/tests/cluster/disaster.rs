@@ -62,7 +62,7 @@ async fn a_member_that_holds_something_else_than_the_majority_serves_no_one() ->
     let ended = cluster.member(odd).until_ended()?;
     let log = cluster.members()[odd].log();
     ensure!(ended.code() == Some(5), "{ended}: {log}");
-    ensure!(log.contains("differs from what the majority"), "{log}");
+    ensure!(log.contains("differs from the majority's"), "{log}");
     // The others go on, and tell of it.
     let leader = cluster.leader().await?;
     let mut maintenance = MaintenanceClient::new(connect(&cluster.members()[leader]).await?);
@@ -186,7 +186,7 @@ async fn what_one_member_has_becomes_a_cluster_of_its_own_when_the_others_are_lo
     cluster.member(0).kill();
     cluster.member(0).set_flags(&["--force-new-cluster"]);
     let refused = cluster.member(0).restart().unwrap_err().to_string();
-    ensure!(refused.contains("still runs"), "{refused}");
+    ensure!(refused.contains("is still running"), "{refused}");
     for number in 1..3 {
         cluster.member(number).kill();
     }

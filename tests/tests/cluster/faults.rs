@@ -232,7 +232,7 @@ async fn a_member_that_missed_more_than_the_log_keeps_comes_back() -> Result<()>
     let value = value.with_context(|| back.log())?;
     ensure!(value.is_some_and(|value| value.starts_with("149x")));
     ensure!(
-        back.log().contains("took over a snapshot"),
+        back.log().contains("installed a snapshot"),
         "{}",
         back.log()
     );

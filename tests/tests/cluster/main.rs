@@ -212,7 +212,7 @@ async fn a_member_of_another_cluster_is_refused_and_told_so() -> Result<()> {
     let initial = format!("{own},other={one}");
     let stranger = Server::start_with(&["--name", "m9", "--initial-cluster", &initial])?;
     let told = async {
-        while !stranger.log().contains("refused by a member") {
+        while !stranger.log().contains("rejected by a peer") {
             tokio::time::sleep(std::time::Duration::from_millis(20)).await;
         }
     };
@@ -225,7 +225,7 @@ async fn a_member_of_another_cluster_is_refused_and_told_so() -> Result<()> {
         stranger.log()
     );
     let log = cluster.members()[0].log();
-    ensure!(log.matches("refused a member").count() == 1, "{log}");
+    ensure!(log.matches("rejected a peer").count() == 1, "{log}");
     Ok(())
 }
 
