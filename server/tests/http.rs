@@ -1,5 +1,6 @@
 //! The HTTP API through real sockets, as curl and a browser use it.
 
+use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::Duration;
 
@@ -244,4 +245,64 @@ async fn every_metric_has_help_a_type_and_a_number() {
     ] {
         assert!(samples.contains(&expected), "{expected} is not in {text}");
     }
+}
+
+const METRICS_INTRODUCTION: &str = "\
+<!-- Generated from a running server's /metrics by server/tests/http.rs. Run `make docs` to update it. -->
+
+# Metrics
+
+Each member serves these metrics at `/metrics` on its client port, in the Prometheus text format. Counters start at 0
+when the process starts. For health checks and alerts, see [Monitoring](../operations/monitoring.md).
+";
+
+/// The sections of the metrics page: a name prefix and a heading.
+const METRICS_SECTIONS: [(&str, &str); 4] = [
+    ("quorate_registry_", "Service registry"),
+    ("quorate_raft_", "Raft"),
+    ("quorate_store_", "Key-value store"),
+    ("process_", "Process"),
+];
+
+/// Generates and checks `docs/reference/metrics.md`.
+#[tokio::test]
+async fn metrics_reference_page_is_current() {
+    let (_, text) = text(&start(&[]), "/metrics").await;
+    let after = |prefix: String| {
+        let lines = text.lines();
+        lines.filter_map(move |line| line.strip_prefix(&prefix))
+    };
+    let mut page = METRICS_INTRODUCTION.to_owned();
+    let mut current = None;
+    for line in after("# HELP ".to_owned()) {
+        let (name, help) = line.split_once(' ').unwrap();
+        let section = METRICS_SECTIONS
+            .iter()
+            .find(|(prefix, _)| name.starts_with(prefix));
+        let (_, heading) = section.unwrap_or_else(|| panic!("no section for {name}"));
+        if current.replace(heading) != Some(heading) {
+            page += &format!(
+                "\n## {heading}\n\n| Name | Type | Labels | Description |\n|---|---|---|---|\n"
+            );
+        }
+        let kind = after(format!("# TYPE {name} ")).next().unwrap();
+        let mut labels = BTreeMap::<&str, Vec<String>>::new();
+        for sample in after(format!("{name}{{")) {
+            for pair in sample.split_once('}').unwrap().0.split(',') {
+                let (label, value) = pair.split_once('=').unwrap();
+                let values = labels.entry(label).or_default();
+                values.push(value.replace('"', "`"));
+            }
+        }
+        let labels = labels
+            .iter()
+            .map(|(label, values)| format!("`{label}`: {}", values.join(", ")));
+        let labels = labels.collect::<Vec<_>>().join("<br>");
+        let help = help
+            .replace('|', "\\|")
+            .replace('<', "\\<")
+            .replace('*', "\\*");
+        page += &format!("| `{name}` | {kind} | {labels} | {help}. |\n");
+    }
+    expect_test::expect_file!["../../docs/reference/metrics.md"].assert_eq(&page);
 }

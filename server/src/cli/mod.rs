@@ -4,6 +4,8 @@
 
 mod client;
 mod etcd;
+#[cfg(test)]
+mod reference;
 mod usage;
 
 use std::ffi::OsString;
@@ -15,7 +17,7 @@ use self::client::ClientCommand;
 use crate::config::{Config, ServeArguments};
 use crate::{logging, serve};
 
-/// A service registry and coordination server that speaks etcd's protocol.
+/// A service registry and coordination server, compatible with the etcd v3 gRPC API
 #[derive(Debug, Parser)]
 #[command(name = "quorate", version, max_term_width = 100)]
 #[command(subcommand_required = true, arg_required_else_help = true)]
@@ -29,12 +31,12 @@ struct CommandLine {
 enum Command {
     #[command(after_help = SERVE_EXAMPLES)]
     Serve(Box<ServeArguments>),
-    /// Run a server as etcd is run: with its flags, ETCD_… variables and configuration file
+    /// Run a server with etcd's flags, ETCD_* environment variables and configuration file
     ///
-    /// The same happens if this program is called etcd. 'quorate etcd --help' lists the flags.
+    /// The binary does the same when it is invoked under the name etcd. 'quorate etcd --help' lists the flags.
     #[command(disable_help_flag = true)]
     Etcd {
-        /// etcd's flags, with one dash or two
+        /// etcd flags, with one dash or two
         #[arg(
             trailing_var_arg = true,
             allow_hyphen_values = true,
@@ -47,41 +49,55 @@ enum Command {
 }
 
 const CLIENT_EXIT_CODES: &str = "\
-Exit codes of the client commands:
-  1  it failed for a reason no other code names
-  2  a wrong flag or argument
-  6  no such key, instance or leader
-  7  no server answers
-  8  a lock or leadership was not acquired in time
-  9  a lock or leadership was lost while its command ran
-127  the command given cannot be run; otherwise its own exit code is passed on
+Exit codes of client commands:
+  0  Success
+  1  Any failure not listed below
+  2  Invalid flag or argument, including a file that is not a snapshot
+  4  The data directory for 'quorate snapshot restore' already exists or is unusable
+  5  A snapshot cannot be read or written, or is corrupt
+  6  Key, instance, member, override or election leader not found
+  7  No server is reachable, or the cluster has no leader
+  8  A lock or leadership was not acquired, or a request timed out
+  9  The lock or leadership was lost while the wrapped command ran
+127  The wrapped command could not be started
 
-'quorate COMMAND --help' tells more, with examples.";
+Once 'quorate lock', 'quorate elect' or 'quorate register' has started a command, it exits with that command's \
+exit code, or with 128 plus the number of the signal that killed it.
+
+Run 'quorate COMMAND --help' for a command's options and examples.";
 
 const SERVE_EXAMPLES: &str = "\
 Examples:
   quorate serve
-      Keep data in ./quorate.data, answer clients on 127.0.0.1:2379
-  quorate serve --data-dir /var/lib/quorate --listen-client 0.0.0.0:2379
+      Run a single member with data in ./quorate.data and clients on 127.0.0.1:2379
+  quorate serve --data-dir /var/lib/quorate --listen-client 10.0.0.1:2379
+      Accept clients from other machines
   quorate serve --listen-client 127.0.0.1:0 --listen-peer 127.0.0.1:0 --ready-file ready.json
-      Take any free ports and tell them in ready.json: for tests
+      For tests: pick free ports and write them to ready.json
   quorate serve --name one --listen-peer 10.0.0.1:2380 --listen-client 10.0.0.1:2379 \\
       --initial-cluster one=10.0.0.1:2380,two=10.0.0.2:2380,three=10.0.0.3:2380
-      Found a cluster of three; the others say the same, but for their own name and addresses
-  quorate serve --name four --listen-peer 10.0.0.4:2380 --listen-client 10.0.0.4:2379 --join 10.0.0.1:2380
-      Join that cluster, with a vote once it has caught up; 'quorate member' shows and changes who is in it
+      Bootstrap three members: run this on each, with its own name and listen addresses
+  quorate serve --name four --listen-peer 10.0.0.4:2380 --listen-client 10.0.0.4:2379 \\
+      --join 10.0.0.1:2380
+      Join that cluster, and become a voter after catching up
   QUORATE_LOG_FORMAT=json quorate serve --config /etc/quorate.toml
+      Read settings from a file, and override one with an environment variable
 
-A flag wins over its environment variable, that over the file, that over the default.
-SIGTERM or SIGINT drains and exits with 0, as does removing this member from its cluster; a second signal exits at once.
+Flags take precedence over environment variables, and environment variables over the configuration file. A \
+DURATION is a whole number followed by ms, s, m or h. A SIZE is a whole number of bytes, optionally followed \
+by KiB, MiB or GiB.
 
-Exit codes:
-  1  it failed while running
-  2  a wrong flag, environment variable or configuration file
-  3  an address cannot be listened on
-  4  the data directory cannot be used: unwritable, foreign, newer, used by another process, or of a member that
-     was removed
-  5  stored data cannot be read or written, or is damaged";
+On SIGTERM or SIGINT, or when the member is removed from its cluster, the server finishes in-flight requests \
+and exits. A second signal makes it exit immediately, with 128 plus the signal's number.
+
+Exit codes of the server:
+  0  Clean shutdown
+  1  Any failure not listed below
+  2  Invalid flag, environment variable or configuration file
+  3  Cannot listen on an address
+  4  Bootstrap failed, or the data directory is unusable: not writable, not Quorate's,
+     in a newer format, in use by another process, or left by a removed member
+  5  Stored data cannot be read or written, or is corrupt";
 
 /// Runs a command line, the program's name first.
 pub(crate) fn run(line: impl IntoIterator<Item = OsString>) -> ExitCode {

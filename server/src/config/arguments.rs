@@ -21,11 +21,12 @@ macro_rules! settings {
         #[derive(Args, Clone, Debug, Default, PartialEq, Eq, Deserialize)]
         #[serde(rename_all = "kebab-case", deny_unknown_fields)]
         pub(crate) struct ServeArguments {
-            /// TOML file with settings; its keys are these flags without the dashes in front
+            /// TOML configuration file. Its keys are the names of these flags, without the leading dashes
             #[arg(long, env = "QUORATE_CONFIG", value_name = "FILE", hide_env_values = true)]
             #[serde(skip)]
             pub(crate) config: Option<PathBuf>,
-            /// Once, when the other members are lost for good: make what this one has a new cluster of it alone
+            /// Disaster recovery: turn this member's data into a new single-member cluster after the other members
+            /// are permanently lost. Use it for one start only
             // Neither in the environment nor in a file, where it would be forgotten.
             #[arg(long, help_heading = "Cluster")]
             #[serde(skip)]
@@ -47,250 +48,266 @@ macro_rules! settings {
 }
 
 settings! {
-    /// Directory for everything the server keeps [default: ./quorate.data]
+    /// Directory for the write-ahead log, the store and the member's identity [default: ./quorate.data]
     #[arg(long, env = "QUORATE_DATA_DIR", value_name = "DIR", hide_env_values = true)]
     data_dir: PathBuf,
 
-    /// This member's name, for people, and in --initial-cluster [default: default]
+    /// Name of this member, as shown in the member list and used in --initial-cluster [default: default]
     #[arg(long, env = "QUORATE_NAME", value_name = "NAME", hide_env_values = true)]
     name: String,
 
-    /// Where clients connect; several separated by commas, port 0 for any free one
+    /// Comma-separated addresses to listen on for clients (gRPC and HTTP). Port 0 picks a free port
     /// [default: 127.0.0.1:2379]
     #[arg(long, env = "QUORATE_LISTEN_CLIENT", value_name = "HOST:PORT", value_delimiter = ',',
           help_heading = "Addresses", hide_env_values = true)]
     listen_client: Vec<ListenAddress>,
 
-    /// Where other members connect; several separated by commas [default: 127.0.0.1:2380]
+    /// Comma-separated addresses to listen on for other members. Port 0 picks a free port [default: 127.0.0.1:2380]
     #[arg(long, env = "QUORATE_LISTEN_PEER", value_name = "HOST:PORT", value_delimiter = ',',
           help_heading = "Addresses", hide_env_values = true)]
     listen_peer: Vec<ListenAddress>,
 
-    /// Client URLs told in the member list [default: http:// and the client addresses]
+    /// Comma-separated client URLs to publish in the member list. Set this when listening on 0.0.0.0 or behind NAT
+    /// [default: derived from --listen-client]
     #[arg(long, env = "QUORATE_ADVERTISE_CLIENT", value_name = "URL", value_delimiter = ',',
           help_heading = "Addresses", hide_env_values = true)]
     advertise_client: Vec<String>,
 
-    /// Peer URLs told in the member list [default: http:// and the peer address, or those of --initial-cluster]
+    /// Comma-separated URLs at which other members reach this one. Set this when listening on 0.0.0.0 or behind NAT
+    /// [default: this member's entry in --initial-cluster, or derived from --listen-peer]
     #[arg(long, env = "QUORATE_ADVERTISE_PEER", value_name = "URL", value_delimiter = ',',
           help_heading = "Addresses", hide_env_values = true)]
     advertise_peer: Vec<PeerUrl>,
 
-    /// Origins whose web pages may use the HTTP API, such as https://ui.example.com; * for all [default: none]
+    /// Comma-separated origins allowed to use the HTTP API from a browser, such as https://ui.example.com, or * for
+    /// any [default: none]
     #[arg(long, env = "QUORATE_CORS", value_name = "ORIGIN", value_delimiter = ',',
           help_heading = "Addresses", hide_env_values = true)]
     cors: Vec<Origin>,
 
-    /// Write the addresses here, as JSON, once the server answers; removed when it stops
+    /// Write the listen addresses to this file as JSON once the server is ready. The file is removed at shutdown
     #[arg(long, env = "QUORATE_READY_FILE", value_name = "FILE",
           help_heading = "Addresses", hide_env_values = true)]
     ready_file: PathBuf,
 
-    /// Join the cluster of these members, by their addresses for other members; one of them is enough. Only
-    /// needed until this one has a data directory
+    /// Join an existing cluster through these comma-separated peer addresses; one is enough. Needed only until the
+    /// member has joined
     #[arg(long, env = "QUORATE_JOIN", value_name = "HOST:PORT", value_delimiter = ',',
           help_heading = "Cluster", hide_env_values = true)]
     join: Vec<PeerUrl>,
 
-    /// What this member is to consensus in the cluster it joins; a proxy if --roles lacks voter [default: voter]
+    /// Raft role of this member in the cluster it joins [default: voter, or proxy if --roles omits voter]
     #[arg(long, env = "QUORATE_ROLE", value_name = "ROLE", value_enum,
           help_heading = "Cluster", hide_env_values = true)]
     role: Role,
 
-    /// What this member does, separated by commas [default: all; session for a proxy]
+    /// Comma-separated functions that this member performs [default: all three, or session for a proxy]
     #[arg(long, env = "QUORATE_ROLES", value_name = "ROLE", value_enum, value_delimiter = ',',
           help_heading = "Cluster", hide_env_values = true)]
     roles: Vec<Duty>,
 
-    /// Where this member runs: the replicas of a slot are spread over zones [default: none]
+    /// Failure domain of this member, such as a rack or availability zone, up to 128 bytes. The replicas of a
+    /// registry slot are spread across zones [default: none]
     #[arg(long, env = "QUORATE_ZONE", value_name = "NAME",
           help_heading = "Cluster", hide_env_values = true)]
     zone: String,
 
-    /// This data node's share of the slots, relative to the others', 1 to 1000 [default: 100]
+    /// Relative weight of this data node when registry slots are assigned, from 1 to 1000 [default: 100]
     #[arg(long, env = "QUORATE_CAPACITY", value_name = "N",
           help_heading = "Cluster", hide_env_values = true)]
     capacity: u32,
 
-    /// Slots that are handed over at a time, of 1024. Counts on the member that leads [default: 128]
+    /// Maximum number of the 1024 registry slots that move between data nodes at once. Only the leader's value is
+    /// used, so set it on every member [default: 128]
     #[arg(long, env = "QUORATE_SLOT_MOVES", value_name = "N",
           help_heading = "Limits", hide_env_values = true)]
     slot_moves: NonZeroU16,
 
-    /// How long a data node may be down before others take its slots. Counts on the member that leads [default: 60s]
-    #[arg(long, env = "QUORATE_DATA_NODE_PATIENCE", value_name = "TIME",
+    /// How long a data node may be down before its slots are reassigned. Only the leader's value is used, so set it
+    /// on every member [default: 60s]
+    #[arg(long, env = "QUORATE_DATA_NODE_PATIENCE", value_name = "DURATION",
           help_heading = "Timing", hide_env_values = true)]
     data_node_patience: Period,
 
-    /// Give learners a vote once they have caught up, without waiting for 'quorate member promote'. Counts on the
-    /// member that leads: set it on all [default: false]
+    /// Promote learners to voters once they have caught up, without 'quorate member promote'. Only the leader's
+    /// value is used, so set it on every member [default: false]
     #[arg(long, env = "QUORATE_AUTO_PROMOTE", value_name = "BOOL", num_args = 0..=1,
           default_missing_value = "true", help_heading = "Cluster", hide_env_values = true)]
     auto_promote: bool,
 
-    /// While this member leads, answer linearizable reads without asking the voters each time. Faster; but a read may
-    /// be stale if this machine is suspended with its clock, or that runs 30% slower than theirs [default: false]
+    /// While this member is the leader, serve linearizable reads under a leader lease instead of confirming each
+    /// with a quorum. Faster, but a read can be stale if the machine is suspended or its clock runs 30% slower than
+    /// the other voters' clocks. Requires an --election-timeout of at least 500ms [default: false]
     #[arg(long, env = "QUORATE_LEASE_READS", value_name = "BOOL", num_args = 0..=1,
           default_missing_value = "true", help_heading = "Cluster", hide_env_values = true)]
     lease_reads: bool,
 
-    /// The members that found a cluster, this one among them, the same on all; only needed until this one has
-    /// a data directory [default: this one alone]
+    /// Comma-separated names and peer addresses of all initial members, including this one. Must be the same on
+    /// every member. Needed only for the first start [default: a single-member cluster]
     #[arg(long, env = "QUORATE_INITIAL_CLUSTER", value_name = "NAME=HOST:PORT", value_delimiter = ',',
           help_heading = "Cluster", hide_env_values = true)]
     initial_cluster: Vec<InitialMember>,
 
-    /// Take the members that found a cluster from the SRV records _quorate-server._tcp.DOMAIN, or else
+    /// Bootstrap from the DNS SRV records _quorate-server._tcp.DOMAIN or, if there are none,
     /// _etcd-server._tcp.DOMAIN, instead of --initial-cluster
     #[arg(long, env = "QUORATE_DISCOVERY_SRV", value_name = "DOMAIN",
           help_heading = "Cluster", hide_env_values = true)]
     discovery_srv: String,
 
-    /// Take the records of _quorate-server-NAME and _etcd-server-NAME: for several clusters in a domain
+    /// Suffix for the SRV service name, for several clusters in one domain: the records become _quorate-server-NAME
+    /// and _etcd-server-NAME
     #[arg(long, env = "QUORATE_DISCOVERY_SRV_NAME", value_name = "NAME",
           help_heading = "Cluster", hide_env_values = true)]
     discovery_srv_name: String,
 
-    /// The DNS server that has the SRV records [default: the system's]
+    /// DNS server to query for --discovery-srv [default: the system resolver]
     #[arg(long, env = "QUORATE_DISCOVERY_DNS", value_name = "IP:PORT",
           help_heading = "Cluster", hide_env_values = true)]
     discovery_dns: SocketAddr,
 
-    /// Find the members that found a cluster through another one, of Quorate or etcd: where that serves clients
+    /// Bootstrap through a discovery service: comma-separated client addresses of another Quorate or etcd cluster.
+    /// Requires --discovery-token
     #[arg(long, env = "QUORATE_DISCOVERY_ENDPOINTS", value_name = "HOST:PORT", value_delimiter = ',',
           help_heading = "Cluster", hide_env_values = true)]
     discovery_endpoints: Vec<PeerUrl>,
 
-    /// The list of members there: the first ones found the cluster, as many as the key
-    /// /_etcd/registry/TOKEN/_config/size says
+    /// Token under which members register with the discovery service. The first N to register form the cluster,
+    /// where N is the value of the key /_etcd/registry/TOKEN/_config/size
     #[arg(long, env = "QUORATE_DISCOVERY_TOKEN", value_name = "TOKEN",
           help_heading = "Cluster", hide_env_values = true)]
     discovery_token: String,
 
-    /// What a member does that comes later; keep it for as long as the member is there [default: exit]
+    /// What to do if all initial members have already registered under --discovery-token. Keep the flag on later
+    /// starts, because it sets the member's role [default: exit]
     #[arg(long, env = "QUORATE_DISCOVERY_FALLBACK", value_name = "ACTION", value_enum,
           help_heading = "Cluster", hide_env_values = true)]
     discovery_fallback: Fallback,
 
-    /// Whether --initial-cluster is founded by this start, or exists, and 'quorate member add' has added this one
-    /// to it [default: new]
+    /// Whether --initial-cluster describes a new cluster or an existing one [default: new]
     #[arg(long, env = "QUORATE_INITIAL_CLUSTER_STATE", value_name = "STATE", value_enum,
           help_heading = "Cluster", hide_env_values = true)]
     initial_cluster_state: InitialClusterState,
 
-    /// Keeps clusters apart that are founded with the same addresses [default: quorate-cluster]
+    /// Token from which the cluster and member IDs are derived at bootstrap. Use a different one for each cluster
+    /// that reuses the same addresses [default: quorate-cluster]
     #[arg(long, env = "QUORATE_INITIAL_CLUSTER_TOKEN", value_name = "TOKEN",
           help_heading = "Cluster", hide_env_values = true)]
     initial_cluster_token: String,
 
-    /// What --auto-compaction-retention counts [default: periodic]
+    /// How --auto-compaction-retention is interpreted [default: periodic]
     #[arg(long, env = "QUORATE_AUTO_COMPACTION_MODE", value_name = "MODE", value_enum,
-          help_heading = "History", hide_env_values = true)]
+          help_heading = "Compaction", hide_env_values = true)]
     auto_compaction_mode: CompactionMode,
 
-    /// History that is kept; older is compacted by itself. Hours, or a time such as 30m; with the mode
-    /// 'revision' a number of revisions; 0 keeps all [default: 0]
-    #[arg(long, env = "QUORATE_AUTO_COMPACTION_RETENTION", value_name = "HISTORY",
-          help_heading = "History", hide_env_values = true)]
+    /// How much key-value history automatic compaction keeps. In periodic mode, a number of hours or a duration
+    /// such as 30m or 1h30m; in revision mode, a number of revisions. 0 disables automatic compaction [default: 0]
+    #[arg(long, env = "QUORATE_AUTO_COMPACTION_RETENTION", value_name = "RETENTION",
+          help_heading = "Compaction", hide_env_values = true)]
     auto_compaction_retention: String,
 
-    /// From one heartbeat of the leader to the next [default: 100ms]
-    #[arg(long, env = "QUORATE_HEARTBEAT_INTERVAL", value_name = "TIME",
+    /// Interval between the leader's Raft heartbeats, at least 1ms [default: 100ms]
+    #[arg(long, env = "QUORATE_HEARTBEAT_INTERVAL", value_name = "DURATION",
           help_heading = "Timing", hide_env_values = true)]
     heartbeat_interval: Period,
 
-    /// How long the leader may be silent before another is elected; the same on all members. At least five
-    /// heartbeats, and better ten times the way to another member and back [default: 1s]
-    #[arg(long, env = "QUORATE_ELECTION_TIMEOUT", value_name = "TIME",
+    /// How long a follower waits without a heartbeat before it starts an election, from five heartbeat intervals to
+    /// 50s. Use the same value on every member, ideally at least ten times the round-trip time between members
+    /// [default: 1s]
+    #[arg(long, env = "QUORATE_ELECTION_TIMEOUT", value_name = "DURATION",
           help_heading = "Timing", hide_env_values = true)]
     election_timeout: Period,
 
-    /// How often a watch that asked for it is told that nothing has happened [default: 10m]
-    #[arg(long, env = "QUORATE_WATCH_PROGRESS_INTERVAL", value_name = "TIME",
+    /// Interval between progress notifications on idle watches that request them, from 100ms to 24h [default: 10m]
+    #[arg(long, env = "QUORATE_WATCH_PROGRESS_INTERVAL", value_name = "DURATION",
           help_heading = "Timing", hide_env_values = true)]
     watch_progress_interval: Period,
 
-    /// How often the leader has all members compare what they hold; 0s never [default: 12h]
-    #[arg(long, env = "QUORATE_CORRUPTION_CHECK_INTERVAL", value_name = "TIME",
+    /// Interval at which the leader compares the key-value hashes of all members. 0s disables the check
+    /// [default: 12h]
+    #[arg(long, env = "QUORATE_CORRUPTION_CHECK_INTERVAL", value_name = "DURATION",
           help_heading = "Timing", hide_env_values = true)]
     corruption_check_interval: Period,
 
-    /// After a restart, how long absence of an instance means nothing; longer while clients are still coming back.
-    /// Another member that knows what there is ends it at once [default: 15s]
-    #[arg(long, env = "QUORATE_REGISTRY_WARM_UP", value_name = "TIME",
+    /// Grace period after a restart in which clients keep cached instances that have not registered again. It is
+    /// extended while clients are still reconnecting, and ends early once the data is fetched from another replica
+    /// [default: 15s]
+    #[arg(long, env = "QUORATE_REGISTRY_WARM_UP", value_name = "DURATION",
           help_heading = "Timing", hide_env_values = true)]
     registry_warm_up: Period,
 
-    /// How long subscribers of a service wait for what changes right after a change they were told of at once.
-    /// Doubles while the service changes without pause, up to 1s; 0s tells them of each change [default: 50ms]
-    #[arg(long, env = "QUORATE_PUSH_INTERVAL", value_name = "TIME",
+    /// Minimum interval between updates pushed to a service's subscribers, at most 10s. The first change is sent
+    /// immediately and later ones are batched; under continuous change the interval doubles, up to 1s. 0s disables
+    /// batching [default: 50ms]
+    #[arg(long, env = "QUORATE_PUSH_INTERVAL", value_name = "DURATION",
           help_heading = "Timing", hide_env_values = true)]
     push_interval: Period,
 
-    /// Share of a service's instances, and of all, that may go at a time because nothing is heard of them; five always
-    /// may. The others stay until they are back or the share has grown back; 100% lets all go [default: 15%]
+    /// Percentage of instances, per service and in total, that can be evicted for missed heartbeats at once; always
+    /// at least 5 per service and 100 in total. Other expired instances stay listed until they return or the budget
+    /// refills. 100% disables the limit [default: 15%]
     #[arg(long, env = "QUORATE_EVICTION_BUDGET", value_name = "PERCENT",
           help_heading = "Limits", hide_env_values = true)]
     eviction_budget: Percent,
 
-    /// In which time --eviction-budget grows back, steadily [default: 60s]
-    #[arg(long, env = "QUORATE_EVICTION_REFILL", value_name = "TIME",
+    /// Time in which a spent --eviction-budget refills, at a steady rate, from 1s to 1h [default: 60s]
+    #[arg(long, env = "QUORATE_EVICTION_REFILL", value_name = "DURATION",
           help_heading = "Timing", hide_env_values = true)]
     eviction_refill: Period,
 
-    /// How long calls in flight may take to finish when the server is asked to stop [default: 5s]
-    #[arg(long, env = "QUORATE_DRAIN_TIMEOUT", value_name = "TIME",
+    /// How long in-flight requests may take to finish at shutdown [default: 5s]
+    #[arg(long, env = "QUORATE_DRAIN_TIMEOUT", value_name = "DURATION",
           help_heading = "Timing", hide_env_values = true)]
     drain_timeout: Period,
 
-    /// Most that may be stored; beyond, writes that add to it are refused until there is less. Old revisions count
-    /// until they are compacted; 0 is no limit. The same happens while the disk has less than 256MiB left
-    /// [default: 8GiB]
+    /// Storage quota for keys and values, including history that is not yet compacted; 0 disables it. Writes that
+    /// add data are rejected while the quota is reached or the disk has less than 256MiB free [default: 8GiB]
     #[arg(long, env = "QUORATE_QUOTA", value_name = "SIZE",
           help_heading = "Limits", hide_env_values = true)]
     quota: ByteSize,
 
-    /// Largest request; messages may have 512 KiB on top [default: 1536KiB]
+    /// Maximum size of a request, from 4KiB to 64MiB. The gRPC message limit is 512KiB higher [default: 1536KiB]
     #[arg(long, env = "QUORATE_MAX_REQUEST_SIZE", value_name = "SIZE",
           help_heading = "Limits", hide_env_values = true)]
     max_request_size: ByteSize,
 
-    /// Largest answer of a read; more is refused, to be read in parts with a limit [default: 256MiB]
+    /// Maximum size of a read response, from 1MiB to 2047MiB. Larger reads are rejected; page through them with a
+    /// limit [default: 256MiB]
     #[arg(long, env = "QUORATE_MAX_ANSWER_SIZE", value_name = "SIZE",
           help_heading = "Limits", hide_env_values = true)]
     max_answer_size: ByteSize,
 
-    /// Client connections at a time; one more is closed at once [default: 10000]
+    /// Maximum number of client connections. Further connections are closed immediately [default: 10000]
     #[arg(long, env = "QUORATE_MAX_CONNECTIONS", value_name = "N",
           help_heading = "Limits", hide_env_values = true)]
     max_connections: usize,
 
-    /// Calls and streams at a time per connection; one more waits at the client [default: 10000]
+    /// Maximum number of concurrent requests and streams on one client connection. The client queues any others
+    /// [default: 10000]
     #[arg(long, env = "QUORATE_MAX_STREAMS_PER_CONNECTION", value_name = "N",
           help_heading = "Limits", hide_env_values = true)]
     max_streams_per_connection: u32,
 
-    /// Threads that serve client connections [default: one per core]
+    /// Number of threads that serve client connections, from 1 to 1024 [default: one per CPU core]
     #[arg(long, env = "QUORATE_CLIENT_THREADS", value_name = "N",
           help_heading = "Limits", hide_env_values = true)]
     client_threads: usize,
 
-    /// How log lines on stderr look [default: text]
+    /// Format of the log, which is written to stderr [default: text]
     #[arg(long, env = "QUORATE_LOG_FORMAT", value_name = "FORMAT", value_enum,
-          help_heading = "Logs", hide_env_values = true)]
+          help_heading = "Logging", hide_env_values = true)]
     log_format: LogFormat,
 
-    /// How much is logged: off, error, warn, info, debug, trace, or target=level directives
+    /// Log level: off, error, warn, info, debug or trace, or comma-separated directives such as info,openraft=debug
     /// [default: info]
     #[arg(long, env = "QUORATE_LOG_LEVEL", value_name = "LEVEL",
-          help_heading = "Logs", hide_env_values = true)]
+          help_heading = "Logging", hide_env_values = true)]
     log_level: LogLevel,
 }
 
 impl ServeArguments {
     /// The names a configuration file may use: those of the flags that are also read from the environment, but for
     /// `--config` itself.
-    pub(super) fn setting_names() -> Vec<String> {
+    pub(crate) fn setting_names() -> Vec<String> {
         Self::augment_args(Command::new("serve"))
             .get_arguments()
             .filter(|argument| argument.get_env().is_some())

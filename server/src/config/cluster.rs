@@ -24,10 +24,10 @@ pub(crate) struct InitialMember {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, clap::ValueEnum, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum InitialClusterState {
-    /// Its members found it with their first start.
+    /// Bootstrap a new cluster
     #[default]
     New,
-    /// This member joins it.
+    /// Join a cluster to which this member was added with 'quorate member add'
     Existing,
 }
 
@@ -35,14 +35,14 @@ pub(crate) enum InitialClusterState {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, clap::ValueEnum, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub(crate) enum Role {
-    /// It votes, as soon as it has caught up
+    /// Becomes a voter as soon as it has caught up
     #[default]
     Voter,
-    /// It has everything, and votes once it is promoted
+    /// Replicates the log, and votes only after it is promoted
     Learner,
-    /// It serves clients, and never votes
+    /// Replicates the log and serves clients, but never votes
     Proxy,
-    /// As a proxy, and takes no writes
+    /// A proxy that rejects writes
     ReadOnlyProxy,
 }
 
@@ -50,11 +50,11 @@ pub(crate) enum Role {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub(crate) enum Duty {
-    /// It has a vote, or may get one
+    /// Votes in Raft, or can be promoted to vote
     Voter,
-    /// It keeps a share of the registry's slots
+    /// Stores a share of the service registry's slots
     Data,
-    /// Clients keep their sessions at it
+    /// Accepts client sessions for registration and discovery
     Session,
 }
 
@@ -86,9 +86,7 @@ impl FromStr for PeerUrl {
 
     fn from_str(text: &str) -> Result<Self, String> {
         if text.starts_with("https://") {
-            return Err(
-                "connections between members are not encrypted yet: http:// only".to_owned(),
-            );
+            return Err("TLS is not supported; use an http:// URL".to_owned());
         }
         let address = text.strip_prefix("http://").unwrap_or(text);
         let address = address.strip_suffix('/').unwrap_or(address);

@@ -21,12 +21,12 @@ pub(crate) struct TokenDiscovery {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, clap::ValueEnum, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum Fallback {
-    /// It ends, and says why
+    /// Exit with an error
     #[default]
     Exit,
-    /// It joins as a learner
+    /// Join as a learner
     Learner,
-    /// It joins as a proxy
+    /// Join as a proxy
     Proxy,
 }
 
@@ -43,7 +43,7 @@ impl TokenDiscovery {
         let endpoints = endpoints.unwrap_or_default();
         let token = token.unwrap_or_default();
         if token.contains('/') {
-            return Err("'discovery-token' must not contain a /".to_owned());
+            return Err("'discovery-token' must not contain '/'".to_owned());
         }
         match (endpoints.is_empty(), token.is_empty()) {
             (true, true) => Ok(None),
@@ -52,7 +52,7 @@ impl TokenDiscovery {
                 token,
                 fallback: fallback.unwrap_or_default(),
             })),
-            _ => Err("'discovery-endpoints' and 'discovery-token' need each other".to_owned()),
+            _ => Err("'discovery-endpoints' and 'discovery-token' must be set together".to_owned()),
         }
     }
 }

@@ -34,7 +34,7 @@ fn line_of(text: &str, offset: usize) -> usize {
 fn unknown_key(key: &str, known: &[String]) -> String {
     let near = near_misses(key, known);
     let advice = if near.is_empty() {
-        "the keys are the flags of 'quorate serve --help' without the dashes in front".to_owned()
+        "valid keys are the flags in 'quorate serve --help', without the leading dashes".to_owned()
     } else {
         format!("did you mean {}?", near.join(" or "))
     };

@@ -19,6 +19,8 @@ pub(crate) use arguments::ServeArguments;
 pub(crate) use cluster::{Duty, InitialClusterState, InitialMember, PeerUrl, Role};
 pub(crate) use discovery::{SrvDiscovery, TokenDiscovery};
 pub(crate) use etcd::{EtcdRequest, help as etcd_help};
+#[cfg(test)]
+pub(crate) use etcd::{FLAGS as ETCD_FLAGS, Meaning as EtcdMeaning};
 pub(crate) use retention::Retention;
 pub(crate) use values::{ListenAddress, LogFormat, LogLevel, Origin, Period};
 
@@ -213,11 +215,11 @@ impl Config {
             ("client-threads", self.client_threads),
         ];
         if let Some((name, _)) = at_least_one.iter().find(|(_, value)| *value == 0) {
-            return Err(format!("'{name}' must be at least one"));
+            return Err(format!("'{name}' must not be 0 or empty"));
         }
         if self.has_duty(Duty::Voter) != self.role.may_vote() {
             return Err(
-                "'role' and 'roles' differ in whether this member may vote; leave one out"
+                "'role' and 'roles' disagree on whether this member can vote; remove one of them"
                     .to_owned(),
             );
         }
@@ -225,7 +227,7 @@ impl Config {
             return Err(format!("'capacity' must be from 1 to {MAX_CAPACITY}"));
         }
         if self.zone.len() > 128 {
-            return Err("'zone' must have at most 128 bytes".to_owned());
+            return Err("'zone' must be at most 128 bytes long".to_owned());
         }
         let ways = [
             ("'join'", !self.join.is_empty()),
@@ -240,7 +242,7 @@ impl Config {
             .collect();
         if chosen.len() > 1 {
             return Err(format!(
-                "{} are different ways to come to a cluster; choose one",
+                "{} are mutually exclusive; set only one",
                 chosen.join(" and ")
             ));
         }
@@ -262,12 +264,14 @@ impl Config {
         );
         if !(least..=most).contains(&self.timing.election) {
             return Err(
-                "'election-timeout' must be from five times 'heartbeat-interval' to 50s".to_owned(),
+                "'election-timeout' must be at least five times 'heartbeat-interval' and at most 50s".to_owned(),
             );
         }
         // A vote may have to wait for a promise to end.
         if self.lease_reads && self.timing.election < Duration::from_millis(500) {
-            return Err("'lease-reads' needs an 'election-timeout' of at least 500ms".to_owned());
+            return Err(
+                "'lease-reads' requires an 'election-timeout' of at least 500ms".to_owned(),
+            );
         }
         let (least, most) = (Duration::from_millis(100), Duration::from_secs(24 * 3600));
         if !(least..=most).contains(&self.watch_progress_interval) {

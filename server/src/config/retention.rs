@@ -8,10 +8,10 @@ use serde::Deserialize;
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, clap::ValueEnum, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum CompactionMode {
-    /// Time.
+    /// Keep the history of a period of time
     #[default]
     Periodic,
-    /// Revisions.
+    /// Keep a number of revisions
     Revision,
 }
 
@@ -34,8 +34,8 @@ impl Retention {
             CompactionMode::Periodic => {
                 let period = period(text).ok_or_else(|| {
                     format!(
-                        "'auto-compaction-retention' is '{text}': expected hours, or a time such \
-                         as 30m or 1h30m; 0 keeps all history"
+                        "invalid 'auto-compaction-retention' '{text}': expected hours, or a duration such as 30m \
+                         or 1h30m; 0 disables automatic compaction"
                     )
                 })?;
                 Ok((!period.is_zero()).then_some(Self::Period(period)))
@@ -44,8 +44,8 @@ impl Retention {
                 let revisions = text.parse().ok().filter(|&number: &i64| number >= 0);
                 let revisions = revisions.ok_or_else(|| {
                     format!(
-                        "'auto-compaction-retention' is '{text}': with the mode 'revision' it is a \
-                         number of revisions; 0 keeps all history"
+                        "invalid 'auto-compaction-retention' '{text}': revision mode expects a number of \
+                         revisions; 0 disables automatic compaction"
                     )
                 })?;
                 Ok((revisions > 0).then_some(Self::Revisions(revisions)))

@@ -138,7 +138,7 @@ fn the_help_tells_the_defaults_as_they_are() {
         config.log_level.to_string(),
         config.initial_cluster_token,
         "new".to_owned(),
-        "voter".to_owned(),
+        "voter, or proxy if --roles omits voter".to_owned(),
         config.auto_promote.to_string(),
     ] {
         assert!(help.contains(&format!("[default: {value}]")), "{value}");

@@ -76,9 +76,9 @@ impl FromStr for Period {
             (Some(n), "h") => n.checked_mul(3600).map(Duration::from_secs),
             _ => None,
         };
-        duration
-            .map(Self)
-            .ok_or_else(|| "expected a number and ms, s, m or h, such as 15s".to_owned())
+        duration.map(Self).ok_or_else(|| {
+            "expected a whole number followed by ms, s, m or h, such as 15s".to_owned()
+        })
     }
 }
 
@@ -111,7 +111,7 @@ impl FromStr for ByteSize {
             .and_then(|n| usize::try_from(n).ok())
             .map(Self)
             .ok_or_else(|| {
-                "expected a number of bytes, or one with KiB, MiB or GiB, such as 1536KiB"
+                "expected a whole number of bytes, optionally followed by KiB, MiB or GiB, such as 1536KiB"
                     .to_owned()
             })
     }
@@ -131,7 +131,7 @@ impl FromStr for Percent {
             .filter(|number| unit == "%" && (1..=100).contains(number))
             .and_then(|number| u8::try_from(number).ok())
             .map(Self)
-            .ok_or_else(|| "expected 1% to 100%, such as 15%".to_owned())
+            .ok_or_else(|| "expected a percentage from 1% to 100%, such as 15%".to_owned())
     }
 }
 
@@ -144,9 +144,9 @@ fn number_and_unit(text: &str) -> (Option<u64>, &str) {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum LogFormat {
-    /// For people.
+    /// Human-readable lines
     Text,
-    /// For programs: one JSON object per line.
+    /// One JSON object per line
     Json,
 }
 
@@ -192,7 +192,7 @@ macro_rules! read_from_string {
 
             fn try_from(text: String) -> Result<Self, String> {
                 text.parse()
-                    .map_err(|expected| format!("'{text}' is not valid: {expected}"))
+                    .map_err(|expected| format!("invalid value '{text}': {expected}"))
             }
         }
     )*};

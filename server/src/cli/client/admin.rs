@@ -20,10 +20,10 @@ use crate::failure::{Exit, Failure};
 /// What is noted with a change.
 #[derive(Args, Debug)]
 pub(super) struct Signing {
-    /// Why, for 'quorate audit'
+    /// Reason for the change, recorded in the audit log
     #[arg(long, global = true, value_name = "TEXT")]
     why: Option<String>,
-    /// Who, for 'quorate audit'
+    /// Author of the change, recorded in the audit log without verification
     #[arg(
         long,
         global = true,
@@ -126,7 +126,7 @@ pub(super) fn answer<T>(result: Result<Response<T>, Status>) -> Result<T, Failur
             Code::NotFound => (Exit::NotFound, ""),
             Code::Unavailable => (
                 Exit::Unavailable,
-                "; a change needs most voters: see 'quorate status'",
+                "; changes require a majority of the voters, so check 'quorate status'",
             ),
             _ => (Exit::Failed, ""),
         };

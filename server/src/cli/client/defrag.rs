@@ -15,10 +15,11 @@ pub(super) const EXAMPLES: &str = "\
 Examples:
   quorate defrag
   quorate defrag --endpoints 10.0.0.1:2379,10.0.0.2:2379,10.0.0.3:2379
-      One server after the other
+      Defragment three servers, one at a time
 
-The servers go on working meanwhile. Each needs as much free space as it has stored. What was deleted or
-overwritten takes space until the history is compacted: see --auto-compaction-retention of 'quorate serve'.";
+A server keeps serving requests while it is defragmented, and needs free disk space for a second copy of its \
+data. Deleted and overwritten values take up space until the history is compacted: see \
+--auto-compaction-retention in 'quorate serve --help'.";
 
 pub(super) async fn run(connection: Connection) -> Ending {
     let mut rows = Vec::new();
@@ -50,7 +51,7 @@ async fn defragment(endpoint: &str, within: Duration) -> Result<(i64, i64), Stri
     };
     let asked = tokio::time::timeout(within, asked).await;
     let (mut server, before) =
-        asked.unwrap_or_else(|_| Err(format!("no answer within {within:?}")))?;
+        asked.unwrap_or_else(|_| Err(format!("no response within {within:?}")))?;
     // As long as it takes: how far it is stands in the server's log.
     let said = async {
         server.defragment(DefragmentRequest {}).await?;

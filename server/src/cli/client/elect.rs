@@ -15,35 +15,39 @@ use crate::failure::{Exit, Failure};
 pub(crate) const EXAMPLES: &str = "\
 Examples:
   quorate elect scheduler -- ./scheduler
-      Runs it when this process is the leader; others wait
+      Wait to become the leader, run the command, then resign
   quorate elect scheduler --leader
-      Names the leader, or ends with 6 if there is none
+      Print the current leader, or exit with 6 if there is none
   quorate elect scheduler --observe
-      Names each leader from now on
+      Print the leader each time it changes
 
-The command finds its fencing token in QUORATE_ELECTION_TOKEN. If the leadership is lost the
-command gets SIGTERM, then SIGKILL, and the exit code is 9. Otherwise it is the command's.";
+The command receives the election's name in QUORATE_ELECTION_NAME and a fencing token, which increases with \
+each leader, in QUORATE_ELECTION_TOKEN.
+
+If leadership is lost, the command receives SIGTERM, then SIGKILL after 5 seconds, and the exit code is 9. \
+Otherwise the exit code is the command's. The command's child processes are not signalled, so a shell script \
+should start its work with exec.";
 
 #[derive(Args, Debug)]
 pub(crate) struct ElectArguments {
-    /// The election's name
+    /// Election name
     name: String,
-    /// What the others see of the leader [default: host name and process id]
+    /// Value to publish as the leader [default: HOSTNAME:PID]
     #[arg(long)]
     value: Option<String>,
-    /// How long to wait for the leadership, in seconds. Without it: as long as it takes
+    /// How long to wait to become the leader, in seconds [default: no limit]
     #[arg(long, value_name = "SECONDS", value_parser = seconds)]
     timeout: Option<Duration>,
-    /// How long the leadership stays if this process dies, in seconds
+    /// TTL of the leader's lease, in seconds: how long leadership lasts if this process dies
     #[arg(long, value_name = "SECONDS", default_value = "10", value_parser = seconds)]
     ttl: Duration,
-    /// Only name the present leader
+    /// Print the current leader instead of campaigning
     #[arg(long, conflicts_with_all = ["observe", "command"])]
     leader: bool,
-    /// Only name each leader, until interrupted
+    /// Print each leader until interrupted, instead of campaigning
     #[arg(long, conflicts_with = "command")]
     observe: bool,
-    /// The command and its arguments
+    /// Command to run, with its arguments; required unless --leader or --observe is given
     #[arg(
         last = true,
         required_unless_present_any = ["leader", "observe"],
@@ -112,7 +116,7 @@ async fn campaign(context: &Context, arguments: ElectArguments) -> Ending {
     }
     let leadership = tokio::select! {
         won = election.campaign(value) => won.map_err(|error| failure(&error))?,
-        () = signals.next() => return Err(Failure::new(Exit::Failed, "interrupted while waiting")),
+        () = signals.next() => return Err(Failure::new(Exit::Failed, "interrupted while waiting for leadership")),
     };
     let environment = [
         ("QUORATE_ELECTION_NAME", arguments.name.clone()),
@@ -128,14 +132,16 @@ async fn campaign(context: &Context, arguments: ElectArguments) -> Ending {
     match ended {
         Ended::Itself(code) => {
             if let Err(error) = leadership.resign().await {
-                eprintln!("quorate: could not resign; the leadership ends with its TTL: {error}");
+                eprintln!(
+                    "quorate: cannot resign, so leadership will expire after its TTL: {error}"
+                );
             }
             Ok(code)
         }
         Ended::Lost => Err(Failure::new(
             Exit::Lost,
             format!(
-                "the leadership of {:?} was lost; the command was ended",
+                "leadership of {:?} was lost; the command was terminated",
                 arguments.name
             ),
         )),

@@ -14,18 +14,18 @@ use crate::failure::{Exit, Failure};
 
 #[derive(Args, Debug)]
 pub(crate) struct GetArguments {
-    /// The key
+    /// Key to read
     key: String,
-    /// All keys that begin with it
+    /// Read all keys that start with KEY
     #[arg(long)]
     prefix: bool,
-    /// As of this revision
+    /// Read at this revision [default: the latest]
     #[arg(long, value_name = "REVISION")]
     revision: Option<i64>,
-    /// At most so many keys
+    /// Maximum number of keys to return; requires --prefix [default: no limit]
     #[arg(long, value_name = "COUNT", requires = "prefix")]
     limit: Option<u32>,
-    /// Read this server's own state, without asking whether it is the newest
+    /// Use a serializable read, which needs no quorum but can return stale data
     #[arg(long)]
     stale: bool,
 }
@@ -48,9 +48,9 @@ pub(super) async fn get(context: &Context, arguments: GetArguments) -> Ending {
     let result = context.call(context.client.range(options)).await?;
     if result.kvs.is_empty() {
         let what = if arguments.prefix {
-            "no key begins with"
+            "no keys found with prefix"
         } else {
-            "no key"
+            "key not found:"
         };
         return Err(Failure::new(
             Exit::NotFound,
@@ -90,9 +90,9 @@ fn row(kv: &KeyValue) -> [Value; 6] {
 
 #[derive(Args, Debug)]
 pub(crate) struct PutArguments {
-    /// The key
+    /// Key to set
     key: String,
-    /// The value; - reads it from the standard input
+    /// Value to store, or - to read it from stdin
     value: String,
 }
 
@@ -120,20 +120,15 @@ fn standard_input() -> Result<Vec<u8>, Failure> {
         .lock()
         .take(MOST_INPUT)
         .read_to_end(&mut value)
-        .map_err(|error| {
-            Failure::new(
-                Exit::Failed,
-                format!("cannot read the standard input: {error}"),
-            )
-        })?;
+        .map_err(|error| Failure::new(Exit::Failed, format!("cannot read stdin: {error}")))?;
     Ok(value)
 }
 
 #[derive(Args, Debug)]
 pub(crate) struct DelArguments {
-    /// The key
+    /// Key to delete
     key: String,
-    /// All keys that begin with it
+    /// Delete all keys that start with KEY
     #[arg(long)]
     prefix: bool,
 }
@@ -157,12 +152,12 @@ pub(super) async fn del(context: &Context, arguments: DelArguments) -> Ending {
 
 #[derive(Args, Debug)]
 pub(crate) struct WatchArguments {
-    /// The key
+    /// Key to watch
     key: String,
-    /// All keys that begin with it
+    /// Watch all keys that start with KEY
     #[arg(long)]
     prefix: bool,
-    /// From this revision on, past ones too; without it, from now on
+    /// Start at this revision, replaying past events [default: only new events]
     #[arg(long, value_name = "REVISION")]
     revision: Option<i64>,
 }

@@ -12,25 +12,28 @@ use crate::failure::{Exit, Failure};
 pub(crate) const EXAMPLES: &str = "\
 Examples:
   quorate lock nightly -- ./backup.sh
-      Runs backup.sh once all earlier holders of 'nightly' are done
+      Wait for the lock, run backup.sh, then release the lock
   quorate lock nightly --timeout 0 -- ./backup.sh
-      Ends with 8 at once if somebody else holds it
+      Exit with 8 immediately if the lock is held
 
-The command finds its fencing token in QUORATE_LOCK_TOKEN: a number that grows from holder to
-holder. If the lock is lost the command gets SIGTERM, then SIGKILL, and the exit code is 9.
-Otherwise the exit code is the command's.";
+The command receives the lock's name in QUORATE_LOCK_NAME and a fencing token, which increases with each \
+holder, in QUORATE_LOCK_TOKEN.
+
+If the lock is lost, the command receives SIGTERM, then SIGKILL after 5 seconds, and the exit code is 9. \
+Otherwise the exit code is the command's. The command's child processes are not signalled, so a shell script \
+should start its work with exec.";
 
 #[derive(Args, Debug)]
 pub(crate) struct LockArguments {
-    /// The lock's name
+    /// Lock name
     name: String,
-    /// How long to wait for it, in seconds; 0 tries once. Without it: as long as it takes
+    /// How long to wait for the lock, in seconds; 0 tries once [default: no limit]
     #[arg(long, value_name = "SECONDS", value_parser = seconds_or_zero)]
     timeout: Option<Duration>,
-    /// How long it stays held if this process dies, in seconds
+    /// TTL of the lock's lease, in seconds: how long the lock stays held if this process dies
     #[arg(long, value_name = "SECONDS", default_value = "10", value_parser = seconds)]
     ttl: Duration,
-    /// The command and its arguments
+    /// Command to run, with its arguments
     #[arg(last = true, required = true, value_name = "COMMAND")]
     command: Vec<String>,
 }
@@ -58,7 +61,7 @@ pub(super) async fn run(context: &Context, arguments: LockArguments) -> Ending {
     };
     let guard = tokio::select! {
         guard = acquire => guard.map_err(|error| failure(&error))?,
-        () = signals.next() => return Err(Failure::new(Exit::Failed, "interrupted while waiting")),
+        () = signals.next() => return Err(Failure::new(Exit::Failed, "interrupted while waiting for the lock")),
     };
     let environment = [
         ("QUORATE_LOCK_NAME", arguments.name.clone()),
@@ -72,7 +75,7 @@ pub(super) async fn run(context: &Context, arguments: LockArguments) -> Ending {
                 Err(error) if error.code() == ErrorCode::LockLost => Ok(code),
                 Err(error) => {
                     eprintln!(
-                        "quorate: the lock could not be released and ends with its TTL: {error}"
+                        "quorate: cannot release the lock, which will expire after its TTL: {error}"
                     );
                     Ok(code)
                 }
@@ -80,7 +83,10 @@ pub(super) async fn run(context: &Context, arguments: LockArguments) -> Ending {
         }
         Ended::Lost => Err(Failure::new(
             Exit::Lost,
-            format!("lock {:?} was lost; the command was ended", arguments.name),
+            format!(
+                "lock {:?} was lost; the command was terminated",
+                arguments.name
+            ),
         )),
     }
 }

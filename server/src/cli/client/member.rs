@@ -22,12 +22,13 @@ pub(super) const EXAMPLES: &str = "\
 Examples:
   quorate member list
   quorate serve --join 10.0.0.1:2380 --listen-peer 10.0.0.4:2380 --listen-client 10.0.0.4:2379
-      The simplest way to add a member: it asks for that itself
+      The simplest way to add a member: it adds itself at startup
   quorate member add 10.0.0.4:2380
-      Add it first, and start it then
+      Add a member before starting it, as with etcdctl
   quorate member replace node-2 10.0.0.5:2380
-      Remove one that is lost, and add another in its place
-  quorate member lead node-3";
+      Remove a failed member and add a new one in its place
+  quorate member lead node-3
+      Transfer leadership to node-3";
 
 #[derive(Args, Debug)]
 pub(crate) struct MemberArguments {
@@ -42,54 +43,54 @@ enum MemberCommand {
         #[command(flatten)]
         connection: Connection,
     },
-    /// Add a member that is to be started; it votes once it has caught up
+    /// Add a member before starting it; it becomes a voter once it has caught up
     Add {
-        /// Where the other members will reach it
+        /// Peer addresses of the new member
         #[arg(required = true, value_name = "HOST:PORT")]
         peer_urls: Vec<PeerUrl>,
-        /// Leave it without a vote until it is promoted
+        /// Keep the member a learner until it is promoted
         #[arg(long)]
         learner: bool,
         #[command(flatten)]
         connection: Connection,
     },
-    /// Remove a member for good: it stops, and can't come back with the data it has
+    /// Remove a member permanently; it shuts down, and its data directory cannot be reused
     Remove {
-        /// Its name or id
+        /// Member name or hexadecimal ID
         member: String,
         #[command(flatten)]
         connection: Connection,
     },
-    /// Tell the others where they reach a member that has moved
+    /// Update a member's peer addresses
     Update {
-        /// Its name or id
+        /// Member name or hexadecimal ID
         member: String,
-        /// Where they reach it now
+        /// New peer addresses
         #[arg(required = true, value_name = "HOST:PORT")]
         peer_urls: Vec<PeerUrl>,
         #[command(flatten)]
         connection: Connection,
     },
-    /// Remove a member, and add another in its place
+    /// Remove a member and add a new one in its place
     Replace {
-        /// The name or id of the one that goes
+        /// Name or hexadecimal ID of the member to remove
         member: String,
-        /// Where the other members will reach the new one
+        /// Peer addresses of the new member
         #[arg(required = true, value_name = "HOST:PORT")]
         peer_urls: Vec<PeerUrl>,
         #[command(flatten)]
         connection: Connection,
     },
-    /// Give a learner a vote
+    /// Promote a learner to a voter
     Promote {
-        /// Its name or id
+        /// Member name or hexadecimal ID
         member: String,
         #[command(flatten)]
         connection: Connection,
     },
-    /// Have a member lead
+    /// Transfer Raft leadership to a voter
     Lead {
-        /// Its name or id
+        /// Member name or hexadecimal ID
         member: String,
         #[command(flatten)]
         connection: Connection,
@@ -114,7 +115,7 @@ pub(super) async fn run(arguments: MemberArguments) -> Ending {
             let id = cluster.remove(&member, &connection).await?;
             cluster.show().await?;
             cluster.tell(&format!(
-                "Removed {id:x}. It stops when it hears of it; its data directory is of no more use."
+                "Removed {id:x}. The member shuts down once it is notified; its data directory cannot be reused."
             ));
         }
         MemberCommand::Update {
@@ -173,11 +174,11 @@ pub(super) fn find<'a>(
         (Some(member), _, _) | (None, Some(member), None) => Ok(member.0),
         (None, Some(_), Some(_)) => Err(Failure::new(
             Exit::Usage,
-            format!("several members are called '{wanted}'; name its id ('quorate member list')"),
+            format!("several members are named '{wanted}'; use an ID from 'quorate member list'"),
         )),
         (None, None, _) => Err(Failure::new(
             Exit::NotFound,
-            format!("there is no member '{wanted}'; 'quorate member list' shows them"),
+            format!("member '{wanted}' not found; see 'quorate member list'"),
         )),
     }
 }
@@ -249,12 +250,12 @@ impl Cluster {
         let known = known.map_or("HOST:PORT", |url| url.trim_start_matches("http://"));
         let own: Vec<&str> = peer_urls.iter().map(PeerUrl::address).collect();
         let vote = if learner {
-            format!("'quorate member promote {id:x}' gives it a vote once it has caught up.")
+            format!("Once it has caught up, promote it with 'quorate member promote {id:x}'.")
         } else {
-            "It votes once it has caught up.".to_owned()
+            "It becomes a voter once it has caught up.".to_owned()
         };
         self.tell(&format!(
-            "Added {id:x}. Start it there, with its --name and --listen-client:\n  \
+            "Added {id:x}. Start it with this command, adding its --name and --listen-client:\n  \
              quorate serve --join {known} --listen-peer {}\n{vote}",
             own.join(",")
         ));
@@ -322,22 +323,25 @@ fn refused(status: &Status) -> Failure {
     let next = [
         (
             "not enough started",
-            "start the members that were not started yet, or remove those",
+            "start or remove the members that have not started yet",
         ),
         (
             "unhealthy",
-            "bring the other voters back first, or remove those that are lost",
+            "restart the unreachable voters first, or remove those that are permanently lost",
         ),
-        ("in sync", "wait until it has caught up, and try again"),
-        ("promote a learner", "it votes already, or is a proxy"),
+        ("in sync", "wait for the learner to catch up, then retry"),
+        (
+            "promote a learner",
+            "the member is already a voter, or is a proxy",
+        ),
         (
             "Peer URLs",
-            "another member has that address: see 'quorate member list'",
+            "another member uses that address; see 'quorate member list'",
         ),
-        ("bad leader", "only a member that votes can lead"),
+        ("bad leader", "only a voter can become the leader"),
     ];
     let next = next.iter().find(|(part, _)| why.contains(part));
-    let next = next.map_or("see 'quorate member list', and try again", |(_, next)| next);
+    let next = next.map_or("check 'quorate member list', then retry", |(_, next)| next);
     let exit = match status.code() {
         Code::NotFound => Exit::NotFound,
         Code::Unavailable => Exit::Unavailable,

@@ -34,7 +34,7 @@ use crate::failure::{Exit, Failure};
 #[derive(Args, Clone, Debug)]
 #[command(next_help_heading = "Connection and output")]
 pub(crate) struct Connection {
-    /// Servers to try, in any order
+    /// Comma-separated client addresses of the servers
     #[arg(
         long = "endpoints",
         global = true,
@@ -44,7 +44,7 @@ pub(crate) struct Connection {
         default_value = "127.0.0.1:2379"
     )]
     endpoints: Vec<String>,
-    /// The namespace of services
+    /// Namespace of services. It does not apply to keys, locks or elections
     #[arg(
         long,
         global = true,
@@ -53,7 +53,7 @@ pub(crate) struct Connection {
         default_value = "default"
     )]
     namespace: String,
-    /// How long to try, in seconds
+    /// Timeout for each request, in seconds
     #[arg(
         long,
         global = true,
@@ -63,7 +63,7 @@ pub(crate) struct Connection {
         value_parser = seconds
     )]
     request_timeout: Duration,
-    /// A table for people, or JSON for programs (one object per line for what goes on)
+    /// Output format
     #[arg(
         long,
         global = true,
@@ -81,7 +81,7 @@ fn seconds(text: &str) -> Result<Duration, String> {
         .ok()
         .and_then(|seconds| Duration::try_from_secs_f64(seconds).ok())
         .filter(|duration| !duration.is_zero())
-        .ok_or_else(|| format!("{text:?} is not a positive number of seconds"))
+        .ok_or_else(|| "expected a positive number of seconds, such as 5 or 0.5".to_owned())
 }
 
 /// A command's own arguments, and how to reach a server.
@@ -99,50 +99,50 @@ pub(crate) struct Nothing {}
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum ClientCommand {
-    /// List the services
+    /// List services, with their instance and subscriber counts
     Services(With<services::ServicesArguments>),
-    /// List the instances of a service, or follow their changes
+    /// List a service's instances, or watch them for changes
     Instances(With<services::InstancesArguments>),
-    /// Tell why an instance is gone, or there
+    /// Show an instance's recent history, including why it was removed
     #[command(after_help = why::EXAMPLES)]
     Why(why::WhyArguments),
     /// Register an instance while a command runs, or until interrupted
     #[command(after_help = register::EXAMPLES)]
     Register(With<register::RegisterArguments>),
-    /// List, add or remove instances that have no client of their own, and that the servers probe
+    /// List, add or remove persistent instances, which stay registered without a client
     #[command(after_help = persistent::EXAMPLES)]
     Persistent(persistent::PersistentArguments),
-    /// Take instances, hosts or zones out of service, or give them a weight
+    /// List, set or clear operator overrides: out of service, weight, eviction budget
     #[command(after_help = overrides::EXAMPLES)]
     Override(overrides::OverrideArguments),
-    /// Show the last changes of overrides, persistent instances and slots, and who made them
+    /// Show the audit log: the last 1000 changes to overrides, persistent instances and slots
     Audit(Connection),
-    /// Print the value of a key, or the keys under a prefix
+    /// Print the value of a key, or list the keys with a prefix
     Get(With<kv::GetArguments>),
-    /// Set a key
+    /// Set the value of a key
     Put(With<kv::PutArguments>),
-    /// Delete a key, or all keys under a prefix
+    /// Delete a key, or all keys with a prefix; exits with 6 if there are none
     Del(With<kv::DelArguments>),
-    /// Follow the changes of a key, or of all keys under a prefix
+    /// Watch a key, or all keys with a prefix, for changes
     Watch(With<kv::WatchArguments>),
     /// Run a command while holding a lock
     #[command(after_help = lock::EXAMPLES)]
     Lock(With<lock::LockArguments>),
-    /// Stand for an election and run a command while leading; or name the leader
+    /// Run a command as the leader of an election, or show the leader
     #[command(after_help = elect::EXAMPLES)]
     Elect(With<elect::ElectArguments>),
-    /// Save, check or restore the state of a server
+    /// Save, verify or restore a backup
     #[command(after_help = snapshot::EXAMPLES)]
     Snapshot(snapshot::SnapshotArguments),
-    /// Give back the space that deleted data has left in the servers' files
+    /// Defragment the servers' stores to release free space to the file system
     #[command(after_help = defrag::EXAMPLES)]
     Defrag(Connection),
-    /// Show the servers
+    /// Show the status of each server in --endpoints
     Status(With<Nothing>),
-    /// List, add, remove or replace the members of a cluster, or choose who leads
+    /// Manage cluster membership, or transfer Raft leadership
     #[command(after_help = member::EXAMPLES)]
     Member(member::MemberArguments),
-    /// Show which data nodes keep the registry, or drain one
+    /// Show or change how the service registry's slots are placed on data nodes
     #[command(after_help = slots::EXAMPLES)]
     Slots(slots::SlotsArguments),
 }
@@ -159,7 +159,11 @@ pub(crate) fn run(command: ClientCommand) -> ExitCode {
     {
         Ok(runtime) => runtime,
         Err(error) => {
-            return Failure::new(Exit::Failed, format!("cannot start: {error}")).report();
+            return Failure::new(
+                Exit::Failed,
+                format!("cannot start the async runtime: {error}"),
+            )
+            .report();
         }
     };
     let ending = runtime.block_on(answer(command));
@@ -260,9 +264,13 @@ mod tests {
         assert_eq!(exit(ErrorCode::Unavailable), Exit::Unavailable);
         assert_eq!(exit(ErrorCode::Timeout), Exit::NotAcquired);
         assert_eq!(exit(ErrorCode::LockLost), Exit::Lost);
-        let told = failure(&Error::new(ErrorCode::Unavailable, "no server answers")).to_string();
+        let told = failure(&Error::new(
+            ErrorCode::Unavailable,
+            "no server is reachable",
+        ))
+        .to_string();
         assert!(
-            told.starts_with("no server answers (unavailable): check"),
+            told.starts_with("no server is reachable (unavailable): check"),
             "{told}"
         );
     }

@@ -11,9 +11,9 @@ use crate::failure::{Exit, Failure};
 /// The shape of the output.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Format {
-    /// Aligned columns with a heading.
+    /// Human-readable text
     Table,
-    /// One JSON document; for what goes on, one per line.
+    /// One JSON document, or one per line for commands that stream
     Json,
 }
 
@@ -73,7 +73,7 @@ fn print(text: &str) -> Result<(), Failure> {
 }
 
 fn cannot_print(error: &std::io::Error) -> Failure {
-    Failure::new(Exit::Failed, format!("cannot write the output: {error}"))
+    Failure::new(Exit::Failed, format!("cannot write to stdout: {error}"))
 }
 
 fn table(columns: &[&str], rows: &[Vec<Value>]) -> String {

@@ -14,13 +14,17 @@ use crate::member::catalog::{effect_text, target_text};
 pub(super) const EXAMPLES: &str = "\
 Examples:
   quorate override out --host 10.0.0.5 --why 'bad disk'
-      No consumer sees any instance on this host, however often they register
+      Hide every instance on this host from consumers, even if it registers again
   quorate override weight 10 --service web --zone fra-2
+      Set the weight of the web instances in one zone to 10
   quorate override budget 0
-      While the network is worked on, nothing goes for its silence
+      Evict no instances for missed heartbeats, for example during network maintenance
   quorate override clear --host 10.0.0.5
 
-Each prints the overrides that hold; 'quorate audit' tells who changed them.";
+An override applies to the instances that match all of its flags, until it is cleared. Without --service it \
+covers every namespace, unless --namespace is set to something other than default.
+
+With or without a subcommand, the active overrides are printed. 'quorate audit' shows who changed them.";
 
 #[derive(Args, Debug)]
 pub(crate) struct OverrideArguments {
@@ -34,40 +38,40 @@ pub(crate) struct OverrideArguments {
 
 #[derive(Debug, Subcommand)]
 enum OverrideCommand {
-    /// Take instances out of service
+    /// Take matching instances out of service
     Out(Target),
-    /// Give instances a weight
+    /// Override the weight of matching instances
     Weight {
-        /// 0 to 65535
+        /// Relative load-balancing weight, from 0 to 65535
         weight: u16,
         #[command(flatten)]
         target: Target,
     },
-    /// Say how many of a service's instances may go for their silence at a time
+    /// Override the percentage of a service's instances that can be evicted for missed heartbeats at once
     Budget {
-        /// 0 keeps all, 100 lets all go
+        /// Percentage from 0 (evict none) to 100 (no limit)
         percent: u32,
-        /// Only this service [default: each; of all namespaces, unless --namespace names another than the default]
+        /// Apply only to this service [default: all services]
         #[arg(long, value_name = "NAME", value_parser = NonEmptyStringValueParser::new())]
         service: Option<String>,
     },
-    /// End the overrides that were given with exactly these flags
+    /// Clear the overrides that were set with exactly these flags
     Clear(Target),
 }
 
 // None may be empty: a variable that is not set must not mean all.
 #[derive(Args, Debug, Default)]
 struct Target {
-    /// Only in this service [default: in all; of all namespaces, unless --namespace names another than the default]
+    /// Match instances of this service [default: all services]
     #[arg(long, value_name = "NAME", value_parser = NonEmptyStringValueParser::new())]
     service: Option<String>,
-    /// Those with this id
+    /// Match instances with this ID
     #[arg(long, value_name = "ID", value_parser = NonEmptyStringValueParser::new())]
     instance: Option<String>,
-    /// Those with this host in their address
+    /// Match instances whose address has this host
     #[arg(long, value_parser = NonEmptyStringValueParser::new())]
     host: Option<String>,
-    /// Those in this zone
+    /// Match instances in this zone
     #[arg(long, value_parser = NonEmptyStringValueParser::new())]
     zone: Option<String>,
 }

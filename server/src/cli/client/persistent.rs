@@ -16,10 +16,12 @@ use super::{Connection, Ending, seconds};
 pub(super) const EXAMPLES: &str = "\
 Examples:
   quorate persistent add db 10.0.0.9:5432 --probe tcp
+      Register a database that is up while it accepts TCP connections
   quorate persistent add legacy 10.0.0.8:80 --probe http:/health --interval 2 --fall 5
+      Probe over HTTP every 2 seconds, and mark the instance down after 5 failures
   quorate persistent remove db 10.0.0.9:5432
 
-Without a command it lists them; 'quorate instances SERVICE' tells whether they are up.";
+Without a subcommand, lists the persistent instances. 'quorate instances SERVICE' shows their health.";
 
 #[derive(Args, Debug)]
 pub(crate) struct PersistentArguments {
@@ -33,13 +35,13 @@ pub(crate) struct PersistentArguments {
 
 #[derive(Debug, Subcommand)]
 enum PersistentCommand {
-    /// Add one, or change it
+    /// Add or update a persistent instance
     Add(Box<Addition>),
-    /// Remove one
+    /// Remove a persistent instance
     Remove {
-        /// The service
+        /// Service name
         service: String,
-        /// The instance's id: its address, unless it was given another
+        /// Instance ID, which is its address unless --id was given
         id: String,
     },
 }
@@ -48,19 +50,19 @@ enum PersistentCommand {
 struct Addition {
     #[command(flatten)]
     instance: InstanceArguments,
-    /// How the servers find out whether it is up: tcp, http:/PATH, grpc or grpc:SERVICE [default: it always is]
+    /// Health check that the servers run: tcp, http:/PATH, grpc or grpc:SERVICE [default: none, always up]
     #[arg(long, value_name = "KIND", value_parser = kind)]
     probe: Option<Kind>,
-    /// From one probe to the next
+    /// Interval between probes, in seconds, from 0.1 to 3600
     #[arg(long, value_name = "SECONDS", default_value = "5", value_parser = seconds, requires = "probe")]
     interval: Duration,
-    /// How long a probe may take
+    /// Timeout of a probe, in seconds, at most 60
     #[arg(long, value_name = "SECONDS", default_value = "2", value_parser = seconds, requires = "probe")]
     timeout: Duration,
-    /// So many successes in a row make it up
+    /// Consecutive successes that mark the instance up, from 1 to 100
     #[arg(long, value_name = "N", default_value_t = 2, requires = "probe")]
     rise: u32,
-    /// So many failures in a row make it down
+    /// Consecutive failures that mark the instance down, from 1 to 100
     #[arg(long, value_name = "N", default_value_t = 3, requires = "probe")]
     fall: u32,
 }

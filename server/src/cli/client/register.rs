@@ -12,42 +12,49 @@ use super::{Context, Ending, seconds};
 pub(crate) const EXAMPLES: &str = "\
 Examples:
   quorate register web 10.0.0.5:8080 -- ./server --port 8080
-      Registered while the server runs; the exit code is the server's
+      Keep the instance registered while ./server runs, and exit with its exit code
   quorate register web 10.0.0.5:8080 --weight 300 --zone eu-1 --metadata tier=gold
-      Registered until interrupted";
+      Keep the instance registered until interrupted
+
+The command receives the instance's ID in QUORATE_INSTANCE_ID.";
 
 #[derive(Args, Debug)]
 pub(crate) struct RegisterArguments {
     #[command(flatten)]
     instance: InstanceArguments,
-    /// How long it stays if this process dies, in seconds
+    /// How long the instance stays registered if this process dies, in seconds, from 1 to 3600
     #[arg(long, value_name = "SECONDS", default_value = "10", value_parser = seconds)]
     ttl: Duration,
-    /// The command and its arguments
+    /// Command to run, with its arguments
     #[arg(last = true, value_name = "COMMAND")]
     command: Vec<String>,
 }
 
 #[derive(Args, Debug)]
 pub(super) struct InstanceArguments {
-    /// The service
+    /// Service name
     pub(super) service: String,
-    /// Where the instance listens
+    /// Address at which consumers reach the instance
     #[arg(value_name = "HOST:PORT")]
     pub(super) address: String,
-    /// Its name within the service [default: the address]
+    /// Instance ID, unique within the service [default: the address]
     #[arg(long)]
     pub(super) id: Option<String>,
-    /// Its share of the calls, relative to the others, 0 to 65535
+    /// Relative load-balancing weight, from 0 to 65535
     #[arg(long, default_value_t = 100)]
     pub(super) weight: u16,
-    /// Where it runs: a rack, a data centre
-    #[arg(long, default_value = "")]
+    /// Zone of the instance, such as a rack or availability zone
+    #[arg(long, default_value = "", hide_default_value = true)]
     pub(super) zone: String,
-    /// The version of the program that runs there
-    #[arg(long = "instance-version", value_name = "VERSION", default_value = "")]
+    /// Version of the application
+    #[arg(
+        long = "instance-version",
+        value_name = "VERSION",
+        default_value = "",
+        hide_default_value = true
+    )]
     pub(super) version: String,
-    /// A label; may be repeated
+    /// Metadata entry; can be repeated
     #[arg(long, value_name = "KEY=VALUE", value_parser = pair)]
     pub(super) metadata: Vec<(String, String)>,
 }
@@ -55,7 +62,7 @@ pub(super) struct InstanceArguments {
 fn pair(text: &str) -> Result<(String, String), String> {
     match text.split_once('=') {
         Some((key, value)) if !key.is_empty() => Ok((key.to_owned(), value.to_owned())),
-        _ => Err(format!("{text:?} is not KEY=VALUE")),
+        _ => Err("expected KEY=VALUE".to_owned()),
     }
 }
 
@@ -82,7 +89,7 @@ pub(super) async fn run(context: &Context, arguments: RegisterArguments) -> Endi
     // The command goes on: whoever took it away may have meant just that.
     tokio::spawn(async move {
         let reason = eviction.await;
-        eprintln!("quorate: {id} is registered in {service} no longer: {reason}");
+        eprintln!("quorate: {id} is no longer registered in {service}: {reason}");
     });
     let code = if arguments.command.is_empty() {
         context.printer.step(
@@ -102,7 +109,7 @@ pub(super) async fn run(context: &Context, arguments: RegisterArguments) -> Endi
     };
     let deregister = tokio::time::timeout(context.timeout, registered.deregister());
     if !matches!(deregister.await, Ok(Ok(()))) {
-        eprintln!("quorate: could not deregister; the instance ends with its TTL");
+        eprintln!("quorate: cannot deregister the instance, which will expire after its TTL");
     }
     Ok(code)
 }

@@ -11,7 +11,7 @@ use crate::failure::{Exit, Failure};
 
 #[derive(Args, Debug)]
 pub(crate) struct ServicesArguments {
-    /// Those of all namespaces
+    /// List the services of all namespaces
     #[arg(long)]
     all_namespaces: bool,
 }
@@ -40,9 +40,9 @@ pub(super) async fn services(context: &Context, arguments: ServicesArguments) ->
 
 #[derive(Args, Debug)]
 pub(crate) struct InstancesArguments {
-    /// The service
+    /// Service name
     service: String,
-    /// Print what is there, then every change, until interrupted
+    /// Print the current instances, then each change, until interrupted
     #[arg(long, short)]
     watch: bool,
 }

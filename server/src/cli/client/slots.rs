@@ -14,11 +14,14 @@ use super::{Connection, Ending, member};
 pub(super) const EXAMPLES: &str = "\
 Examples:
   quorate slots
-      The members, and how many of the 1024 slots each keeps, leads and is being handed
-  quorate serve --join 10.0.0.1:2380 --roles data --zone b …; quorate slots --wait
-      Add a data node, and watch it get its share
+      Show how many slots each member holds, leads and is receiving
+  quorate slots --wait
+      After adding a data node, wait until rebalancing is complete
   quorate slots drain four --wait && quorate member remove four
-      Take one out once the others have what it had";
+      Move all slots off the member named four, then remove it
+
+The service registry is sharded into 1024 slots. Each service hashes to one slot, and each slot is replicated \
+on several data nodes.";
 
 /// Between two looks while it waits.
 const EVERY: Duration = Duration::from_millis(250);
@@ -29,10 +32,10 @@ const MOST_MISSES: u32 = 40;
 pub(crate) struct SlotsArguments {
     #[command(subcommand)]
     change: Option<SlotsCommand>,
-    /// Show the progress until all slots are where they belong
+    /// Print progress until no slots are left to move
     #[arg(long, global = true)]
     wait: bool,
-    /// A row for each slot, not for each member
+    /// Print one row per slot instead of one per member
     #[arg(long, global = true)]
     each: bool,
     #[command(flatten)]
@@ -43,19 +46,19 @@ pub(crate) struct SlotsArguments {
 
 #[derive(Debug, Subcommand)]
 enum SlotsCommand {
-    /// Have a data node hand over all its slots
+    /// Move all slots off a data node
     Drain {
-        /// Its name or id
+        /// Member name or hexadecimal ID
         member: String,
     },
-    /// Give a drained one its share again
+    /// Undo a drain, so that the data node is assigned slots again
     Fill {
-        /// Its name or id
+        /// Member name or hexadecimal ID
         member: String,
     },
-    /// Say how many data nodes keep each slot; 3 at first
+    /// Set the number of replicas of each slot (3 in a new cluster)
     Replicas {
-        /// 1 to 7
+        /// Number of replicas, from 1 to 7
         count: u32,
     },
 }
@@ -118,7 +121,7 @@ pub(super) async fn run(arguments: SlotsArguments) -> Ending {
     let left = table.nodes.iter().filter(|node| !node.draining).count();
     if arguments.change.is_some() && left < table.replicas as usize {
         eprintln!(
-            "quorate: each slot has only {left} of {} replicas: add data nodes",
+            "quorate: each slot has only {left} of {} replicas; add data nodes",
             table.replicas
         );
     }

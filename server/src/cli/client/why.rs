@@ -21,18 +21,24 @@ use crate::member::catalog::{effect_text, target_text};
 pub(super) const EXAMPLES: &str = "\
 Examples:
   quorate why 10.0.0.5:8080
-      What happened to this instance, in any service of the namespace
+      Show the history of this instance ID in every service of the namespace
   quorate why 10.0.0.5:8080 --service web --output json
 
-The replicas tell what they remember: the newest events of each service, and removals for ten minutes.";
+The history is kept in memory on the replicas. It covers the latest events of each service, and removals for \
+ten minutes.";
 
 #[derive(Args, Debug)]
 pub(crate) struct WhyArguments {
-    /// The instance's id: its address, unless it was given another
+    /// Instance ID, which is its address unless it was registered with another ID
     #[arg(value_name = "INSTANCE")]
     id: String,
-    /// Only in this service
-    #[arg(long, value_name = "NAME", default_value = "")]
+    /// Search only this service [default: all services in the namespace]
+    #[arg(
+        long,
+        value_name = "NAME",
+        default_value = "",
+        hide_default_value = true
+    )]
     service: String,
     #[command(flatten)]
     connection: Connection,
@@ -66,13 +72,14 @@ pub(super) async fn run(arguments: WhyArguments) -> Ending {
     let answer = first(&connection.endpoints, connection.request_timeout, ask).await?;
     if answer.stories.is_empty() {
         let but = if answer.complete {
-            "it was never there, or its removal is forgotten"
+            "it was never registered, or its history has expired"
         } else {
-            "but it has just started: ask again in a moment, or another with --endpoints"
+            "the server's view is incomplete, as after a restart: retry shortly, or query another server with \
+             --endpoints"
         };
         return Err(Failure::new(
             Exit::NotFound,
-            format!("the server knows no instance {:?}; {but}", request.id),
+            format!("instance {:?} not found; {but}", request.id),
         ));
     }
     let now = SystemTime::now().duration_since(UNIX_EPOCH);
@@ -109,11 +116,11 @@ fn rows(story: &InstanceStory, now: u64) -> Vec<Vec<Value>> {
         })
         .collect();
     let (state, meaning) = match (&story.instance, story.silent) {
-        (None, _) => ("gone", "it is not there now"),
-        (Some(_), false) => ("present", "it is there now"),
+        (None, _) => ("gone", "not registered now"),
+        (Some(_), false) => ("present", "registered now"),
         (Some(_), true) => (
             "suspect",
-            "it is there, but nothing is heard of it: it goes unless it is back soon",
+            "missing heartbeats; will be evicted unless they resume",
         ),
     };
     rows.push(row(now, state, None, meaning));
@@ -127,7 +134,7 @@ fn rows(story: &InstanceStory, now: u64) -> Vec<Vec<Value>> {
             at_ms,
             "override",
             Some("operator"),
-            &format!("but to consumers: {effect} ({target}, by {by:?}: {why:?})"),
+            &format!("consumers see: {effect} ({target}, by {by:?}: {why:?})"),
         ));
     }
     rows
@@ -136,34 +143,37 @@ fn rows(story: &InstanceStory, now: u64) -> Vec<Vec<Value>> {
 fn told(event: &InstanceEvent) -> (&'static str, &'static str) {
     use quorate_proto::v1::RemovalReason as Reason;
     match event.kind() {
-        InstanceEventKind::Registered => ("registered", "a client registered it"),
-        InstanceEventKind::Replaced => ("replaced", "another client registered the same id"),
+        InstanceEventKind::Registered => ("registered", "registered by a client"),
+        InstanceEventKind::Replaced => ("replaced", "another client registered the same ID"),
         InstanceEventKind::Removed => {
             let meaning = match event.reason() {
-                Reason::Deregistered => "its client asked for it, or closed its session",
-                Reason::LeaseExpired => "no heartbeat came for its TTL",
-                Reason::SessionLost => "its client was not heard for its TTL",
-                Reason::Operator => "a person took it out",
-                Reason::Moved => "another server is responsible for it",
-                Reason::Replaced => "another client registered the same id",
+                Reason::Deregistered => "its client deregistered it or closed the session",
+                Reason::LeaseExpired => "no heartbeat within the TTL",
+                Reason::SessionLost => "its client's session had no heartbeat within the TTL",
+                Reason::Operator => "removed by an operator",
+                Reason::Moved => "ownership moved to another server",
+                Reason::Replaced => "another client registered the same ID",
                 Reason::Unselected | Reason::Unspecified => "",
             };
             ("removed", meaning)
         }
         InstanceEventKind::Preserved => (
             "preserved",
-            "too many were silent at once: some stay until they are back or their turn comes",
+            "eviction budget exhausted; expired instances are kept until they return or the budget refills",
         ),
-        InstanceEventKind::Complete => ("complete", "the server had started, and knew all again"),
+        InstanceEventKind::Complete => (
+            "complete",
+            "the server finished its warm-up and has the full instance list",
+        ),
         InstanceEventKind::SlotTaken => (
             "slot_moved",
-            "its slot was handed over to the server that tells this",
+            "the service's slot moved to the server reporting this",
         ),
         InstanceEventKind::Overridden => (
             "overridden",
-            "an operator decided about it: see 'quorate audit'",
+            "an operator set an override; see 'quorate audit'",
         ),
-        InstanceEventKind::Restored => ("restored", "an operator ended an override"),
+        InstanceEventKind::Restored => ("restored", "an operator cleared an override"),
         // Of a newer server.
         InstanceEventKind::Unspecified => ("unknown", ""),
     }

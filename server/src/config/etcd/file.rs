@@ -47,9 +47,10 @@ fn parse(text: &str) -> Result<File, String> {
 fn section(settings: &Yaml, prefix: &str, file: &mut File) -> Result<(), String> {
     let settings = settings
         .as_hash()
-        .ok_or_else(|| "expected names and their values".to_owned())?;
+        .ok_or_else(|| "expected a mapping of keys to values".to_owned())?;
     for (key, value) in settings {
-        let key = scalar(key).ok_or_else(|| format!("{key:?} is no name of a setting"))?;
+        let key =
+            scalar(key).ok_or_else(|| format!("invalid key {key:?}: expected a flag name"))?;
         if value.is_null() {
             continue;
         }
@@ -70,7 +71,9 @@ fn section(settings: &Yaml, prefix: &str, file: &mut File) -> Result<(), String>
                 .map(|several| several.join(",")),
             value => scalar(value),
         };
-        let value = value.ok_or_else(|| format!("'{key}' is not a plain value"))?;
+        let value = value.ok_or_else(|| {
+            format!("invalid value for '{key}': expected a scalar or a list of scalars")
+        })?;
         file.given.push((flag, normal(flag, value)?));
     }
     Ok(())

@@ -12,20 +12,23 @@ use crate::config::values::{ByteSize, ListenAddress, LogFormat, LogLevel, Period
 
 /// One flag.
 #[derive(Debug)]
-pub(super) struct Flag {
-    pub(super) name: &'static str,
+pub(crate) struct Flag {
+    pub(crate) name: &'static str,
     /// Its default, as etcd shows it; of a setting that has another here, that.
-    pub(super) default: &'static str,
+    pub(crate) default: &'static str,
     /// True or false; the name alone is true.
     pub(super) is_switch: bool,
-    pub(super) meaning: Meaning,
+    pub(crate) meaning: Meaning,
 }
 
 /// What becomes of a flag.
 #[derive(Clone, Copy, Debug)]
-pub(super) enum Meaning {
-    /// It is a setting here, too.
-    Sets(fn(&mut ServeArguments, &str) -> Result<(), String>),
+pub(crate) enum Meaning {
+    /// Maps to a setting of `quorate serve`: the name of its field, and the function that sets it.
+    Sets(
+        &'static str,
+        fn(&mut ServeArguments, &str) -> Result<(), String>,
+    ),
     /// There is nothing to tune, or it is always so.
     Moot,
     /// It is not there; this is what happens instead.
@@ -66,14 +69,13 @@ impl Flag {
     }
 }
 
-const NO_TLS: Meaning =
-    Absent("connections are not encrypted yet; http:// addresses are served in the clear");
-const NO_TLS_TUNING: Meaning = Absent("connections are not encrypted yet");
+const NO_TLS: Meaning = Absent("TLS is not supported; connections are unencrypted");
+const NO_TLS_TUNING: Meaning = Absent("TLS is not supported");
 
 /// Sets one setting to what a text means.
 macro_rules! sets {
     (|$text:ident| $setting:ident = $value:expr) => {
-        Sets(|to, $text| {
+        Sets(stringify!($setting), |to, $text| {
             to.$setting = Some($value);
             Ok(())
         })
@@ -81,7 +83,7 @@ macro_rules! sets {
 }
 
 /// All of them.
-pub(super) const FLAGS: &[Flag] = &[
+pub(crate) const FLAGS: &[Flag] = &[
     // Read before the others: see `EtcdRequest`.
     Flag::value("config-file", "", Moot),
     Flag::value("name", "default", sets!(|text| name = text.to_owned())),
@@ -148,7 +150,7 @@ pub(super) const FLAGS: &[Flag] = &[
     Flag::value(
         "log-level",
         "info",
-        Sets(|to, text| {
+        Sets("log_level", |to, text| {
             let level = if matches!(text, "panic" | "fatal" | "dpanic") {
                 "error"
             } else {
@@ -171,12 +173,12 @@ pub(super) const FLAGS: &[Flag] = &[
     Flag::value(
         "wal-dir",
         "",
-        Absent("the log is kept in the data directory"),
+        Absent("the write-ahead log is always in the data directory"),
     ),
     Flag::value(
         "quota-backend-bytes",
         "0",
-        Sets(|to, text| {
+        Sets("quota", |to, text| {
             let bytes: i64 = text.parse().map_err(|_| "expected a number of bytes")?;
             // As in etcd, 0 stands for the default, and less for none.
             if bytes != 0 {
@@ -188,13 +190,13 @@ pub(super) const FLAGS: &[Flag] = &[
     Flag::switch(
         "unsafe-no-fsync",
         false,
-        Absent("what was acknowledged is on the disk"),
+        Absent("writes are always synced before they are acknowledged"),
     ),
-    Flag::switch("memory-mlock", false, Absent("memory is not locked")),
+    Flag::switch("memory-mlock", false, Absent("memory is never locked")),
     Flag::switch(
         "force-new-cluster",
         false,
-        Sets(|to, text| {
+        Sets("force_new_cluster", |to, text| {
             to.force_new_cluster = text == "true";
             Ok(())
         }),
@@ -223,11 +225,11 @@ pub(super) const FLAGS: &[Flag] = &[
         sets!(|text| election_timeout = milliseconds(text)?),
     ),
     Flag::switch("initial-election-tick-advance", true, Moot),
-    Flag::switch("pre-vote", true, Absent("it is always on")),
+    Flag::switch("pre-vote", true, Absent("pre-vote is always enabled")),
     Flag::switch(
         "strict-reconfig-check",
         true,
-        Absent("changes that would cost the quorum are refused"),
+        Absent("changes that would lose quorum are always rejected"),
     ),
     Flag::value("max-learners", "", Moot),
     Flag::value("raft-read-timeout", "", Moot),
@@ -244,7 +246,7 @@ pub(super) const FLAGS: &[Flag] = &[
         "discovery",
         "",
         Refused(
-            "that of version 2 is gone, as in etcd 3.6; use --discovery-token and --discovery-endpoints",
+            "v2 discovery was removed in etcd 3.6; use --discovery-token and --discovery-endpoints",
         ),
     ),
     Flag::value(
@@ -275,7 +277,7 @@ pub(super) const FLAGS: &[Flag] = &[
     Flag::value(
         "proxy",
         "off",
-        Refused("the proxy of version 2 is gone, as in etcd 3.6"),
+        Refused("the v2 proxy was removed in etcd 3.6"),
     ),
     Flag::value("proxy-failure-wait", "", Moot),
     Flag::value("proxy-refresh-interval", "", Moot),
@@ -292,13 +294,21 @@ pub(super) const FLAGS: &[Flag] = &[
     Flag::value("discovery-cert", "", NO_TLS_TUNING),
     Flag::value("discovery-key", "", NO_TLS_TUNING),
     Flag::value("discovery-cacert", "", NO_TLS_TUNING),
-    Flag::value("discovery-user", "", Refused("there are no users yet")),
-    Flag::value("discovery-password", "", Refused("there are no users yet")),
+    Flag::value(
+        "discovery-user",
+        "",
+        Refused("authentication is not supported"),
+    ),
+    Flag::value(
+        "discovery-password",
+        "",
+        Refused("authentication is not supported"),
+    ),
     // Connections.
     Flag::value(
         "max-txn-ops",
         "128",
-        Absent("a transaction has at most 128 operations"),
+        Absent("the limit is fixed at 128 operations per transaction"),
     ),
     Flag::value("grpc-keepalive-min-time", "", Moot),
     Flag::value("grpc-keepalive-interval", "", Moot),
@@ -308,7 +318,7 @@ pub(super) const FLAGS: &[Flag] = &[
     Flag::value(
         "watch-progress-notify-interval",
         "10m",
-        Sets(|to, text| {
+        Sets("watch_progress_interval", |to, text| {
             to.watch_progress_interval = time_or_default(text)?;
             Ok(())
         }),
@@ -316,7 +326,7 @@ pub(super) const FLAGS: &[Flag] = &[
     Flag::value(
         "listen-client-http-urls",
         "",
-        Absent("HTTP is served where gRPC is"),
+        Absent("HTTP is served on the same port as gRPC"),
     ),
     Flag::switch("enable-grpc-gateway", true, Moot),
     Flag::value("cors", "", sets!(|text| cors = listed(text, str::parse)?)),
@@ -324,7 +334,7 @@ pub(super) const FLAGS: &[Flag] = &[
     Flag::switch(
         "enable-v2",
         false,
-        Refused("version 2 of the API is gone, as in etcd 3.6"),
+        Refused("the v2 API was removed in etcd 3.6"),
     ),
     Flag::value("v2-deprecation", "", Moot),
     // Encryption and users.
@@ -352,26 +362,42 @@ pub(super) const FLAGS: &[Flag] = &[
     Flag::value("cipher-suites", "", NO_TLS_TUNING),
     Flag::value("tls-min-version", "", Moot),
     Flag::value("tls-max-version", "", Moot),
-    Flag::value("auth-token", "simple", Absent("there are no users yet")),
+    Flag::value(
+        "auth-token",
+        "simple",
+        Absent("authentication is not supported"),
+    ),
     Flag::value("auth-token-ttl", "", Moot),
     Flag::value("bcrypt-cost", "", Moot),
     // Telling how it is.
-    Flag::value("log-outputs", "stderr", Absent("logs go to stderr")),
+    Flag::value(
+        "log-outputs",
+        "stderr",
+        Absent("logs are always written to stderr"),
+    ),
     Flag::value("logger", "zap", Moot),
-    Flag::switch("enable-log-rotation", false, Absent("logs go to stderr")),
+    Flag::switch(
+        "enable-log-rotation",
+        false,
+        Absent("logs are always written to stderr"),
+    ),
     Flag::value("log-rotation-config-json", "", Moot),
     Flag::switch("disable-log-sampling", false, Moot),
     Flag::value(
         "listen-metrics-urls",
         "",
-        Absent("/metrics is served where clients connect"),
+        Absent("/metrics is served on the client port"),
     ),
     Flag::value("metrics", "basic", Moot),
-    Flag::switch("enable-pprof", false, Absent("there is no profiler inside")),
+    Flag::switch(
+        "enable-pprof",
+        false,
+        Absent("there is no built-in profiler"),
+    ),
     Flag::switch(
         "enable-distributed-tracing",
         false,
-        Absent("traces are not sent anywhere"),
+        Absent("distributed tracing is not supported"),
     ),
     Flag::value("distributed-tracing-address", "", Moot),
     Flag::value("distributed-tracing-service-name", "", Moot),
@@ -416,7 +442,7 @@ fn time_or_default(text: &str) -> Result<Option<Period>, String> {
         .map(Duration::from_nanos)
         .ok()
         .or_else(|| period(text));
-    let time = time.ok_or("expected a time such as 5s or 1m30s")?;
+    let time = time.ok_or("expected a duration such as 5s or 1m30s")?;
     Ok((!time.is_zero()).then_some(Period(time)))
 }
 
@@ -425,7 +451,7 @@ fn address(url: &str) -> Result<ListenAddress, String> {
     let address = url.strip_prefix("http://").ok_or_else(|| {
         let encrypted = url.starts_with("https://");
         let why = if encrypted {
-            "connections are not encrypted yet: "
+            "TLS is not supported; "
         } else {
             ""
         };

@@ -30,7 +30,9 @@ pub(super) fn parse(line: impl IntoIterator<Item = String>) -> Result<Line, Stri
         if !(1..=2).contains(&dashes) || name.is_empty() {
             return Err(match argument.as_str() {
                 "gateway" | "grpc-proxy" => {
-                    format!("'etcd {argument}' is not there: clients reach every member directly")
+                    format!(
+                        "'etcd {argument}' is not supported: connect clients to the members directly"
+                    )
                 }
                 _ => format!("'{argument}' is not a valid flag: flags begin with - or --"),
             });
@@ -48,7 +50,7 @@ pub(super) fn parse(line: impl IntoIterator<Item = String>) -> Result<Line, Stri
             None if flag.is_switch => "true".to_owned(),
             None => line
                 .next()
-                .ok_or_else(|| format!("--{name} needs a value"))?,
+                .ok_or_else(|| format!("--{name} requires a value"))?,
         };
         given.push((flag, normal(flag, value)?));
     }
@@ -70,7 +72,10 @@ pub(super) fn normal(flag: &Flag, value: String) -> Result<String, String> {
         "0" | "f" | "F" | "false" | "False" | "FALSE"
     );
     if !is_true(&value) && !is_false {
-        return Err(format!("--{} is true or false, not '{value}'", flag.name));
+        return Err(format!(
+            "invalid value '{value}' for --{}: expected true or false",
+            flag.name
+        ));
     }
     Ok((!is_false).to_string())
 }
@@ -83,9 +88,9 @@ pub(super) fn unknown(name: &str) -> String {
     let known: Vec<String> = Flag::names().map(str::to_owned).collect();
     let near = near_misses(name, &known);
     let advice = if near.is_empty() {
-        "'etcd --help' lists them".to_owned()
+        "see 'etcd --help'".to_owned()
     } else {
         format!("did you mean {}?", near.join(" or "))
     };
-    format!("etcd has no flag '{name}': {advice}")
+    format!("unknown etcd flag '{name}': {advice}")
 }

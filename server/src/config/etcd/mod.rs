@@ -9,7 +9,7 @@ mod line;
 
 use std::path::PathBuf;
 
-use self::flags::{FLAGS, Flag, Meaning};
+pub(crate) use self::flags::{FLAGS, Flag, Meaning};
 use super::{LogFormat, ServeArguments};
 
 /// A flag, and what it was set to.
@@ -56,14 +56,16 @@ impl EtcdRequest {
                 Some(_) if value.is_empty() => {}
                 // The first one counts.
                 Some(flag) => given.push((flag, line::normal(flag, value)?)),
-                None => warnings.push(format!("{variable} is no variable of etcd's, ignored")),
+                None => warnings.push(format!(
+                    "ignoring unrecognized environment variable {variable}"
+                )),
             }
         }
         if let Some((_, path)) = given.iter().find(|(flag, _)| flag.name == "config-file") {
             let path = PathBuf::from(path);
             if given.len() > 1 {
                 warnings.push(format!(
-                    "settings come from {} alone; flags and variables beside it are ignored",
+                    "using only the configuration file {}; other flags and environment variables are ignored",
                     path.display()
                 ));
             }
@@ -81,15 +83,15 @@ impl EtcdSettings {
         let mut arguments = ServeArguments::default();
         // From behind, so that the first one counts.
         for (flag, value) in given.iter().rev() {
-            let told = |error| format!("'{value}' for --{}: {error}", flag.name);
+            let told = |error| format!("invalid value '{value}' for --{}: {error}", flag.name);
             match flag.meaning {
-                Meaning::Sets(set) => set(&mut arguments, value).map_err(told)?,
+                Meaning::Sets(_, set) => set(&mut arguments, value).map_err(told)?,
                 Meaning::Moot => {}
                 Meaning::Absent(instead) if value != flag.default => {
                     warnings.push(format!("--{} has no effect: {instead}", flag.name));
                 }
                 Meaning::Refused(instead) if value != flag.default => {
-                    return Err(format!("--{} is not there: {instead}", flag.name));
+                    return Err(format!("--{} is not supported: {instead}", flag.name));
                 }
                 Meaning::Absent(_) | Meaning::Refused(_) => {}
             }
@@ -109,21 +111,27 @@ impl EtcdSettings {
 
 /// The flags that count here, and those that are taken without an effect.
 pub(crate) fn help() -> String {
-    let list = |wanted: fn(&Meaning) -> bool| {
-        let flags = FLAGS.iter().filter(|flag| wanted(&flag.meaning));
-        let names = flags.map(|flag| match flag.default {
-            "" => format!("  --{}\n", flag.name),
-            default => format!("  --{} '{default}'\n", flag.name),
-        });
-        names.collect::<String>()
-    };
+    let (mut supported, mut ignored) = (String::new(), String::new());
+    for flag in FLAGS {
+        let usage = match flag.default {
+            "" => format!("--{}", flag.name),
+            default => format!("--{} '{default}'", flag.name),
+        };
+        match flag.meaning {
+            Meaning::Sets(setting, _) => {
+                supported += &format!("  {usage:<55} {}\n", setting.replace('_', "-"));
+            }
+            Meaning::Absent(instead) => ignored += &format!("  {usage:<38} {instead}\n"),
+            Meaning::Moot | Meaning::Refused(_) => {}
+        }
+    }
     format!(
-        "A drop-in for etcd: takes its flags, with one dash or two, its ETCD_… variables and its configuration \
-         file.\n\nUsage: etcd [flags], or quorate etcd [flags]\n\nFlags, with their defaults:\n{}\nTaken, and told \
-         to have no effect if set to something else:\n{}\nOthers of etcd's are taken in silence: there is nothing to \
-         tune. 'quorate serve --help' tells of settings that etcd does not have.\n",
-        list(|meaning| matches!(meaning, Meaning::Sets(_))),
-        list(|meaning| matches!(meaning, Meaning::Absent(_))),
+        "Run a Quorate server with etcd's flags, ETCD_* environment variables and configuration file.\n\n\
+         Usage: quorate etcd [flags]\n       etcd [flags]\n\n\
+         Flags take one dash or two. --config-file FILE reads a YAML file instead of flags and variables.\n\n\
+         Supported flags, with their defaults and the equivalent setting in 'quorate serve --help':\n{supported}\n\
+         Flags that have no effect, and log a warning if set to anything but the default:\n{ignored}\n\
+         Flags for etcd v2 and for discovery credentials are rejected. Other etcd flags are silently ignored.\n"
     )
 }
 

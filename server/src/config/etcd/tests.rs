@@ -109,9 +109,12 @@ fn mistakes_are_told() {
         ("--nonsense", "etcd --help"),
         ("serve", "'serve' is not a valid flag"),
         ("grpc-proxy start", "grpc-proxy"),
-        ("--name", "needs a value"),
+        ("--name", "requires a value"),
         ("--enable-pprof=maybe", "true or false"),
-        ("--listen-client-urls https://localhost:1", "not encrypted"),
+        (
+            "--listen-client-urls https://localhost:1",
+            "TLS is not supported",
+        ),
         ("--listen-client-urls localhost:1", "http://HOST:PORT"),
         ("--initial-cluster-state old", "new or existing"),
         ("--config-file /nowhere/etcd.yml", "/nowhere/etcd.yml"),
@@ -160,7 +163,11 @@ fn a_file_counts_alone() {
     assert!(settings("", &variables).warnings.len() < 4);
     let given = settings("--name from-flag", &variables);
     let told = given.warnings.join("\n");
-    for name in ["alone", "something-new", "peer-auto-tls"] {
+    for name in [
+        "only the configuration file",
+        "something-new",
+        "peer-auto-tls",
+    ] {
         assert!(told.contains(name), "{name}: {told}");
     }
     let config = Config::resolve(given.arguments).unwrap();
@@ -170,7 +177,7 @@ fn a_file_counts_alone() {
     assert!(
         read("", &variables)
             .unwrap_err()
-            .contains("names and their values")
+            .contains("mapping of keys to values")
     );
 }
 

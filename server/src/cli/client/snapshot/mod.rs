@@ -19,13 +19,16 @@ use crate::failure::{Exit, Failure};
 pub(super) const EXAMPLES: &str = "\
 Examples:
   quorate snapshot save backup.db
-      Save all keys, leases and revisions of the first server that answers
+      Save a snapshot from the first reachable server
   quorate snapshot status backup.db
   quorate snapshot restore backup.db --data-dir /var/lib/quorate
-      A new data directory with all of it, for a new cluster of one member
+      Create the data directory of a new single-member cluster
   quorate snapshot restore backup.db --data-dir a --name a \\
       --initial-cluster a=10.0.0.1:2380,b=10.0.0.2:2380,c=10.0.0.3:2380
-      The same for a new cluster of three: once on each, with its name";
+      Restore to three members: run this on each, with its own name
+
+A snapshot contains the keys with their history, leases, overrides and persistent instances. It does not \
+contain instances registered by clients.";
 
 #[derive(Args, Debug)]
 pub(crate) struct SnapshotArguments {
@@ -35,17 +38,17 @@ pub(crate) struct SnapshotArguments {
 
 #[derive(Debug, Subcommand)]
 enum SnapshotCommand {
-    /// Save the state of a server in a file, while it goes on
+    /// Save a snapshot of a running server to a file
     Save(SaveArguments),
-    /// Check a saved snapshot, and tell what it holds
+    /// Verify a snapshot file and print a summary
     Status(StatusArguments),
-    /// Make a data directory of a saved snapshot, for a new cluster
+    /// Create the data directory of a new cluster from a snapshot file
     Restore(Box<restore::RestoreArguments>),
 }
 
 #[derive(Args, Debug)]
 struct SaveArguments {
-    /// Where to save it; replaced only once all is there
+    /// File to write. An existing file is replaced only after the snapshot is complete and verified
     file: PathBuf,
     #[command(flatten)]
     connection: Connection,
@@ -53,9 +56,9 @@ struct SaveArguments {
 
 #[derive(Args, Debug)]
 struct StatusArguments {
-    /// The snapshot
+    /// Snapshot file
     file: PathBuf,
-    /// A table for people, or JSON for programs
+    /// Output format
     #[arg(
         long,
         env = "QUORATE_OUTPUT",
@@ -80,7 +83,7 @@ pub(super) async fn run(arguments: SnapshotArguments) -> Ending {
             tell(&printer, &summary)
         }
         SnapshotCommand::Status(arguments) => {
-            let mut meter = Meter::new("checked");
+            let mut meter = Meter::new("verified");
             let summary = inspect_snapshot(&arguments.file, &mut |progress| meter.show(progress))
                 .map_err(|error| failure(&error))?;
             drop(meter);

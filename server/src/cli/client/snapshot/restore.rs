@@ -16,15 +16,16 @@ use crate::failure::{Exit, Failure};
 
 #[derive(Args, Debug)]
 pub(super) struct RestoreArguments {
-    /// The snapshot
+    /// Snapshot file
     file: PathBuf,
-    /// The data directory to make; there must be nothing of that name
+    /// Data directory to create; it must not exist
     #[arg(long, value_name = "DIR")]
     data_dir: PathBuf,
-    /// The member's name, in --initial-cluster
+    /// Name of this member in --initial-cluster
     #[arg(long, value_name = "NAME", requires = "initial_cluster")]
     name: Option<String>,
-    /// The members of the new cluster, the same on all [default: this one alone]
+    /// Comma-separated names and peer addresses of all members of the new cluster. Must be the same on every member
+    /// [default: a single-member cluster]
     #[arg(
         long,
         value_name = "NAME=HOST:PORT",
@@ -32,11 +33,11 @@ pub(super) struct RestoreArguments {
         requires = "name"
     )]
     initial_cluster: Option<Vec<InitialMember>>,
-    /// Keeps the new cluster apart from others with the same addresses, the same on all
-    /// [default: made of the snapshot]
+    /// Token from which the new cluster and member IDs are derived. Must be the same on every member
+    /// [default: derived from the snapshot]
     #[arg(long, value_name = "TOKEN", requires = "initial_cluster")]
     initial_cluster_token: Option<String>,
-    /// Where the other members reach this one, if not as --initial-cluster says
+    /// Comma-separated peer URLs of this member. If given, they must match its entry in --initial-cluster
     #[arg(
         long,
         alias = "initial-advertise-peer-urls",
@@ -45,7 +46,7 @@ pub(super) struct RestoreArguments {
         requires = "initial_cluster"
     )]
     advertise_peer: Option<Vec<PeerUrl>>,
-    /// A table for people, or JSON for programs
+    /// Output format
     #[arg(
         long,
         env = "QUORATE_OUTPUT",
@@ -69,7 +70,7 @@ pub(super) async fn restore(arguments: RestoreArguments) -> Result<SnapshotSumma
     let wanted: PathBuf = arguments.data_dir.components().collect();
     refuse_existing(&wanted)?;
     // Checked before anything is made; and the new cluster's token is made of what it is.
-    let mut meter = Meter::new("checked");
+    let mut meter = Meter::new("verified");
     let summary = inspect_snapshot(&file, &mut |progress| meter.show(progress))
         .map_err(|error| failure(&error))?;
     drop(meter);
@@ -100,7 +101,7 @@ fn refuse_existing(path: &Path) -> Result<(), Failure> {
     Err(Failure::new(
         Exit::DataDirectory,
         format!(
-            "data directory {}: it exists already; choose another with --data-dir, or move it away",
+            "data directory {}: already exists; move it away, or choose another path with --data-dir",
             path.display()
         ),
     ))

@@ -48,13 +48,13 @@ async fn receive(
     loop {
         let next = tokio::time::timeout(STALLED, pieces.message()).await;
         let next = next.unwrap_or_else(|_| {
-            let why = format!("no more came for {STALLED:?}");
+            let why = format!("no data received for {STALLED:?}");
             Err(Status::deadline_exceeded(why))
         });
         let piece = next.map_err(|status| {
             Failure::new(
                 Exit::Unavailable,
-                format!("the snapshot broke off: {}; try again", status.message()),
+                format!("snapshot transfer failed: {}; try again", status.message()),
             )
         })?;
         let Some(piece) = piece else {
@@ -101,7 +101,7 @@ impl Unfinished {
     fn finish(self, wanted: &Path) -> Result<SnapshotSummary, Failure> {
         let synced = self.file.sync_all();
         synced.map_err(|error| io_failure("write", &self.path, &error))?;
-        let mut meter = Meter::new("checked");
+        let mut meter = Meter::new("verified");
         let summary = inspect_snapshot(&self.path, &mut |progress| meter.show(progress))
             .map_err(|error| failure(&error))?;
         fs::rename(&self.path, wanted)
