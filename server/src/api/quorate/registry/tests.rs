@@ -143,7 +143,7 @@ async fn opened(responses: &mut Streaming<v1::SessionResponse>) -> v1::SessionOp
 
 #[tokio::test]
 async fn a_session_goes_both_ways_and_a_reset_only_detaches_it() {
-    let running = start(OPEN_WITHIN).await;
+    let running = start(OPEN_TIMEOUT).await;
     let (commands, mut responses) = connect(&running).await;
     commands.send(open_with(b"")).await.unwrap();
     let first = opened(&mut responses).await;
@@ -200,7 +200,7 @@ async fn a_stream_that_does_not_begin_with_open_is_refused() {
 
 #[tokio::test]
 async fn the_newer_connection_ends_the_older() {
-    let running = start(OPEN_WITHIN).await;
+    let running = start(OPEN_TIMEOUT).await;
     let (older, mut old_responses) = connect(&running).await;
     older.send(open_with(b"")).await.unwrap();
     let token = opened(&mut old_responses).await.resume_token;
@@ -216,7 +216,7 @@ async fn the_newer_connection_ends_the_older() {
 #[tokio::test]
 async fn a_client_that_does_not_read_is_not_read_either_and_loses_nothing() {
     const COUNT: u64 = 40_000;
-    let running = start(OPEN_WITHIN).await;
+    let running = start(OPEN_TIMEOUT).await;
     let (commands, mut responses) = connect(&running).await;
     commands.send(open_with(b"")).await.unwrap();
     opened(&mut responses).await;
@@ -274,7 +274,7 @@ async fn a_client_that_does_not_read_is_not_read_either_and_loses_nothing() {
 
 #[tokio::test]
 async fn draining_is_told_and_stopping_ends_every_stream() {
-    let running = start(OPEN_WITHIN).await;
+    let running = start(OPEN_TIMEOUT).await;
     let (commands, mut responses) = connect(&running).await;
     commands.send(open_with(b"")).await.unwrap();
     opened(&mut responses).await;
@@ -307,7 +307,7 @@ async fn draining_is_told_and_stopping_ends_every_stream() {
 
 #[tokio::test]
 async fn simple_clients_call_and_get_codes_for_their_mistakes() {
-    let running = start(OPEN_WITHIN).await;
+    let running = start(OPEN_TIMEOUT).await;
     let mut client = running.client.clone();
     let instance = Some(v1::Instance {
         address: "10.0.0.1:80".into(),
@@ -361,5 +361,5 @@ async fn simple_clients_call_and_get_codes_for_their_mistakes() {
     };
     let status = soon(client.register(nameless)).await.unwrap_err();
     assert_eq!(status.code(), Code::InvalidArgument);
-    assert_eq!(status.message(), "the request names no service");
+    assert_eq!(status.message(), "the request has no service name");
 }
