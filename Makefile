@@ -62,7 +62,7 @@ demo: ## Run discovery, a lock and an election in four languages, then kill proc
 		--locker $(C_PREFIX)/bin/locker --candidate $(TARGET)/quorate-candidate
 
 check: lint ## Run the lints and the fast tests, before each commit
-	$(CARGO_TEST) -q $(RUST) --lib --test arrows
+	$(CARGO_TEST) -q $(RUST) --lib --test arrows --test layers
 
 test: lint test-rust test-python test-node test-c test-foreign ## Run everything that CI runs
 	$(MAKE) demo PROFILE=$(PROFILE)

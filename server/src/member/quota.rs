@@ -100,7 +100,7 @@ mod tests {
         assert!(short(DISK_RESERVE - 1, false) && !short(DISK_RESERVE, false));
         assert!(short(DISK_RESERVE, true) && !short(DISK_RESERVE * 2, true));
         let told = space(5, 0, Some(7)).shortage(false).unwrap().to_string();
-        assert!(told.contains("7 bytes left"), "{told}");
+        assert!(told.contains("7 bytes free"), "{told}");
     }
 
     #[test]

@@ -1,4 +1,4 @@
-"""Flask applications that register themselves: ``pip install quorate[flask]``.
+"""Flask applications that register themselves: ``pip install './bindings/python[flask]'``.
 
     registration = quorate.flask.Registration(
         app, lambda: quorate.Client("127.0.0.1:2379"), "shop", "127.0.0.1:8080"

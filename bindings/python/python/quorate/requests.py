@@ -1,4 +1,4 @@
-"""requests with service names for hosts: ``pip install quorate[requests]``.
+"""requests with service names for hosts: ``pip install './bindings/python[requests]'``.
 
     session = requests.Session()
     session.mount("http://", quorate.requests.Adapter(client))

@@ -138,7 +138,7 @@ async fn refusals_say_what_is_wrong_and_what_to_do() {
             "/v1/services/web?index=x",
             "",
             400,
-            "that of the last answer",
+            "index from the previous response",
         ),
         (
             Method::GET,
