@@ -92,13 +92,13 @@ fn silence_and_nonsense_fail() {
     let steps = r#"{"call": "silent", "within_ms": 50}"#;
     let (passed, said) = played(steps, ANSWERS, &[]);
     assert!(
-        !passed && said.contains("no answer to 1 within 50ms"),
+        !passed && said.contains("no response to 1 within 50ms"),
         "{said}"
     );
 
     let steps = r#"{"call": "held", "until": true, "within_ms": 200, "expect": {"value": 2}}"#;
     let (passed, said) = played(steps, ANSWERS, &[]);
-    assert!(!passed && said.contains("still so after"), "{said}");
+    assert!(!passed && said.contains("still failing after"), "{said}");
 
     let nonsense =
         "echo 'hello language=fake lacks='; read -r line; echo 'what?'; read -r line; true";
@@ -107,11 +107,11 @@ fn silence_and_nonsense_fail() {
     assert!(!passed && said.contains("what?"), "{said}");
 
     let (passed, said) = played(steps, "echo no >&2; exit 1", &[]);
-    assert!(!passed && said.contains("it ended"), "{said}");
+    assert!(!passed && said.contains("the driver exited"), "{said}");
 
     let other = "echo 'hello language=other lacks='; read -r line";
     let (passed, said) = played(steps, other, &[]);
-    assert!(!passed && said.contains("calls itself other"), "{said}");
+    assert!(!passed && said.contains("its language as other"), "{said}");
 }
 
 #[test]

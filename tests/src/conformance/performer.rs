@@ -165,18 +165,21 @@ impl Pending {
         match timeout(within, &mut self.answer).await {
             Ok(Ok(answer)) => Ok(answer),
             Ok(Err(_)) => bail!("the driver exited without a response to {}", self.id),
-            Err(_) => bail!("no answer to {} within {within:?}", self.id),
+            Err(_) => bail!("no response to {} within {within:?}", self.id),
         }
     }
 }
 
 async fn hello(lines: &mut Lines<BufReader<ChildStdout>>, name: &str) -> Result<BTreeSet<String>> {
-    let line = lines.next_line().await?.context("it ended")?;
+    let line = lines.next_line().await?.context("the driver exited")?;
     let fields = line.strip_prefix("hello ").context(line.clone())?;
     let fields = Fields::read(fields)?;
     let language = fields.get("language").unwrap_or_default();
     if language != name.as_bytes() {
-        bail!("it calls itself {}", language.escape_ascii());
+        bail!(
+            "the driver reports its language as {}",
+            language.escape_ascii()
+        );
     }
     let lacks = fields
         .get_list("lacks")

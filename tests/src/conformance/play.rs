@@ -173,7 +173,7 @@ impl Player<'_> {
                 }
             };
             if over || Instant::now() >= deadline {
-                return Err(error).with_context(|| format!("still so after {tries} tries"));
+                return Err(error).with_context(|| format!("still failing after {tries} tries"));
             }
             // Two lines a try; what is long ago is not of interest.
             let shown = self.transcript.lines.len() - from;
