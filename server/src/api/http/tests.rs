@@ -159,7 +159,7 @@ async fn refusals_say_what_is_wrong_and_what_to_do() {
             "/v1/services/web?index=0&wait=11m",
             "",
             400,
-            "over 600s",
+            "the maximum is 600s",
         ),
         (
             Method::PUT,
@@ -170,7 +170,13 @@ async fn refusals_say_what_is_wrong_and_what_to_do() {
         ),
         (Method::PUT, one, "{", 400, "invalid request body"),
         (Method::PUT, one, r#"{"wieght": 1}"#, 400, "`weight`"),
-        (Method::PUT, one, r#"{"weight": 65536}"#, 400, "over 65535"),
+        (
+            Method::PUT,
+            one,
+            r#"{"weight": 65536}"#,
+            400,
+            "maximum of 65535",
+        ),
         (
             Method::PUT,
             one,
