@@ -38,9 +38,7 @@ pub enum RaftFault {
         expected: Identity,
     },
     /// Log and state don't fit together, or hold what makes no sense.
-    #[error(
-        "{what}; restore this member's data directory from a backup, or remove it and start with an empty one"
-    )]
+    #[error("{what}")]
     Damaged {
         /// What was found, and where.
         what: String,

@@ -20,7 +20,7 @@ pub enum Fault {
     #[error(transparent)]
     Store(StoreFault),
     /// What the log or the state holds makes no sense.
-    #[error("stored data is damaged: {0}; restore this member from a backup")]
+    #[error("stored data is damaged: {0}")]
     Damaged(String),
     /// Consensus ended by itself: a defect.
     #[error("consensus stopped: {0}")]

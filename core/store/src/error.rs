@@ -138,7 +138,7 @@ pub enum StoreFault {
         cause: Arc<redb::Error>,
     },
     /// A row is not what this program writes.
-    #[error("the store is damaged: {what}; restore it from a backup or another member")]
+    #[error("the store is damaged: {what}")]
     Damaged {
         /// Where, and what was found.
         what: String,

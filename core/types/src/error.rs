@@ -102,7 +102,7 @@ codes! {
     /// The operation is not allowed in the current state.
     FailedPrecondition = 17, "failed_precondition", retry false, "resolve the condition in the message, then retry";
     /// Stored data is damaged.
-    Corrupt = 18, "corrupt", retry false, "restore from a backup or another member";
+    Corrupt = 18, "corrupt", retry false, "remove the member from its cluster and --join with an empty directory, or restore a snapshot as a new cluster";
     /// Reading or writing local files failed.
     Io = 19, "io", retry false, "check the path, its permissions and the free space";
     /// A bug in Quorate.

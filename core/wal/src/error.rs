@@ -30,9 +30,7 @@ pub enum WalError {
     },
     /// Data that was once durable is damaged or gone. Opening changes nothing.
     #[error(
-        "log segment {} is damaged at offset {offset} (record {sequence}): {reason}; restore this \
-         member's data directory from a backup, or remove it and add the member again as a new \
-         one",
+        "log segment {} is damaged at offset {offset} (record {sequence}): {reason}",
         path.display()
     )]
     Corrupt {

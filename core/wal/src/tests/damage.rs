@@ -163,13 +163,12 @@ fn the_refusal_says_where_and_what_to_do() {
     };
     assert_eq!(path, &Path::new("crash-disk").join(name));
     assert_eq!((*offset, *sequence), (BLOCK as u64, first));
-    let text = error.to_string();
+    let text = format!("{error}; {}", error.code().next_step());
     for part in [
         name.as_str(),
         "offset 4096",
         &format!("record {first}"),
-        "backup",
-        "add the member again",
+        "--join",
     ] {
         assert!(text.contains(part), "{text}");
     }
