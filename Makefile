@@ -68,6 +68,7 @@ test: lint test-rust test-python test-node test-c test-foreign ## Run everything
 	$(MAKE) demo PROFILE=$(PROFILE)
 	$(MAKE) test-parity
 	$(MAKE) test-conformance
+	$(MAKE) test-stored
 	$(MAKE) test-docs
 	$(MAKE) test-packages
 	@echo "make test: all passed"
@@ -120,7 +121,7 @@ lint-c: $(VENV)/created
 # Tests
 
 .PHONY: test-rust test-python test-node test-c test-foreign test-conformance test-parity test-docs test-packages
-.PHONY: chaos simulation
+.PHONY: test-stored chaos simulation
 
 test-rust: ## Run the unit, property, process and end-to-end tests in Rust
 	$(CARGO_TEST) $(RUST)
@@ -158,6 +159,9 @@ test-conformance: debug performer node python ## Run the same scenarios in every
 test-parity: python node ## Check that every SDK has the same operations, options and error codes
 	$(VENV_PYTHON) -m pytest -q tests/parity
 	$(VENV_PYTHON) tests/parity/parity.py --check
+
+test-stored: debug python $(VENV)/etcdctl ## Open the data that released versions have stored
+	$(VENV_PYTHON) -m pytest -q tests/stored
 
 test-docs: debug python node c $(VENV)/etcdctl ## Run the examples in the documentation
 	$(VENV_PYTHON) -m pytest -q tests/docs

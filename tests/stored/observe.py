@@ -1,0 +1,115 @@
+"""Starts a server on stored data, and reads everything that the data holds through public commands."""
+
+import contextlib
+import dataclasses
+import json
+import os
+import socket
+import subprocess
+import tempfile
+import time
+from pathlib import Path
+
+import quorate
+
+ROOT = Path(__file__).parents[2]
+QUORATE = os.environ.get("QUORATE_BINARY", str(ROOT / "target/debug/quorate"))
+ETCDCTL = str(ROOT / ".venv/etcdctl")
+TIMEOUT = 60
+
+
+@contextlib.contextmanager
+def serving(data, *flags, peer="127.0.0.1:0"):
+    """Yields the client address of a server, and then kills it: its log keeps entries that no checkpoint has."""
+    with tempfile.TemporaryDirectory() as scratch:
+        ready = Path(scratch, "ready.json")
+        listen = ["--listen-client", "127.0.0.1:0", "--listen-peer", peer]
+        command = [QUORATE, "serve", "--data-dir", data, "--ready-file", ready, *listen, *flags]
+        with subprocess.Popen(command, stdout=subprocess.DEVNULL) as server:
+            try:
+                deadline = time.monotonic() + TIMEOUT
+                while not ready.exists():
+                    assert server.poll() is None, f"the server exited with {server.returncode}"
+                    assert time.monotonic() < deadline, "the server is not ready"
+                    time.sleep(0.01)
+                yield json.loads(ready.read_text())["client"][0]
+            finally:
+                server.kill()
+
+
+def run(*command, stdin=""):
+    return subprocess.run(command, input=stdin, stdout=subprocess.PIPE, text=True, timeout=TIMEOUT, check=True).stdout
+
+
+def etcdctl(address, *arguments, stdin=""):
+    options = ["--endpoints", address, "--write-out", "json", "--command-timeout", f"{TIMEOUT}s"]
+    return json.loads(run(ETCDCTL, *options, *arguments, stdin=stdin))
+
+
+def cli(address, *arguments):
+    options = ["--endpoints", address, "--output", "json", "--request-timeout", str(TIMEOUT)]
+    return json.loads(run(QUORATE, *arguments, *options))
+
+
+def identity(address):
+    header = etcdctl(address, "get", "any", "--consistency=s")["header"]
+    return {name: f"{header[name]:016x}" for name in ("cluster_id", "member_id")}
+
+
+def history(address):
+    """All keys at each revision, from the newest back to the compacted one. Needs no quorum."""
+    everything = ["get", "", "--prefix", "--consistency=s"]
+    revisions = {}
+    for revision in range(etcdctl(address, *everything)["header"]["revision"], 0, -1):
+        try:
+            revisions[str(revision)] = etcdctl(address, *everything, f"--rev={revision}").get("kvs", [])
+        except subprocess.CalledProcessError:
+            break
+    return revisions
+
+
+def catalog(address):
+    """Overrides, persistent instances and the audit log. Needs no quorum."""
+    commands = ("override", "persistent", "audit")
+    return {command: [without("seconds_ago", row) for row in cli(address, command)] for command in commands}
+
+
+def persistent_instances(address):
+    """The service "db" as consumers see it, once the server has registered it from the catalog."""
+    with quorate.Client(address) as client:
+        view = next(event.view for event in client.watch_service("db") if event.view.instances)
+    return [without("revision", one) for one in instances(view)]
+
+
+def without(name, row):
+    return {key: value for key, value in row.items() if key != name}
+
+
+def leases(address):
+    found = {}
+    for lease in etcdctl(address, "lease", "list")["leases"]:
+        name = f"{lease['id']:x}"
+        details = etcdctl(address, "lease", "timetolive", name, "--keys")
+        found[name] = {"ttl": details["granted-ttl"], "keys": sorted(details["keys"] or [])}
+    return found
+
+
+def contents(address):
+    # Listing leases is linearizable, so the local reads after it see the whole log.
+    return {read.__name__: read(address) for read in (leases, history, catalog, persistent_instances)}
+
+
+def cached_instances(cache):
+    """The instances of the service "shop" that a client finds on disk when no server is reachable."""
+    with socket.socket() as unreachable:
+        unreachable.bind(("127.0.0.1", 0))
+        with quorate.Client(f"127.0.0.1:{unreachable.getsockname()[1]}", cache_dir=cache) as client:
+            view = client.discover("shop", timeout=TIMEOUT)
+    assert view.freshness.state == "snapshot"
+    return instances(view)
+
+
+def instances(view):
+    names = [field.name for field in dataclasses.fields(quorate.Instance)]
+    found = [{name: getattr(one, name) for name in names} | {"metadata": dict(one.metadata)} for one in view.instances]
+    return sorted(found, key=lambda one: one["id"])

@@ -1,0 +1,61 @@
+"""What a release has stored opens, whole, in this build. Each archive holds what its release read from the data."""
+
+import json
+import signal
+import tarfile
+from pathlib import Path
+
+import observe
+import pytest
+from observe import serving
+
+ARCHIVES = sorted(Path(__file__).parent.glob("*.tar.xz"))
+assert ARCHIVES
+
+
+@pytest.fixture(autouse=True)
+def time_limit():
+    signal.signal(signal.SIGALRM, lambda *_: pytest.fail("the test timed out"))
+    signal.alarm(300)
+    yield
+    signal.alarm(0)
+
+
+@pytest.fixture(params=ARCHIVES, ids=lambda archive: archive.name)
+def expected(request, tmp_path, monkeypatch):
+    """Unpacks an archive into the working directory."""
+    monkeypatch.chdir(tmp_path)
+    with tarfile.open(request.param) as archive:
+        archive.extraction_filter = getattr(tarfile, "data_filter", None)
+        archive.extractall()
+    return json.loads(Path("expected.json").read_text())
+
+
+def test_a_single_members_directory_opens_and_takes_writes(expected):
+    with serving("single") as address:
+        assert observe.contents(address) == expected["single"]["contents"]
+        assert observe.identity(address) == expected["single"]["identity"]
+        observe.etcdctl(address, "put", "new", "value")
+        written = observe.contents(address)
+    with serving("single") as address:
+        assert observe.contents(address) == written
+
+
+@pytest.mark.parametrize("member", ["initial", "joined"])
+def test_a_cluster_members_directory_opens(expected, member):
+    # The other members are down, so only a new cluster can commit the end of the log.
+    with serving(member, "--name", member) as address:
+        assert observe.identity(address) == expected[member]["identity"]
+        assert observe.catalog(address) == expected[member]["contents"]["catalog"]
+    with serving(member, "--name", member, "--force-new-cluster") as address:
+        assert observe.contents(address) == expected[member]["contents"]
+
+
+def test_a_snapshot_restores(expected):
+    observe.run(observe.QUORATE, "snapshot", "restore", "snapshot.db", "--data-dir", "restored")
+    with serving("restored") as address:
+        assert observe.contents(address) == expected["single"]["contents"]
+
+
+def test_a_client_cache_is_read(expected):
+    assert observe.cached_instances("cache") == expected["cache"]

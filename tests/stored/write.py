@@ -1,0 +1,107 @@
+"""Writes a release's fixture: data directories, a snapshot, a client cache, and what they hold.
+
+usage: QUORATE_BINARY=RELEASED_SERVER unshare -rn sh -c 'ip link set lo up; RELEASED_PYTHON write.py NAME.tar.xz'
+
+RELEASED_PYTHON is an interpreter with the release's SDK. Members record each other's addresses, and will dial them
+when a test opens their directories. The network namespace lets them use ports on which nothing listens elsewhere.
+"""
+
+import contextlib
+import json
+import os
+import sys
+import tarfile
+import tempfile
+import time
+from pathlib import Path
+
+import observe
+import quorate
+from observe import cli, etcdctl, serving
+
+PEERS = {"initial": "127.0.0.1:1", "other": "127.0.0.1:2", "joined": "127.0.0.1:3"}
+YEAR = str(365 * 24 * 3600)
+
+
+def fill(address):
+    """Stores something of every kind."""
+    etcdctl(address, "put", "compacted", "1")
+    etcdctl(address, "put", "compacted", "2")
+    etcdctl(address, "put", "rewritten", "1")
+    observe.run(observe.ETCDCTL, "--endpoints", address, "compact", "--physical", "4")
+    etcdctl(address, "put", "rewritten", "2")
+    etcdctl(address, "put", "deleted", "gone")
+    etcdctl(address, "del", "deleted")
+    with quorate.Client(address) as client:
+        client.put(b"\x00\xffbinary", bytes(range(256)))
+        client.put("empty", "")
+        client.put("large", "0123456789" * 1000)
+    etcdctl(address, "txn", stdin='\nput txn/a "in one"\nput txn/b "revision"\n\n\n')
+    kept, revoked, _unused = (f"{etcdctl(address, 'lease', 'grant', YEAR)['ID']:x}" for _ in range(3))
+    etcdctl(address, "put", "leased", "kept", "--lease", kept)
+    etcdctl(address, "put", "revoked", "gone", "--lease", revoked)
+    etcdctl(address, "lease", "revoke", revoked)
+    signed = ["--by", "operator", "--why", "fixture"]
+    cli(address, "override", "out", "--host", "192.0.2.1", *signed)
+    cli(address, "override", "weight", "7", "--service", "shop", "--zone", "b", *signed)
+    cli(address, "persistent", "add", "db", "192.0.2.2:5432", "--zone", "a", "--metadata", "tier=gold", *signed)
+
+
+def fill_more(address):
+    """Writes that only the log has when the server is killed."""
+    etcdctl(address, "put", "rewritten", "3")
+    etcdctl(address, "put", "last", "in the log")
+
+
+def describe(address):
+    return {"contents": observe.contents(address), "identity": observe.identity(address)}
+
+
+def write_single():
+    with serving("single") as address:
+        fill(address)
+        # The new file is a checkpoint, so both the store and the log hold data.
+        cli(address, "defrag")
+        fill_more(address)
+        cli(address, "snapshot", "save", "snapshot.db")
+        return describe(address)
+
+
+def write_cluster():
+    initial = ["--initial-cluster", f"initial={PEERS['initial']},other={PEERS['other']}"]
+    with contextlib.ExitStack() as servers:
+        addresses = {}
+        for name, peer in PEERS.items():
+            flags = ["--join", PEERS["initial"]] if name == "joined" else initial
+            addresses[name] = servers.enter_context(serving(name, "--name", name, *flags, peer=peer))
+        fill(addresses["initial"])
+        for address in addresses.values():
+            cli(address, "defrag")
+        fill_more(addresses["initial"])
+        return {name: describe(addresses[name]) for name in ("initial", "joined")}
+
+
+def write_cache():
+    with serving("registry") as address, quorate.Client(address) as provider:
+        _registrations = [
+            provider.register("shop", "192.0.2.3:80"),
+            provider.register("shop", "192.0.2.4:80", id="two", weight=3, zone="b", version="2", metadata={"k": "v"}),
+        ]
+        with quorate.Client(address, cache_dir="cache") as consumer:
+            view = consumer.discover("shop")
+            while not any(Path("cache").rglob("*.view")):
+                time.sleep(0.01)
+        return observe.instances(view)
+
+
+def main():
+    with tarfile.open(sys.argv[1], "w:xz") as archive, tempfile.TemporaryDirectory() as scratch:
+        os.chdir(scratch)
+        expected = {"single": write_single(), **write_cluster(), "cache": write_cache()}
+        Path("expected.json").write_text(json.dumps(expected))
+        for name in [*expected, "snapshot.db", "expected.json"]:
+            archive.add(name)
+
+
+if __name__ == "__main__":
+    main()
