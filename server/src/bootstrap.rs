@@ -6,6 +6,7 @@
 
 mod gathering;
 pub(crate) mod joining;
+pub(crate) mod restart;
 mod srv;
 
 use std::collections::{BTreeMap, BTreeSet};

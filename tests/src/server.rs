@@ -242,6 +242,22 @@ impl Server {
         self.extra = extra.iter().map(|flag| (*flag).to_owned()).collect();
     }
 
+    /// Adds flags from the next start on.
+    pub fn add_flags(&mut self, extra: &[&str]) {
+        self.extra.extend(extra.iter().map(ToString::to_string));
+    }
+
+    /// Has it listen for other members on another free port from the next start on.
+    ///
+    /// # Errors
+    /// When there is no free port.
+    pub fn change_peer_address(&mut self) -> Result<()> {
+        let (port, peer) = reserve()?;
+        self.ports.push(port);
+        self.peer = peer.to_string();
+        Ok(())
+    }
+
     /// Runs a client command of `quorate` against it, given as words; what that prints as JSON.
     ///
     /// # Errors

@@ -115,7 +115,7 @@ async fn ask_until<T>(
 }
 
 /// What the member at an address knows.
-async fn ask(url: &str) -> Result<IdentifyResponse, String> {
+pub(super) async fn ask(url: &str) -> Result<IdentifyResponse, String> {
     let asked = peers::identify(url, IdentifyRequest::default());
     match tokio::time::timeout(ANSWER_WITHIN, asked).await {
         Ok(Ok(known)) => Ok(known),

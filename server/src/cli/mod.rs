@@ -53,7 +53,7 @@ Exit codes of client commands:
   0  Success
   1  Any failure not listed below
   2  Invalid flag or argument, including a file that is not a snapshot
-  4  The data directory for 'quorate snapshot restore' already exists or is unusable
+  4  The data directory for 'quorate snapshot restore' is not empty or is unusable
   5  A snapshot cannot be read or written, or is corrupt
   6  Key, instance, member, override or election leader not found
   7  No server is reachable, or the cluster has no leader

@@ -40,6 +40,10 @@ pub(crate) struct Identity {
     /// Whose the directory was before its member was made a cluster of its own, until that is done.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     lost: Option<Lost>,
+    /// The cluster began with a restored snapshot or `--force-new-cluster`, so the member's flags may still describe
+    /// the cluster that it replaces. Older releases ignore the field.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) recovered: bool,
 }
 
 /// A member of a cluster that is lost.
@@ -107,6 +111,7 @@ impl Identity {
             founders: Vec::new(),
             contacts: Vec::new(),
             lost: None,
+            recovered: false,
         }
     }
 
@@ -118,6 +123,7 @@ impl Identity {
                 cluster_id: lost.cluster_id,
                 member_id: lost.member_id,
             })),
+            recovered: true,
             ..Self::random()
         }
     }
@@ -149,6 +155,7 @@ impl Identity {
             founders: Vec::new(),
             contacts: Vec::new(),
             lost: None,
+            recovered: false,
         }
     }
 
@@ -181,6 +188,7 @@ impl Identity {
             founders: founders.collect(),
             contacts: Vec::new(),
             lost: None,
+            recovered: false,
         }
     }
 
@@ -257,8 +265,12 @@ pub(super) fn write(directory: &Path, identity: &Identity) -> io::Result<()> {
     fs::rename(&unfinished, directory.join(FILE))?;
     File::open(directory)?.sync_all()?;
     // The directory's own name must survive too, or its contents are lost with it.
-    match directory.canonicalize()?.parent() {
-        Some(parent) => File::open(parent)?.sync_all(),
-        None => Ok(()),
+    let Some(parent) = directory.canonicalize()?.parent().map(File::open) else {
+        return Ok(());
+    };
+    match parent {
+        // A volume that was mounted for us: its name is not ours to make durable.
+        Err(error) if error.kind() == io::ErrorKind::PermissionDenied => Ok(()),
+        parent => parent?.sync_all(),
     }
 }

@@ -3,6 +3,7 @@
 //! ```text
 //! IDENTITY   JSON: format, cluster, member, when it was made, and with whom; written first, and changed only when
 //!            a lost cluster is given up for a new one
+//! NEW        there until the first start has created the log and the store
 //! REMOVED    there if the member was removed from its cluster: it never runs again
 //! LOCK       held with flock(2) while a process runs; the kernel releases it at any death
 //! wal/       the log (quorate-wal)
@@ -10,19 +11,22 @@
 //! ```
 
 mod identity;
+mod lock;
+pub(crate) mod restore;
 
-use std::fs::{self, File, OpenOptions};
-use std::io::{self, Read, Write};
-use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
+use std::ffi::OsString;
+use std::fs::{self, File};
 use std::path::{Path, PathBuf};
-
-use rustix::fs::{FlockOperation, flock};
+use std::{fmt, io};
 
 pub(crate) use identity::{Identity, Origin, random_id};
 
+use self::lock::Lock;
 use crate::failure::{Exit, Failure};
 
-const LOCK: &str = "LOCK";
+const WAL: &str = "wal";
+const STORE: &str = "store";
+const NEW: &str = "NEW";
 const REMOVED: &str = "REMOVED";
 
 /// An open data directory; the lock is held until it is dropped.
@@ -32,7 +36,7 @@ pub(crate) struct DataDir {
     identity: Identity,
     used_before: bool,
     // Held for its lock.
-    _lock: File,
+    _lock: Lock,
 }
 
 impl DataDir {
@@ -45,52 +49,49 @@ impl DataDir {
         path: &Path,
         found: impl FnOnce() -> Result<Identity, String>,
     ) -> Result<Self, Failure> {
-        let refuse = |message: String| {
-            Failure::new(
-                Exit::DataDirectory,
-                format!("data directory {}: {message}", path.display()),
-            )
-        };
-        let attempt = |step: &str, error: &io::Error| {
-            refuse(format!(
-                "cannot {step}: {error}; check the path, its owner and its permissions, or choose another \
-                 directory with --data-dir"
-            ))
-        };
-        create(path).map_err(|error| attempt("create the directory", &error))?;
-        refuse_foreign(path).map_err(&refuse)?;
-        let lock = lock(path).map_err(|error| match error {
-            Locked::By(holder) => refuse(format!(
-                "in use by {holder}; stop that process, or choose another directory with --data-dir"
-            )),
-            Locked::Failed(error) => attempt("lock the directory", &error),
-        })?;
-        let known = identity::read(path).map_err(&refuse)?;
+        refuse_foreign(path)?;
+        let mut lock = Lock::acquire(path)?;
+        let known = identity::read(path).map_err(|why| rejected(path, why))?;
         let used_before = known.is_some();
-        if let Some(identity) = &known
-            && path.join(REMOVED).exists()
-        {
-            return Err(refuse(format!(
-                "member {} was removed from cluster {}; to rejoin as a new member, delete the directory and start \
-                 with --join",
-                identity.member_id, identity.cluster_id
-            )));
-        }
         let identity = match known {
-            Some(identity) => identity,
+            Some(identity) => {
+                refuse_unusable(path, &identity)?;
+                identity
+            }
             None => {
-                let identity = found().map_err(&refuse)?;
-                identity::write(path, &identity)
-                    .map_err(|error| attempt("write the IDENTITY file", &error))?;
+                let identity = found().map_err(|why| rejected(path, why))?;
+                create_marker(path, NEW)
+                    .and_then(|()| identity::write(path, &identity))
+                    .map_err(|error| io_failure(path, "write the IDENTITY file", &error))?;
                 identity
             }
         };
+        lock.keep_directory();
         Ok(Self {
             path: path.to_owned(),
             identity,
             used_before,
             _lock: lock,
         })
+    }
+
+    /// Records that the log and the store exist. From now on, the directory does not open without them.
+    ///
+    /// # Errors
+    /// The disk's.
+    pub(crate) fn mark_started(&self) -> Result<(), Failure> {
+        let removed = match fs::remove_file(self.path.join(NEW)) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
+            removed => removed,
+        };
+        removed
+            .and_then(|()| sync(&self.path))
+            .map_err(|error| io_failure(&self.path, "remove the NEW file", &error))
+    }
+
+    /// A failure that names this directory.
+    pub(crate) fn rejected(&self, why: impl fmt::Display) -> Failure {
+        rejected(&self.path, why)
     }
 
     /// Gives it another identity.
@@ -112,11 +113,8 @@ impl DataDir {
     }
 
     fn write(&self, identity: &Identity) -> Result<(), Failure> {
-        identity::write(&self.path, identity).map_err(|error| {
-            let path = self.path.display();
-            let message = format!("data directory {path}: cannot write the IDENTITY file: {error}");
-            Failure::new(Exit::DataDirectory, message)
-        })
+        identity::write(&self.path, identity)
+            .map_err(|error| io_failure(&self.path, "write the IDENTITY file", &error))
     }
 
     pub(crate) fn path(&self) -> &Path {
@@ -132,8 +130,7 @@ impl DataDir {
     /// # Errors
     /// The disk's. The next start learns it from the others then.
     pub(crate) fn mark_removed(&self) -> io::Result<()> {
-        File::create(self.path.join(REMOVED))?.sync_all()?;
-        File::open(&self.path)?.sync_all()
+        create_marker(&self.path, REMOVED)
     }
 
     /// Whether a server ran on it before: clients may come back that know more than we do.
@@ -143,81 +140,111 @@ impl DataDir {
 
     /// Where the log lives.
     pub(crate) fn wal(&self) -> PathBuf {
-        self.path.join("wal")
+        self.path.join(WAL)
     }
 
     /// Where the state lives.
     pub(crate) fn store(&self) -> PathBuf {
-        self.path.join("store")
+        self.path.join(STORE)
     }
 }
 
-/// Makes the directory for its owner only, since it holds everyone's values.
-fn create(path: &Path) -> io::Result<()> {
-    fs::DirBuilder::new()
-        .recursive(true)
-        .mode(0o700)
-        .create(path)
+fn create_marker(path: &Path, name: &str) -> io::Result<()> {
+    File::create(path.join(name))?.sync_all()?;
+    sync(path)
+}
+
+fn sync(directory: &Path) -> io::Result<()> {
+    File::open(directory)?.sync_all()
+}
+
+fn rejected(path: &Path, why: impl fmt::Display) -> Failure {
+    Failure::new(
+        Exit::DataDirectory,
+        format!("data directory {}: {why}", path.display()),
+    )
+}
+
+fn io_failure(path: &Path, step: &str, error: &io::Error) -> Failure {
+    rejected(
+        path,
+        format!(
+            "cannot {step}: {error}; check the path, its owner and its permissions, or choose another directory with \
+         --data-dir"
+        ),
+    )
+}
+
+/// The names in a directory, without those that a volume brings along: `lost+found` and dot files. None if it does
+/// not exist.
+fn entries(path: &Path) -> io::Result<Vec<OsString>> {
+    let entries = match fs::read_dir(path) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
+        entries => entries?,
+    };
+    let mut names: Vec<_> = entries
+        .map(|entry| Ok(entry?.file_name()))
+        .collect::<io::Result<_>>()?;
+    names.retain(|name| name != "lost+found" && !name.as_encoded_bytes().starts_with(b"."));
+    Ok(names)
+}
+
+/// The first entry that an interrupted first start cannot have left behind, and that is not in `allowed`.
+fn first_content(path: &Path, allowed: &[&str]) -> Result<Option<OsString>, Failure> {
+    let names = entries(path).map_err(|error| io_failure(path, "read the directory", &error))?;
+    let leftovers = [lock::FILE, NEW, identity::UNFINISHED];
+    let is_content = |name: &OsString| leftovers.iter().chain(allowed).all(|known| name != *known);
+    Ok(names.into_iter().find(is_content))
 }
 
 /// Refuses a directory with somebody else's files before anything in it is touched.
-fn refuse_foreign(path: &Path) -> Result<(), String> {
-    let entries = fs::read_dir(path)
-        .and_then(Iterator::collect::<io::Result<Vec<_>>>)
-        .map_err(|error| format!("cannot read the directory: {error}"))?;
-    let names: Vec<_> = entries.iter().map(fs::DirEntry::file_name).collect();
-    if names.iter().any(|name| name == identity::FILE) {
+fn refuse_foreign(path: &Path) -> Result<(), Failure> {
+    if path.join(identity::FILE).exists() {
         return Ok(());
     }
-    // What a start that was killed early leaves behind is ours.
-    let ours = [LOCK, identity::UNFINISHED];
-    match names
-        .iter()
-        .find(|name| !ours.iter().any(|known| *name == known))
-    {
+    match first_content(path, &[])? {
         None => Ok(()),
-        Some(stranger) => Err(format!(
-            "not a Quorate data directory: it contains '{}' but no {} file; choose a new or empty directory with \
+        Some(_) if path.join(restore::UNFINISHED).exists() => Err(rejected(
+            path,
+            "a restore into it is running or was interrupted; wait for it, or run 'quorate snapshot restore' again",
+        )),
+        Some(stranger) => Err(rejected(
+            path,
+            format!(
+                "not a Quorate data directory: it contains '{}' but no {} file; choose a new or empty directory with \
              --data-dir",
-            stranger.display(),
-            identity::FILE
+                stranger.display(),
+                identity::FILE
+            ),
         )),
     }
 }
 
-enum Locked {
-    /// By another process, said for a person.
-    By(String),
-    Failed(io::Error),
-}
-
-fn lock(path: &Path) -> Result<File, Locked> {
-    let mut file = OpenOptions::new()
-        .read(true)
-        .write(true)
-        .create(true)
-        .truncate(false)
-        .mode(0o600)
-        .open(path.join(LOCK))
-        .map_err(Locked::Failed)?;
-    match flock(&file, FlockOperation::NonBlockingLockExclusive) {
-        Ok(()) => {}
-        Err(rustix::io::Errno::WOULDBLOCK) => {
-            let mut holder = String::new();
-            let read = Read::by_ref(&mut file).take(32).read_to_string(&mut holder);
-            return Err(Locked::By(match (read, holder.trim()) {
-                (Ok(_), pid) if !pid.is_empty() => format!("process {pid}"),
-                _ => "another process".to_owned(),
-            }));
-        }
-        Err(error) => return Err(Locked::Failed(error.into())),
+/// Refuses to start a member that was removed, or that has lost all its data: under its old id, it would vote without
+/// the writes that it has acknowledged.
+fn refuse_unusable(path: &Path, identity: &Identity) -> Result<(), Failure> {
+    let (member, cluster) = (identity.member_id, identity.cluster_id);
+    if path.join(REMOVED).exists() {
+        return Err(rejected(
+            path,
+            format!(
+                "member {member} was removed from cluster {cluster}; to rejoin as a new member, delete the directory and \
+             start with --join"
+            ),
+        ));
     }
-    // For the message above only: the lock itself is the kernel's.
-    let noted = file
-        .set_len(0)
-        .and_then(|()| writeln!(file, "{}", std::process::id()));
-    noted.map_err(Locked::Failed)?;
-    Ok(file)
+    let is_empty = |part| entries(&path.join(part)).is_ok_and(|names| names.is_empty());
+    if is_empty(WAL) && is_empty(STORE) && !path.join(NEW).exists() {
+        return Err(rejected(
+            path,
+            format!(
+                "member {member} of cluster {cluster} has run here, but {WAL}/ and {STORE}/ are missing or empty; check \
+             that their volumes are mounted. If the data is lost, empty the directory, then run 'quorate member \
+             remove {member}' and start with --join or, for a single server, restore a snapshot"
+            ),
+        ));
+    }
+    Ok(())
 }
 
 #[cfg(test)]

@@ -59,7 +59,7 @@ fn a_foreign_directory_is_refused_untouched() {
 #[test]
 fn a_start_killed_before_its_identity_is_not_foreign() {
     let root = tempfile::tempdir().unwrap();
-    fs::write(root.path().join(LOCK), "1\n").unwrap();
+    fs::write(root.path().join(lock::FILE), "1\n").unwrap();
     fs::write(root.path().join(identity::UNFINISHED), "{").unwrap();
     assert!(!open(root.path()).unwrap().used_before());
 }
@@ -107,6 +107,7 @@ fn founders_are_remembered_and_no_identity_leaves_nothing() {
     let path = root.path().join("a");
     let refused = DataDir::open(&path, || Err("not now".to_owned())).unwrap_err();
     assert!(refused.to_string().contains("not now"), "{refused}");
+    assert!(!path.exists());
     let member = |name: &str| quorate_raft::Member {
         name: name.to_owned(),
         peer_urls: vec![format!("http://{name}:1")],
@@ -146,4 +147,33 @@ fn a_removed_member_stays_removed() {
         message.contains("removed") && message.contains(&id),
         "{message}"
     );
+}
+
+#[test]
+fn an_interrupted_restore_does_not_start_and_can_be_repeated() {
+    let root = tempfile::tempdir().unwrap();
+    let unfinished = root.path().join(restore::UNFINISHED);
+    fs::create_dir(&unfinished).unwrap();
+    fs::write(unfinished.join("half"), "").unwrap();
+    assert!(refusal(root.path()).contains("snapshot restore"));
+    let fill = |store: &Path| {
+        fs::write(store.join("whole"), "").unwrap();
+        Ok(())
+    };
+    restore::create(root.path(), Identity::random(), fill).unwrap();
+    let opened = open(root.path()).unwrap();
+    assert!(opened.identity().recovered);
+    assert_eq!(entries(&opened.store()).unwrap(), ["whole"]);
+}
+
+#[test]
+fn a_failed_restore_leaves_nothing() {
+    let root = tempfile::tempdir().unwrap();
+    let path = root.path().join("new");
+    let fill = |store: &Path| {
+        fs::write(store.join("half"), "").unwrap();
+        Err::<(), _>(Failure::new(Exit::Storage, "disk full"))
+    };
+    restore::create(&path, Identity::random(), fill).unwrap_err();
+    assert!(!path.exists());
 }

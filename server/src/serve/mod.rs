@@ -26,9 +26,9 @@ use tonic_health::server::HealthReporter;
 use self::ready_file::{Ready, ReadyFile};
 use self::signals::StopSignals;
 use crate::api::{self, Origins};
-use crate::bootstrap::{self, InitialCluster, joining};
+use crate::bootstrap::{self, InitialCluster, joining, restart};
 use crate::config::{self, Config, Duty, InitialClusterState, Role};
-use crate::data_dir::{DataDir, Identity, Origin};
+use crate::data_dir::{DataDir, Origin};
 use crate::failure::{Exit, Failure, no_resources};
 use crate::listener::client_threads::{ClientLimits, ClientThreads};
 use crate::listener::{self, Addresses, Listeners, descriptors};
@@ -37,8 +37,8 @@ use crate::monitoring;
 use crate::peers::{self, Party, PeerLinks};
 use crate::service::Service;
 use crate::tasks::{
-    compaction, corruption_check, lease_expiry, persistent_instances, quota_alarm, registry_expiry,
-    registry_replication, slot_placement, voter_warning,
+    compaction, corruption_check, lease_expiry, peer_address, persistent_instances, quota_alarm,
+    registry_expiry, registry_replication, slot_placement, voter_warning,
 };
 
 /// Over how long clients spread their return after a drain notice.
@@ -62,18 +62,25 @@ pub(crate) fn run(mut config: Config) -> Result<(), Failure> {
         .build()
         .map_err(no_resources)?;
     let found = || {
+        if config.force_new_cluster {
+            return Err("--force-new-cluster requires existing data, but the directory is new; check --data-dir, or \
+                        remove the flag".to_owned());
+        }
         let own = peer_urls(&config, &listeners.addresses);
         joining::refuse_local(&config.join, &own)?;
         background.block_on(bootstrap::identity(&config, initial.as_ref(), &own))
     };
     let mut data_dir = DataDir::open(&config.data_dir, found)?;
+    if data_dir.used_before() {
+        background.block_on(check_cluster_flags(&config, initial.as_ref(), &data_dir))?;
+    }
+    let ready_file = ReadyFile::prepare(config.ready_file.clone())?;
+    // Last, because it cannot be undone.
     if config.force_new_cluster {
         background.block_on(rebuild::decide(&mut data_dir))?;
     }
     let data_dir = Arc::new(data_dir);
-    check_identity(&config, initial.as_ref(), data_dir.identity())?;
     config.role = bootstrap::role(&config, data_dir.identity());
-    let ready_file = ReadyFile::prepare(config.ready_file.clone())?;
     let ended = background.block_on(async {
         let signals = StopSignals::catch().map_err(no_resources)?;
         let addresses = listeners.addresses.clone();
@@ -153,6 +160,8 @@ impl Server {
         keepers.spawn(lease_expiry::keep(member.clone()));
         keepers.spawn(registry_expiry::sweep(registry.clone()));
         keepers.spawn(voter_warning::watch(member.clone()));
+        let listening = listeners.addresses.peers.clone();
+        keepers.spawn(peer_address::warn_if_changed(member.clone(), listening));
         keepers.spawn(quota_alarm::keep(member.clone()));
         if let Some(interval) = config.corruption_check_interval {
             let comparing = corruption_check::compare_members(member.clone(), interval);
@@ -275,34 +284,27 @@ impl Server {
     }
 }
 
-/// Refuses a data directory of another cluster than the one the flags found. What a cluster has become since is
-/// no contradiction, but then they don't found it.
-fn check_identity(
+/// Rejects a used data directory if the flags name another cluster than its own.
+async fn check_cluster_flags(
     config: &Config,
     initial: Option<&InitialCluster>,
-    identity: &Identity,
+    data_dir: &DataDir,
 ) -> Result<(), Failure> {
-    let Some(initial) = initial else {
-        return Ok(());
-    };
-    let is_theirs =
-        identity.cluster_id.0 == initial.cluster_id && identity.member_id.0 == initial.member_id;
-    if is_theirs || config.initial_cluster_state == InitialClusterState::Existing {
-        return Ok(());
+    let identity = data_dir.identity();
+    // The id is derived from the member's own address and the token, so it survives changes to the rest of the list.
+    if let Some(initial) = initial
+        && initial.member_id != identity.member_id.0
+        && config.initial_cluster_state != InitialClusterState::Existing
+    {
+        let known = state::recorded_members(data_dir)?;
+        restart::check_initial_cluster(initial, identity, &known)
+            .map_err(|why| data_dir.rejected(why))?;
     }
-    Err(Failure::new(
-        Exit::DataDirectory,
-        format!(
-            "data directory {}: it belongs to member {} of cluster {}, and --initial-cluster describes member \
-             {:016x} of cluster {:016x}; choose another directory with --data-dir, or omit \
-             --initial-cluster: the directory records its cluster",
-            config.data_dir.display(),
-            identity.member_id,
-            identity.cluster_id,
-            initial.member_id,
-            initial.cluster_id
-        ),
-    ))
+    if !config.force_new_cluster {
+        let checked = restart::check_join(&config.join, identity).await;
+        checked.map_err(|why| data_dir.rejected(why))?;
+    }
+    Ok(())
 }
 
 fn member_options(config: &Config, addresses: &Addresses, data_dir: &DataDir) -> MemberOptions {

@@ -31,7 +31,7 @@ impl ReadyFile {
     /// Removes what an earlier process left behind, before it can be mistaken for ours.
     ///
     /// # Errors
-    /// When something is there that cannot be removed.
+    /// When something is there that cannot be removed, or the file could not be written later.
     pub(super) fn prepare(path: Option<PathBuf>) -> Result<Self, Failure> {
         if let Some(path) = &path {
             match fs::remove_file(path) {
@@ -39,6 +39,11 @@ impl ReadyFile {
                 Err(error) if error.kind() == io::ErrorKind::NotFound => {}
                 Err(error) => return Err(failure(path, &error)),
             }
+            // Tried now, so that a wrong path fails before the member changes anything.
+            let unfinished = unfinished(path);
+            fs::write(&unfinished, "")
+                .and_then(|()| fs::remove_file(&unfinished))
+                .map_err(|error| failure(path, &error))?;
         }
         Ok(Self(path))
     }
@@ -49,8 +54,7 @@ impl ReadyFile {
     /// When it cannot be written.
     pub(super) fn write(&self, ready: &Ready<'_>) -> Result<(), Failure> {
         let Some(path) = &self.0 else { return Ok(()) };
-        let mut unfinished = path.clone().into_os_string();
-        unfinished.push(".unfinished");
+        let unfinished = unfinished(path);
         serde_json::to_vec_pretty(ready)
             .map_err(io::Error::from)
             .and_then(|text| fs::write(&unfinished, text))
@@ -66,6 +70,12 @@ impl Drop for ReadyFile {
             drop(fs::remove_file(path));
         }
     }
+}
+
+fn unfinished(path: &Path) -> PathBuf {
+    let mut unfinished = path.as_os_str().to_owned();
+    unfinished.push(".unfinished");
+    unfinished.into()
 }
 
 fn failure(path: &Path, error: &io::Error) -> Failure {

@@ -9,11 +9,10 @@ use std::time::Duration;
 use futures::future::join_all;
 use quorate_proto::v1::IdentifyRequest;
 use quorate_raft::Member;
-use quorate_store::Store;
 
-use super::state::failure;
-use crate::data_dir::{DataDir, Identity, Origin};
-use crate::failure::{Exit, Failure};
+use super::state::recorded_members;
+use crate::data_dir::{DataDir, Identity};
+use crate::failure::Failure;
 use crate::peers;
 
 /// How long the others may take to show that they are there.
@@ -22,29 +21,10 @@ const ASKED_WITHIN: Duration = Duration::from_secs(3);
 /// Gives the directory the identity of a new cluster, unless its member is alone already.
 ///
 /// # Errors
-/// There is nothing in it, or other members are still there: they would go on as the old cluster.
+/// Other members are still there: they would go on as the old cluster.
 pub(super) async fn decide(data_dir: &mut DataDir) -> Result<(), Failure> {
-    let path = data_dir.path().display().to_string();
-    let refuse = |why: &str| {
-        let message = format!("data directory {path}: {why}");
-        Err(Failure::new(Exit::DataDirectory, message))
-    };
     let identity = data_dir.identity();
-    if !data_dir.used_before() {
-        return refuse(
-            "--force-new-cluster requires existing data, but the directory is new; check --data-dir, or \
-             remove the flag",
-        );
-    }
-    let store_failure =
-        |fault: quorate_store::StoreFault| failure(data_dir.path(), fault.error_code(), &fault);
-    let mark = Store::durable_mark_in(&data_dir.store()).map_err(store_failure)?;
-    let known = quorate_raft::members_in(&mark)
-        .map_err(|fault| failure(data_dir.path(), fault.code(), &fault))?;
-    let members = match identity.origin() {
-        Origin::Together(founders) if known.is_empty() => founders,
-        _ => known,
-    };
+    let members = recorded_members(data_dir)?;
     let own = identity.member_id.0;
     if members.keys().all(|&id| id == own) {
         tracing::warn!(
@@ -53,10 +33,10 @@ pub(super) async fn decide(data_dir: &mut DataDir) -> Result<(), Failure> {
         return Ok(());
     }
     if let Some(alive) = any_alive(identity, &members).await {
-        return refuse(&format!(
+        return Err(data_dir.rejected(format!(
             "cannot force a new cluster while member '{alive}' is still running; stop all other members first or, \
              if a majority is still running, remove --force-new-cluster"
-        ));
+        )));
     }
     let (cluster, member) = (identity.cluster_id, identity.member_id);
     let new = Identity::alone_after(identity);

@@ -1,5 +1,6 @@
 //! Opening what is stored: the state, then the log on top of it.
 
+use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -8,7 +9,7 @@ use quorate_store::{Store, StoreFault, StoreOptions};
 use quorate_types::ErrorCode;
 
 use crate::bootstrap;
-use crate::data_dir::DataDir;
+use crate::data_dir::{DataDir, Origin};
 use crate::failure::{Exit, Failure};
 use crate::member::MemberOptions;
 
@@ -55,7 +56,26 @@ pub(super) fn open(
     }
     let node = Node::start(config, store.clone(), peers, thread)
         .map_err(|fault| node_failure(data_dir.path(), &fault))?;
+    data_dir.mark_started()?;
     Ok((store, node))
+}
+
+/// The members as of the store's last checkpoint, or the initial ones if there is none. Changes no data.
+///
+/// # Errors
+/// When the store cannot be read.
+pub(super) fn recorded_members(data_dir: &DataDir) -> Result<BTreeMap<u64, NodeMember>, Failure> {
+    let mut known = BTreeMap::new();
+    if data_dir.store().exists() {
+        let mark = Store::durable_mark_in(&data_dir.store())
+            .map_err(|fault| store_failure(data_dir.path(), &fault))?;
+        known = quorate_raft::members_in(&mark)
+            .map_err(|fault| node_failure(data_dir.path(), &fault))?;
+    }
+    Ok(match data_dir.identity().origin() {
+        Origin::Together(founders) if known.is_empty() => founders,
+        _ => known,
+    })
 }
 
 fn store_failure(path: &Path, fault: &StoreFault) -> Failure {

@@ -3,6 +3,7 @@
 pub(crate) mod compaction;
 pub(crate) mod corruption_check;
 pub(crate) mod lease_expiry;
+pub(crate) mod peer_address;
 pub(crate) mod persistent_instances;
 pub(crate) mod quota_alarm;
 pub(crate) mod registry_expiry;

@@ -86,7 +86,7 @@ async fn a_member_that_holds_something_else_than_the_majority_serves_no_one() ->
     Ok(())
 }
 
-fn quorate(arguments: &[&str]) -> Result<()> {
+pub(super) fn quorate(arguments: &[&str]) -> Result<()> {
     let output = Command::new(binary()?).args(arguments).output()?;
     let why = String::from_utf8_lossy(&output.stderr);
     ensure!(output.status.success(), "{arguments:?}: {why}");
@@ -134,8 +134,6 @@ async fn a_snapshot_comes_back_in_three_new_members() -> Result<()> {
             &name,
             "--initial-cluster",
             &initial,
-            "--initial-cluster-token",
-            "quorate-cluster",
         ])?;
     }
     for number in 0..3 {

@@ -8,6 +8,7 @@ mod leases;
 mod maintenance;
 mod members;
 mod operators;
+mod recovery;
 mod registry;
 
 use anyhow::{Context, Result, ensure};

@@ -45,7 +45,13 @@ async fn the_log_of_a_restored_state_begins_behind_it() {
                 bytes.extend_from_slice(&piece);
             }
             std::fs::write(&saved, bytes).unwrap();
-            quorate_store::snapshot::restore_snapshot(&saved, &path, &mut |_| {}).unwrap();
+            quorate_store::snapshot::restore_snapshot(
+                &saved,
+                &path,
+                Default::default(),
+                &mut |_| {},
+            )
+            .unwrap();
             open_store(&path)
         }
     })

@@ -29,6 +29,16 @@ pub struct Progress {
     pub total: u64,
 }
 
+/// How far a restored store's revision is ahead of its snapshot's, so that it passes every revision that clients of
+/// the old cluster have seen.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct RevisionBump {
+    /// Added to the revision. Keys keep their own revisions.
+    pub amount: i64,
+    /// Compacts the history up to the new revision, so that a watch from an earlier one fails.
+    pub mark_compacted: bool,
+}
+
 /// Checks a snapshot from its first byte to its last, and tells what it holds.
 ///
 /// Calls `progress` now and then with how much of it is done.
@@ -45,21 +55,28 @@ pub fn inspect_snapshot(
 /// Makes a store in `directory`, which must hold none, of the snapshot at `path`. It has the
 /// snapshot's keys, revisions and leases, these with all of their time, and no place in a log.
 ///
-/// The snapshot is checked as [`inspect_snapshot`] does. If it fails there is no store.
+/// The snapshot is checked as [`inspect_snapshot`] does. If it fails there is no store. The summary has the
+/// store's revisions, after `bump`.
 ///
 /// # Errors
 /// The snapshot can't be used, or the disk fails.
 pub fn restore_snapshot(
     path: &Path,
     directory: &Path,
+    bump: RevisionBump,
     progress: &mut dyn FnMut(Progress),
 ) -> Result<SnapshotSummary, SnapshotError> {
     let directory = Directory::open(directory).map_err(io_fault("opening the directory"))?;
     let directory: Arc<dyn Disk> = Arc::new(directory);
     let mut filling = Filling::new(Draft::create(&directory, CACHE_BYTES)?);
     let summary = read(path, progress, &mut |part| Ok(filling.take(part)?))?;
-    filling.finish()?.draft.take_into_use()?;
-    Ok(summary)
+    let filled = filling.finish(bump)?;
+    filled.draft.take_into_use()?;
+    Ok(SnapshotSummary {
+        revision: filled.standing.revision,
+        compacted_revision: filled.standing.compacted,
+        ..summary
+    })
 }
 
 /// Reads a snapshot, and hands over its parts in order. What it has handed over counts only if it

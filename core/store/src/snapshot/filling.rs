@@ -3,6 +3,7 @@
 use quorate_proto::snapshot::Head;
 use quorate_proto::snapshot::part::Part as Kind;
 
+use super::RevisionBump;
 use crate::apply::AppliedMark;
 use crate::catalog::Catalog;
 use crate::draft::Draft;
@@ -53,13 +54,19 @@ impl Filling {
     }
 
     /// Makes it durable, once all parts were taken.
-    pub(super) fn finish(self) -> Result<Filled, StoreFault> {
+    pub(super) fn finish(self, bump: RevisionBump) -> Result<Filled, StoreFault> {
         let head = self.head;
         // A saved one has none: it begins a log of its own.
         let place = head.place.unwrap_or_default();
+        let revision = head.revision.saturating_add(bump.amount);
         let standing = Standing {
-            revision: head.revision,
-            compacted: head.compacted_revision,
+            revision,
+            compacted: if bump.mark_compacted {
+                revision
+            } else {
+                head.compacted_revision
+            },
+            // The store deletes the rows between the two in the background, as after any compaction.
             compacted_rows: head.compacted_revision,
             proposed_at_ms: head.proposed_at_ms,
             mark: AppliedMark {

@@ -23,7 +23,7 @@ mod source;
 mod tests;
 
 pub use error::SnapshotError;
-pub use file::{Progress, inspect_snapshot, restore_snapshot};
+pub use file::{Progress, RevisionBump, inspect_snapshot, restore_snapshot};
 pub use parser::SnapshotSummary;
 pub use receive::{Incoming, Received};
 pub use source::SnapshotSource;

@@ -122,7 +122,7 @@ impl Incoming {
     /// As [`write`](Self::write).
     pub fn finish(self) -> Result<Received, StoreFault> {
         self.parser.finish()?;
-        let Filled { draft, standing } = self.filling.finish()?;
+        let Filled { draft, standing } = self.filling.finish(super::RevisionBump::default())?;
         let (index, stored_bytes) = load_index(draft.db(), standing.revision)?;
         let leases = load_leases(draft.db(), &index)?;
         Ok(Received {

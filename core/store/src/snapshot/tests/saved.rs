@@ -42,7 +42,8 @@ impl Saved {
     fn restore(&self) -> (Store, SnapshotSummary) {
         let directory = self.directory.path().join("store");
         fs::create_dir(&directory).unwrap();
-        let summary = restore_snapshot(&self.path, &directory, &mut |_| {}).unwrap();
+        let summary =
+            restore_snapshot(&self.path, &directory, Default::default(), &mut |_| {}).unwrap();
         let store = Store::open(&directory, StoreOptions::default()).unwrap();
         (store, summary)
     }

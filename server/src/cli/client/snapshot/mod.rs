@@ -21,7 +21,8 @@ Examples:
   quorate snapshot save backup.db
       Save a snapshot from the first reachable server
   quorate snapshot status backup.db
-  quorate snapshot restore backup.db --data-dir /var/lib/quorate
+  quorate snapshot restore backup.db --data-dir /var/lib/quorate \\
+      --bump-revision 1000000000 --mark-compacted
       Create the data directory of a new single-member cluster
   quorate snapshot restore backup.db --data-dir a --name a \\
       --initial-cluster a=10.0.0.1:2380,b=10.0.0.2:2380,c=10.0.0.3:2380

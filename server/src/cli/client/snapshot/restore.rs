@@ -1,24 +1,25 @@
 //! Restoring: a data directory for a new cluster, which begins with what the snapshot holds.
 
-use std::fs::{self, DirBuilder};
-use std::os::unix::fs::DirBuilderExt;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use clap::Args;
-use quorate_store::snapshot::{SnapshotSummary, inspect_snapshot, restore_snapshot};
+use quorate_store::snapshot::{RevisionBump, SnapshotSummary, inspect_snapshot, restore_snapshot};
 
 use super::super::output::Format;
-use super::{Meter, failure, io_failure, sync_parent};
+use super::{Meter, failure};
 use crate::bootstrap::InitialCluster;
 use crate::config::{Config, InitialMember, PeerUrl, ServeArguments};
-use crate::data_dir::{DataDir, Identity};
+use crate::data_dir::{self, Identity};
 use crate::failure::{Exit, Failure};
+
+/// Keeps revisions well below 2^53, the largest integer that JSON and JavaScript hold exactly.
+const MAX_BUMP: i64 = 1_000_000_000_000_000;
 
 #[derive(Args, Debug)]
 pub(super) struct RestoreArguments {
     /// Snapshot file
     file: PathBuf,
-    /// Data directory to create; it must not exist
+    /// Data directory to fill. It must be new or empty; lost+found and dot files may be in it
     #[arg(long, value_name = "DIR")]
     data_dir: PathBuf,
     /// Name of this member in --initial-cluster
@@ -46,6 +47,14 @@ pub(super) struct RestoreArguments {
         requires = "initial_cluster"
     )]
     advertise_peer: Option<Vec<PeerUrl>>,
+    /// Add N to the snapshot's revision, so that revisions and fencing tokens stay above those that the old cluster
+    /// issued after the snapshot. Must be the same on every member
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(i64).range(0..=MAX_BUMP))]
+    bump_revision: Option<i64>,
+    /// Compact the history up to the bumped revision, so that watches of the old cluster fail and their clients read
+    /// again. Must be the same on every member
+    #[arg(long, requires = "bump_revision")]
+    mark_compacted: bool,
     /// Output format
     #[arg(
         long,
@@ -63,61 +72,43 @@ impl RestoreArguments {
     }
 }
 
-/// Makes the directory: whole, or not at all.
+/// Fills the directory: whole, or not at all.
 pub(super) async fn restore(arguments: RestoreArguments) -> Result<SnapshotSummary, Failure> {
-    let file = arguments.file.clone();
-    // Without a slash at its end, which would hide its name.
-    let wanted: PathBuf = arguments.data_dir.components().collect();
-    refuse_existing(&wanted)?;
+    let (file, path) = (arguments.file.clone(), arguments.data_dir.clone());
+    let bump = RevisionBump {
+        amount: arguments.bump_revision.unwrap_or(0),
+        mark_compacted: arguments.mark_compacted,
+    };
+    data_dir::restore::require_empty(&path)?;
     // Checked before anything is made; and the new cluster's token is made of what it is.
     let mut meter = Meter::new("verified");
     let summary = inspect_snapshot(&file, &mut |progress| meter.show(progress))
         .map_err(|error| failure(&error))?;
     drop(meter);
-    let identity = identity(arguments, &summary).await?;
-    let unfinished = Unfinished::create(&wanted)?;
-    let data_dir = DataDir::open(&unfinished.0, || Ok(identity))?;
-    let store = data_dir.store();
-    fs::create_dir(&store).map_err(|error| io_failure("create", &store, &error))?;
+    let identity = identity(arguments, &summary, bump).await?;
     let mut meter = Meter::new("restored");
-    restore_snapshot(&file, &store, &mut |progress| meter.show(progress))
-        .map_err(|error| failure(&error))?;
-    for made in [&store.join("store.redb"), &store] {
-        sync_parent(made).map_err(|error| io_failure("write", made, &error))?;
-    }
-    // Nobody else uses what has had no name until now.
-    drop(data_dir);
-    refuse_existing(&wanted)?;
-    fs::rename(&unfinished.0, &wanted)
-        .and_then(|()| sync_parent(&wanted))
-        .map_err(|error| io_failure("create", &wanted, &error))?;
-    Ok(summary)
-}
-
-fn refuse_existing(path: &Path) -> Result<(), Failure> {
-    if path.symlink_metadata().is_err() {
-        return Ok(());
-    }
-    Err(Failure::new(
-        Exit::DataDirectory,
-        format!(
-            "data directory {}: already exists; move it away, or choose another path with --data-dir",
-            path.display()
-        ),
-    ))
+    data_dir::restore::create(&path, identity, |store| {
+        restore_snapshot(&file, store, bump, &mut |progress| meter.show(progress))
+            .map_err(|error| failure(&error))
+    })
 }
 
 /// Ids that no other cluster has: the one the snapshot is from may still run.
 async fn identity(
     arguments: RestoreArguments,
     summary: &SnapshotSummary,
+    bump: RevisionBump,
 ) -> Result<Identity, Failure> {
     if arguments.initial_cluster.is_none() {
         return Ok(Identity::random());
     }
-    let token = arguments
+    let mut token = arguments
         .initial_cluster_token
         .unwrap_or_else(|| format!("restored {} {:016x}", summary.revision, summary.hash));
+    // Members that were restored to different revisions must not form one cluster.
+    if bump != RevisionBump::default() {
+        token += &format!(" bumped {} {}", bump.amount, bump.mark_compacted);
+    }
     let config = Config::resolve(ServeArguments {
         name: arguments.name,
         initial_cluster: arguments.initial_cluster,
@@ -130,29 +121,5 @@ async fn identity(
     match initial {
         Some(initial) => initial.found(&config).await.map_err(usage),
         None => Ok(Identity::random()),
-    }
-}
-
-/// A directory beside the one that is wanted; removed unless it gets that name.
-struct Unfinished(PathBuf);
-
-impl Unfinished {
-    fn create(wanted: &Path) -> Result<Self, Failure> {
-        let mut path = wanted.as_os_str().to_owned();
-        path.push(format!(".{}.unfinished", std::process::id()));
-        let path = PathBuf::from(path);
-        if let Some(parent) = wanted.parent() {
-            fs::create_dir_all(parent).map_err(|error| io_failure("create", parent, &error))?;
-        }
-        let created = DirBuilder::new().mode(0o700).create(&path);
-        created.map_err(|error| io_failure("create", &path, &error))?;
-        Ok(Self(path))
-    }
-}
-
-impl Drop for Unfinished {
-    fn drop(&mut self) {
-        // Gone already if it was finished; else there is nothing more to be done about it.
-        let _ = fs::remove_dir_all(&self.0);
     }
 }

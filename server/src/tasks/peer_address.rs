@@ -1,0 +1,63 @@
+//! Names a changed peer address as the cause when this member loses contact with the cluster.
+//!
+//! The other members keep dialing the address in the membership. It may differ from the listen address for good
+//! reasons, such as NAT, so a difference alone is not reported.
+
+use std::net::SocketAddr;
+
+use crate::member::Member;
+
+/// Logs once, when the member is first cut off, if it does not listen at its recorded address.
+pub(crate) async fn warn_if_changed(member: Member, listening: Vec<SocketAddr>) {
+    member.node().cut_off().await;
+    let status = member.node().status();
+    let Some(own) = status
+        .members
+        .iter()
+        .find(|known| known.id == status.member_id)
+    else {
+        return;
+    };
+    let recorded = &own.member.peer_urls;
+    let is_served = |url: &String| listening.iter().any(|address| may_reach(url, *address));
+    if !recorded.iter().any(is_served) {
+        tracing::error!(
+            "the other members dial this one at {}, but it listens on {listening:?}; unless that address is forwarded \
+             here, restore --listen-peer or run 'quorate member update {:016x} NEW_ADDRESS' against another member",
+            recorded.join(","),
+            status.member_id,
+        );
+    }
+}
+
+/// Whether a connection to `url` can arrive at `address`, as far as that is known without resolving names.
+fn may_reach(url: &str, address: SocketAddr) -> bool {
+    let authority = url.trim_start_matches("http://");
+    match authority.parse::<SocketAddr>() {
+        Ok(dialed) if !address.ip().is_unspecified() => dialed == address,
+        _ => authority.ends_with(&format!(":{}", address.port())),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn names_and_wildcards_are_compared_by_port() {
+        for (url, listening, reaches) in [
+            ("http://10.0.0.1:2380", "10.0.0.1:2380", true),
+            ("http://10.0.0.1:2380", "10.0.0.2:2380", false),
+            ("http://10.0.0.1:2380", "0.0.0.0:2380", true),
+            ("http://10.0.0.1:2380", "0.0.0.0:380", false),
+            ("http://node:2380", "10.0.0.2:2380", true),
+            ("http://[::1]:2380", "[::1]:2480", false),
+        ] {
+            assert_eq!(
+                may_reach(url, listening.parse().unwrap()),
+                reaches,
+                "{url} at {listening}"
+            );
+        }
+    }
+}
