@@ -13,7 +13,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use futures::future::join_all;
-use quorate_proto::v1::IdentifyRequest;
+use quorate_proto::v1::{IdentifyRequest, IdentifyResponse};
 use quorate_raft::{Founding, Member, Node};
 use sha1::{Digest, Sha1};
 
@@ -97,7 +97,8 @@ impl InitialCluster {
         })
     }
 
-    /// The identity of this member, if it may take it: nobody knows a member that has had it before.
+    /// The identity of this member, if it may take it: it has not run before, and the listed members that are
+    /// running are in the same cluster.
     ///
     /// # Errors
     /// One sentence.
@@ -106,43 +107,69 @@ impl InitialCluster {
             return joining::identify_oneself(self).await;
         }
         refuse_idle_founder(config.role)?;
-        let others = self.members.iter().filter(|(id, _)| **id != self.member_id);
-        let asked = join_all(others.map(|(_, member)| self.is_known_to(member))).await;
-        if let Some(by) = asked.into_iter().flatten().next() {
-            return Err(format!(
-                "the directory is empty, but {by} reports that member '{}' has already been started, and a member \
-                 that lost its log cannot safely vote again; check --data-dir or, if the data is lost, run \
-                 'quorate member remove' and start with --join instead",
-                config.name
-            ));
+        for (url, known) in self.ask_others().await {
+            if known.cluster_id != self.cluster_id {
+                return Err(format!(
+                    "the directory is empty and --initial-cluster would bootstrap a new cluster, but {url} already \
+                     runs in cluster {:016x}; check --data-dir. To add this member to that cluster, remove any old \
+                     entry with 'quorate member remove' and start with --join instead",
+                    known.cluster_id
+                ));
+            }
+            if self.has_started(&known) {
+                return Err(format!(
+                    "the directory is empty, but {url} reports that member '{}' has already been started, and a \
+                     member that lost its log cannot safely vote again; check --data-dir or, if the data is lost, \
+                     run 'quorate member remove' and start with --join instead",
+                    config.name
+                ));
+            }
         }
+        Ok(self.identity())
+    }
+
+    /// The identity of this member in a restored cluster. The cluster that the snapshot is from may still run.
+    ///
+    /// # Errors
+    /// One sentence.
+    pub(crate) async fn restored(&self) -> Result<Identity, String> {
+        let others = self.ask_others().await;
+        match others.iter().find(|(_, known)| self.has_started(known)) {
+            None => Ok(self.identity()),
+            Some((url, _)) => Err(format!(
+                "{url} already runs in the cluster that this restore would create, and this member has been part of \
+                 it; to restore again, stop all members and use a new --initial-cluster-token. To replace only this \
+                 member, run 'quorate member remove' and start it with --join"
+            )),
+        }
+    }
+
+    fn identity(&self) -> Identity {
         if let Some(advice) = voters::advice(self.members.len()) {
             tracing::warn!("{advice}");
         }
-        Ok(Identity::founder(
-            self.cluster_id,
-            self.member_id,
-            &self.members,
-        ))
+        Identity::founder(self.cluster_id, self.member_id, &self.members)
     }
 
-    /// The URL of another member that knows this one as started, if it does.
-    async fn is_known_to(&self, other: &Member) -> Option<String> {
-        let url = other.peer_urls.first()?;
-        let asked = async {
-            let request = IdentifyRequest {
-                cluster_id: self.cluster_id,
-                member_id: self.member_id,
-            };
-            let answer = peers::identify(url, request).await.ok()?;
-            let own = answer
-                .members
-                .into_iter()
-                .find(|member| member.id == self.member_id)?;
-            // It announces where clients reach it once it takes part.
-            (!own.client_urls.is_empty()).then(|| url.clone())
-        };
-        tokio::time::timeout(ASKED_WITHIN, asked).await.ok()?
+    /// What the other listed members that are running know, by their URL.
+    async fn ask_others(&self) -> Vec<(&str, IdentifyResponse)> {
+        let others = self.members.iter().filter(|(id, _)| **id != self.member_id);
+        let asked = others.map(|(_, other)| async move {
+            let url = other.peer_urls.first()?.as_str();
+            let asked = peers::identify(url, IdentifyRequest::default());
+            Some((
+                url,
+                tokio::time::timeout(ASKED_WITHIN, asked).await.ok()?.ok()?,
+            ))
+        });
+        join_all(asked).await.into_iter().flatten().collect()
+    }
+
+    /// Whether another member of this cluster knows that this one has run: it publishes its client URLs then.
+    fn has_started(&self, known: &IdentifyResponse) -> bool {
+        let mut members = known.members.iter();
+        known.cluster_id == self.cluster_id
+            && members.any(|member| member.id == self.member_id && !member.client_urls.is_empty())
     }
 }
 

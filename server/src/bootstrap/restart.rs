@@ -34,15 +34,18 @@ pub(crate) fn check_initial_cluster(
         );
         return Ok(());
     }
-    let recorded = known
-        .get(&own)
-        .map_or_else(String::new, |member| format!(" ('{}')", member.name));
-    Err(format!(
-        "it belongs to member {}{recorded} of cluster {}, but --name and --initial-cluster describe member '{name}' \
-         of a different cluster or a different member; check --name and --data-dir, or omit --initial-cluster: the \
-         directory records its cluster",
-        identity.member_id, identity.cluster_id,
-    ))
+    let (member, cluster) = (identity.member_id, identity.cluster_id);
+    Err(match known.get(&own) {
+        Some(recorded) if recorded.name != *name => format!(
+            "it belongs to member '{}' ({member}) of cluster {cluster}, but --name is '{name}'; check --name and \
+             --data-dir",
+            recorded.name
+        ),
+        _ => format!(
+            "it belongs to member {member} of cluster {cluster}, but --initial-cluster describes another cluster; \
+             check --data-dir. To stay in the directory's cluster, omit --initial-cluster"
+        ),
+    })
 }
 
 /// Whether the list gives this member its recorded name, and shares another member's address with the cluster. A list
@@ -71,29 +74,31 @@ fn other_urls(members: &BTreeMap<u64, Member>, own: u64) -> Vec<&String> {
 /// Asks each `--join` address once which cluster it is in. An unreachable one never stops a restart.
 ///
 /// # Errors
-/// One sentence, if all that respond are in another cluster.
+/// One sentence, if all that respond are in another cluster. A recovered member only warns: its `--join` may still
+/// name the cluster that it replaces.
 pub(crate) async fn check_join(join: &[PeerUrl], identity: &Identity) -> Result<(), String> {
-    if join.is_empty() || identity.recovered {
-        return Ok(());
-    }
     let own = identity.cluster_id;
     let responses = join_all(join.iter().map(|url| joining::ask(url.as_str()))).await;
-    let clusters: Vec<_> = join
-        .iter()
-        .zip(responses)
-        .filter_map(|(url, known)| Some((url, known.ok()?.cluster_id)))
-        .collect();
-    if clusters.iter().any(|(_, cluster)| *cluster == own.0) {
-        return Ok(());
+    let (mut foreign, mut unreachable) = (Vec::new(), Vec::new());
+    for (url, response) in join.iter().zip(responses) {
+        match response {
+            Ok(known) if known.cluster_id == own.0 => return Ok(()),
+            Ok(known) => foreign.push(format!("cluster {:016x} at {url}", known.cluster_id)),
+            Err(why) => unreachable.push(format!("{url}: {why}")),
+        }
     }
-    if let Some((url, other)) = clusters.first() {
-        return Err(format!(
-            "it belongs to cluster {own}, but --join points to cluster {other:016x} at {url}; to join that cluster, \
-             use an empty directory; to stay in this one, correct or remove --join"
-        ));
-    }
-    if identity.origin() != Origin::Joined {
-        tracing::warn!(cluster = %own, "no --join address responds; starting in the cluster that the data directory records");
+    if let Some(other) = foreign.first() {
+        let why = format!(
+            "it belongs to cluster {own}, but --join points to {other}; to join that cluster, use an empty \
+             directory; to stay in this one, correct or remove --join"
+        );
+        if !identity.recovered {
+            return Err(why);
+        }
+        tracing::warn!("ignoring --join for a recovered data directory: {why}");
+    } else if !unreachable.is_empty() && identity.origin() != Origin::Joined {
+        let why = unreachable.join("; ");
+        tracing::warn!(%why, "cannot check --join; staying in cluster {own}, which the data directory records");
     }
     Ok(())
 }

@@ -129,8 +129,8 @@ settings! {
           help_heading = "Timing", hide_env_values = true)]
     data_node_patience: Period,
 
-    /// Promote learners to voters once they have caught up, without 'quorate member promote'. Only the leader's
-    /// value is used, so set it on every member [default: false]
+    /// Also promote members that were explicitly added as learners once they have caught up, without 'quorate
+    /// member promote'. Only the leader's value is used, so set it on every member [default: false]
     #[arg(long, env = "QUORATE_AUTO_PROMOTE", value_name = "BOOL", num_args = 0..=1,
           default_missing_value = "true", help_heading = "Cluster", hide_env_values = true)]
     auto_promote: bool,

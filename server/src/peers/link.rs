@@ -136,7 +136,13 @@ async fn run(shared: Arc<Shared>) {
         // A member that is away is away for long: once is enough.
         if was_up || last_told.as_ref() != Some(&why) {
             if refused {
-                tracing::error!(to = format_args!("{:x}", shared.to), name = shared.name(), %why, "rejected by a peer");
+                tracing::error!(
+                    to = format_args!("{:x}", shared.to),
+                    name = shared.name(),
+                    %why,
+                    "rejected by a peer; check that both members were started or restored with the same cluster flags, and \
+                     that their addresses and data directories are right"
+                );
             } else {
                 tracing::info!(to = format_args!("{:x}", shared.to), name = shared.name(), %why, "peer is unreachable");
             }

@@ -205,13 +205,16 @@ async fn a_lock_has_one_holder_wherever_it_is_asked_for() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_member_of_another_cluster_is_refused_and_told_so() -> Result<()> {
-    let cluster = Cluster::start(3)?;
+    let mut cluster = Cluster::start(3)?;
     cluster.leader().await?;
     let one = cluster.members()[0].peer_address().to_owned();
     // It takes one of ours for one of its own.
     let own = "m9=127.0.0.1:1".to_owned();
     let initial = format!("{own},other={one}");
+    // It would not bootstrap beside a running member of another cluster.
+    cluster.member(0).kill();
     let stranger = Server::start_with(&["--name", "m9", "--initial-cluster", &initial])?;
+    cluster.member(0).restart()?;
     let told = async {
         while !stranger.log().contains("rejected by a peer") {
             tokio::time::sleep(std::time::Duration::from_millis(20)).await;

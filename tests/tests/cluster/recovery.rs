@@ -138,7 +138,7 @@ async fn a_list_that_has_grown_is_accepted_and_another_members_name_is_not() -> 
     ensure!(cluster_id(member).await? == before);
     member.set_flags(&["--name", "m1", "--initial-cluster", &grown]);
     let log = rejection(member)?;
-    ensure!(log.contains("('m0')"), "{log}");
+    ensure!(log.contains("belongs to member 'm0'"), "{log}");
     Ok(())
 }
 
@@ -171,6 +171,10 @@ async fn a_new_cluster_is_forced_with_the_usual_flags_or_not_at_all() -> Result<
         ensure!(get(member, "k").await?.is_some());
         write(member, "next").await?;
     }
+    // With their usual flags and empty directories, the other two would be a second cluster.
+    format_volume(cluster.member(1))?;
+    let log = rejection(cluster.member(1))?;
+    ensure!(log.contains("already runs in cluster"), "{log}");
     Ok(())
 }
 

@@ -13,7 +13,7 @@ use crate::data_dir::{self, Identity};
 use crate::failure::{Exit, Failure};
 
 /// Keeps revisions well below 2^53, the largest integer that JSON and JavaScript hold exactly.
-const MAX_BUMP: i64 = 1_000_000_000_000_000;
+const MAX_BUMP: f64 = 1e15;
 
 #[derive(Args, Debug)]
 pub(super) struct RestoreArguments {
@@ -34,8 +34,8 @@ pub(super) struct RestoreArguments {
         requires = "name"
     )]
     initial_cluster: Option<Vec<InitialMember>>,
-    /// Token from which the new cluster and member IDs are derived. Must be the same on every member
-    /// [default: derived from the snapshot]
+    /// Token from which the new cluster and member IDs are derived. Must be the same on every member,
+    /// and new if this snapshot was restored before [default: derived from the snapshot]
     #[arg(long, value_name = "TOKEN", requires = "initial_cluster")]
     initial_cluster_token: Option<String>,
     /// Comma-separated peer URLs of this member. If given, they must match its entry in --initial-cluster
@@ -49,10 +49,10 @@ pub(super) struct RestoreArguments {
     advertise_peer: Option<Vec<PeerUrl>>,
     /// Add N to the snapshot's revision, so that revisions and fencing tokens stay above those that the old cluster
     /// issued after the snapshot. Must be the same on every member
-    #[arg(long, value_name = "N", value_parser = clap::value_parser!(i64).range(0..=MAX_BUMP))]
+    #[arg(long, value_name = "N", value_parser = parse_bump, allow_negative_numbers = true)]
     bump_revision: Option<i64>,
     /// Compact the history up to the bumped revision, so that watches of the old cluster fail and their clients read
-    /// again. Must be the same on every member
+    /// again. Requires --bump-revision. Must be the same on every member
     #[arg(long, requires = "bump_revision")]
     mark_compacted: bool,
     /// Output format
@@ -64,6 +64,16 @@ pub(super) struct RestoreArguments {
         default_value_t = Format::Table
     )]
     output: Format,
+}
+
+/// Reads a large count as people write it: `1000000000`, `1_000_000_000` or `1e9`.
+fn parse_bump(text: &str) -> Result<i64, String> {
+    // A float is exact up to the maximum.
+    let number = text.trim().replace('_', "").parse::<f64>().ok();
+    let number = number.filter(|number| number.fract() == 0.0 && (0.0..=MAX_BUMP).contains(number));
+    number.map(|number| number as i64).ok_or_else(|| {
+        format!("expected a whole number from 0 to {MAX_BUMP:e}, such as 1000000000 or 1e9")
+    })
 }
 
 impl RestoreArguments {
@@ -119,7 +129,22 @@ async fn identity(
     let usage = |message: String| Failure::new(Exit::Usage, message);
     let initial = InitialCluster::of(&config).map_err(usage)?;
     match initial {
-        Some(initial) => initial.found(&config).await.map_err(usage),
+        Some(initial) => initial.restored().await.map_err(usage),
         None => Ok(Identity::random()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_bump_is_a_whole_number_in_any_usual_notation() {
+        for text in ["1000000000", "1_000_000_000", "1e9", " 1E9 "] {
+            assert_eq!(parse_bump(text), Ok(1_000_000_000), "{text}");
+        }
+        for text in ["", "-5", "1.5", "1e16", "inf", "nan", "many"] {
+            assert!(parse_bump(text).is_err(), "{text}");
+        }
     }
 }
