@@ -64,6 +64,6 @@ fn an_api_reaches_the_member_and_the_registry_only_through_the_service() {
 fn no_layer_depends_on_one_before_it() {
     assert_unused("listener", "Member RegistryService quorate_registry");
     assert_unused("api", "listener");
-    assert_unused("service", "api listener axum Streaming");
+    assert_unused("service", "api listener axum hyper Streaming");
     assert_unused("member", "api listener Caller Service tasks");
 }

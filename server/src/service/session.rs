@@ -32,7 +32,7 @@ struct Conversation {
     session: Arc<Session>,
     /// Hears the client, however slowly it reads: else a large answer on its way would keep its
     /// signs of life from being heard.
-    _listener: AbortOnDropHandle<()>,
+    _reader: AbortOnDropHandle<()>,
 }
 
 /// Waits for the client to open its session; the rest of the stream is what it is told.
@@ -59,10 +59,10 @@ async fn converse(
             return Ok(stream::iter(referral.chain([Err(from_error(error))])).boxed());
         }
     };
-    let listener = tokio::spawn(listen(session.clone(), requests));
+    let reader = tokio::spawn(listen(session.clone(), requests));
     let conversation = Conversation {
         session,
-        _listener: AbortOnDropHandle::new(listener),
+        _reader: AbortOnDropHandle::new(reader),
     };
     let responses = stream::unfold(Some(conversation), |conversation| async {
         let conversation = conversation?;
