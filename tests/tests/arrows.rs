@@ -114,3 +114,20 @@ fn the_pure_rooms_have_no_runtime() {
         assert_not_reached(package, &["tokio", "tonic"]);
     }
 }
+
+/// A forked child inherits parking_lot's table of waiting threads, whose entries point into stacks that its own
+/// threads then reuse.
+#[test]
+fn no_sdk_links_parking_lot_in_its_own_build_or_in_the_shared_one() {
+    for package in ["quorate-c", "quorate-node", "quorate-python"] {
+        assert_not_reached(package, &["parking_lot_core"]);
+    }
+    let output = Command::new(env!("CARGO"))
+        .args("tree --locked --workspace --no-default-features --invert parking_lot --depth 1 --prefix none".split(' '))
+        .current_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/.."))
+        .output()
+        .expect("cargo runs");
+    let users = String::from_utf8_lossy(&output.stdout);
+    assert!(users.contains("quorate-server "), "{output:?}");
+    assert!(!users.contains("tokio "), "{users}");
+}

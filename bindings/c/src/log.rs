@@ -3,7 +3,7 @@
 use std::ptr;
 use std::sync::{Arc, OnceLock, Weak};
 
-use parking_lot::Mutex;
+use antidote::Mutex;
 use quorate_bridge::fork::{MAX_DEPTH, depth};
 use quorate_bridge::{LogDrain, LogLevel, LogRecord};
 use tracing_subscriber::filter::{LevelFilter, Targets};

@@ -6,7 +6,7 @@ use std::ptr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use parking_lot::Mutex;
+use antidote::Mutex;
 use quorate::{Error, Instance, Outcome, PickOptions, Why};
 use quorate_bridge::Inherited;
 

@@ -10,7 +10,7 @@ use std::sync::{Arc, OnceLock};
 use std::thread::{self, JoinHandle, ThreadId};
 use std::time::{Duration, Instant};
 
-use parking_lot::Mutex;
+use antidote::Mutex;
 use quorate::{Error, ErrorCode};
 use quorate_bridge::{EventQueue, Inherited};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};

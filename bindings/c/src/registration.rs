@@ -4,8 +4,8 @@ use std::ffi::{CString, c_char, c_void};
 use std::ptr;
 use std::sync::Arc;
 
+use antidote::Mutex;
 use futures::{FutureExt, StreamExt};
-use parking_lot::Mutex;
 use quorate::{Check, Error, ErrorCode, InstanceUpdate, Registered, Registration};
 use quorate_bridge::{Holding, Inherited};
 

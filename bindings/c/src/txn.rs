@@ -3,8 +3,8 @@
 use std::ffi::c_void;
 use std::ptr;
 
+use antidote::Mutex;
 use bumpalo::Bump;
-use parking_lot::Mutex;
 use quorate::Error;
 use quorate::kv::{Compare, Comparison, Op, OpResult, Txn, TxnResult};
 

@@ -20,10 +20,10 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use antidote::Mutex;
 use napi::bindgen_prelude::{JsValue, PromiseRaw, ToNapiValue};
 use napi::{Env, JsError, check_status, sys};
 use napi_derive::napi;
-use parking_lot::Mutex;
 use quorate::{Error, ErrorCode};
 use quorate_bridge::{EventQueue, defect, ending};
 use tokio::task::AbortHandle;

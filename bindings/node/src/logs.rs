@@ -6,10 +6,10 @@ use std::rc::Rc;
 use std::sync::{Arc, OnceLock};
 use std::time::UNIX_EPOCH;
 
+use antidote::Mutex;
 use napi::Env;
 use napi::bindgen_prelude::{Function, FunctionRef};
 use napi_derive::napi;
-use parking_lot::Mutex;
 use quorate_bridge::{LogDrain, LogLevel};
 use tracing_subscriber::filter::{LevelFilter, Targets};
 use tracing_subscriber::layer::SubscriberExt;

@@ -9,7 +9,7 @@ use std::os::fd::AsRawFd;
 use std::os::unix::net::UnixStream;
 use std::sync::Arc;
 
-use parking_lot::Mutex;
+use antidote::Mutex;
 use pyo3::prelude::*;
 use pyo3::types::PyList;
 use quorate_bridge::{EventQueue, Inherited};

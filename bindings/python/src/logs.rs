@@ -7,7 +7,7 @@
 use std::sync::OnceLock;
 use std::time::UNIX_EPOCH;
 
-use parking_lot::{Condvar, Mutex};
+use antidote::{Condvar, Mutex};
 use pyo3::prelude::*;
 use quorate_bridge::fork::{MAX_DEPTH, depth};
 use quorate_bridge::{LogDrain, LogLevel};
@@ -55,8 +55,9 @@ impl Bell {
     /// Waits until it is rung; `false` once it is stopped.
     fn wait(&self) -> bool {
         let mut state = self.state.lock();
-        self.changed
-            .wait_while(&mut state, |state| !state.rung && !state.stopped);
+        while !state.rung && !state.stopped {
+            state = self.changed.wait(state);
+        }
         state.rung = false;
         !state.stopped
     }

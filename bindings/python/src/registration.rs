@@ -94,7 +94,7 @@ impl Registration {
             })
             .map_err(|error| raise(&error))?;
         Ok(Stream::new(checks.map(Ok), |py, check| {
-            Ok(Py::new(py, Check(Inherited::new(Some(check).into())))?.into_any())
+            Ok(Py::new(py, Check(Inherited::new(antidote::Mutex::new(Some(check)))))?.into_any())
         }))
     }
 
@@ -105,7 +105,7 @@ impl Registration {
 
 /// The question whether an instance is healthy.
 #[pyclass(frozen, module = "quorate._quorate")]
-pub(crate) struct Check(Inherited<parking_lot::Mutex<Option<quorate::Check>>>);
+pub(crate) struct Check(Inherited<antidote::Mutex<Option<quorate::Check>>>);
 
 #[pymethods]
 impl Check {

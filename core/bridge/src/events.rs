@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 use std::fmt;
 
-use parking_lot::Mutex;
+use antidote::Mutex;
 
 /// What became of a pushed event.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

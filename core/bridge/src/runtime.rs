@@ -3,7 +3,7 @@
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use parking_lot::Mutex;
+use antidote::Mutex;
 use quorate_types::{Error, ErrorCode};
 use tokio::runtime::{Builder, Handle, Runtime};
 

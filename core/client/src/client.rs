@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::SystemTime;
 
-use parking_lot::Mutex;
+use antidote::Mutex;
 
 use quorate_proto::etcdserverpb::StatusRequest;
 use quorate_proto::etcdserverpb::maintenance_client::MaintenanceClient;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use parking_lot::Mutex;
+use antidote::Mutex;
 use quorate_types::{Error, Instance, InstanceStatus, RemovalReason, ServiceKey, Ttl};
 use tokio::sync::{oneshot, watch};
 

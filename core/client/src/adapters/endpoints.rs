@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use parking_lot::Mutex;
+use antidote::Mutex;
 use quorate_types::Instance;
 
 use crate::discovery::ServiceHandle;

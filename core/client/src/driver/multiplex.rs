@@ -9,7 +9,7 @@ use std::error::Error as _;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use parking_lot::Mutex;
+use antidote::Mutex;
 use quorate_proto::calls::{LARGEST_MESSAGE, MOST_UNANSWERED, has_done_nothing, nothing_done};
 use quorate_proto::v1::call_answer::Body as Answer;
 use quorate_proto::v1::call_request::Body as Call;

@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 use std::task::{Context, Poll, Waker};
 
-use parking_lot::Mutex;
+use antidote::Mutex;
 use quorate_types::Error;
 use tokio::sync::Notify;
 

@@ -9,8 +9,8 @@ use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
+use antidote::Mutex;
 use arc_swap::ArcSwap;
-use parking_lot::Mutex;
 use quorate_balance::{BalancerConfig, Moment};
 use quorate_types::{Error, ErrorCode, Instance, RemovalReason, ServiceKey};
 use tokio::sync::{Notify, oneshot};
