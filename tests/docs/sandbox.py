@@ -130,7 +130,9 @@ class Sandbox:
         for process in filter(str.isdigit, os.listdir("/proc")):
             with contextlib.suppress(OSError):
                 stat = Path("/proc", process, "stat").read_bytes()
-                state, _, _, session = stat.rpartition(b")")[2].split()[:4]
-                if int(session) == self.shell.pid and state != b"Z":
+                fields = stat.rpartition(b")")[2].split()
+                state, session, threads = fields[0], int(fields[3]), int(fields[17])
+                # The main thread is a zombie while the others still exit, and hold the sockets.
+                if session == self.shell.pid and (state != b"Z" or threads > 1):
                     found.append(int(process))
         return found
