@@ -4,9 +4,9 @@ use std::path::Path;
 
 use quorate_types::ErrorCode;
 
-use super::{Entry, completion, entries, open, put, roomy, small};
+use super::{Entry, completion, entries, open, put, roomy, small, until_marked};
 use crate::{Batch, WalError};
-use quorate_disk::crash_disk::{CrashDisk, Operation};
+use quorate_disk::crash_disk::CrashDisk;
 
 const BLOCK: usize = 4096;
 
@@ -130,10 +130,8 @@ fn a_lost_sector_is_refused() {
 fn after_a_kill_of_an_idle_process_damage_to_the_last_record_is_refused_too() {
     let disk = CrashDisk::new();
     let (wal, ..) = open(&disk, roomy()).unwrap();
-    // Zeros, header, mark; then the record and its mark.
-    assert!(disk.wait_for(Operation::Write, 3));
     put(&wal, b"the only one").unwrap();
-    assert!(disk.wait_for(Operation::Write, 5));
+    until_marked(&disk, 32 + b"the only one".len());
     let killed = disk.after_kill();
     let result = open_changed(&killed, "0000000000000001.wal", |bytes| {
         bytes[BLOCK + 32] ^= 1

@@ -6,7 +6,7 @@ use std::thread;
 
 use parking_lot::Mutex;
 
-use super::{completion, open, put, roomy, small};
+use super::{completion, open, put, roomy, small, until_marked};
 use crate::{Batch, WalError, WalOptions};
 use quorate_disk::crash_disk::{CrashDisk, Operation};
 
@@ -14,7 +14,7 @@ use quorate_disk::crash_disk::{CrashDisk, Operation};
 fn what_waits_behind_a_sync_shares_the_next() {
     let disk = CrashDisk::new();
     let (wal, ..) = open(&disk, roomy()).unwrap();
-    assert!(disk.wait_for(Operation::Write, 3));
+    until_marked(&disk, 0);
     let (writes, syncs) = (
         disk.count(Operation::Write),
         disk.count(Operation::SyncData),

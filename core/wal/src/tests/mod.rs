@@ -11,7 +11,7 @@ use std::sync::Arc;
 use std::sync::mpsc::{self, Receiver};
 
 use crate::{Batch, Completion, Record, Recovery, Wal, WalError, WalOptions};
-use quorate_disk::crash_disk::CrashDisk;
+use quorate_disk::crash_disk::{CrashDisk, Operation};
 
 /// A record as the tests compare it.
 type Entry = (u64, u8, Vec<u8>);
@@ -29,6 +29,20 @@ fn roomy() -> WalOptions {
     WalOptions {
         segment_bytes: 64 << 10,
         ..WalOptions::default()
+    }
+}
+
+/// Waits for the mark that an idle writer leaves behind this many bytes of records in the first segment.
+fn until_marked(disk: &CrashDisk, record_bytes: usize) {
+    const FIRST_RECORD: usize = 4096;
+    const HEADER: usize = 32;
+    loop {
+        let writes = disk.count(Operation::Write);
+        let segment = disk.contents("0000000000000001.wal").unwrap();
+        if segment[FIRST_RECORD + record_bytes..][..HEADER] != [0; HEADER] {
+            return;
+        }
+        assert!(disk.wait_for(Operation::Write, writes + 1));
     }
 }
 
