@@ -242,6 +242,12 @@ impl Server {
         self.extra = extra.iter().map(|flag| (*flag).to_owned()).collect();
     }
 
+    /// Runs another binary from the next start on, as in an upgrade or a downgrade.
+    pub fn set_binary(&mut self, binary: &Path) {
+        self.command.pop();
+        self.command.push(binary.to_owned());
+    }
+
     /// Adds flags from the next start on.
     pub fn add_flags(&mut self, extra: &[&str]) {
         self.extra.extend(extra.iter().map(ToString::to_string));
