@@ -58,10 +58,12 @@ pub(crate) fn read(
         Some(_) => roll.membership.membership(),
         None => metrics.membership_config.membership(),
     };
+    // A new voter adds no fault tolerance until the joint configuration has ended, so the old set counts until then.
+    let voters = membership.get_joint_config().first();
     let members = membership.nodes().map(|(&id, member)| MemberStatus {
         id,
         member: member.clone(),
-        is_learner: !membership.voter_ids().any(|voter| voter == id),
+        is_learner: !voters.is_some_and(|voters| voters.contains(&id)),
     });
     NodeStatus {
         cluster_id,
