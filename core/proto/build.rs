@@ -28,6 +28,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         .bytes(".mvccpb")
         // A log entry's payload is shared between the log, its cache and the appliers.
         .bytes(".quorate.log.v1.LogEntry.batch")
+        .bytes(".quorate.v1.AppendRequest.entries")
         .bytes(".quorate.v1.ForwardRequest.batch")
         .bytes(".quorate.v1.AnswerPart.bytes")
         .bytes(".quorate.v1.SnapshotMessage.piece")

@@ -13,6 +13,7 @@
 //! - `peers`: member-to-member traffic; `dial`: outgoing connections; `probe`: health checks of persistent instances;
 //! - `cli`, `config`: the command line, and the server's settings (flag over environment over file over default);
 //! - `bootstrap`, `voters`: creating or joining a cluster; `data_dir`: the data directory's identity and lock;
+//! - `version`: the cluster version, which gates new commands and formats;
 //! - `executor`: proposes requests that arrive together as one batch;
 //! - `status`, `failure`, `logging`: gRPC errors, exit codes and logs.
 
@@ -34,6 +35,7 @@ mod serve;
 mod service;
 mod status;
 mod tasks;
+mod version;
 mod voters;
 
 use std::process::ExitCode;

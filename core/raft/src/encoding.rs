@@ -18,18 +18,34 @@ use crate::types::{
 
 /// What could not be read, and why, as a clause for a person.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{0}")]
-pub(crate) struct Unreadable(String);
+pub(crate) enum Unreadable {
+    #[error("{0}")]
+    Malformed(String),
+    /// Well-formed, but with content that only a newer release writes.
+    #[error("{0} has a field or value unknown to this release; run the newer release")]
+    Unknown(&'static str),
+}
 
 impl Unreadable {
     pub(crate) fn new(what: &str, why: impl std::fmt::Display) -> Self {
-        Self(format!("cannot decode {what}: {why}"))
+        Self::Malformed(format!("cannot decode {what}: {why}"))
     }
 }
 
 /// Decodes a message, and names it if that fails.
-fn decode<M: prost::Message + Default>(what: &str, bytes: Bytes) -> Result<M, Unreadable> {
-    M::decode(bytes).map_err(|error| Unreadable::new(what, error))
+///
+/// prost drops unknown fields, which would let members apply the same entry differently. Every release encodes
+/// canonically, so a message that would encode to another length has lost something.
+pub(crate) fn decode<M: prost::Message + Default>(
+    what: &'static str,
+    bytes: Bytes,
+) -> Result<M, Unreadable> {
+    let length = bytes.len();
+    let message = M::decode(bytes).map_err(|error| Unreadable::new(what, error))?;
+    if message.encoded_len() != length {
+        return Err(Unreadable::Unknown(what));
+    }
+    Ok(message)
 }
 
 pub(crate) fn log_id_to_wire(id: &LogId) -> wire::LogId {
@@ -61,7 +77,7 @@ pub(crate) fn encode_entry(entry: &Entry) -> Vec<u8> {
     entry_to_wire(entry).encode_to_vec()
 }
 
-pub(crate) fn entry_to_wire(entry: &Entry) -> wire::LogEntry {
+fn entry_to_wire(entry: &Entry) -> wire::LogEntry {
     let payload = match &entry.payload {
         EntryPayload::Blank => None,
         EntryPayload::Normal(payload) => Some(WirePayload::Batch(payload.encoded().clone())),
@@ -79,7 +95,7 @@ pub(crate) fn decode_entry(bytes: Bytes) -> Result<Entry, Unreadable> {
     entry_from_wire(decode("a log entry", bytes)?)
 }
 
-pub(crate) fn entry_from_wire(entry: wire::LogEntry) -> Result<Entry, Unreadable> {
+fn entry_from_wire(entry: wire::LogEntry) -> Result<Entry, Unreadable> {
     let id = entry
         .id
         .ok_or_else(|| Unreadable::new("a log entry", "the id is missing"))?;
@@ -248,6 +264,10 @@ fn membership_to_wire(membership: &Membership) -> wire::Membership {
 fn membership_from_wire(membership: wire::Membership) -> Result<Membership, Unreadable> {
     if membership.voters.is_empty() && membership.members.is_empty() {
         return Ok(Membership::default());
+    }
+    let is_known = |member: &wire::Member| wire::Suffrage::try_from(member.suffrage).is_ok();
+    if !membership.members.iter().all(is_known) {
+        return Err(Unreadable::Unknown("the membership"));
     }
     let voters: Vec<BTreeSet<u64>> = membership
         .voters

@@ -22,6 +22,9 @@ pub enum Fault {
     /// What the log or the state holds makes no sense.
     #[error("stored data is damaged: {0}")]
     Damaged(String),
+    /// The log has content that only a newer release writes.
+    #[error("{0}")]
+    Unsupported(String),
     /// Consensus ended by itself: a defect.
     #[error("consensus stopped: {0}")]
     Consensus(String),
@@ -35,6 +38,7 @@ impl Fault {
             Self::Log(error) => error.code(),
             Self::Store(error) => error.error_code(),
             Self::Damaged(_) => ErrorCode::Corrupt,
+            Self::Unsupported(_) => ErrorCode::FailedPrecondition,
             Self::Consensus(_) => ErrorCode::Internal,
         }
     }

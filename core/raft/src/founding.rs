@@ -176,7 +176,7 @@ fn apply_rest(
             state.last_applied = Some(entry.log_id);
             if let EntryPayload::Normal(payload) = entry.payload {
                 bytes += payload.encoded().len();
-                commands.extend(commands_of(entry.log_id, payload)?);
+                commands.extend(commands_of(entry.log_id, payload, false)?);
             }
             next += 1;
         }

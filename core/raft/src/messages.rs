@@ -8,7 +8,7 @@ use openraft::raft::{
 };
 
 use crate::encoding::{
-    Unreadable, entry_from_wire, entry_to_wire, log_id_from_wire, log_id_to_wire, vote_from_wire,
+    Unreadable, decode_entry, encode_entry, log_id_from_wire, log_id_to_wire, vote_from_wire,
     vote_to_wire,
 };
 use crate::peers::PeerAnswer;
@@ -18,7 +18,11 @@ pub(crate) fn append_to_wire(request: &AppendEntriesRequest<TypeConfig>) -> wire
     wire::AppendRequest {
         vote: Some(vote_to_wire(&request.vote)),
         previous: request.prev_log_id.as_ref().map(log_id_to_wire),
-        entries: request.entries.iter().map(entry_to_wire).collect(),
+        entries: request
+            .entries
+            .iter()
+            .map(|entry| encode_entry(entry).into())
+            .collect(),
         committed: request.leader_commit.as_ref().map(log_id_to_wire),
     }
 }
@@ -26,7 +30,7 @@ pub(crate) fn append_to_wire(request: &AppendEntriesRequest<TypeConfig>) -> wire
 pub(crate) fn append_from_wire(
     request: wire::AppendRequest,
 ) -> Result<AppendEntriesRequest<TypeConfig>, Unreadable> {
-    let entries: Result<Vec<_>, _> = request.entries.into_iter().map(entry_from_wire).collect();
+    let entries: Result<Vec<_>, _> = request.entries.into_iter().map(decode_entry).collect();
     let entries = entries?;
     let previous: Option<LogId> = request.previous.as_ref().map(log_id_from_wire);
     // openraft takes for granted that they are in order.

@@ -51,6 +51,8 @@ pub(crate) fn fill(store: &Store, keys: &[&str]) {
     let commands = keys.iter().map(|key| CommandWithTime {
         command: put_command(key, b"v"),
         proposed_at_ms: 1,
+        entry: 1,
+        is_awaited: false,
     });
     let mark = AppliedMark {
         index: 1,

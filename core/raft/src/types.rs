@@ -14,6 +14,7 @@ use prost::Message as _;
 use quorate_proto::log::CommandBatch;
 use quorate_store::Outcome;
 
+use crate::encoding::{Unreadable, decode};
 use crate::runtime::ConsensusRuntime;
 
 /// Bytes in, outcomes out.
@@ -108,9 +109,9 @@ impl Payload {
     }
 
     /// The batch to apply.
-    pub(crate) fn into_batch(self) -> Result<CommandBatch, prost::DecodeError> {
+    pub(crate) fn into_batch(self) -> Result<CommandBatch, Unreadable> {
         let decoded = self.decoded.and_then(|batch| batch.lock().take());
-        decoded.map_or_else(|| CommandBatch::decode(self.encoded), Ok)
+        decoded.map_or_else(|| decode("a batch of commands", self.encoded), Ok)
     }
 }
 

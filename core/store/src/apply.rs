@@ -5,6 +5,7 @@ use quorate_proto::etcdserverpb::{
     LeaseRevokeResponse, PutResponse, TxnResponse,
 };
 use quorate_proto::log::Command;
+use quorate_proto::log::bounded_write::Write;
 use quorate_proto::log::command::Op;
 
 use crate::error::{EtcdError, Stop, StoreFault};
@@ -27,6 +28,10 @@ pub struct CommandWithTime {
     pub command: Command,
     /// Unix ms.
     pub proposed_at_ms: u64,
+    /// The index of its log entry.
+    pub entry: u64,
+    /// Whether a caller on this member waits for the outcome. If not, the reply contains no keys or values.
+    pub is_awaited: bool,
 }
 
 /// Committed commands to apply together; may be empty to move the mark.
@@ -69,12 +74,8 @@ impl Writing<'_> {
     pub(crate) fn apply(&mut self, command: CommandWithTime) -> Result<Outcome, StoreFault> {
         let time = &mut self.standing.proposed_at_ms;
         *time = (*time).max(command.proposed_at_ms);
-        let Some(op) = command.command.op else {
-            // Skipping it would let this node's state drift from the others'.
-            return Err(StoreFault::damaged(
-                "the log contains a command unknown to this version; run the newer version",
-            ));
-        };
+        let op = command.command.op.ok_or_else(unknown_command)?;
+        self.responses.begin(command.entry, command.is_awaited);
         match self.operation(op) {
             Ok(reply) => {
                 self.finish_transaction();
@@ -90,14 +91,20 @@ impl Writing<'_> {
 
     fn operation(&mut self, op: Op) -> Result<Reply, Stop> {
         Ok(match op {
-            Op::Put(request) => {
+            Op::Put(mut request) => {
+                request.prev_kv &= self.responses.is_awaited();
                 self.check_space()?;
                 self.check_lease(&request)?;
                 self.check_put(&request)?;
                 Reply::Put(self.put(request)?)
             }
-            Op::DeleteRange(request) => Reply::DeleteRange(self.delete_range(&request)?),
-            Op::Txn(request) => Reply::Txn(self.txn(request)?),
+            Op::DeleteRange(request) => self.write(Write::DeleteRange(request), None)?,
+            Op::Txn(request) => self.write(Write::Txn(request), None)?,
+            Op::Bounded(bounded) => {
+                let write = bounded.write.ok_or_else(unknown_command)?;
+                let limit = usize::try_from(bounded.max_response_bytes).unwrap_or(usize::MAX);
+                self.write(write, Some(limit))?
+            }
             Op::Compact(request) => Reply::Compact(self.compact(request.revision)?),
             Op::LeaseGrant(request) => {
                 self.check_space()?;
@@ -110,6 +117,18 @@ impl Writing<'_> {
             }
             Op::Alarm(request) => Reply::Alarm(self.alarm(&request)),
             Op::Amend(amendment) => Reply::Amended(self.standing.catalog.amend(amendment)),
+        })
+    }
+
+    /// A write whose response can be large.
+    fn write(&mut self, write: Write, max_response_bytes: Option<usize>) -> Result<Reply, Stop> {
+        Ok(match write {
+            Write::DeleteRange(mut request) => {
+                self.check_response_size(max_response_bytes, |meter| meter.delete_range(&request))?;
+                request.prev_kv &= self.responses.is_awaited();
+                Reply::DeleteRange(self.delete_range(&request)?)
+            }
+            Write::Txn(request) => Reply::Txn(self.txn(request, max_response_bytes)?),
         })
     }
 
@@ -126,4 +145,9 @@ impl Writing<'_> {
             header: header(self.standing.revision),
         })
     }
+}
+
+/// Skipping the command would let this member's state drift from the others'.
+fn unknown_command() -> StoreFault {
+    StoreFault::damaged("the log contains a command unknown to this version; run the newer version")
 }

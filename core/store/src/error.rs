@@ -60,7 +60,9 @@ macro_rules! errors {
 }
 
 errors! {
-    /// A read whose answer would be larger than [`crate::StoreOptions::most_answer_bytes`].
+    /// Earlier commands of the same log entry have used up the response size. Propose it again.
+    EntryFull = ResourceExhausted, ResourceExhausted, "too many large responses at once; try again";
+    /// A request whose response would be larger than [`crate::StoreOptions::most_answer_bytes`].
     AnswerTooLarge = InvalidArgument, InvalidArgument, "response is too large: set a limit and read the range in pages";
     /// A member is short of space: see [`crate::Store::alarms`].
     NoSpace = ResourceExhausted, ResourceExhausted, "mvcc: database space exceeded";

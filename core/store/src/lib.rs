@@ -36,6 +36,7 @@ mod memtable;
 mod range;
 mod record;
 mod recovery;
+mod response_size;
 mod revision;
 pub mod snapshot;
 mod store;

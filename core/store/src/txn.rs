@@ -2,7 +2,7 @@
 
 use quorate_proto::etcdserverpb::request_op::Request;
 use quorate_proto::etcdserverpb::response_op::Response;
-use quorate_proto::etcdserverpb::{RequestOp, ResponseOp, TxnRequest, TxnResponse};
+use quorate_proto::etcdserverpb::{RangeResponse, RequestOp, ResponseOp, TxnRequest, TxnResponse};
 
 use crate::compare::branch;
 use crate::error::{EtcdError, Stop, StoreFault};
@@ -24,10 +24,17 @@ pub fn is_read_only(request: &TxnRequest) -> bool {
 
 impl Writing<'_> {
     /// Runs a transaction. Everything that can be refused is refused before the first write.
-    pub(crate) fn txn(&mut self, request: TxnRequest) -> Result<TxnResponse, Stop> {
+    pub(crate) fn txn(
+        &mut self,
+        request: TxnRequest,
+        max_response_bytes: Option<usize>,
+    ) -> Result<TxnResponse, Stop> {
         let mut path = Vec::new();
         self.reader().decide(&request, &mut path)?;
         self.check(&request, &mut path.iter().copied())?;
+        self.check_response_size(max_response_bytes, |meter| {
+            meter.txn(&request, &mut path.iter().copied())
+        })?;
         let response = self.run(request, &mut path.into_iter());
         response.map_err(|stop| match stop {
             // Half of it may be written: going on would be worse than stopping.
@@ -91,13 +98,21 @@ impl Writing<'_> {
         operation: RequestOp,
         path: &mut impl Iterator<Item = bool>,
     ) -> Result<Response, Stop> {
+        let is_awaited = self.responses.is_awaited();
         Ok(match operation.request {
             None => return Err(EtcdError::KeyNotFound.into()),
+            Some(Request::RequestRange(_)) if !is_awaited => {
+                Response::ResponseRange(RangeResponse::default())
+            }
             Some(Request::RequestRange(request)) => {
                 Response::ResponseRange(self.reader().range(&request)?)
             }
-            Some(Request::RequestPut(request)) => Response::ResponsePut(self.put(request)?),
-            Some(Request::RequestDeleteRange(request)) => {
+            Some(Request::RequestPut(mut request)) => {
+                request.prev_kv &= is_awaited;
+                Response::ResponsePut(self.put(request)?)
+            }
+            Some(Request::RequestDeleteRange(mut request)) => {
+                request.prev_kv &= is_awaited;
                 Response::ResponseDeleteRange(self.delete_range(&request)?)
             }
             Some(Request::RequestTxn(nested)) => Response::ResponseTxn(self.run(nested, path)?),
@@ -129,7 +144,7 @@ impl Reader<'_> {
 }
 
 /// The next decision; `decide` has made one for each transaction that runs.
-fn taken(path: &mut impl Iterator<Item = bool>) -> bool {
+pub(crate) fn taken(path: &mut impl Iterator<Item = bool>) -> bool {
     path.next().unwrap_or(false)
 }
 

@@ -3,6 +3,7 @@
 use quorate_proto::etcdserverpb::range_request::{SortOrder, SortTarget};
 use quorate_proto::etcdserverpb::request_op::Request;
 use quorate_proto::etcdserverpb::{DeleteRangeRequest, PutRequest, RangeRequest, TxnRequest};
+use quorate_proto::log::bounded_write::Write;
 use quorate_proto::log::command::Op;
 use quorate_proto::log::{Command, LeaseGrant};
 
@@ -21,6 +22,11 @@ pub(crate) fn command(command: &Command, max_ops: usize) -> Result<(), EtcdError
         Some(Op::Put(request)) => put(request),
         Some(Op::DeleteRange(request)) => delete_range(request),
         Some(Op::Txn(request)) => txn(request, max_ops),
+        Some(Op::Bounded(bounded)) => match &bounded.write {
+            None => Err(EtcdError::KeyNotFound),
+            Some(Write::DeleteRange(request)) => delete_range(request),
+            Some(Write::Txn(request)) => txn(request, max_ops),
+        },
         Some(Op::LeaseGrant(request)) => lease_grant(request),
         Some(
             Op::Compact(_)

@@ -63,6 +63,7 @@ impl Writer {
             lease_changes: Vec::new(),
             written_bytes: 0,
             row: Vec::new(),
+            responses: Default::default(),
         };
         let mut outcomes = Vec::with_capacity(batch.commands.len());
         for command in batch.commands {

@@ -23,6 +23,7 @@ use crate::lease_table::{LeaseTable, MAXIMUM_LEASE_TTL};
 use crate::memtable::Layers;
 use crate::range::header;
 use crate::record::Record;
+use crate::response_size::Responses;
 use crate::revision::Revision;
 use crate::store::stored_size;
 use crate::tables::Standing;
@@ -52,6 +53,7 @@ pub(crate) struct Writing<'a> {
     pub(crate) written_bytes: u64,
     /// A row under construction; kept to reuse its memory.
     pub(crate) row: Vec<u8>,
+    pub(crate) responses: Responses,
 }
 
 impl Writing<'_> {

@@ -17,7 +17,7 @@ use tonic::Code;
 use super::InitialCluster;
 use crate::config::PeerUrl;
 use crate::data_dir::Identity;
-use crate::peers;
+use crate::{peers, version};
 
 /// How long members are waited for that do not answer yet, or have not heard of this one.
 const PATIENCE: Duration = Duration::from_secs(10);
@@ -94,10 +94,13 @@ async fn ask_until<T>(
                 Ok(known) if known.members.is_empty() => {
                     why.push(format!("{url} is not part of a cluster yet"));
                 }
-                Ok(known) => match look(known)? {
-                    Some(found) => return Ok(found),
-                    None => why.push(format!("{url} does not list this member")),
-                },
+                Ok(known) => {
+                    version::check_supported(known.cluster_version)?;
+                    match look(known)? {
+                        Some(found) => return Ok(found),
+                        None => why.push(format!("{url} does not list this member")),
+                    }
+                }
                 Err(error) => why.push(format!("{url}: {error}")),
             }
         }

@@ -135,6 +135,13 @@ settings! {
           default_missing_value = "true", help_heading = "Cluster", hide_env_values = true)]
     auto_promote: bool,
 
+    /// Hold the cluster version at this number during a rolling upgrade, so that members can go back to the previous
+    /// release. One member with this setting holds the whole cluster. It cannot lower a version that has risen
+    /// [default: the newest that all members support]
+    #[arg(long, env = "QUORATE_MAX_CLUSTER_VERSION", value_name = "N",
+          help_heading = "Cluster", hide_env_values = true)]
+    max_cluster_version: std::num::NonZeroU32,
+
     /// While this member is the leader, serve linearizable reads under a leader lease instead of confirming each
     /// with a quorum. Faster, but a read can be stale if the machine is suspended or its clock runs 30% slower than
     /// the other voters' clocks. Requires an --election-timeout of at least 500ms [default: false]
@@ -270,8 +277,8 @@ settings! {
           help_heading = "Limits", hide_env_values = true)]
     max_request_size: ByteSize,
 
-    /// Maximum size of a read response, from 1MiB to 2047MiB. Larger reads are rejected; page through them with a
-    /// limit [default: 256MiB]
+    /// Maximum size of a response, from 1MiB to 2047MiB. A larger read or write is rejected, and a range with a
+    /// limit returns a shorter page [default: 256MiB]
     #[arg(long, env = "QUORATE_MAX_ANSWER_SIZE", value_name = "SIZE",
           help_heading = "Limits", hide_env_values = true)]
     max_answer_size: ByteSize,

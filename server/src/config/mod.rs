@@ -60,6 +60,7 @@ pub(crate) struct Config {
     pub(crate) auto_promote: bool,
     pub(crate) lease_reads: bool,
     pub(crate) force_new_cluster: bool,
+    pub(crate) max_cluster_version: u32,
     /// How much history is kept; `None`: all of it, until somebody compacts it.
     pub(crate) auto_compaction: Option<Retention>,
     pub(crate) timing: Timing,
@@ -161,6 +162,9 @@ impl Config {
             watch_progress_interval: settings
                 .watch_progress_interval
                 .map_or(Duration::from_secs(600), |period| period.0),
+            max_cluster_version: settings
+                .max_cluster_version
+                .map_or(u32::MAX, std::num::NonZeroU32::get),
             corruption_check_interval: settings
                 .corruption_check_interval
                 .map_or(Some(Duration::from_secs(12 * 3600)), |period| {

@@ -11,6 +11,8 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use quorate_raft::Member;
 use serde::{Deserialize, Serialize};
 
+use crate::version;
+
 pub(super) const FILE: &str = "IDENTITY";
 /// An identity that is being written.
 pub(super) const UNFINISHED: &str = "IDENTITY.unfinished";
@@ -20,6 +22,8 @@ pub(super) const UNFINISHED: &str = "IDENTITY.unfinished";
 const ALONE: u32 = 1;
 const TOGETHER: u32 = 2;
 const JOINED: u32 = 3;
+/// The cluster version has risen, so a program that knows no cluster versions must not open the directory.
+const VERSIONED: u32 = 4;
 
 /// Whose directory it is.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -44,6 +48,15 @@ pub(crate) struct Identity {
     /// the cluster that it replaces. Older releases ignore the field.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) recovered: bool,
+    /// The newest cluster version that the binary which created the directory supported; 0 if it knew none.
+    #[serde(default)]
+    created_with: u32,
+    /// From format 4 on: the newest cluster version that the member has applied.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    cluster_version: Option<u32>,
+    /// From format 4 on: whether the member joined a running cluster.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    joined: bool,
 }
 
 /// A member of a cluster that is lost.
@@ -112,6 +125,9 @@ impl Identity {
             contacts: Vec::new(),
             lost: None,
             recovered: false,
+            created_with: version::SUPPORTED,
+            cluster_version: None,
+            joined: false,
         }
     }
 
@@ -151,11 +167,7 @@ impl Identity {
             format: JOINED,
             cluster_id: Id(cluster_id),
             member_id: member_id.map_or_else(random_id, Id),
-            created_ms: now_ms(),
-            founders: Vec::new(),
-            contacts: Vec::new(),
-            lost: None,
-            recovered: false,
+            ..Self::random()
         }
     }
 
@@ -184,17 +196,33 @@ impl Identity {
             format: TOGETHER,
             cluster_id: Id(cluster_id),
             member_id: Id(member_id),
-            created_ms: now_ms(),
             founders: founders.collect(),
-            contacts: Vec::new(),
-            lost: None,
-            recovered: false,
+            ..Self::random()
         }
+    }
+
+    pub(crate) fn cluster_version(&self) -> u32 {
+        self.cluster_version.unwrap_or(version::FIRST)
+    }
+
+    /// The same, once the cluster version has risen.
+    pub(super) fn at_cluster_version(self, version: u32) -> Self {
+        Self {
+            format: VERSIONED,
+            joined: self.origin() == Origin::Joined,
+            cluster_version: Some(version),
+            ..self
+        }
+    }
+
+    /// Whether the member bootstrapped an empty cluster, with a release that has cluster versions.
+    pub(crate) fn began_new_cluster(&self) -> bool {
+        self.created_with > version::FIRST && !self.recovered && self.origin() != Origin::Joined
     }
 
     /// How the member came to its cluster.
     pub(crate) fn origin(&self) -> Origin {
-        if self.format == JOINED {
+        if self.format == JOINED || self.joined {
             return Origin::Joined;
         }
         if self.founders.is_empty() {
@@ -247,12 +275,14 @@ pub(super) fn read(directory: &Path) -> Result<Option<Identity>, String> {
         )
     };
     let Header { format } = serde_json::from_str(&text).map_err(damaged)?;
-    if format > JOINED {
+    if format > VERSIONED {
         return Err(format!(
-            "format version {format} is newer than this binary supports ({JOINED}); use a newer version of quorate"
+            "format version {format} is newer than this binary supports ({VERSIONED}); use a newer version of quorate"
         ));
     }
-    serde_json::from_str(&text).map(Some).map_err(damaged)
+    let identity: Identity = serde_json::from_str(&text).map_err(damaged)?;
+    version::check_supported(identity.cluster_version())?;
+    Ok(Some(identity))
 }
 
 /// Writes the identity so that after a crash it is there whole or not at all.

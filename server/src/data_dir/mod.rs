@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! IDENTITY   JSON: format, cluster, member, when it was made, and with whom; written first, and changed only when
-//!            a lost cluster is given up for a new one
+//!            a lost cluster is given up for a new one, or the cluster version rises
 //! NEW        there until the first start has created the log and the store
 //! REMOVED    there if the member was removed from its cluster: it never runs again
 //! LOCK       held with flock(2) while a process runs; the kernel releases it at any death
@@ -110,6 +110,14 @@ impl DataDir {
     /// That can't be written.
     pub(crate) fn settle(&self) -> Result<(), Failure> {
         self.write(&self.identity.settled())
+    }
+
+    /// Records the cluster version, for the next start.
+    ///
+    /// # Errors
+    /// The disk's.
+    pub(crate) fn record_cluster_version(&self, version: u32) -> Result<(), Failure> {
+        self.write(&self.identity.settled().at_cluster_version(version))
     }
 
     fn write(&self, identity: &Identity) -> Result<(), Failure> {

@@ -177,3 +177,20 @@ fn a_failed_restore_leaves_nothing() {
     restore::create(&path, Identity::random(), fill).unwrap_err();
     assert!(!path.exists());
 }
+
+#[test]
+fn a_recorded_cluster_version_keeps_the_origin_and_a_newer_one_is_rejected() {
+    let root = tempfile::tempdir().unwrap();
+    let first = DataDir::open(root.path(), || Ok(Identity::joined(7, None))).unwrap();
+    assert_eq!(first.identity().cluster_version(), 1);
+    first.record_cluster_version(2).unwrap();
+    drop(first);
+
+    let again = open(root.path()).unwrap();
+    assert_eq!(again.identity().cluster_version(), 2);
+    assert_eq!(again.identity().origin(), Origin::Joined);
+    assert!(!again.identity().began_new_cluster());
+    again.record_cluster_version(99).unwrap();
+    drop(again);
+    assert!(refusal(root.path()).contains("the cluster is at version 99"));
+}

@@ -259,6 +259,9 @@ mod tests {
         });
         let (store, node) = started.await.unwrap();
         let options = MemberOptions {
+            cluster_version: crate::version::ClusterVersion::new(1),
+            max_cluster_version: 1,
+            began_new_cluster: true,
             cluster_id: 1,
             member_id: 2,
             name: String::new(),

@@ -6,6 +6,7 @@ pub(crate) mod hash_check;
 mod leases;
 pub(crate) mod quota;
 pub(crate) mod stall;
+pub(crate) mod versions;
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -20,11 +21,12 @@ use quorate_proto::etcdserverpb::{
     DeleteRangeRequest, DeleteRangeResponse, LeaseGrantResponse, LeaseRevokeResponse, PutRequest,
     PutResponse, RangeRequest, RangeResponse, ResponseHeader, TxnRequest, TxnResponse,
 };
+use quorate_proto::log::bounded_write::Write;
 use quorate_proto::log::command::Op;
-use quorate_proto::log::{Amendment, Command, LeaseGrant, LeaseRevoke};
+use quorate_proto::log::{Amendment, BoundedWrite, Command, LeaseGrant, LeaseRevoke};
 use quorate_proto::v1::{HashAnswer, Refusal, RefusalReason};
-use quorate_raft::{MemberChange, Node, PeerAnswer, Peers, Reply, Suffrage, Timing};
-use quorate_store::{Catalog, Store};
+use quorate_raft::{MemberChange, Node, PeerAnswer, Peers, ProposeError, Reply, Suffrage, Timing};
+use quorate_store::{Catalog, EtcdError, Store};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use tonic::Status;
@@ -34,6 +36,7 @@ use crate::member::blocking::away;
 use crate::member::hash_check::Hashed;
 use crate::member::stall::Pulse;
 use crate::status;
+use crate::version::{self, ClusterVersion};
 
 /// The version of etcd whose protocol is spoken; clients decide by it what they dare use.
 pub(crate) const ETCD_VERSION: &str = "3.6.0";
@@ -66,8 +69,13 @@ pub(crate) struct MemberOptions {
     pub(crate) read_only: bool,
     /// Largest request, encoded.
     pub(crate) max_request_bytes: usize,
-    /// Largest answer of a read.
+    /// Largest response of a read or a write.
     pub(crate) max_answer_bytes: usize,
+    pub(crate) cluster_version: ClusterVersion,
+    /// This member does not agree to a higher cluster version.
+    pub(crate) max_cluster_version: u32,
+    /// Whether this member bootstrapped an empty cluster, with a release that has cluster versions.
+    pub(crate) began_new_cluster: bool,
 }
 
 /// This member, as the doors see it; cheap to clone.
@@ -243,12 +251,46 @@ impl Member {
             self.0.store.validate(&command).map_err(status::refused)?;
             return Err(status::too_large());
         }
+        let command = Command {
+            op: command.op.map(|op| self.bound_response(op)),
+        };
         executor::gather_this_turn(&self.0.node);
+        if matches!(command.op, Some(Op::Bounded(_))) {
+            return Box::pin(self.propose_bounded(command)).await;
+        }
         self.0
             .node
             .propose(command)
             .await
             .map_err(status::unanswered)
+    }
+
+    /// Attaches the response size limit to a write that can return many keys.
+    fn bound_response(&self, op: Op) -> Op {
+        if self.0.options.cluster_version.get() < version::BOUNDED_WRITES {
+            return op;
+        }
+        let write = match op {
+            Op::DeleteRange(request) if request.prev_kv => Write::DeleteRange(request),
+            Op::Txn(request) => Write::Txn(request),
+            other => return other,
+        };
+        Op::Bounded(BoundedWrite {
+            max_response_bytes: self.0.options.max_answer_bytes as u64,
+            write: Some(write),
+        })
+    }
+
+    /// Proposes again while other large responses fill the log entry. Each entry completes at least one of them.
+    async fn propose_bounded(&self, command: Command) -> Result<Reply, Status> {
+        let deadline = tokio::time::Instant::now() + self.0.options.timing.answer;
+        loop {
+            match self.0.node.propose(command.clone()).await {
+                Err(ProposeError::Etcd(EtcdError::EntryFull))
+                    if tokio::time::Instant::now() < deadline => {}
+                outcome => return outcome.map_err(status::unanswered),
+            }
+        }
     }
 
     /// Waits until the local state has everything acknowledged before this call.

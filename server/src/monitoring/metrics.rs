@@ -190,6 +190,11 @@ impl Watched {
     fn consensus(&self, to: &mut Sheet<'_>) -> fmt::Result {
         let node = self.member.node().status();
         to.gauge(
+            "quorate_cluster_version",
+            "Cluster version that this member has applied",
+            u64::from(self.member.options().cluster_version.get()),
+        )?;
+        to.gauge(
             "quorate_raft_term",
             "Current Raft term of this member",
             node.term,

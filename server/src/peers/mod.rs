@@ -67,7 +67,7 @@ impl Peers for PeerLinks {
         links
             .entry(id)
             .and_modify(|link| link.moved(member))
-            .or_insert_with(|| Link::start(self.party, id, member, &self.runtime));
+            .or_insert_with(|| Link::start(self.party.clone(), id, member, &self.runtime));
     }
 
     fn part(&self, id: u64) {
@@ -91,7 +91,7 @@ impl Peers for PeerLinks {
         let Some(urls) = self.links.lock().get(&id).map(Link::urls) else {
             return std::future::ready(Err(stranger(id))).boxed();
         };
-        let sending = snapshot::send(self.party, id, urls, vote, pieces);
+        let sending = snapshot::send(self.party.clone(), id, urls, vote, pieces);
         // The pieces are read by threads of this runtime; whoever asks has none.
         let sending = AbortOnDropHandle::new(self.runtime.spawn(sending));
         let sent = sending

@@ -46,10 +46,7 @@ struct PeerDoor {
 
 /// The service, for the peer listener.
 pub(crate) fn service(member: Member, registry: Registry) -> PeerServer<impl Peer> {
-    let party = Party {
-        cluster_id: member.options().cluster_id,
-        member_id: member.options().member_id,
-    };
+    let party = Party::of(member.options());
     let door = PeerDoor {
         member,
         registry,
@@ -78,6 +75,7 @@ impl Peer for PeerDoor {
             member_id: self.party.member_id,
             version: env!("CARGO_PKG_VERSION").to_owned(),
             members: self.member.node().members(),
+            cluster_version: self.party.cluster_version.get(),
         }))
     }
 
@@ -96,7 +94,7 @@ impl Peer for PeerDoor {
             ends,
         ));
         let messages = Messages {
-            party: self.party,
+            party: self.party.clone(),
             answers,
             state,
             _answering: AbortOnDropHandle::new(answering),
@@ -273,6 +271,7 @@ impl PeerDoor {
                 self.member.answer_lease_time_left(request.id).await
             }
             Some(Body::Hash(request)) => self.member.answer_hash(request.revision).await,
+            Some(Body::Version(_)) => peer_answer::Body::Version(self.member.version_support()),
             Some(Body::Registry(request)) => {
                 peer_answer::Body::Registry(self.registry.answer(from, request))
             }

@@ -37,9 +37,11 @@ use crate::monitoring;
 use crate::peers::{self, Party, PeerLinks};
 use crate::service::Service;
 use crate::tasks::{
-    compaction, corruption_check, lease_expiry, peer_address, persistent_instances, quota_alarm,
-    registry_expiry, registry_replication, slot_placement, voter_warning,
+    cluster_version, compaction, corruption_check, lease_expiry, peer_address,
+    persistent_instances, quota_alarm, registry_expiry, registry_replication, slot_placement,
+    voter_warning,
 };
+use crate::version::ClusterVersion;
 
 /// Over how long clients spread their return after a drain notice.
 const RECONNECT_WITHIN: Duration = Duration::from_secs(2);
@@ -122,10 +124,7 @@ impl Server {
     ) -> Result<Self, Failure> {
         let stopping = CancellationToken::new();
         let options = member_options(config, &listeners.addresses, data_dir);
-        let party = Party {
-            cluster_id: options.cluster_id,
-            member_id: options.member_id,
-        };
+        let party = Party::of(&options);
         let thread = ConsensusThread::start().map_err(no_resources)?;
         let peers_runtime = thread.runtime().clone();
         let peers: Arc<dyn Peers> = Arc::new(PeerLinks::new(party, peers_runtime.clone()));
@@ -137,6 +136,7 @@ impl Server {
                 .map_err(|error| Failure::new(Exit::Failed, error))??
         };
         let member = Member::new(node, store, peers, options, stopping.clone());
+        cluster_version::adopt(&member, data_dir)?;
         let is_alone = matches!(&member.node().status().members[..], [_]);
         let registry = Registry::new(
             registry_options(config, member.options(), data_dir, is_alone),
@@ -157,6 +157,7 @@ impl Server {
             registry.clone(),
             planner,
         ));
+        keepers.spawn(cluster_version::raise(member.clone()));
         keepers.spawn(lease_expiry::keep(member.clone()));
         keepers.spawn(registry_expiry::sweep(registry.clone()));
         keepers.spawn(voter_warning::watch(member.clone()));
@@ -250,6 +251,7 @@ impl Server {
                 // What is on the disk is no longer known. The next start recovers from it.
                 Err(state::failure(data_dir.path(), fault.code(), &fault))
             }
+            failure = cluster_version::follow(&self.member, data_dir) => Err(failure),
             doubted = corruption_check::is_doubted(&self.member) => Err(doubted),
         }
     }
@@ -334,6 +336,9 @@ fn member_options(config: &Config, addresses: &Addresses, data_dir: &DataDir) ->
         read_only: config.role == Role::ReadOnlyProxy,
         max_request_bytes: config.max_request_bytes,
         max_answer_bytes: config.max_answer_bytes,
+        cluster_version: ClusterVersion::new(data_dir.identity().cluster_version()),
+        max_cluster_version: config.max_cluster_version,
+        began_new_cluster: data_dir.identity().began_new_cluster(),
     }
 }
 

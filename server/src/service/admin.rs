@@ -79,6 +79,18 @@ impl Service {
         Ok(admin.placement())
     }
 
+    pub(crate) async fn cluster_version(
+        &self,
+        caller: &Caller,
+        _: v1::ClusterVersionRequest,
+    ) -> Result<v1::ClusterVersionResponse, Status> {
+        let member = &self.admit_operator(caller).member;
+        Ok(v1::ClusterVersionResponse {
+            members: member.member_versions().await,
+            cluster_version: member.options().cluster_version.get(),
+        })
+    }
+
     pub(crate) async fn decide(
         &self,
         caller: &Caller,

@@ -164,3 +164,19 @@ fn the_format_on_disk_is_this() {
     };
     assert_eq!(encode_identity(identity), [0x08, 1, 0x10, 2]);
 }
+
+#[test]
+fn what_a_newer_release_adds_is_reported_and_not_dropped() {
+    let blank = [0x0a, 2, 0x18, 1];
+    assert!(decode_entry(blank.to_vec().into()).is_ok());
+    let new_kind = [0x22, 0];
+    let new_suffrage = [0x1a, 11, 0x0a, 3, 0x0a, 1, 5, 0x12, 4, 0x08, 5, 0x40, 9];
+    for payload in [&new_kind[..], &new_suffrage] {
+        let entry = decode_entry([&blank, payload].concat().into());
+        assert!(matches!(entry, Err(Unreadable::Unknown(_))), "{entry:?}");
+    }
+    let batch = |bytes: &'static [u8]| Payload::received(Bytes::from_static(bytes)).into_batch();
+    assert!(batch(&[0x0a, 5, 0x0a, 3, 0x0a, 1, b'k']).is_ok());
+    let put_with_new_field = batch(&[0x0a, 7, 0x0a, 5, 0x0a, 1, b'k', 0x78, 1]);
+    assert!(matches!(put_with_new_field, Err(Unreadable::Unknown(_))));
+}

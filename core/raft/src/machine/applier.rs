@@ -15,7 +15,7 @@ use tokio::time::Instant;
 use super::queue::{ApplyQueue, Request, Taken, Waited, entry_bytes};
 use crate::answering;
 use crate::config::ApplyLimits;
-use crate::encoding::{self, AppliedState};
+use crate::encoding::{self, AppliedState, Unreadable};
 use crate::fault::{Fault, FaultCell};
 use crate::log::LogStore;
 use crate::membership::Roll;
@@ -253,7 +253,9 @@ impl Applier {
                     let roll = Arc::new(self.state.roll.after(id, membership));
                     self.state.roll = roll;
                 }
-                EntryPayload::Normal(payload) => commands.extend(commands_of(id, payload)?),
+                EntryPayload::Normal(payload) => {
+                    commands.extend(commands_of(id, payload, responder.is_some())?);
+                }
             }
             self.state.last_applied = Some(id);
             if let Some(responder) = responder {
@@ -295,15 +297,22 @@ impl Applier {
 }
 
 /// The commands of an entry, in order.
-pub(crate) fn commands_of(id: LogId, payload: Payload) -> Result<Vec<CommandWithTime>, Fault> {
-    let batch = payload
-        .into_batch()
-        .map_err(|error| Fault::Damaged(format!("log entry {id}: {error}")))?;
+pub(crate) fn commands_of(
+    id: LogId,
+    payload: Payload,
+    is_awaited: bool,
+) -> Result<Vec<CommandWithTime>, Fault> {
+    let batch = payload.into_batch().map_err(|error| match error {
+        Unreadable::Unknown(_) => Fault::Unsupported(format!("log entry {id}: {error}")),
+        Unreadable::Malformed(_) => Fault::Damaged(format!("log entry {id}: {error}")),
+    })?;
     let proposed_at_ms = batch.proposed_at_ms;
     let commands = batch.commands.into_iter();
     let commands = commands.map(|command| CommandWithTime {
         command,
         proposed_at_ms,
+        entry: id.index,
+        is_awaited,
     });
     Ok(commands.collect())
 }

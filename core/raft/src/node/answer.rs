@@ -72,6 +72,7 @@ impl Node {
                 PeerRequest::LeaseRenew(_)
                 | PeerRequest::LeaseTimeLeft(_)
                 | PeerRequest::Hash(_)
+                | PeerRequest::Version(_)
                 | PeerRequest::Registry(_)
                 | PeerRequest::Detour(_) => {
                     Err(refusal(RefusalReason::Invalid, "not a Raft request"))
@@ -131,6 +132,10 @@ impl Inner {
     async fn append(&self, request: AppendRequest) -> Answer {
         let request = match messages::append_from_wire(request) {
             Ok(request) => request,
+            Err(error @ encoding::Unreadable::Unknown(_)) => {
+                self.fault.report(Fault::Unsupported(error.to_string()));
+                return Ok(invalid(error));
+            }
             Err(error) => return Ok(invalid(error)),
         };
         self.ensure_same_history(&request)?;

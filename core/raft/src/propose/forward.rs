@@ -10,7 +10,6 @@ use std::task::Poll;
 use std::time::Duration;
 
 use futures::future::join_all;
-use prost::Message as _;
 use quorate_proto::log::CommandBatch;
 use quorate_proto::v1::forward_outcome::Outcome as WireOutcome;
 use quorate_proto::v1::{
@@ -19,12 +18,12 @@ use quorate_proto::v1::{
 use quorate_store::{EtcdError, Reply, Store};
 
 use super::{Answer, Applied, Pending, Place, Proposer, Replier, Shared, Waiting};
-use crate::answering;
 use crate::error::ProposeError;
 use crate::messages::refusal;
 use crate::peers::{PeerAnswer, PeerError, PeerRequest};
 use crate::routing::{Leader, Route};
 use crate::types::Payload;
+use crate::{answering, encoding};
 
 /// How long a leader that was replaced may take to say what became of a batch.
 const LAST_WORD_WITHIN: Duration = Duration::from_millis(500);
@@ -140,7 +139,7 @@ pub(crate) async fn accept(
     store: &Store,
     request: ForwardRequest,
 ) -> Result<ForwardAnswer, Refusal> {
-    let batch = CommandBatch::decode(request.batch)
+    let batch = encoding::decode::<CommandBatch>("a forwarded batch", request.batch)
         .map_err(|error| refusal(RefusalReason::Invalid, error))?;
     let proposed = batch.commands.into_iter().map(|command| async {
         // Whoever passed it on has done so too, but perhaps by other rules: an older version's.

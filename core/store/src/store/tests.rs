@@ -118,6 +118,8 @@ fn a_command_of_the_future_stops_the_store_instead_of_drifting() {
             commands: vec![CommandWithTime {
                 command: Command { op: None },
                 proposed_at_ms: 0,
+                entry: 1,
+                is_awaited: true,
             }],
             mark: AppliedMark {
                 index: 1,
@@ -138,6 +140,8 @@ fn the_proposers_clock_never_goes_back() {
                 op: Some(put("a", "v")),
             },
             proposed_at_ms,
+            entry: index,
+            is_awaited: true,
         };
         let batch = ApplyBatch {
             commands: vec![command],

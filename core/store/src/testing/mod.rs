@@ -202,6 +202,8 @@ pub(crate) fn try_apply(store: &Store, ops: Vec<Op>) -> Result<Vec<Outcome>, Sto
             .map(|op| CommandWithTime {
                 command: Command { op: Some(op) },
                 proposed_at_ms: index,
+                entry: index,
+                is_awaited: true,
             })
             .collect(),
         mark: AppliedMark {

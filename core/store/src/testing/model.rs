@@ -139,7 +139,9 @@ impl Model {
                 }
                 Reply::LeaseCheckpoint
             }
-            Op::Alarm(_) | Op::Amend(_) => unreachable!("the model knows only keys and leases"),
+            Op::Alarm(_) | Op::Amend(_) | Op::Bounded(_) => {
+                unreachable!("the model knows only keys and leases")
+            }
         };
         if !self.changes.is_empty() {
             self.states.push(std::mem::take(&mut self.working));

@@ -14,6 +14,7 @@ handlers! {
     RegistryAdmin {
         slots(v1::SlotsRequest) -> v1::SlotsResponse;
         change_slots(v1::ChangeSlotsRequest) -> v1::SlotsResponse;
+        cluster_version(v1::ClusterVersionRequest) -> v1::ClusterVersionResponse;
         decide(v1::Decision) -> v1::Decided;
         decisions(v1::DecisionsRequest) -> v1::DecisionsResponse;
     }

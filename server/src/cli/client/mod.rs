@@ -3,6 +3,7 @@
 //! One module per subject; each is its arguments and a function from them to an [`Ending`].
 
 mod admin;
+mod cluster_version;
 mod command;
 mod defrag;
 mod elect;
@@ -142,6 +143,9 @@ pub(crate) enum ClientCommand {
     /// Manage cluster membership, or transfer Raft leadership
     #[command(after_help = member::EXAMPLES)]
     Member(member::MemberArguments),
+    /// Show the cluster version, and the versions that each member supports
+    #[command(after_help = cluster_version::EXAMPLES)]
+    ClusterVersion(Connection),
     /// Show or change how the service registry's slots are placed on data nodes
     #[command(after_help = slots::EXAMPLES)]
     Slots(slots::SlotsArguments),
@@ -190,6 +194,7 @@ async fn answer(command: ClientCommand) -> Ending {
         ClientCommand::Defrag(connection) => defrag::run(connection).await,
         ClientCommand::Status(with) => with.run(status::run).await,
         ClientCommand::Slots(arguments) => slots::run(arguments).await,
+        ClientCommand::ClusterVersion(connection) => cluster_version::run(connection).await,
         ClientCommand::Member(arguments) => member::run(arguments).await,
     }
 }

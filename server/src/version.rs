@@ -1,0 +1,51 @@
+//! The cluster version, which gates everything that an older member would not understand.
+//!
+//! | Version | Peer protocol | Adds |
+//! |---|---|---|
+//! | 1 | 3 | |
+//! | 2 | 4 | the `BoundedWrite` command; `IDENTITY` format 4 |
+//!
+//! `tasks::cluster_version` raises it through the log once every member allows the next one. It never falls.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU32, Ordering};
+
+/// The version of a cluster that has not recorded one.
+pub(crate) const FIRST: u32 = 1;
+/// The first version in which the responses of writes are bounded.
+pub(crate) const BOUNDED_WRITES: u32 = 2;
+/// The newest version that this binary supports.
+pub(crate) const SUPPORTED: u32 = 2;
+
+/// The peer protocol that members speak at a cluster version.
+pub(crate) const fn protocol(version: u32) -> u32 {
+    version + 2
+}
+
+/// The cluster version as this member knows it; clones share it.
+#[derive(Clone, Debug)]
+pub(crate) struct ClusterVersion(Arc<AtomicU32>);
+
+impl ClusterVersion {
+    pub(crate) fn new(version: u32) -> Self {
+        Self(Arc::new(AtomicU32::new(version)))
+    }
+
+    pub(crate) fn get(&self) -> u32 {
+        self.0.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn raise(&self, version: u32) {
+        self.0.fetch_max(version, Ordering::Relaxed);
+    }
+}
+
+/// Rejects a cluster version that is newer than this binary.
+pub(crate) fn check_supported(version: u32) -> Result<(), String> {
+    if version <= SUPPORTED {
+        return Ok(());
+    }
+    Err(format!(
+        "the cluster is at version {version}, but this binary supports up to {SUPPORTED}; run the newer release"
+    ))
+}
