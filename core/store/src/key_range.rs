@@ -44,6 +44,12 @@ impl KeyRange {
         )
     }
 
+    /// Every key from `start` on.
+    pub(crate) fn starting_at(start: Bytes) -> Self {
+        let end = RangeEnd::Open;
+        Self { start, end }
+    }
+
     /// The one key, if the range is one.
     pub(crate) fn single(&self) -> Option<&Bytes> {
         (self.end == RangeEnd::Single).then_some(&self.start)
@@ -55,14 +61,10 @@ impl KeyRange {
     }
 
     pub(crate) fn contains(&self, key: &[u8]) -> bool {
-        match &self.end {
-            RangeEnd::Single => key == self.start,
-            RangeEnd::Before(end) => key >= &self.start[..] && key < &end[..],
-            RangeEnd::Open => key >= &self.start[..],
-        }
+        key >= &self.start[..] && self.ends_after(key)
     }
 
-    /// Bounds for an ordered map; the range must not be empty.
+    /// Its start and its end.
     pub(crate) fn bounds(&self) -> (Bound<&[u8]>, Bound<&[u8]>) {
         let end = match &self.end {
             RangeEnd::Single => Bound::Included(&self.start[..]),
@@ -70,6 +72,15 @@ impl KeyRange {
             RangeEnd::Open => Bound::Unbounded,
         };
         (Bound::Included(&self.start[..]), end)
+    }
+
+    /// Whether `key` is in the range or before it.
+    pub(crate) fn ends_after(&self, key: &[u8]) -> bool {
+        match &self.end {
+            RangeEnd::Single => key <= &self.start[..],
+            RangeEnd::Before(end) => key < &end[..],
+            RangeEnd::Open => true,
+        }
     }
 }
 

@@ -35,6 +35,10 @@ impl LeaseTable {
         self.leases.contains_key(&id)
     }
 
+    pub(crate) fn len(&self) -> usize {
+        self.leases.len()
+    }
+
     pub(crate) fn iter(&self) -> impl Iterator<Item = (i64, &Lease)> {
         self.leases.iter().map(|(&id, lease)| (id, lease))
     }
@@ -62,7 +66,7 @@ impl LeaseTable {
     }
 
     /// Moves a key from one lease to another; 0 is no lease.
-    pub(crate) fn reattach(&mut self, key: &Bytes, from: i64, to: i64) {
+    pub(crate) fn reattach(&mut self, key: &[u8], from: i64, to: i64) {
         if from == to {
             return;
         }
@@ -70,7 +74,7 @@ impl LeaseTable {
             lease.keys.remove(key);
         }
         if let Some(lease) = self.leases.get_mut(&to) {
-            lease.keys.insert(key.clone());
+            lease.keys.insert(Bytes::copy_from_slice(key));
         }
     }
 }

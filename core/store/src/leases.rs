@@ -6,6 +6,7 @@ use bytes::Bytes;
 use quorate_proto::log::{LeaseCheckpoint, LeaseRemaining};
 
 use crate::error::EtcdError;
+use crate::lease_table::Lease;
 use crate::store::Shared;
 
 /// What is known of a lease.
@@ -86,21 +87,37 @@ impl Leases<'_> {
     /// What is known of a lease; `None` if it does not exist or has run out.
     #[must_use]
     pub fn remaining(&self, id: i64) -> Option<LeaseInfo> {
-        let lease = self.shared.leases.read().get(id)?.clone();
+        let times = self.time_left(id)?;
+        let leases = self.shared.leases.read();
+        let keys = leases.get(id)?.keys.iter().cloned().collect();
+        Some(LeaseInfo { keys, ..times })
+    }
+
+    /// As [`remaining`](Self::remaining), without the keys, of which there can be many.
+    #[must_use]
+    pub fn time_left(&self, id: i64) -> Option<LeaseInfo> {
+        let times = |lease: &Lease| (lease.ttl, lease.remaining);
+        let (ttl, checkpointed) = self.shared.leases.read().get(id).map(times)?;
         let clock = self.shared.lease_clock.lock();
         let remaining = if clock.is_primary() {
             let left = clock.remaining(id, self.now())?;
             i64::try_from(left.as_secs()).unwrap_or(i64::MAX)
-        } else if lease.remaining > 0 {
-            lease.remaining
+        } else if checkpointed > 0 {
+            checkpointed
         } else {
-            lease.ttl
+            ttl
         };
         Some(LeaseInfo {
-            granted: lease.ttl,
+            granted: ttl,
             remaining,
-            keys: lease.keys.into_iter().collect(),
+            keys: Vec::new(),
         })
+    }
+
+    /// The number of leases.
+    #[must_use]
+    pub fn count(&self) -> usize {
+        self.shared.leases.read().len()
     }
 
     /// Every lease's id, in order.

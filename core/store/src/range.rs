@@ -1,13 +1,15 @@
 //! Range: reads of one key or an interval, now or in the past.
 
+use std::cmp::Ordering;
+
 use quorate_proto::etcdserverpb::range_request::{SortOrder, SortTarget};
 use quorate_proto::etcdserverpb::{RangeRequest, RangeResponse, ResponseHeader};
 use quorate_proto::mvccpb::KeyValue;
 
 use crate::error::{EtcdError, Stop, StoreFault};
-use crate::index::Seen;
+use crate::index::{Query, Rank, Seen, Span};
 use crate::key_range::KeyRange;
-use crate::view::{Reader, read_row};
+use crate::view::{NUMBERS_BYTES, Reader, read_row, response_bytes};
 
 /// A response's header as the store fills it.
 pub(crate) fn header(revision: i64) -> Option<ResponseHeader> {
@@ -18,86 +20,113 @@ pub(crate) fn header(revision: i64) -> Option<ResponseHeader> {
 }
 
 impl Reader<'_> {
-    /// Answers a Range. The header has the current revision, even of a read in the past.
+    /// Answers a Range in a transaction: all of it, or [`EtcdError::AnswerTooLarge`]. The header has the current
+    /// revision, even of a read in the past.
     pub(crate) fn range(&self, request: &RangeRequest) -> Result<RangeResponse, Stop> {
+        self.read_range(request, false)
+    }
+
+    /// Answers a plain Range. One with a limit ends early, with `more`, where the response would grow too large, but
+    /// has at least one key.
+    pub(crate) fn page(&self, request: &RangeRequest) -> Result<RangeResponse, Stop> {
+        self.read_range(request, request.limit > 0)
+    }
+
+    fn read_range(&self, request: &RangeRequest, may_cut: bool) -> Result<RangeResponse, Stop> {
         let at = self.at(request.revision)?;
         let order = Order::of(request)?;
+        // So many versions are certain to exceed the response size.
+        let too_many = self.room.get() / NUMBERS_BYTES + 1;
         let limit = usize::try_from(request.limit)
             .ok()
             .filter(|&limit| limit > 0)
-            .unwrap_or(usize::MAX);
-        let wanted = if request.count_only {
-            0
-        } else if order.is_the_indexs() && !filters(request) {
+            .map_or(too_many, |limit| limit.min(too_many));
+        let query = Query {
+            at,
+            created: filter(request.min_create_revision, request.max_create_revision),
+            modified: filter(request.min_mod_revision, request.max_mod_revision),
+            descending: order.descending,
             // One more shows that there are more.
-            limit.saturating_add(1)
-        } else {
-            usize::MAX
+            wanted: limit + 1,
         };
-        let range = KeyRange::borrowed(&request.key, &request.range_end);
-        let (mut found, count) = match range.single() {
-            // The most frequent read, without a list's detour.
-            Some(key) => {
-                let found = self.lookup(key, at)?.map(|(revision, head)| Seen {
-                    revision,
-                    create_revision: head.map_or(0, |head| head.create_revision),
-                });
-                (Vec::from_iter(found), usize::from(found.is_some()))
-            }
-            None => {
-                let found = self.live(&range, at, wanted)?;
-                (found.versions, found.count)
-            }
-        };
+        let (mut found, count) = self.search(request, order, &query)?;
         let mut response = RangeResponse {
             header: header(self.revision),
-            // The count knows neither limit nor filters.
             count: i64::try_from(count).unwrap_or(i64::MAX),
             ..RangeResponse::default()
         };
         if request.count_only {
             return Ok(response);
         }
-        found.retain(|seen| within(request, Bound::Modified, seen.revision.main));
-        if filters_creation(request) || order.target == SortTarget::Create {
+        found.retain(|seen| query.modified.contains(seen.revision.main));
+        if query.created != Span::ALL || order.target == SortTarget::Create {
             self.complete_creation(&mut found)?;
-            found.retain(|seen| within(request, Bound::Created, seen.create_revision));
+            found.retain(|seen| query.created.contains(seen.create_revision));
         }
-        if let Some(order) = order.by_revision() {
-            // What is cut off need not be read.
-            response.more = order.sort_versions(&mut found, limit);
-        }
+        let matches = found.len();
         let values = !request.keys_only || order.target == SortTarget::Value;
-        let mut kvs = Vec::with_capacity(found.len());
-        for Seen { revision, .. } in found {
-            let kv = read_row(self.layers, revision, |record| {
+        let read = |seen: &Seen| {
+            read_row(self.layers, seen.revision, |record| {
                 let record = if values {
                     record
                 } else {
                     record.without_value()
                 };
-                record.to_key_value(revision)
-            })?;
-            self.take_room(&kv)?;
-            kvs.push(kv);
-        }
-        if order.by_revision().is_none() {
-            order.sort(&mut kvs);
-        }
-        if kvs.len() > limit {
-            response.more = true;
-            kvs.truncate(limit);
-        }
+                record.to_key_value(seen.revision)
+            })
+        };
+        response.kvs = if order.needs_rows() {
+            let first = order.first_rows(found.iter().map(read), limit, self.room.get())?;
+            self.fill(first.into_iter().map(Ok), may_cut)?
+        } else {
+            order.sort_versions(&mut found);
+            self.fill(found.iter().take(limit).map(read), may_cut)?
+        };
+        response.more = response.kvs.len() < matches;
         if request.keys_only && values {
-            for kv in &mut kvs {
+            for kv in &mut response.kvs {
                 kv.value.clear();
             }
         }
-        response.kvs = kvs;
         Ok(response)
     }
 
-    /// Looks up when versions were created that are not the newest of their keys.
+    /// Returns versions that include the first `query.wanted` of the response, and the number of keys in the range,
+    /// which knows neither limit nor filters. The versions are in key order, descending if that is the request's order.
+    fn search(
+        &self,
+        request: &RangeRequest,
+        order: Order,
+        query: &Query,
+    ) -> Result<(Vec<Seen>, usize), EtcdError> {
+        // The most frequent read.
+        if request.range_end.is_empty() {
+            let found = self.lookup(&request.key, query.at)?;
+            let found = found.map(|(revision, head)| Seen {
+                revision,
+                create_revision: head.map_or(0, |head| head.create_revision),
+            });
+            return Ok((Vec::from_iter(found), usize::from(found.is_some())));
+        }
+        let range = KeyRange::borrowed(&request.key, &request.range_end);
+        if request.count_only {
+            return Ok((Vec::new(), self.count(&range, query.at)?));
+        }
+        let found = match order.target {
+            SortTarget::Key => self.select(&range, query)?,
+            SortTarget::Create => self.first_by(Rank::Created, &range, query)?,
+            SortTarget::Mod => self.first_by(Rank::Modified, &range, query)?,
+            SortTarget::Version | SortTarget::Value => self.select(&range, &query.exhaustive())?,
+        };
+        let count = if found.len() < query.wanted && !query.has_filters() {
+            found.len()
+        } else {
+            self.count(&range, query.at)?
+        };
+        Ok((found, count))
+    }
+
+    /// Reads the create revisions that the index does not know.
     fn complete_creation(&self, found: &mut [Seen]) -> Result<(), StoreFault> {
         for seen in found {
             if seen.create_revision == 0 {
@@ -106,29 +135,38 @@ impl Reader<'_> {
         }
         Ok(())
     }
+
+    /// Collects rows until the response is full.
+    fn fill(
+        &self,
+        rows: impl ExactSizeIterator<Item = Result<KeyValue, StoreFault>>,
+        may_cut: bool,
+    ) -> Result<Vec<KeyValue>, Stop> {
+        let mut kvs = Vec::with_capacity(rows.len());
+        for kv in rows {
+            let kv = kv?;
+            match self.take_room(&kv) {
+                Ok(()) => kvs.push(kv),
+                Err(too_large) if !may_cut => return Err(too_large.into()),
+                Err(_) => {
+                    // A client could not get past an empty page.
+                    if kvs.is_empty() {
+                        kvs.push(kv);
+                    }
+                    break;
+                }
+            }
+        }
+        Ok(kvs)
+    }
 }
 
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Bound {
-    Modified,
-    Created,
-}
-
-/// Whether a revision passes the filters of its kind; 0 is no filter.
-fn within(request: &RangeRequest, bound: Bound, revision: i64) -> bool {
-    let (min, max) = match bound {
-        Bound::Modified => (request.min_mod_revision, request.max_mod_revision),
-        Bound::Created => (request.min_create_revision, request.max_create_revision),
-    };
-    (min == 0 || revision >= min) && (max == 0 || revision <= max)
-}
-
-fn filters(request: &RangeRequest) -> bool {
-    filters_creation(request) || request.min_mod_revision != 0 || request.max_mod_revision != 0
-}
-
-fn filters_creation(request: &RangeRequest) -> bool {
-    request.min_create_revision != 0 || request.max_create_revision != 0
+/// A request's filter on a revision; 0 is no bound.
+fn filter(min: i64, max: i64) -> Span {
+    Span {
+        min: if min == 0 { Span::ALL.min } else { min },
+        max: if max == 0 { Span::ALL.max } else { max },
+    }
 }
 
 /// The order of an answer. Versions arrive in key order, and sorting is stable.
@@ -151,67 +189,68 @@ impl Order {
         })
     }
 
-    /// The order, if it can be established without reading rows.
-    fn by_revision(self) -> Option<Self> {
-        let rows = matches!(self.target, SortTarget::Version | SortTarget::Value);
-        (!rows).then_some(self)
+    /// Whether the sort key is only in the rows.
+    fn needs_rows(self) -> bool {
+        matches!(self.target, SortTarget::Version | SortTarget::Value)
     }
 
-    /// Whether it is the order the index has.
-    fn is_the_indexs(self) -> bool {
-        self.target == SortTarget::Key && !self.descending
-    }
-
-    /// Sorts, and keeps only the first `limit`. Answers whether there were more. The creation is
-    /// known if it is the target.
-    fn sort_versions(self, found: &mut Vec<Seen>, limit: usize) -> bool {
-        let number = |seen: &Seen| match self.target {
-            SortTarget::Create => seen.create_revision,
-            SortTarget::Mod => seen.revision.main,
-            // They are in this order.
-            _ => 0,
-        };
-        match (self.target, self.descending) {
-            (SortTarget::Key, false) => {}
-            (SortTarget::Key, true) => found.reverse(),
-            // The first of those in line for a lock: no need to sort them all.
-            (_, descending) if limit == 1 => {
-                let first = if descending {
-                    // Of equal ones, the first by key.
-                    found.iter().copied().rev().max_by_key(number)
-                } else {
-                    found.iter().copied().min_by_key(number)
-                };
-                let more = found.len() > 1;
-                found.clear();
-                found.extend(first);
-                return more;
-            }
-            (_, false) => found.sort_by_key(number),
-            (_, true) => found.sort_by_key(|seen| std::cmp::Reverse(number(seen))),
+    fn directed(self, ascending: Ordering) -> Ordering {
+        if self.descending {
+            ascending.reverse()
+        } else {
+            ascending
         }
-        let more = found.len() > limit;
-        found.truncate(limit);
-        more
     }
 
-    fn sort(self, kvs: &mut [KeyValue]) {
-        kvs.sort_by(|a, b| {
-            let order = match self.target {
-                SortTarget::Key => a.key.cmp(&b.key),
-                SortTarget::Version => a.version.cmp(&b.version),
-                SortTarget::Create => a.create_revision.cmp(&b.create_revision),
-                SortTarget::Mod => a.mod_revision.cmp(&b.mod_revision),
-                SortTarget::Value => a.value.cmp(&b.value),
-            };
-            if self.descending {
-                order.reverse()
-            } else {
-                order
+    /// Sorts by what the index knows. The create revisions are complete if they are the target.
+    fn sort_versions(self, found: &mut [Seen]) {
+        let revision: fn(&Seen) -> i64 = match self.target {
+            SortTarget::Create => |seen| seen.create_revision,
+            SortTarget::Mod => |seen| seen.revision.main,
+            _ => return,
+        };
+        found.sort_by(|a, b| self.directed(revision(a).cmp(&revision(b))));
+    }
+
+    /// Sorts rows by version or value, and keeps the first `limit`, up to and including the first that exceeds `room`.
+    /// Holds about twice that in memory, however many rows there are.
+    fn first_rows(
+        self,
+        rows: impl Iterator<Item = Result<KeyValue, StoreFault>>,
+        limit: usize,
+        room: usize,
+    ) -> Result<Vec<KeyValue>, StoreFault> {
+        let trim = |kvs: &mut Vec<KeyValue>| {
+            kvs.sort_by(|a, b| {
+                self.directed(match self.target {
+                    SortTarget::Version => a.version.cmp(&b.version),
+                    _ => a.value.cmp(&b.value),
+                })
+            });
+            kvs.truncate(limit);
+            let mut bytes = 0;
+            let overflow = kvs.iter().position(|kv| {
+                bytes += response_bytes(kv);
+                bytes > room
+            });
+            kvs.truncate(overflow.map_or(limit, |last| last + 1));
+        };
+        let (mut kvs, mut added_bytes) = (Vec::new(), 0);
+        for kv in rows {
+            let kv = kv?;
+            added_bytes += response_bytes(&kv);
+            kvs.push(kv);
+            if kvs.len() / 2 > limit || added_bytes > room {
+                trim(&mut kvs);
+                added_bytes = 0;
             }
-        });
+        }
+        trim(&mut kvs);
+        Ok(kvs)
     }
 }
 
 #[cfg(test)]
 mod tests;
+#[cfg(test)]
+mod work_tests;

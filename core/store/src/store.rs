@@ -349,7 +349,7 @@ impl Store {
     /// The request is invalid, its revision is not kept or not there yet, or its answer too large.
     pub fn range(&self, request: &RangeRequest) -> Result<RangeResponse, EtcdError> {
         validate::range(request)?;
-        self.read(request.revision > 0, |reader| reader.range(request))
+        self.read(request.revision > 0, |reader| reader.page(request))
     }
 
     /// Answers a transaction that only reads (see [`crate::is_read_only`]) from the local state.

@@ -3,12 +3,11 @@
 use std::cell::Cell;
 use std::sync::Arc;
 
-use bytes::Bytes;
-use parking_lot::RwLock;
+use parking_lot::{RwLock, RwLockReadGuard};
 use quorate_proto::mvccpb::KeyValue;
 
 use crate::error::{EtcdError, StoreFault};
-use crate::index::{Found, Head, Index};
+use crate::index::{Found, Head, Index, Query, Rank, Seen};
 use crate::key_range::KeyRange;
 use crate::memtable::{Layers, LeaseTimes};
 use crate::record::Record;
@@ -17,8 +16,15 @@ use crate::tables::Standing;
 
 /// How many keys a reader looks at before it lets the writer in again.
 const KEYS_PER_LOCK: usize = 2048;
+/// A search by revision cannot be resumed, so it may look at more. Beyond this, the whole range is sorted instead.
+const KEYS_PER_RANKING: usize = 4 * KEYS_PER_LOCK;
 /// What a version takes in an answer beside its key and value, about.
-const NUMBERS_BYTES: usize = 32;
+pub(crate) const NUMBERS_BYTES: usize = 32;
+
+/// The bytes that a version adds to a response.
+pub(crate) fn response_bytes(kv: &KeyValue) -> usize {
+    kv.key.len() + kv.value.len() + NUMBERS_BYTES
+}
 
 /// The state after one batch. One is kept for all readers, so that a read opens no transaction of its own.
 pub(crate) struct View {
@@ -89,6 +95,12 @@ pub(crate) fn read_row<R>(
     Ok(read(Record::decode(&row)?))
 }
 
+/// The result of [`Reader::live`].
+pub(crate) struct Live {
+    pub(crate) versions: Vec<Seen>,
+    pub(crate) count: usize,
+}
+
 /// Reads as of one revision: for readers the view's, for the writer its own, unpublished one.
 pub(crate) struct Reader<'a> {
     pub(crate) state: &'a RwLock<State>,
@@ -113,30 +125,66 @@ impl Reader<'_> {
         }
     }
 
-    /// The versions in `range` that live at `at`, in key order; no more than `wanted`.
-    ///
-    /// [`EtcdError::Compacted`] if a compaction overtakes the read.
-    pub(crate) fn live(
+    /// Locks the index for a read at `at`; [`EtcdError::Compacted`] if a compaction has overtaken the read.
+    fn state_at(&self, at: i64) -> Result<RwLockReadGuard<'_, State>, EtcdError> {
+        let state = self.state.read();
+        if state.view.standing.compacted > at {
+            return Err(EtcdError::Compacted);
+        }
+        Ok(state)
+    }
+
+    /// The first `wanted` versions in `range` that exist at `at`, in key order, and the number of all.
+    pub(crate) fn live(&self, range: &KeyRange, at: i64, wanted: usize) -> Result<Live, EtcdError> {
+        let mut versions = Vec::new();
+        if wanted > 0 {
+            versions = self.select(
+                range,
+                &Query {
+                    wanted,
+                    ..Query::all(at)
+                },
+            )?;
+        }
+        let count = self.count(range, at)?;
+        Ok(Live { versions, count })
+    }
+
+    /// The versions in `range` that the query selects, in key order or its reverse.
+    pub(crate) fn select(&self, range: &KeyRange, query: &Query) -> Result<Vec<Seen>, EtcdError> {
+        let (mut found, mut rest) = (Found::default(), Some(range.clone()));
+        while let Some(range) = rest {
+            let state = self.state_at(query.at)?;
+            rest = state.index.collect(range, query, KEYS_PER_LOCK, &mut found);
+        }
+        Ok(found.versions)
+    }
+
+    /// Versions in `range`, in key order, that include the first `query.wanted` by `rank`.
+    pub(crate) fn first_by(
         &self,
+        rank: Rank,
         range: &KeyRange,
-        at: i64,
-        wanted: usize,
-    ) -> Result<Found, EtcdError> {
-        let mut found = Found::up_to(wanted);
-        let mut resume: Option<Bytes> = None;
-        loop {
-            let state = self.state.read();
-            if state.view.standing.compacted > at {
-                return Err(EtcdError::Compacted);
-            }
-            resume =
-                state
-                    .index
-                    .collect_live(range, at, resume.as_ref(), KEYS_PER_LOCK, &mut found);
-            if resume.is_none() {
+        query: &Query,
+    ) -> Result<Vec<Seen>, EtcdError> {
+        if query.wanted <= KEYS_PER_RANKING {
+            let state = self.state_at(query.at)?;
+            if let Some(found) = state.index.first_by(rank, range, query, KEYS_PER_RANKING) {
                 return Ok(found);
             }
         }
+        self.select(range, &query.exhaustive())
+    }
+
+    /// The number of keys in `range` that exist at `at`.
+    pub(crate) fn count(&self, range: &KeyRange, at: i64) -> Result<usize, EtcdError> {
+        let (mut total, mut rest) = (0, Some(range.clone()));
+        while let Some(range) = rest {
+            let count;
+            (count, rest) = self.state_at(at)?.index.count(range, at, KEYS_PER_LOCK);
+            total += count;
+        }
+        Ok(total)
     }
 
     /// One key as of `at`; with what the index knows besides, if it is the newest version.
@@ -147,17 +195,12 @@ impl Reader<'_> {
         key: &[u8],
         at: i64,
     ) -> Result<Option<(Revision, Option<Head>)>, EtcdError> {
-        let state = self.state.read();
-        if state.view.standing.compacted > at {
-            return Err(EtcdError::Compacted);
-        }
-        Ok(state.index.live_at(key, at))
+        Ok(self.state_at(at)?.index.live_at(key, at))
     }
 
     /// Takes what a version adds to the answer from its room.
     pub(crate) fn take_room(&self, kv: &KeyValue) -> Result<(), EtcdError> {
-        let bytes = kv.key.len() + kv.value.len() + NUMBERS_BYTES;
-        let left = self.room.get().checked_sub(bytes);
+        let left = self.room.get().checked_sub(response_bytes(kv));
         self.room.set(left.ok_or(EtcdError::AnswerTooLarge)?);
         Ok(())
     }

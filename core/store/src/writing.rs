@@ -205,8 +205,9 @@ impl Writing<'_> {
                 .collect(),
             None => {
                 let state = self.state.read();
-                let heads = state.index.heads(&range);
-                heads.map(|(key, head)| (key.clone(), head)).collect()
+                let heads = state.index.heads(range);
+                let owned = heads.map(|(key, head)| (Bytes::copy_from_slice(key), head));
+                owned.collect()
             }
         };
         let mut prev_kvs = Vec::new();

@@ -3,7 +3,7 @@ use quorate_proto::etcdserverpb::range_request::{SortOrder, SortTarget};
 
 use crate::error::EtcdError;
 use crate::testing::*;
-use crate::view::ROWS_READ;
+use crate::view::{ROWS_READ, response_bytes};
 
 /// b, a, c at revisions 2, 3, 4; then b again at 5.
 fn filled() -> Fixture {
@@ -251,6 +251,53 @@ fn an_answer_that_is_too_large_is_refused_and_its_parts_are_not() {
     assert_eq!(error, EtcdError::AnswerTooLarge);
     // What is in the log has the same outcome on every node, whatever its options.
     assert!(fixture.txn(twice("k30")).is_ok());
+}
+
+#[test]
+fn a_page_that_would_be_too_large_is_a_shorter_page_in_every_order() {
+    let fixture = Fixture::new();
+    let value = |n: usize| format!("{:02}", n * 37 % 100).repeat(1 + n * 13 % 400);
+    fixture.batch(
+        (0..150)
+            .map(|n| put(&format!("k{:02}", n * 7 % 100), &value(n)))
+            .collect(),
+    );
+    let view = fixture.store.shared.view();
+    let reader = |room| {
+        let reader = view.reader(&fixture.store.shared.state);
+        reader.room.set(room);
+        reader
+    };
+    for (sort_target, sort_order) in (0..5).flat_map(|target| [(target, 1), (target, 2)]) {
+        let unlimited = RangeRequest {
+            sort_target,
+            sort_order,
+            ..all()
+        };
+        let whole = fixture.range(&unlimited).unwrap().kvs;
+        assert!(reader(9000).page(&unlimited).is_err());
+        for (limit, room) in [(5, 9000), (60, 9000), (i64::MAX, 9000), (60, 1)] {
+            let request = RangeRequest {
+                limit,
+                ..unlimited.clone()
+            };
+            let mut bytes = 0;
+            let fitting = whole.iter().take(limit as usize).take_while(|kv| {
+                bytes += response_bytes(kv);
+                bytes <= room
+            });
+            let expected = &whole[..fitting.count().max(1)];
+            let Ok(page) = reader(room).page(&request) else {
+                panic!("{request:?}");
+            };
+            assert_eq!(
+                (&page.kvs[..], page.more, page.count),
+                (expected, true, 100)
+            );
+            // A transaction's range is never cut short.
+            assert_eq!(reader(room).range(&request).is_ok(), limit == 5);
+        }
+    }
 }
 
 #[test]

@@ -1,6 +1,7 @@
 //! What waits in a stream: its watchers, and a bounded queue of what they have to be told.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::ops::Bound::{Excluded, Unbounded};
 use std::sync::Arc;
 
 use quorate_proto::etcdserverpb::WatchResponse;
@@ -74,16 +75,6 @@ impl Delivery {
     }
 }
 
-#[derive(Debug)]
-enum Item {
-    /// An answer to a request; never dropped.
-    Answer(WatchResponse),
-    /// Events on their way; dropped only with their watcher.
-    Events(WatchResponse),
-    /// Changes to make events of; dropped when there are too many.
-    Changes(Delivery),
-}
-
 /// What to send next.
 pub(crate) enum Next {
     Response(WatchResponse),
@@ -106,46 +97,57 @@ pub(crate) struct Queue {
     pub(crate) wakes_at: Option<i64>,
     /// Watchers whose periodic progress is due.
     pub(crate) progress_due: BTreeSet<i64>,
-    items: VecDeque<Item>,
-    /// Number and bytes of the queued changes.
-    changes: usize,
+    /// The remaining fragments of a response. They go before all else, and are dropped only with their watcher.
+    fragments: VecDeque<WatchResponse>,
+    /// Responses to requests; never dropped. They are apart from the changes because there can be very many, and
+    /// dropping changes must not visit them.
+    answers: VecDeque<WatchResponse>,
+    /// How many answers were taken so far.
+    answered: usize,
+    /// Changes to make events of, each with the number of answers that must be taken before it. Dropped when there are
+    /// too many.
+    changes: VecDeque<(usize, Delivery)>,
+    /// Bytes of the queued changes.
     bytes: usize,
-    answers: usize,
-    /// Lagging watchers, taking turns.
-    lagging: VecDeque<i64>,
+    /// Lagging watchers, taking turns in the order of their ids.
+    lagging: BTreeSet<i64>,
+    /// The lagging watcher that had the last turn.
+    last_lagging: i64,
     /// The history's turn, if both have something.
     history_turn: bool,
 }
 
 impl Queue {
     pub(crate) fn answers(&self) -> usize {
-        self.answers
+        self.answers.len()
     }
 
     #[cfg(test)]
     pub(crate) fn changes(&self) -> usize {
-        self.changes
+        self.changes.len()
     }
 
     pub(crate) fn answer(&mut self, response: WatchResponse) {
-        self.answers += 1;
-        self.items.push_back(Item::Answer(response));
+        self.answers.push_back(response);
     }
 
     /// Puts events before all else.
     pub(crate) fn prepend_events(&mut self, responses: Vec<WatchResponse>) {
         for response in responses.into_iter().rev() {
-            self.items.push_front(Item::Events(response));
+            self.fragments.push_front(response);
         }
     }
 
     pub(crate) fn is_drained(&self) -> bool {
-        self.items.is_empty() && self.lagging.is_empty()
+        self.fragments.is_empty()
+            && self.answers.is_empty()
+            && self.changes.is_empty()
+            && self.lagging.is_empty()
     }
 
     /// Adds or returns a watcher to the history's turn.
     pub(crate) fn lag(&mut self, id: i64) {
-        self.lagging.push_back(id);
+        self.lagging.insert(id);
     }
 
     /// Takes a delivery for a live watcher. If there are too many, drops all, and returns the
@@ -160,12 +162,12 @@ impl Queue {
         }
         let size = delivery.size();
         // One delivery is always taken: a single big transaction is no reason to lag.
-        let fits = self.changes == 0
-            || self.changes < limits.buffered_changes
+        let fits = self.changes.is_empty()
+            || self.changes.len() < limits.buffered_changes
                 && self.bytes.saturating_add(size) <= limits.buffered_bytes;
-        self.changes += 1;
         self.bytes += size;
-        self.items.push_back(Item::Changes(delivery));
+        let after = self.answered + self.answers.len();
+        self.changes.push_back((after, delivery));
         if fits { Vec::new() } else { self.overflow() }
     }
 
@@ -178,32 +180,26 @@ impl Queue {
                 watcher.mode = Mode::Lagging {
                     next: next.max(watcher.start),
                 };
-                self.lagging.push_back(id);
+                self.lagging.insert(id);
             }
         }
     }
 
     fn overflow(&mut self) -> Vec<i64> {
         let mut lagging = Vec::new();
-        for item in std::mem::take(&mut self.items) {
-            match item {
-                Item::Changes(delivery) => {
-                    let Some(watcher) = self.watchers.get_mut(&delivery.id) else {
-                        continue;
-                    };
-                    // The first that is dropped is the next it wants.
-                    if watcher.mode == Mode::Live {
-                        watcher.mode = Mode::Lagging {
-                            next: delivery.transaction.main,
-                        };
-                        self.lagging.push_back(delivery.id);
-                        lagging.push(delivery.id);
-                    }
-                }
-                kept => self.items.push_back(kept),
+        for (_, delivery) in std::mem::take(&mut self.changes) {
+            let Some(watcher) = self.watchers.get_mut(&delivery.id) else {
+                continue;
+            };
+            // The first that is dropped is the next it wants.
+            if watcher.mode == Mode::Live {
+                watcher.mode = Mode::Lagging {
+                    next: delivery.transaction.main,
+                };
+                self.lagging.insert(delivery.id);
+                lagging.push(delivery.id);
             }
         }
-        self.changes = 0;
         self.bytes = 0;
         lagging
     }
@@ -211,47 +207,51 @@ impl Queue {
     /// Removes a watcher, and all it would still have been told.
     pub(crate) fn remove(&mut self, id: i64) -> Option<Watcher> {
         let watcher = self.watchers.remove(&id)?;
-        let (changes, bytes) = (&mut self.changes, &mut self.bytes);
-        self.items.retain(|item| match item {
-            Item::Answer(_) => true,
-            Item::Events(response) => response.watch_id != id,
-            Item::Changes(delivery) if delivery.id == id => {
-                *changes -= 1;
-                *bytes -= delivery.size();
-                false
+        self.fragments.retain(|response| response.watch_id != id);
+        self.changes.retain(|(_, delivery)| {
+            if delivery.id == id {
+                self.bytes -= delivery.size();
             }
-            Item::Changes(_) => true,
+            delivery.id != id
         });
-        self.lagging.retain(|lagging| *lagging != id);
+        self.lagging.remove(&id);
         self.progress_due.remove(&id);
         Some(watcher)
     }
 
     /// Takes what is to be sent next; history and live changes alternate.
     pub(crate) fn take(&mut self, limits: &WatchLimits) -> Next {
+        if let Some(response) = self.fragments.pop_front() {
+            self.tell(response.watch_id);
+            return Next::Response(response);
+        }
         // History comes before what is queued, so not before answers: "created" is one of them.
-        let may = self.answers == 0 && !matches!(self.items.front(), Some(Item::Events(_)));
-        if may && (self.history_turn || self.items.is_empty()) {
+        if self.answers.is_empty() && (self.history_turn || self.changes.is_empty()) {
             self.history_turn = false;
-            if let Some(id) = self.lagging.pop_front() {
+            let mut after = self.lagging.range((Excluded(self.last_lagging), Unbounded));
+            if let Some(&id) = after.next().or(self.lagging.first()) {
+                self.lagging.remove(&id);
+                self.last_lagging = id;
                 return Next::History(id);
             }
         }
-        match self.items.pop_front() {
-            None => Next::Nothing,
-            Some(Item::Answer(response)) => {
-                self.answers -= 1;
-                Next::Response(response)
-            }
-            Some(Item::Events(response)) => {
-                self.tell(response.watch_id);
-                Next::Response(response)
-            }
-            Some(Item::Changes(first)) => {
-                self.history_turn = true;
-                Next::Changes(self.take_changes(first, limits))
-            }
+        if let Some(first) = self.take_change_if(|_| true) {
+            self.history_turn = true;
+            return Next::Changes(self.take_changes(first, limits));
         }
+        let answer = self.answers.pop_front();
+        self.answered += usize::from(answer.is_some());
+        answer.map_or(Next::Nothing, Next::Response)
+    }
+
+    /// Takes the first change, if no answer is before it and `wanted` accepts it.
+    fn take_change_if(&mut self, wanted: impl FnOnce(&Delivery) -> bool) -> Option<Delivery> {
+        let (after, first) = self.changes.front()?;
+        if *after > self.answered || !wanted(first) {
+            return None;
+        }
+        self.bytes -= first.size();
+        self.changes.pop_front().map(|(_, first)| first)
     }
 
     /// Takes following changes of the same watcher, as many as fit into one response.
@@ -262,26 +262,14 @@ impl Queue {
         let mut taken = Vec::new();
         let mut next = Some(first);
         while let Some(delivery) = next {
-            let size = delivery.size();
-            self.changes -= 1;
-            self.bytes -= size;
             events += delivery.picks.len();
-            bytes += size;
+            bytes += delivery.size();
             taken.push(delivery);
-            next = match self.items.front() {
-                Some(Item::Changes(following))
-                    if following.id == id
-                        && events + following.picks.len() <= limits.response_events
-                        && bytes + following.size() <= limits.response_bytes =>
-                {
-                    match self.items.pop_front() {
-                        Some(Item::Changes(following)) => Some(following),
-                        // It is what was just looked at.
-                        _ => None,
-                    }
-                }
-                _ => None,
-            };
+            next = self.take_change_if(|following| {
+                following.id == id
+                    && events + following.picks.len() <= limits.response_events
+                    && bytes + following.size() <= limits.response_bytes
+            });
         }
         taken
     }

@@ -40,7 +40,7 @@ pub struct WatchLimits {
     pub response_bytes: usize,
     /// Rows of the history looked at in one go; it bounds how long a runtime's thread is kept.
     pub history_rows: usize,
-    /// If a range has no more keys than this, the index says where its history is; otherwise
+    /// If no more keys of a range than this have changed, the index says where its history is; otherwise
     /// all rows are looked at.
     pub indexed_keys: usize,
 }
