@@ -1,4 +1,4 @@
-//! Whether there is room for more: what is stored against the quota, and what the disk has left.
+//! Whether there is room for more: the store's size on disk and in memory against the quota, and free disk space.
 
 use std::fmt;
 
@@ -7,11 +7,25 @@ use crate::member::Member;
 /// What the disk must have left: for the log's next segments, and for what the store writes before it frees anything.
 const DISK_RESERVE: u64 = 256 << 20;
 
+/// The next step for an operator whose store is near its quota, or at it.
+pub(crate) const QUOTA_ADVICE: &str = "delete unneeded keys and run 'quorate compact', set \
+     --auto-compaction-retention, or raise --quota";
+
+/// Whether `used` bytes call for a warning: three quarters of the quota, where 0 is no limit.
+pub(crate) fn is_near_quota(used: u64, quota: u64) -> bool {
+    quota > 0 && used >= quota - quota / 4
+}
+
 /// What is used, and what there is.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Space {
-    /// What is stored.
+    /// The keys and values on disk, with their history.
     pub(crate) stored: u64,
+    /// The memory of the index over them.
+    pub(crate) index: u64,
+    /// The cluster began with a release that did not count the index, and may hold more than the quota by today's
+    /// count. So the index counts toward the warning, but not toward the alarm.
+    pub(crate) is_upgraded: bool,
     /// The most that may be; 0: no limit.
     pub(crate) quota: u64,
     /// Free on the disk; `None` if it does not say.
@@ -21,7 +35,7 @@ pub(crate) struct Space {
 /// Why there is no room.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Shortage {
-    Quota { stored: u64, quota: u64 },
+    Quota { used: u64, quota: u64 },
     Disk { free: u64 },
 }
 
@@ -32,9 +46,20 @@ impl Space {
         let disk = rustix::fs::statvfs(&options.data_dir).ok();
         Self {
             stored: member.store().stored_bytes(),
+            index: member.store().index_bytes(),
+            is_upgraded: member.is_upgraded(),
             quota: options.quota_bytes,
             disk_free: disk.and_then(|disk| disk.f_bavail.checked_mul(disk.f_frsize)),
         }
+    }
+
+    /// What the keys and their history cost, on disk and in memory.
+    pub(crate) fn used(self) -> u64 {
+        self.stored.saturating_add(self.index)
+    }
+
+    pub(crate) fn is_near_quota(self) -> bool {
+        is_near_quota(self.used(), self.quota)
     }
 
     /// How many bytes are missing on the disk for another copy of what is stored.
@@ -47,10 +72,15 @@ impl Space {
     /// What there is too little of. Once there was a shortage, it takes somewhat more than enough to end it:
     /// an alarm that goes on and off helps nobody.
     pub(crate) fn shortage(self, was_short: bool) -> Option<Shortage> {
-        let Self { stored, quota, .. } = self;
+        let quota = self.quota;
+        let used = if self.is_upgraded {
+            self.stored
+        } else {
+            self.used()
+        };
         let margin = |of: u64| if was_short { of / 16 } else { 0 };
-        if quota > 0 && stored >= quota - margin(quota) {
-            return Some(Shortage::Quota { stored, quota });
+        if quota > 0 && used >= quota - margin(quota) {
+            return Some(Shortage::Quota { used, quota });
         }
         let needed = DISK_RESERVE + margin(DISK_RESERVE);
         let free = self.disk_free.filter(|free| *free < needed)?;
@@ -61,10 +91,9 @@ impl Space {
 impl fmt::Display for Shortage {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Quota { stored, quota } => write!(
+            Self::Quota { used, quota } => write!(
                 f,
-                "{stored} bytes are stored, and --quota allows {quota}; delete keys and compact the history, or \
-                 raise --quota"
+                "{used} bytes are in use, and --quota allows {quota}; {QUOTA_ADVICE}"
             ),
             Self::Disk { free } => write!(
                 f,
@@ -81,6 +110,8 @@ mod tests {
     fn space(stored: u64, quota: u64, disk_free: Option<u64>) -> Space {
         Space {
             stored,
+            index: 0,
+            is_upgraded: false,
             quota,
             disk_free,
         }
@@ -92,6 +123,24 @@ mod tests {
         assert!(!short(1599, false) && short(1600, false));
         assert!(short(1500, true) && !short(1499, true));
         assert_eq!(space(u64::MAX, 0, None).shortage(true), None, "no limit");
+    }
+
+    #[test]
+    fn the_index_counts_but_only_warns_in_an_upgraded_cluster() {
+        let state = |stored, index, is_upgraded| {
+            let space = Space {
+                index,
+                is_upgraded,
+                ..space(stored, 1600, None)
+            };
+            (space.is_near_quota(), space.shortage(false).is_some())
+        };
+        assert_eq!(state(600, 599, false), (false, false));
+        assert_eq!(state(600, 600, false), (true, false));
+        assert_eq!(state(600, 1000, false), (true, true));
+        assert_eq!(state(1599, 9000, true), (true, false));
+        assert_eq!(state(1600, 0, true), (true, true));
+        assert!(!space(u64::MAX, 0, None).is_near_quota(), "no limit");
     }
 
     #[test]

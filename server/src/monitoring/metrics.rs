@@ -20,6 +20,7 @@ use prometheus_client::registry::Registry;
 
 use super::Watched;
 use super::process::Usage;
+use crate::member::quota::Space;
 
 pub(super) async fn metrics(
     State(watched): State<Watched>,
@@ -232,7 +233,7 @@ impl Watched {
     }
 
     fn store(&self, to: &mut Sheet<'_>) -> fmt::Result {
-        let store = self.member.store();
+        let (store, space) = (self.member.store(), Space::of(&self.member));
         to.gauge(
             "quorate_store_revision",
             "Current revision of this member's key-value store",
@@ -251,7 +252,7 @@ impl Watched {
         to.gauge(
             "quorate_store_leases",
             "Number of active leases",
-            store.leases().ids().len(),
+            store.leases().count(),
         )?;
         to.gauge(
             "quorate_store_file_bytes",
@@ -260,8 +261,23 @@ impl Watched {
         )?;
         to.gauge(
             "quorate_store_stored_bytes",
-            "Size of the keys and values with their history in bytes, as counted against the quota",
-            store.stored_bytes(),
+            "Size of the keys and values with their history on disk in bytes; counts against the quota",
+            space.stored,
+        )?;
+        to.gauge(
+            "quorate_store_index_bytes",
+            "Estimated memory of the index of keys and their history in bytes; counts against the quota",
+            space.index,
+        )?;
+        to.gauge(
+            "quorate_store_quota_bytes",
+            "This member's quota in bytes, or 0 if it has none",
+            space.quota,
+        )?;
+        to.gauge(
+            "quorate_store_quota_warning",
+            "1 if the stored bytes and the index together use 75% or more of the quota, otherwise 0",
+            u64::from(space.is_near_quota()),
         )
     }
 }

@@ -1,20 +1,23 @@
 //! Watches over the space this member has, and tells all members when it has none left, and when it has again: as
-//! [`Space`] says, through the log.
+//! [`Space`] says, through the log. Logs a warning before that.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use quorate_proto::etcdserverpb::alarm_request::AlarmAction;
 use quorate_proto::etcdserverpb::{AlarmRequest, AlarmType};
 
 use crate::member::Member;
-use crate::member::quota::Space;
+use crate::member::quota::{QUOTA_ADVICE, Space};
 
 /// How often to look: what is written in between goes beyond the quota.
 const EVERY: Duration = Duration::from_millis(250);
+/// The least time between two warnings that the quota is near.
+const WARNING_INTERVAL: Duration = Duration::from_secs(600);
 
 /// Watches until this future is dropped.
 pub(crate) async fn keep(member: Member) {
     let member_id = member.options().member_id;
+    let mut warned: Option<Instant> = None;
     loop {
         tokio::time::sleep(EVERY).await;
         let store = member.store();
@@ -22,7 +25,16 @@ pub(crate) async fn keep(member: Member) {
             .alarms()
             .iter()
             .any(|known| known.member_id == member_id && known.alarm() == AlarmType::Nospace);
-        let shortage = Space::of(&member).shortage(is_on);
+        let space = Space::of(&member);
+        if space.is_near_quota() && warned.is_none_or(|at| at.elapsed() >= WARNING_INTERVAL) {
+            warned = Some(Instant::now());
+            tracing::warn!(
+                used = space.used(),
+                quota = space.quota,
+                "the store uses 75% or more of its quota; {QUOTA_ADVICE}"
+            );
+        }
+        let shortage = space.shortage(is_on);
         if shortage.is_some() == is_on {
             continue;
         }

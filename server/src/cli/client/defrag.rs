@@ -19,7 +19,7 @@ Examples:
 
 A server keeps serving requests while it is defragmented, and needs free disk space for a second copy of its \
 data. Deleted and overwritten values take up space until the history is compacted: see \
---auto-compaction-retention in 'quorate serve --help'.";
+'quorate compact', and --auto-compaction-retention in 'quorate serve --help'.";
 
 pub(super) async fn run(connection: Connection) -> Ending {
     let mut rows = Vec::new();

@@ -31,22 +31,8 @@ pub(crate) struct GetArguments {
 }
 
 pub(super) async fn get(context: &Context, arguments: GetArguments) -> Ending {
-    let mut options = if arguments.prefix {
-        RangeOptions::prefix(arguments.key.as_str())
-    } else {
-        RangeOptions::key(arguments.key.as_str())
-    };
-    if let Some(revision) = arguments.revision {
-        options = options.revision(revision);
-    }
-    if let Some(limit) = arguments.limit {
-        options = options.limit(limit);
-    }
-    if arguments.stale {
-        options = options.serializable();
-    }
-    let result = context.call(context.client.range(options)).await?;
-    if result.kvs.is_empty() {
+    let kvs = read(context, &arguments).await?;
+    if kvs.is_empty() {
         let what = if arguments.prefix {
             "no keys found with prefix"
         } else {
@@ -59,13 +45,45 @@ pub(super) async fn get(context: &Context, arguments: GetArguments) -> Ending {
     }
     match (context.printer.format(), arguments.prefix) {
         // The value and nothing else: what a script wants.
-        (Format::Table, false) => context.printer.raw(&result.kvs[0].value)?,
-        _ => context.printer.rows(
-            &COLUMNS,
-            result.kvs.iter().map(|kv| row(kv).to_vec()).collect(),
-        )?,
+        (Format::Table, false) => context.printer.raw(&kvs[0].value)?,
+        _ => context
+            .printer
+            .rows(&COLUMNS, kvs.iter().map(|kv| row(kv).to_vec()).collect())?,
     }
     Ok(0.into())
+}
+
+/// Reads the keys. If the server cuts a page short of the limit, the rest is read at the same revision.
+async fn read(context: &Context, arguments: &GetArguments) -> Result<Vec<KeyValue>, Failure> {
+    let key = arguments.key.as_bytes();
+    let mut options = if arguments.prefix {
+        RangeOptions::prefix(key)
+    } else {
+        RangeOptions::key(key)
+    };
+    let mut revision = arguments.revision.unwrap_or(0);
+    let mut limit = arguments.limit.unwrap_or(0);
+    let mut kvs = Vec::new();
+    loop {
+        options = options.revision(revision).limit(limit);
+        if arguments.stale {
+            options = options.serializable();
+        }
+        let page = context.call(context.client.range(options)).await?;
+        // Fewer than the limit if the prefix ends first. The next page has no end of its own.
+        let available = limit.min(u32::try_from(page.count).unwrap_or(u32::MAX));
+        limit = available.saturating_sub(u32::try_from(page.kvs.len()).unwrap_or(u32::MAX));
+        kvs.extend(page.kvs);
+        match kvs.last() {
+            Some(last) if page.more && limit > 0 => {
+                options = RangeOptions::from([&last.key[..], b"\0"].concat());
+            }
+            _ => return Ok(kvs),
+        }
+        if revision <= 0 {
+            revision = page.revision;
+        }
+    }
 }
 
 const COLUMNS: [&str; 6] = [

@@ -5,6 +5,7 @@
 mod admin;
 mod cluster_version;
 mod command;
+mod compact;
 mod defrag;
 mod elect;
 mod kv;
@@ -27,6 +28,7 @@ use std::time::Duration;
 
 use clap::{Args, Subcommand};
 use quorate::{Client, Error, ErrorCode};
+use quorate_store::EtcdError;
 
 use self::output::{Format, Printer};
 use crate::failure::{Exit, Failure};
@@ -135,6 +137,9 @@ pub(crate) enum ClientCommand {
     /// Save, verify or restore a backup
     #[command(after_help = snapshot::EXAMPLES)]
     Snapshot(snapshot::SnapshotArguments),
+    /// Discard old revisions of keys, to free memory and quota
+    #[command(after_help = compact::EXAMPLES)]
+    Compact(With<compact::CompactArguments>),
     /// Defragment the servers' stores to release free space to the file system
     #[command(after_help = defrag::EXAMPLES)]
     Defrag(Connection),
@@ -191,6 +196,7 @@ async fn answer(command: ClientCommand) -> Ending {
         ClientCommand::Lock(with) => with.run(lock::run).await,
         ClientCommand::Elect(with) => with.run(elect::run).await,
         ClientCommand::Snapshot(arguments) => snapshot::run(arguments).await,
+        ClientCommand::Compact(with) => with.run(compact::run).await,
         ClientCommand::Defrag(connection) => defrag::run(connection).await,
         ClientCommand::Status(with) => with.run(status::run).await,
         ClientCommand::Slots(arguments) => slots::run(arguments).await,
@@ -245,10 +251,18 @@ fn failure(error: &Error) -> Failure {
         ErrorCode::InvalidArgument => Exit::Usage,
         _ => Exit::Failed,
     };
-    Failure::new(
-        exit,
-        format!("{} ({code}): {}", error.message(), code.next_step()),
-    )
+    let next_step = if is(error, EtcdError::NoSpace) {
+        "delete keys and run 'quorate compact', raise --quota, or free disk space on the servers"
+    } else {
+        code.next_step()
+    };
+    Failure::new(exit, format!("{} ({code}): {next_step}", error.message()))
+}
+
+/// Whether the server returned this error. Several of etcd's errors share a code, and differ only in their text.
+fn is(error: &Error, kind: EtcdError) -> bool {
+    let text = kind.message().trim_start_matches("etcdserver: ");
+    error.message().contains(text)
 }
 
 #[cfg(test)]

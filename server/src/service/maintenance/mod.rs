@@ -19,6 +19,7 @@ use self::snapshot::Snapshots;
 use super::{Caller, Responses, Service};
 use crate::member::ETCD_VERSION;
 use crate::member::blocking::away;
+use crate::member::quota::Space;
 use crate::status::refused;
 
 /// As `ETCD_VERSION`, of what is stored.
@@ -42,7 +43,7 @@ impl Service {
         let member = self.admit(caller)?;
         let node = member.node().status();
         let size = i64::try_from(member.store().size_bytes()).unwrap_or(i64::MAX);
-        let in_use = i64::try_from(member.store().stored_bytes()).unwrap_or(i64::MAX);
+        let in_use = i64::try_from(Space::of(member).used()).unwrap_or(i64::MAX);
         let own = node.members.iter().find(|known| known.id == node.member_id);
         let is_learner = own.is_some_and(|known| known.is_learner);
         let mut errors = Vec::new();
@@ -53,13 +54,14 @@ impl Service {
         Ok(StatusResponse {
             header: Some(member.header()),
             version: ETCD_VERSION.to_owned(),
-            db_size: size,
+            // etcd's tools subtract the one from the other, and the index is not in the file.
+            db_size: size.max(in_use),
             leader: node.leader.unwrap_or(0),
             raft_index: node.committed,
             raft_term: node.term,
             raft_applied_index: node.applied,
             errors,
-            db_size_in_use: in_use.min(size),
+            db_size_in_use: in_use,
             is_learner,
             storage_version: STORAGE_VERSION.to_owned(),
             db_size_quota: i64::try_from(member.options().quota_bytes).unwrap_or(i64::MAX),
