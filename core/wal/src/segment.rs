@@ -21,6 +21,8 @@ pub(crate) const SPARE: &str = "spare.tmp";
 const MAGIC: [u8; 8] = *b"quowal\r\n";
 const SUFFIX: &str = ".wal";
 const FIELDS: usize = 32;
+/// No log gets this far, and counting on from here cannot overflow.
+const MAX_FIRST_SEQUENCE: u64 = 1 << 62;
 /// How much is zero-filled with one write. Linux caches it as one folio, and walks all of that for each append and sync.
 const ZEROS: usize = 32 << 10;
 /// How much of it is synced at a time beside appends.
@@ -124,6 +126,10 @@ impl Segment {
                 "the segment header starts at record {}, which does not match the file name",
                 header.first
             );
+            return Err(WalError::corrupt(path, 0, first, reason));
+        }
+        if first > MAX_FIRST_SEQUENCE {
+            let reason = "the segment's first record number is out of range";
             return Err(WalError::corrupt(path, 0, first, reason));
         }
         if u64::from(header.capacity) != size {
