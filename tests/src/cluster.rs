@@ -4,12 +4,16 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result, bail, ensure};
+use quorate_proto::etcdserverpb::cluster_client::ClusterClient;
 use quorate_proto::etcdserverpb::maintenance_client::MaintenanceClient;
-use quorate_proto::etcdserverpb::{StatusRequest, StatusResponse};
+use quorate_proto::etcdserverpb::{
+    Member, MemberListRequest, MemberRemoveRequest, StatusRequest, StatusResponse,
+};
 use socket2::{Domain, Socket, Type};
 use tonic::transport::{Channel, Endpoint};
 
+use crate::accidents::wipe;
 use crate::server::{Host, Server, binary};
 
 /// How long a cluster may take to elect a leader on a busy machine.
@@ -24,6 +28,8 @@ pub struct Cluster {
     binary: PathBuf,
     /// What founds it.
     initial: String,
+    /// The flags that all initial members have.
+    extra: Vec<String>,
     /// Bound and not listened on, so that nobody else gets a member's port while it is down.
     _ports: Vec<Socket>,
 }
@@ -58,6 +64,15 @@ impl Cluster {
         let mut cluster = Self::prepare(binary, ports, &reached, extra)?;
         cluster.start_all()?;
         Ok(cluster)
+    }
+
+    /// As [`start_with`](Self::start_with), but no member runs yet.
+    ///
+    /// # Errors
+    /// When there is no address for one.
+    pub fn prepare_stopped(size: usize, extra: &[&str]) -> Result<Self> {
+        let (ports, reached) = reserve_all(size)?;
+        Self::prepare(&binary()?, ports, &reached, extra)
     }
 
     /// So many members that don't run yet, and are not told of each other, but how to find each other: `flags` gets
@@ -134,6 +149,7 @@ impl Cluster {
             members,
             binary: binary.to_owned(),
             initial,
+            extra: extra.iter().map(ToString::to_string).collect(),
             _ports: ports.into_iter().map(|(socket, _)| socket).collect(),
         })
     }
@@ -150,6 +166,63 @@ impl Cluster {
         let number = self.prepare_one(|_| flags)?;
         self.members[number].restart()?;
         Ok(number)
+    }
+
+    /// Replaces a member as an operator does: removes it, and joins at the same addresses with an empty directory.
+    /// Waits until all members vote. All the others must be running.
+    ///
+    /// # Errors
+    /// When a step does not succeed in time.
+    pub async fn replace(&mut self, number: usize) -> Result<()> {
+        wipe(&mut self.members[number])?;
+        let url = format!("http://{}", self.members[number].peer_address());
+        let others = self.members.iter().filter(|member| member.is_running());
+        let others: Vec<&Server> = others.collect();
+        // Any of them may be the one that the new member asks, so all must have applied the removal.
+        for other in &others {
+            eventually(async || {
+                let members = member_list(other).await?;
+                if let Some(old) = members
+                    .iter()
+                    .find(|member| member.peer_ur_ls.contains(&url))
+                {
+                    let mut client = ClusterClient::new(connect(other).await?);
+                    client
+                        .member_remove(MemberRemoveRequest { id: old.id })
+                        .await?;
+                }
+                Ok(())
+            })
+            .await?;
+        }
+        let join: Vec<&str> = others.iter().map(|other| other.peer_address()).collect();
+        let (name, join) = (format!("m{number}"), join.join(","));
+        let mut flags = vec!["--name", &name, "--join", &join];
+        flags.extend(self.extra.iter().map(String::as_str));
+        let member = &mut self.members[number];
+        member.set_flags(&flags);
+        // A join that meets an election fails, and advises to restart.
+        eventually(async || member.restart()).await?;
+        self.until_all_vote().await
+    }
+
+    /// Waits until every member knows that all members have started and vote.
+    ///
+    /// # Errors
+    /// When that does not happen in time.
+    pub async fn until_all_vote(&self) -> Result<()> {
+        for member in &self.members {
+            eventually(async || {
+                let listed = member_list(member).await?;
+                let voters = listed
+                    .iter()
+                    .filter(|one| !one.is_learner && !one.client_ur_ls.is_empty());
+                ensure!(voters.count() == self.members.len(), "{listed:?}");
+                Ok(())
+            })
+            .await?;
+        }
+        Ok(())
     }
 
     /// One more member, which does not run yet, and which somebody has to add before it is started; its number.
@@ -244,6 +317,29 @@ impl Cluster {
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
     }
+}
+
+/// Repeats an attempt until it succeeds.
+///
+/// # Errors
+/// The last attempt's, when none has succeeded after [`PATIENCE`].
+pub async fn eventually<T>(mut attempt: impl AsyncFnMut() -> Result<T>) -> Result<T> {
+    let deadline = Instant::now() + PATIENCE;
+    loop {
+        match attempt().await {
+            Err(_) if Instant::now() < deadline => {
+                tokio::time::sleep(Duration::from_millis(20)).await;
+            }
+            result => return result,
+        }
+    }
+}
+
+/// The current members, read through this one.
+async fn member_list(member: &Server) -> Result<Vec<Member>> {
+    let mut client = ClusterClient::new(connect(member).await?);
+    let request = MemberListRequest { linearizable: true };
+    Ok(client.member_list(request).await?.into_inner().members)
 }
 
 /// A connection to a member.

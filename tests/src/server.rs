@@ -321,6 +321,14 @@ impl Server {
         text.split_off(from)
     }
 
+    /// Forgets what it has logged so far.
+    ///
+    /// # Errors
+    /// The disk's.
+    pub fn clear_log(&self) -> Result<()> {
+        Ok(fs::write(self.log_path(), "")?)
+    }
+
     fn log_path(&self) -> PathBuf {
         self.directory.path().join("server.log")
     }

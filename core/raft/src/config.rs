@@ -115,7 +115,7 @@ pub struct ApplyLimits {
     pub queued_bytes: usize,
     /// The longest time between a change and a checkpoint that has it. Default 5 s.
     pub checkpoint_interval: Duration,
-    /// Size of entries applied from which a checkpoint is due at once. Writes wait while so much is synced. Default 8 MiB.
+    /// Size of entries applied from which a checkpoint is due at once. At twice as much, writes wait for the disk. Default 8 MiB.
     pub checkpoint_bytes: usize,
 }
 

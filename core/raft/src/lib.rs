@@ -79,6 +79,7 @@ pub use encoding::Identity;
 pub use error::{ProposeError, RaftFault};
 pub use fault::Fault;
 pub use founding::{members_in, rebuild_alone};
+pub use log::LogHistory;
 pub use membership::MemberChange;
 pub use node::{DefragmentError, Node};
 pub use peers::{

@@ -5,6 +5,7 @@
 //! and the log's own thread calls back when they are durable. Only `save_vote` waits for the disk: a vote
 //! given out before it is durable could be given twice. The others wait only while the queue is full.
 
+mod history;
 mod index;
 mod reader;
 mod recovery;
@@ -20,6 +21,7 @@ use quorate_wal::{Appended, Batch, Completion, Wal, WalError};
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
+pub use self::history::LogHistory;
 pub(crate) use self::reader::LogReader;
 pub(crate) use self::recovery::{Recovered, directory, open};
 
@@ -52,6 +54,8 @@ pub(crate) struct LogStore {
 
 struct Shared {
     wal: Arc<Wal>,
+    /// How many records the log had when it was opened.
+    records_at_start: u64,
     #[cfg(feature = "simulation")]
     simulated: Option<Syncs>,
     identity: Identity,
@@ -90,6 +94,7 @@ impl LogStore {
         let shared = Shared {
             #[cfg(feature = "simulation")]
             simulated: simulation::is_on().then(|| Syncs::start(Arc::clone(&recovered.wal))),
+            records_at_start: recovered.wal.flushed(),
             wal: recovered.wal,
             identity,
             limits,

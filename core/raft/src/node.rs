@@ -25,7 +25,7 @@ use crate::encoding::member_from_wire;
 use crate::error::{ProposeError, RaftFault};
 use crate::fault::{Fault, FaultCell};
 use crate::leadership::Leadership;
-use crate::log::{self, LogStore};
+use crate::log::{self, LogHistory, LogStore};
 use crate::machine::{ApplierThread, ApplyQueue, Machine};
 use crate::membership::{Asker, MemberChange, Removal, Roll};
 use crate::peers::{Peers, WireVote};
@@ -239,6 +239,12 @@ impl Node {
             applied,
             &self.inner.rolls.borrow(),
         )
+    }
+
+    /// A view of its log, for comparing it with other members' logs.
+    #[must_use]
+    pub fn history(&self) -> LogHistory {
+        LogHistory(self.inner.log.clone())
     }
 
     /// The newest term it has heard of; for the headers of answers.

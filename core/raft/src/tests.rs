@@ -2,6 +2,7 @@
 
 mod crashes;
 mod founding;
+mod history;
 mod limits;
 mod snapshots;
 mod storage_suite;

@@ -33,8 +33,8 @@ pub(crate) struct Identity {
     pub(crate) cluster_id: Id,
     /// Not zero; this directory's only.
     pub(crate) member_id: Id,
-    /// Unix time in milliseconds.
-    created_ms: u64,
+    /// Unix time in milliseconds. The other members recognize the directory by it.
+    pub(crate) created_ms: u64,
     /// Who founded the cluster, if this member was not alone.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     founders: Vec<Founder>,
@@ -48,6 +48,9 @@ pub(crate) struct Identity {
     /// the cluster that it replaces. Older releases ignore the field.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) recovered: bool,
+    /// The hash of the history in the snapshot that the directory was restored from.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) restored_from: Option<u64>,
     /// The newest cluster version that the binary which created the directory supported; 0 if it knew none.
     #[serde(default)]
     created_with: u32,
@@ -125,6 +128,7 @@ impl Identity {
             contacts: Vec::new(),
             lost: None,
             recovered: false,
+            restored_from: None,
             created_with: version::SUPPORTED,
             cluster_version: None,
             joined: false,

@@ -5,11 +5,14 @@
 //!            a lost cluster is given up for a new one, or the cluster version rises
 //! NEW        there until the first start has created the log and the store
 //! REMOVED    there if the member was removed from its cluster: it never runs again
+//! REJECTED   there if the member's history went backwards or differs from the majority's: it holds the reason
+//! PEERS      how far the other members' logs were, to recognize an older copy of their directories
 //! LOCK       held with flock(2) while a process runs; the kernel releases it at any death
 //! wal/       the log (quorate-wal)
 //! store/     the state (quorate-store)
 //! ```
 
+mod history;
 mod identity;
 mod lock;
 pub(crate) mod restore;

@@ -7,6 +7,8 @@ use std::fs::{self, DirBuilder};
 use std::os::unix::fs::DirBuilderExt;
 use std::path::Path;
 
+use quorate_store::snapshot::SnapshotSummary;
+
 use super::lock::Lock;
 use super::{Identity, STORE, first_content, identity, io_failure, rejected, sync};
 use crate::failure::Failure;
@@ -36,11 +38,11 @@ pub(crate) fn require_empty(path: &Path) -> Result<(), Failure> {
 ///
 /// # Errors
 /// The directory is not empty, in use or not writable, or `fill` fails.
-pub(crate) fn create<T>(
+pub(crate) fn create(
     path: &Path,
     mut identity: Identity,
-    fill: impl FnOnce(&Path) -> Result<T, Failure>,
-) -> Result<T, Failure> {
+    fill: impl FnOnce(&Path) -> Result<SnapshotSummary, Failure>,
+) -> Result<SnapshotSummary, Failure> {
     let failed = |error| io_failure(path, "write the restored store", &error);
     let mut lock = Lock::acquire(path)?;
     require_empty(path)?;
@@ -57,6 +59,7 @@ pub(crate) fn create<T>(
         let _ = fs::remove_dir_all(&unfinished);
     })?;
     identity.recovered = true;
+    identity.restored_from = Some(filled.hash);
     sync(&unfinished)
         .and_then(|()| fs::rename(&unfinished, path.join(STORE)))
         .and_then(|()| sync(path))

@@ -158,11 +158,21 @@ fn an_interrupted_restore_does_not_start_and_can_be_repeated() {
     assert!(refusal(root.path()).contains("snapshot restore"));
     let fill = |store: &Path| {
         fs::write(store.join("whole"), "").unwrap();
-        Ok(())
+        Ok(quorate_store::snapshot::SnapshotSummary {
+            revision: 1,
+            compacted_revision: 0,
+            keys: 0,
+            leases: 0,
+            rows: 0,
+            bytes: 0,
+            hash: 7,
+            written_by: String::new(),
+        })
     };
     restore::create(root.path(), Identity::random(), fill).unwrap();
     let opened = open(root.path()).unwrap();
     assert!(opened.identity().recovered);
+    assert_eq!(opened.identity().restored_from, Some(7));
     assert_eq!(entries(&opened.store()).unwrap(), ["whole"]);
 }
 
@@ -172,7 +182,7 @@ fn a_failed_restore_leaves_nothing() {
     let path = root.path().join("new");
     let fill = |store: &Path| {
         fs::write(store.join("half"), "").unwrap();
-        Err::<(), _>(Failure::new(Exit::Storage, "disk full"))
+        Err(Failure::new(Exit::Storage, "disk full"))
     };
     restore::create(&path, Identity::random(), fill).unwrap_err();
     assert!(!path.exists());

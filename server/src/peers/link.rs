@@ -20,7 +20,7 @@ use tonic::transport::Channel;
 use tonic::{Code, Status};
 
 use super::parts::Parts;
-use super::{CONNECTION_WINDOW, Outbox, Party, STREAM_WINDOW, client};
+use super::{Admission, CONNECTION_WINDOW, Outbox, Party, STREAM_WINDOW, client};
 use crate::dial::dial;
 
 /// How long connecting may take, and the first sign of life after it.
@@ -45,6 +45,7 @@ pub(super) struct Link {
 struct Shared {
     /// This member.
     party: Party,
+    admission: Arc<Admission>,
     /// The other one.
     to: u64,
     /// What it is called, and where it is reached.
@@ -55,9 +56,16 @@ struct Shared {
 }
 
 impl Link {
-    pub(super) fn start(party: Party, to: u64, member: &Member, runtime: &Handle) -> Self {
+    pub(super) fn start(
+        party: Party,
+        admission: Arc<Admission>,
+        to: u64,
+        member: &Member,
+        runtime: &Handle,
+    ) -> Self {
         let shared = Arc::new(Shared {
             party,
+            admission,
             to,
             member: Mutex::new(member.clone()),
             outbox: Outbox::new(),
@@ -126,6 +134,7 @@ fn request_bytes(request: &PeerRequest) -> usize {
 
 /// Connects whenever there is something to send.
 async fn run(shared: Arc<Shared>) {
+    shared.admission.until_open().await;
     let mut pause = SHORTEST_PAUSE;
     let mut last_told = None;
     for attempt in 0.. {
@@ -188,6 +197,7 @@ impl Shared {
                     name = self.name(),
                     "connected"
                 );
+                self.admission.connected.notify_one();
                 let ended = self.answers(answers.into_inner(), &under_way).await;
                 (ended, true)
             }
@@ -205,9 +215,15 @@ impl Shared {
             let urls = &member.peer_urls;
             urls.get(attempt % urls.len().max(1)).cloned()
         };
-        match url {
-            Some(url) => connect(&url).await,
-            None => Err(Status::unavailable("the peer's address is unknown")),
+        let url = url.ok_or_else(|| Status::unavailable("the peer's address is unknown"))?;
+        let channel = connect(&url).await?;
+        let compared = self.admission.compare(self.to, channel.clone());
+        let compared = tokio::time::timeout(CONNECT_WITHIN, compared).await;
+        match compared.map_err(|_| Status::unavailable("the peer does not respond"))?? {
+            None => Ok(channel),
+            Some(why) => Err(Status::failed_precondition(format!(
+                "the members have different histories: {why}"
+            ))),
         }
     }
 
@@ -232,6 +248,7 @@ impl Shared {
                 }
                 Err(refused) => return Status::failed_precondition(refused.to_string()),
             }
+            self.admission.note(self.to, message.mark);
             answering::together(|| {
                 for answer in message.answers {
                     under_way.answer(answer);
@@ -258,6 +275,7 @@ fn requests(
             let message = PeerRequests {
                 envelope: Some(shared.party.to(shared.to)),
                 requests: under_way.begin(taken),
+                mark: Some(shared.admission.mark_for(shared.to)),
             };
             Some((message, (shared, under_way, over)))
         },
@@ -342,7 +360,7 @@ impl UnderWay {
 }
 
 /// Connects to a member.
-pub(super) async fn connect(url: &str) -> Result<Channel, Status> {
+pub(crate) async fn connect(url: &str) -> Result<Channel, Status> {
     let connected = dial(url, |endpoint| {
         endpoint
             .connect_timeout(CONNECT_WITHIN)

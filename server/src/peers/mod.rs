@@ -5,11 +5,14 @@
 //! - `snapshot`: the whole state, for a member that is far behind;
 //! - `outbox`: what waits to be sent, on either side;
 //! - `parts`: answers that are too large for one message;
-//! - `envelope`: who speaks to whom, checked on every message.
+//! - `envelope`: who speaks to whom, checked on every message;
+//! - `admission`, `ledger`: whether two members have the same history, checked on every connection.
 //!
 //! The other side is [`doors::peer`](crate::doors::peer).
 
+mod admission;
 mod envelope;
+mod ledger;
 mod link;
 mod outbox;
 mod parts;
@@ -17,6 +20,7 @@ pub(crate) mod server;
 mod snapshot;
 
 use std::collections::HashMap;
+use std::sync::Arc;
 
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
@@ -29,22 +33,27 @@ use tokio_util::task::AbortOnDropHandle;
 use tonic::Status;
 use tonic::transport::Channel;
 
+pub(crate) use self::admission::Admission;
 pub(crate) use self::envelope::{Party, Refused};
+pub(crate) use self::ledger::Marks;
+pub(crate) use self::link::connect;
 pub(crate) use self::outbox::Outbox;
 pub(crate) use self::parts::split;
 
-use self::link::{Link, connect};
+use self::link::Link;
 
 /// Largest message between members: the largest request there can be, and room for what surrounds it.
 pub(crate) const LARGEST_MESSAGE: usize = 80 << 20;
-/// What may be on its way unread, per stream and per connection: enough for a long and wide line.
+/// What may be on its way unread, per stream: enough for a long and wide line.
 pub(crate) const STREAM_WINDOW: u32 = 8 << 20;
-pub(crate) const CONNECTION_WINDOW: u32 = 16 << 20;
+/// Large enough that h2's limit on small frames never applies before flow control does; see `listener/flood_limits.rs`.
+pub(crate) const CONNECTION_WINDOW: u32 = 128 * STREAM_WINDOW;
 
 /// The ways to all other members.
 pub(crate) struct PeerLinks {
     /// This member.
     party: Party,
+    admission: Arc<Admission>,
     /// Where the connections live.
     runtime: Handle,
     links: Mutex<HashMap<u64, Link>>,
@@ -52,9 +61,10 @@ pub(crate) struct PeerLinks {
 
 impl PeerLinks {
     /// No connections yet: they are made when there is something to send.
-    pub(crate) fn new(party: Party, runtime: Handle) -> Self {
+    pub(crate) fn new(party: Party, admission: Arc<Admission>, runtime: Handle) -> Self {
         Self {
             party,
+            admission,
             runtime,
             links: Mutex::default(),
         }
@@ -67,7 +77,10 @@ impl Peers for PeerLinks {
         links
             .entry(id)
             .and_modify(|link| link.moved(member))
-            .or_insert_with(|| Link::start(self.party.clone(), id, member, &self.runtime));
+            .or_insert_with(|| {
+                let admission = Arc::clone(&self.admission);
+                Link::start(self.party.clone(), admission, id, member, &self.runtime)
+            });
     }
 
     fn part(&self, id: u64) {

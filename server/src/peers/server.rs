@@ -10,7 +10,7 @@ use futures::stream::{self, BoxStream, FuturesUnordered, StreamExt};
 use parking_lot::Mutex;
 use quorate_proto::v1::peer_server::{Peer, PeerServer};
 use quorate_proto::v1::{
-    Envelope, IdentifyRequest, IdentifyResponse, PeerAnswer, PeerAnswers, PeerRequest,
+    Envelope, History, IdentifyRequest, IdentifyResponse, PeerAnswer, PeerAnswers, PeerRequest,
     PeerRequests, Refusal, RefusalReason, RegistryDetour, SnapshotAnswer, SnapshotMessage,
     peer_answer, peer_request, snapshot_message,
 };
@@ -21,7 +21,7 @@ use tokio_util::task::AbortOnDropHandle;
 use tonic::{Request, Response, Status, Streaming};
 
 use crate::member::Member;
-use crate::peers::{LARGEST_MESSAGE, Outbox, Party, Refused, split};
+use crate::peers::{Admission, LARGEST_MESSAGE, Outbox, Party, Refused, split};
 
 /// Requests of one member that are answered at a time; more wait in the connection.
 const IN_FLIGHT: usize = 4096;
@@ -38,6 +38,7 @@ struct PeerDoor {
     member: Member,
     registry: Registry,
     party: Party,
+    admission: Arc<Admission>,
     /// Whose refusal was logged: by cluster and member.
     strangers: Arc<Mutex<HashSet<(u64, u64)>>>,
     /// One snapshot is received at a time.
@@ -45,12 +46,17 @@ struct PeerDoor {
 }
 
 /// The service, for the peer listener.
-pub(crate) fn service(member: Member, registry: Registry) -> PeerServer<impl Peer> {
+pub(crate) fn service(
+    member: Member,
+    registry: Registry,
+    admission: Arc<Admission>,
+) -> PeerServer<impl Peer> {
     let party = Party::of(member.options());
     let door = PeerDoor {
         member,
         registry,
         party,
+        admission,
         strangers: Arc::default(),
         receiving: Arc::default(),
     };
@@ -79,6 +85,15 @@ impl Peer for PeerDoor {
         }))
     }
 
+    async fn compare_history(
+        &self,
+        request: Request<History>,
+    ) -> Result<Response<History>, Status> {
+        let theirs = request.into_inner();
+        let from = self.sender(theirs.envelope.as_ref())?;
+        self.admission.respond(from, &theirs).map(Response::new)
+    }
+
     type ExchangeStream = BoxStream<'static, Result<PeerAnswers, Status>>;
 
     async fn exchange(
@@ -95,6 +110,7 @@ impl Peer for PeerDoor {
         ));
         let messages = Messages {
             party: self.party.clone(),
+            admission: Arc::clone(&self.admission),
             answers,
             state,
             _answering: AbortOnDropHandle::new(answering),
@@ -125,6 +141,7 @@ impl PeerDoor {
         &self,
         mut messages: Streaming<SnapshotMessage>,
     ) -> Result<SnapshotAnswer, Status> {
+        self.admission.until_open().await;
         let Ok(_alone) = self.receiving.try_lock() else {
             return Err(Status::resource_exhausted(
                 "another snapshot is being received",
@@ -187,6 +204,7 @@ struct State {
 /// The answers on their way back.
 struct Messages {
     party: Party,
+    admission: Arc<Admission>,
     answers: Arc<Outbox<PeerAnswer>>,
     state: watch::Receiver<State>,
     _answering: AbortOnDropHandle<()>,
@@ -209,6 +227,7 @@ impl Messages {
         Some(Ok(PeerAnswers {
             envelope: Some(self.party.to(from)),
             answers,
+            mark: Some(self.admission.mark_for(from)),
         }))
     }
 }
@@ -223,6 +242,7 @@ impl PeerDoor {
         answers: Arc<Outbox<PeerAnswer>>,
         state: watch::Sender<State>,
     ) {
+        self.admission.until_open().await;
         let mut in_flight: FuturesUnordered<Answering> = FuturesUnordered::new();
         let ended = loop {
             let answer = tokio::select! {
@@ -237,6 +257,7 @@ impl PeerDoor {
                         Err(status) => break Err(status),
                     };
                     state.send_if_modified(|state| std::mem::replace(&mut state.from, from) != from);
+                    self.admission.note(from, message.mark);
                     for request in message.requests {
                         let mut answering: Answering = Box::pin(self.clone().answer(from, request));
                         // Begun before the next one is looked at: that keeps them in order.

@@ -1,10 +1,12 @@
 //! A server from its start to its end.
 //!
 //! Order of the start: addresses (nothing is touched if one is taken), data directory, state and
-//! log, client threads, the cluster to join, and last the ready file. The end goes the other way round. In a cluster,
-//! ready means that it serves; whether there is a leader is for the others to say too.
+//! log, client threads, the comparison with the other members' histories, the cluster to join, and last the ready
+//! file. The end goes the other way round. In a cluster, ready means that it serves; whether there is a leader is
+//! for the others to say too.
 
 mod banner;
+mod history_check;
 mod ready_file;
 mod rebuild;
 mod signals;
@@ -34,7 +36,7 @@ use crate::listener::client_threads::{ClientLimits, ClientThreads};
 use crate::listener::{self, Addresses, Listeners, descriptors};
 use crate::member::{Member, MemberOptions};
 use crate::monitoring;
-use crate::peers::{self, Party, PeerLinks};
+use crate::peers::{self, Admission, Party, PeerLinks};
 use crate::service::Service;
 use crate::tasks::{
     cluster_version, compaction, corruption_check, lease_expiry, peer_address,
@@ -73,6 +75,9 @@ pub(crate) fn run(mut config: Config) -> Result<(), Failure> {
         background.block_on(bootstrap::identity(&config, initial.as_ref(), &own))
     };
     let mut data_dir = DataDir::open(&config.data_dir, found)?;
+    if !config.force_new_cluster {
+        data_dir.require_not_rejected()?;
+    }
     if data_dir.used_before() {
         background.block_on(check_cluster_flags(&config, initial.as_ref(), &data_dir))?;
     }
@@ -80,6 +85,7 @@ pub(crate) fn run(mut config: Config) -> Result<(), Failure> {
     // Last, because it cannot be undone.
     if config.force_new_cluster {
         background.block_on(rebuild::decide(&mut data_dir))?;
+        data_dir.clear_rejection()?;
     }
     let data_dir = Arc::new(data_dir);
     config.role = bootstrap::role(&config, data_dir.identity());
@@ -106,6 +112,7 @@ pub(crate) fn run(mut config: Config) -> Result<(), Failure> {
 /// A server that answers.
 struct Server {
     member: Member,
+    admission: Arc<Admission>,
     registry: Registry,
     health: HealthReporter,
     threads: ClientThreads,
@@ -127,7 +134,9 @@ impl Server {
         let party = Party::of(&options);
         let thread = ConsensusThread::start().map_err(no_resources)?;
         let peers_runtime = thread.runtime().clone();
-        let peers: Arc<dyn Peers> = Arc::new(PeerLinks::new(party, peers_runtime.clone()));
+        let admission = Admission::new(party.clone());
+        let links = PeerLinks::new(party, Arc::clone(&admission), peers_runtime.clone());
+        let peers: Arc<dyn Peers> = Arc::new(links);
         let (store, node) = {
             let (data_dir, options) = (Arc::clone(data_dir), options.clone());
             let peers = Arc::clone(&peers);
@@ -135,6 +144,13 @@ impl Server {
                 .await
                 .map_err(|error| Failure::new(Exit::Failed, error))??
         };
+        let identity = data_dir.identity();
+        admission.attach(
+            node.history(),
+            identity.created_ms,
+            identity.restored_from,
+            data_dir.peer_marks(),
+        );
         let member = Member::new(node, store, peers, options, stopping.clone());
         cluster_version::adopt(&member, data_dir)?;
         let is_alone = matches!(&member.node().status().members[..], [_]);
@@ -143,6 +159,12 @@ impl Server {
             Arc::new(SystemClock::new()),
         );
         let mut keepers = JoinSet::new();
+        keepers.spawn(history_check::admit(member.clone(), Arc::clone(&admission)));
+        keepers.spawn(history_check::save_marks(
+            member.clone(),
+            Arc::clone(&admission),
+            Arc::clone(data_dir),
+        ));
         keepers.spawn(registry_replication::replicate(
             member.clone(),
             registry.clone(),
@@ -165,7 +187,8 @@ impl Server {
         keepers.spawn(peer_address::warn_if_changed(member.clone(), listening));
         keepers.spawn(quota_alarm::keep(member.clone()));
         if let Some(interval) = config.corruption_check_interval {
-            let comparing = corruption_check::compare_members(member.clone(), interval);
+            let comparing =
+                corruption_check::compare_members(member.clone(), Arc::clone(&admission), interval);
             keepers.spawn(comparing);
         }
         if let Some(retention) = config.auto_compaction {
@@ -181,13 +204,17 @@ impl Server {
         let client_routes = api::router(&service, &origins, monitored);
         let threads = ClientThreads::start(client_limits(config), &client_routes, &stopping)
             .map_err(no_resources)?;
-        let peer_routes =
-            base.add_service(peers::server::service(member.clone(), registry.clone()));
-        let trusted = corruption_check::until_trusted(member.clone());
+        let peer_routes = base.add_service(peers::server::service(
+            member.clone(),
+            registry.clone(),
+            Arc::clone(&admission),
+        ));
+        let trusted = corruption_check::until_trusted(member.clone(), Arc::clone(&admission));
         let accepting =
             listeners.accept(trusted, &threads.dealer(), peer_routes, &peers_runtime)?;
         Ok(Self {
             member,
+            admission,
             registry,
             health,
             threads,
@@ -206,6 +233,7 @@ impl Server {
         data_dir: &DataDir,
         ready_file: &ReadyFile,
     ) -> Result<Infallible, Failure> {
+        self.admission.until_open().await;
         let identity = data_dir.identity();
         if identity.origin() == Origin::Joined {
             let joined = bootstrap::join(self.member.node(), config, identity).await;
@@ -246,6 +274,11 @@ impl Server {
                     tracing::warn!(%error, "cannot record the removal in the data directory; the next start will learn it from the other members");
                 }
                 Ok(())
+            }
+            why = self.admission.until_rejected() => {
+                // Before the disk is waited for.
+                self.member.node().abort();
+                Err(data_dir.mark_rejected(&why))
             }
             fault = self.member.node().fatal() => {
                 // What is on the disk is no longer known. The next start recovers from it.

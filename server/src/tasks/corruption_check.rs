@@ -1,7 +1,9 @@
-//! Makes sure that members hold the same: the leader has all of them hash their history now and then, and turns an
-//! alarm on for those that differ from the majority. Such a member ends, and says why: its answers can't be trusted.
+//! Makes sure that members hold the same: the leader has all of them hash their history, periodically and after a
+//! member has connected, and turns an alarm on for those that differ from the majority. Such a member ends, and says
+//! why: its answers can't be trusted.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join_all;
@@ -9,36 +11,56 @@ use quorate_proto::etcdserverpb::alarm_request::AlarmAction;
 use quorate_proto::etcdserverpb::{AlarmRequest, AlarmType};
 use quorate_proto::v1::HashRequest;
 use quorate_raft::{PeerAnswer, PeerRequest};
+use tokio::time::Instant;
 
 use crate::failure::{Exit, Failure};
 use crate::member::Member;
 use crate::member::hash_check::{Hashed, Verdict, compare};
+use crate::peers::Admission;
 
 /// How long a member may take to hash its history.
 const HASHED_WITHIN: Duration = Duration::from_secs(600);
-/// How often it is tried again at once if history is compacted meanwhile.
+/// How often it is tried again at once if history is compacted meanwhile, or a member is still catching up.
 const ATTEMPTS: usize = 5;
+/// After a check, connections trigger no other for so many times as long as the hashing took. However often members
+/// reconnect, hashing then takes about 2% of the time.
+const PAUSE_FACTOR: u32 = 50;
+const MIN_PAUSE: Duration = Duration::from_secs(1);
 /// How often to look whether this member's own state is doubted.
 const EVERY: Duration = Duration::from_millis(250);
 
 /// Compares the members again and again, until this future is dropped.
-pub(crate) async fn compare_members(member: Member, interval: Duration) {
+pub(crate) async fn compare_members(member: Member, admission: Arc<Admission>, interval: Duration) {
+    let mut pause = Duration::ZERO;
     loop {
-        tokio::time::sleep(interval).await;
+        let connected = async {
+            tokio::time::sleep(pause).await;
+            admission.connected.notified().await;
+            while !member.node().is_leader() {
+                member.node().leadership_changes(MIN_PAUSE).await;
+            }
+        };
+        // A check is due either way.
+        let _ = tokio::time::timeout(interval, connected).await;
+        let mut hashing = Duration::ZERO;
         if member.node().is_leader() {
             for _ in 0..ATTEMPTS {
-                if compare_once(&member).await != Some(Verdict::NotComparable) {
+                let (began, revision) = (Instant::now(), member.store().revision());
+                let own = member.hash_history(revision).await;
+                hashing += began.elapsed();
+                if let Ok(own) = own
+                    && compare_once(&member, revision, own).await
+                {
                     break;
                 }
             }
         }
+        pause = MIN_PAUSE.max(hashing * PAUSE_FACTOR);
     }
 }
 
-/// `None` if this member's own history could not be hashed.
-async fn compare_once(member: &Member) -> Option<Verdict> {
-    let revision = member.store().revision();
-    let own = member.hash_history(revision).await.ok()?;
+/// Compares the other members' hashes with this one's. Returns false if another attempt would compare more of them.
+async fn compare_once(member: &Member, revision: i64, own: Hashed) -> bool {
     let own_id = member.options().member_id;
     let members = member.node().status().members;
     let others = members.iter().filter(|known| known.id != own_id);
@@ -51,13 +73,20 @@ async fn compare_once(member: &Member) -> Option<Verdict> {
                     compacted_revision: answer.compacted_revision,
                     hash: answer.hash,
                 };
-                Some((known.id, hashed))
+                Some((known.id, Some(hashed)))
             }
+            // It has not caught up to the revision, or has compacted it.
+            Ok(Ok(_)) => Some((known.id, None)),
             // Who is away is compared when it is back.
             _ => None,
         }
     }));
-    let mut said: BTreeMap<u64, Hashed> = asked.await.into_iter().flatten().collect();
+    let responses: Vec<_> = asked.await.into_iter().flatten().collect();
+    let hashes = responses
+        .iter()
+        .filter_map(|&(id, hashed)| Some((id, hashed?)));
+    let mut said: BTreeMap<u64, Hashed> = hashes.collect();
+    let is_complete = said.len() == responses.len();
     said.insert(own_id, own);
     let verdict = compare(&said, members.len());
     match &verdict {
@@ -83,7 +112,7 @@ async fn compare_once(member: &Member) -> Option<Verdict> {
             }
         }
     }
-    Some(verdict)
+    is_complete && verdict != Verdict::NotComparable
 }
 
 async fn doubt(member: &Member, member_id: u64) {
@@ -97,8 +126,9 @@ async fn doubt(member: &Member, member_id: u64) {
     }
 }
 
-/// Returns at once, unless this member's state is doubted: no client may be answered from it then.
-pub(crate) async fn until_trusted(member: Member) {
+/// Returns when this member is admitted and its state is not doubted: no client may be answered before.
+pub(crate) async fn until_trusted(member: Member, admission: Arc<Admission>) {
+    admission.until_open().await;
     while member.is_doubted() {
         tokio::time::sleep(EVERY).await;
     }

@@ -41,7 +41,7 @@ async fn hash(member: &Server) -> Result<u32> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_member_that_holds_something_else_than_the_majority_serves_no_one() -> Result<()> {
-    let mut cluster = Cluster::start_with(3, &["--corruption-check-interval", "1s"])?;
+    let mut cluster = Cluster::start(3)?;
     let leader = cluster.leader().await?;
     kv(&cluster.members()[leader])
         .await?
@@ -58,7 +58,8 @@ async fn a_member_that_holds_something_else_than_the_majority_serves_no_one() ->
             .data_directory()
             .join("store/store.redb"),
     )?;
-    cluster.member(odd).restart()?;
+    // The leader compares when the member reconnects, long before the periodic check.
+    cluster.member(odd).spawn()?;
     let ended = cluster.member(odd).until_ended()?;
     let log = cluster.members()[odd].log();
     ensure!(ended.code() == Some(5), "{ended}: {log}");

@@ -4,6 +4,7 @@
 mod disaster;
 mod discovery;
 mod faults;
+mod histories;
 mod leases;
 mod maintenance;
 mod members;

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use quorate_proto::etcdserverpb::RangeRequest;
+use quorate_tests::accidents::wipe;
 use quorate_tests::cluster::{Cluster, PATIENCE, status};
 use quorate_tests::server::Server;
 use tonic::Code;
@@ -28,7 +29,7 @@ async fn cluster_id(server: &Server) -> Result<u64> {
 }
 
 /// Starts a server that must exit with 4, and returns the end of its log.
-fn rejection(server: &mut Server) -> Result<String> {
+pub(super) fn rejection(server: &mut Server) -> Result<String> {
     server.spawn()?;
     let ended = server.until_ended()?;
     ensure!(ended.code() == Some(4), "{ended}: {}", server.log());
@@ -37,9 +38,8 @@ fn rejection(server: &mut Server) -> Result<String> {
 
 /// Kills a server, and leaves its directory as a freshly formatted volume is.
 fn format_volume(server: &mut Server) -> Result<()> {
-    server.kill();
+    wipe(server)?;
     let data = server.data_directory();
-    fs::remove_dir_all(&data)?;
     fs::create_dir_all(data.join("lost+found"))?;
     Ok(fs::write(data.join(".keep"), "")?)
 }
@@ -48,7 +48,7 @@ fn text(path: &Path) -> &str {
     path.to_str().expect("a temporary path is UTF-8")
 }
 
-fn save(server: &Server, file: &Path) -> Result<()> {
+pub(super) fn save(server: &Server, file: &Path) -> Result<()> {
     quorate(&[
         "snapshot",
         "save",
@@ -58,7 +58,7 @@ fn save(server: &Server, file: &Path) -> Result<()> {
     ])
 }
 
-fn restore(server: &mut Server, file: &Path, flags: &[&str]) -> Result<()> {
+pub(super) fn restore(server: &mut Server, file: &Path, flags: &[&str]) -> Result<()> {
     format_volume(server)?;
     let data = server.data_directory();
     quorate(

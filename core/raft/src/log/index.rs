@@ -7,7 +7,7 @@ use std::ops::Range;
 
 use quorate_wal::Position;
 
-use crate::types::{Entry, EntryPayload, LeaderId, LogId};
+use crate::types::{Entry, EntryPayload, LeaderId, LogId, Payload};
 
 /// A rough size of an entry's fixed parts, so that small ones count too.
 const ENTRY_OVERHEAD: usize = 128;
@@ -61,6 +61,21 @@ impl LogIndex {
     /// Where an entry is on disk.
     pub(crate) fn position(&self, index: u64) -> Option<Position> {
         self.slot(index).map(|slot| slot.position)
+    }
+
+    /// The id of an entry, if it is in the log or is the last one purged.
+    pub(crate) fn id(&self, index: u64) -> Option<LogId> {
+        let kept = self.slot(index).map(|slot| LogId::new(slot.leader, index));
+        kept.or(self.purged.filter(|purged| purged.index == index))
+    }
+
+    /// The commands of an entry, if it has any and is in the cache.
+    pub(crate) fn batch(&self, index: u64) -> Option<Payload> {
+        let offset = index.checked_sub(self.end() - self.cache.len() as u64)?;
+        match &self.cache.get(usize::try_from(offset).ok()?)?.payload {
+            EntryPayload::Normal(payload) => Some(payload.clone()),
+            EntryPayload::Blank | EntryPayload::Membership(_) => None,
+        }
     }
 
     /// The oldest entry's place.

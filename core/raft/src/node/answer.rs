@@ -152,21 +152,17 @@ impl Inner {
         newest.is_some_and(|vote| (vote.term, vote.candidate) > (leader.term, leader.node_id))
     }
 
-    /// Ends this member if the leader has another entry where this one's log begins: what was before is committed, so
-    /// the two never had the same log. It happens when some founders of a cluster were restored, and others not.
-    /// Consensus would take the entries for the same, and the members would differ from then on.
+    /// Ends this member if the leader has another entry where this one has a committed one: the two have different
+    /// histories. It happens when only some initial members were restored, or when a majority has lost committed
+    /// entries. Consensus would take the entries for the same, and the members would differ from then on.
     fn ensure_same_history(
         &self,
         request: &AppendEntriesRequest<TypeConfig>,
     ) -> Result<(), Refusal> {
-        let Some(here) = self.log.purged() else {
-            return Ok(());
-        };
         let entries = request.entries.iter().map(|entry| entry.log_id);
-        let mut ids = request.prev_log_id.into_iter().chain(entries);
-        let there = match ids.find(|id| id.index >= here.index) {
-            Some(there) if there.index == here.index && there != here => there,
-            _ => return Ok(()),
+        let ids = request.prev_log_id.into_iter().chain(entries);
+        let Some((there, here)) = self.log.first_conflict(ids) else {
+            return Ok(());
         };
         // Looked up last: whoever committed the entry here had saved a vote for its leader before.
         if self.knows_newer_than(&request.vote.leader_id) {
@@ -174,9 +170,9 @@ impl Inner {
             return Ok(());
         }
         let why = format!(
-            "this member's log continues from entry {here}, but the leader has entry {there} at \
-             that index; either all initial members of a cluster are restored from the same \
-             snapshot, or none"
+            "this member has committed entry {here}, but the leader has entry {there} at that \
+             index; either the initial members were not all restored from the same snapshot, or \
+             another member was started from an older copy of its directory"
         );
         self.fault.report(Fault::Damaged(why.clone()));
         Err(refusal(RefusalReason::Invalid, why))

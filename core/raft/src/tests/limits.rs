@@ -132,7 +132,7 @@ async fn reads_see_what_was_acknowledged_by_a_round_and_without() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_log_on_disk_stays_bounded() {
     let mut config = config();
-    config.limits.apply.checkpoint_bytes = 100 << 10;
+    config.limits.apply.checkpoint_bytes = 25 << 10;
     config.limits.log.kept_bytes = 50 << 10;
     let member = TestMember::found(config.clone()).await;
     let mut most = 0;
