@@ -3,7 +3,11 @@
 //! `CHAOS_SEED` decides what goes wrong and when, and with an odd one leaders read on their lease. `CHAOS_SECONDS` says
 //! for how long, `CHAOS_MEMBERS` of how many. Without them it is a short plan that is always the same. Only safety is
 //! asserted: nothing here depends on how fast anything is.
+//!
+//! With `QUORATE_RELEASED`, the path of an older server, the members start on that one, and are upgraded one at a time
+//! during the first half of the plan.
 
+mod accidents;
 mod checks;
 mod clients;
 mod hosts;
@@ -17,6 +21,7 @@ mod simulation;
 mod watches;
 
 use std::ffi::OsString;
+use std::path::PathBuf;
 use std::str::FromStr;
 use std::time::Duration;
 
@@ -69,7 +74,17 @@ async fn promises_are_kept_under_fire() -> Result<()> {
         (2..=9).contains(&members),
         "CHAOS_MEMBERS must be from 2 to 9"
     );
-    let again = format!("CHAOS_SEED={seed} CHAOS_SECONDS={seconds} CHAOS_MEMBERS={members}");
+    let released = std::env::var_os("QUORATE_RELEASED").filter(|path| !path.is_empty());
+    let released = released.map(PathBuf::from);
+    let mut again = format!("CHAOS_SEED={seed} CHAOS_SECONDS={seconds} CHAOS_MEMBERS={members}");
+    if let Some(released) = &released {
+        ensure!(
+            released.is_file(),
+            "QUORATE_RELEASED={} is no file; give an absolute path",
+            released.display()
+        );
+        again += &format!(" QUORATE_RELEASED={}", released.display());
+    }
     println!("{again}");
     let plan = plan::draw(seed, members, Duration::from_secs(seconds));
     let flags: &[&str] = if seed % 2 == 1 {
@@ -78,13 +93,18 @@ async fn promises_are_kept_under_fire() -> Result<()> {
         &[]
     };
     let (mut hosts, mut cluster) = if hosts::is_inside() {
-        let (hosts, mut cluster) = Hosts::with_cluster(members, seed, flags)?;
-        cluster.start_all()?;
+        let (hosts, cluster) = Hosts::with_cluster(members, seed, flags)?;
         (Some(hosts), cluster)
     } else {
-        (None, Cluster::start_with(members, flags)?)
+        (None, Cluster::prepare_stopped(members, flags)?)
     };
-    let outcome = run(&mut cluster, &mut hosts, &plan, seed).await;
+    let mut outdated = Vec::new();
+    if let Some(released) = &released {
+        outdated.extend(0..members);
+        (0..members).for_each(|number| cluster.member(number).set_binary(released));
+    }
+    cluster.start_all()?;
+    let outcome = run(&mut cluster, &mut hosts, &plan, outdated, seed).await;
     outcome.with_context(|| {
         let logs: Vec<String> = cluster.members().iter().map(Server::log).collect();
         let logs = logs.join("\n---\n");
@@ -92,10 +112,12 @@ async fn promises_are_kept_under_fire() -> Result<()> {
     })
 }
 
+/// `outdated`: the members that are to be upgraded.
 async fn run(
     cluster: &mut Cluster,
     hosts: &mut Option<Hosts>,
     plan: &[Step],
+    mut outdated: Vec<usize>,
     seed: u64,
 ) -> Result<()> {
     cluster.leader().await?;
@@ -105,7 +127,8 @@ async fn run(
     for member in cluster.members() {
         watching.spawn(watches::follow(clients::channel(member)?, until.clone()));
     }
-    for step in plan {
+    let members = cluster.members().len();
+    for (done, step) in (1..).zip(plan) {
         // Time is the experiment here.
         tokio::time::sleep(step.quiet).await;
         println!("{:?} for {:?}", step.faults, step.lasts);
@@ -114,6 +137,17 @@ async fn run(
         }
         tokio::time::sleep(step.lasts).await;
         heal(&step.faults, cluster, hosts)?;
+        let upgrades_due = 2 * members * done / plan.len();
+        while let Some(number) = outdated.pop_if(|number| members - *number <= upgrades_due) {
+            println!("Upgrade({number})");
+            accidents::upgrade(cluster, number).await?;
+        }
+        // The older release does not survive them.
+        if let Some((accident, number)) = step.accident.filter(|_| outdated.is_empty()) {
+            println!("{accident:?} at {number}");
+            let suffered = accidents::suffer(cluster, accident, number).await;
+            suffered.with_context(|| format!("{accident:?} at member {number}"))?;
+        }
     }
     for number in 0..cluster.members().len() {
         cluster.member(number).until_ready()?;

@@ -35,6 +35,17 @@ pub(crate) enum Fault {
     DiskFull(usize),
 }
 
+/// Something that happens to the data directory of a member, which must then be replaced.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Accident {
+    /// The log and the store are deleted.
+    Wipe { keeps_identity: bool },
+    /// An older copy is put back.
+    RollBack,
+    /// A bit of a stored value flips.
+    FlipBit,
+}
+
 /// Faults that begin and end together.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Step {
@@ -42,12 +53,16 @@ pub(crate) struct Step {
     pub(crate) quiet: Duration,
     pub(crate) faults: Vec<Fault>,
     pub(crate) lasts: Duration,
+    /// Happens to this member once the faults are over. It takes as long as it takes, on top of the plan's time.
+    pub(crate) accident: Option<(Accident, usize)>,
 }
 
 /// The steps that fit into a time.
 pub(crate) fn draw(seed: u64, members: usize, time: Duration) -> Vec<Step> {
     let mut random = Rng::with_seed(seed);
     let (mut steps, mut deck) = (Vec::new(), Vec::new());
+    // A generator of their own, so that a seed's faults do not depend on them.
+    let (mut accident_random, mut accident_deck) = (Rng::with_seed(!seed), Vec::new());
     let mut left = time;
     loop {
         let step = Step {
@@ -63,6 +78,9 @@ pub(crate) fn draw(seed: u64, members: usize, time: Duration) -> Vec<Step> {
                 .collect(),
             // From shorter than an election takes to longer.
             lasts: Duration::from_millis(random.u64(100..3_000)),
+            // Removing a member takes a majority without it.
+            accident: (members > 2 && steps.len().is_multiple_of(3))
+                .then(|| accident(&mut accident_deck, members, &mut accident_random)),
         };
         let Some(rest) = left.checked_sub(step.quiet + step.lasts) else {
             return steps;
@@ -104,6 +122,19 @@ fn fault(deck: &mut Vec<u8>, members: usize, random: &mut Rng) -> Fault {
     }
 }
 
+fn accident(deck: &mut Vec<Accident>, members: usize, random: &mut Rng) -> (Accident, usize) {
+    if deck.is_empty() {
+        let keeps_identity = random.bool();
+        deck.extend([
+            Accident::Wipe { keeps_identity },
+            Accident::RollBack,
+            Accident::FlipBit,
+        ]);
+    }
+    let accident = deck.swap_remove(random.usize(..deck.len()));
+    (accident, random.usize(..members))
+}
+
 #[test]
 fn the_plan_depends_on_the_seed_alone_and_fits_its_time() {
     let time = Duration::from_secs(60);
@@ -124,4 +155,7 @@ fn the_usual_plan_has_every_kind_of_fault() {
     let faults = usual.iter().flat_map(|step| &step.faults);
     let kinds: std::collections::HashSet<_> = faults.map(std::mem::discriminant).collect();
     assert_eq!(kinds.len(), usize::from(KINDS), "{usual:#?}");
+    // The first three are a whole deck.
+    let accidents = usual.iter().filter_map(|step| step.accident);
+    assert!(accidents.count() >= 3, "{usual:#?}");
 }
