@@ -15,6 +15,9 @@ use crate::error::RaftFault;
 use crate::fault::Fault;
 use crate::types::{Entry, LogId, Vote};
 
+/// No log gets this far, and counting on from here cannot overflow.
+const MAX_INDEX: u64 = 1 << 62;
+
 /// The log as it was found.
 pub(crate) struct Recovered {
     pub(super) wal: Arc<Wal>,
@@ -76,6 +79,14 @@ pub(crate) fn open(disk: Arc<dyn Disk>, config: &NodeConfig) -> Result<Recovered
     replay.finish(wal, config)
 }
 
+fn in_range(id: LogId) -> Result<LogId, Unreadable> {
+    if id.index > MAX_INDEX {
+        let why = format_args!("index {} is out of range", id.index);
+        return Err(Unreadable::new("the log", why));
+    }
+    Ok(id)
+}
+
 /// Takes the records in order.
 struct Replay {
     identity: Option<Identity>,
@@ -109,10 +120,15 @@ impl Replay {
             kind::VOTE => self.vote = Some(encoding::decode_vote(record.payload)?),
             kind::TRUNCATION => {
                 let after = encoding::decode_truncation(record.payload)?;
+                let after = after.map(in_range).transpose()?;
                 self.index.truncate_after(after.map(|id| id.index));
             }
-            kind::COMMITTED => self.committed = Some(encoding::decode_log_id(record.payload)?),
-            kind::PURGED => self.index.purge(encoding::decode_log_id(record.payload)?),
+            kind::COMMITTED => {
+                self.committed = Some(in_range(encoding::decode_log_id(record.payload)?)?)
+            }
+            kind::PURGED => self
+                .index
+                .purge(in_range(encoding::decode_log_id(record.payload)?)?),
             unknown => {
                 return Err(Unreadable::new(
                     "the log",
@@ -125,7 +141,7 @@ impl Replay {
 
     fn visit_entry(&mut self, record: Record<'_>) -> Result<(), Unreadable> {
         let entry = encoding::decode_entry(Bytes::copy_from_slice(record.payload))?;
-        let index = entry.log_id.index;
+        let index = in_range(entry.log_id)?.index;
         // Segments go as a whole, so the oldest may begin with entries that were purged later.
         if self
             .index
