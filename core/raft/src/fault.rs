@@ -18,7 +18,7 @@ pub enum Fault {
     Log(WalError),
     /// The state can't be written or read.
     #[error(transparent)]
-    Store(StoreFault),
+    Store(#[from] StoreFault),
     /// What the log or the state holds makes no sense.
     #[error("stored data is damaged: {0}")]
     Damaged(String),

@@ -6,7 +6,10 @@
 //! instead, and snapshots are only ever made of what is durable.
 
 mod applier;
+mod flusher;
 mod queue;
+#[cfg(test)]
+mod tests;
 
 use std::io;
 use std::sync::Arc;

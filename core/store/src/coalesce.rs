@@ -1,6 +1,6 @@
 //! Write coalescing: small writes wait for the next sync, and then neighbours go to the file together.
 //!
-//! redb writes a commit page by page, in no order, and all writes wait for a checkpoint. Measured on ext4: 10 MiB take
+//! redb writes a commit page by page, in no order. Measured on ext4: 10 MiB take
 //! 52 ms to be written and synced that way, and 19 ms in runs. A crash may keep any of the writes since the last sync,
 //! so it finds nothing that it could not have found otherwise.
 
@@ -14,6 +14,10 @@ use quorate_disk::DiskFile;
 const RUN: usize = 64 << 10;
 /// Most bytes that wait: more than a checkpoint usually has.
 const MOST_BYTES: usize = 16 << 20;
+
+/// Bytes that a flush writes between two syncs. The log's syncs queue behind the store's on the same disk, so one large
+/// sync would delay every write.
+const BYTES_PER_SYNC: usize = 1 << 20;
 
 /// What was written to one file, and is not in it yet. Every write must lie within the file.
 #[derive(Default)]
@@ -36,7 +40,7 @@ impl Coalescer {
             file.write_at(offset, data)?;
         } else {
             if waiting.bytes + data.len() > MOST_BYTES {
-                flush(&mut waiting, file)?;
+                flush(&mut waiting, file, usize::MAX)?;
             }
             waiting.bytes += data.len();
             waiting.writes.insert(offset, data.into());
@@ -53,9 +57,12 @@ impl Coalescer {
         file.read_at(offset, out)
     }
 
-    /// Writes all that waits. If that fails, all of it can still be read.
+    /// Writes all that waits, and syncs all but the last piece. If that fails, all of it can still be read.
     pub(crate) fn flush(&self, file: &dyn DiskFile) -> io::Result<()> {
-        flush(&mut self.0.lock(), file)
+        while flush(&mut self.0.lock(), file, BYTES_PER_SYNC)? {
+            file.sync_data()?;
+        }
+        Ok(())
     }
 }
 
@@ -72,15 +79,25 @@ fn isolate<'a>(
         Some(last) if last == (offset, length) => {
             Ok(waiting.writes.get_mut(&offset).map(AsMut::as_mut))
         }
-        Some((at, length)) if at + length as u64 > offset => flush(waiting, file).map(|()| None),
+        Some((at, length)) if at + length as u64 > offset => {
+            flush(waiting, file, usize::MAX).map(|_| None)
+        }
         _ => Ok(None),
     }
 }
 
-/// Writes until nothing waits, and lets readers in after each run.
-fn flush(waiting: &mut MutexGuard<'_, Waiting>, file: &dyn DiskFile) -> io::Result<()> {
+/// Writes until nothing waits or `max_bytes` are written, and lets readers in after each run. Returns whether more waits.
+fn flush(
+    waiting: &mut MutexGuard<'_, Waiting>,
+    file: &dyn DiskFile,
+    max_bytes: usize,
+) -> io::Result<bool> {
     let mut run = Vec::new();
+    let mut written = 0;
     while let Some(&start) = waiting.writes.keys().next() {
+        if written >= max_bytes {
+            return Ok(true);
+        }
         // Runs end at multiples of their length, so that the system can cache each in one piece.
         let limit = (start + 1).next_multiple_of(RUN as u64);
         run.clear();
@@ -93,9 +110,10 @@ fn flush(waiting: &mut MutexGuard<'_, Waiting>, file: &dyn DiskFile) -> io::Resu
         file.write_at(start, &run)?;
         waiting.writes = waiting.writes.split_off(&(start + run.len() as u64));
         waiting.bytes -= run.len();
+        written += run.len();
         MutexGuard::bump(waiting);
     }
-    Ok(())
+    Ok(false)
 }
 
 #[cfg(test)]
@@ -126,6 +144,16 @@ mod tests {
         assert_eq!(disk.count(Operation::Write), 0);
         writes.write(&*file, MOST_BYTES as u64, &[1]).unwrap();
         assert_eq!(disk.count(Operation::Write), MOST_BYTES / RUN);
+    }
+
+    #[test]
+    fn a_large_flush_is_synced_in_pieces() {
+        let (disk, file, writes) = file_of(4 * BYTES_PER_SYNC);
+        for offset in (0..4 * BYTES_PER_SYNC).step_by(PAGE) {
+            writes.write(&*file, offset as u64, &[1; PAGE]).unwrap();
+        }
+        writes.flush(&*file).unwrap();
+        assert_eq!(disk.count(Operation::SyncData), 3);
     }
 
     #[test]

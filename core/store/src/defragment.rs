@@ -45,7 +45,7 @@ impl Store {
         let shared = &self.shared;
         let hold = {
             // Not in the middle of a step of compaction.
-            let _writer = shared.writer.lock();
+            let _committer = shared.committer.lock();
             CompactionHold::new(self)
         };
         Ok(Defragmentation {
@@ -70,6 +70,7 @@ impl Store {
         mut new: Defragmentation,
     ) -> Result<Option<AppliedMark>, StoreFault> {
         let shared = &self.shared;
+        let _committer = shared.committer.lock();
         let mut writer = shared.writer.lock();
         if let Some(fault) = self.fault() {
             return Err(fault);
@@ -80,13 +81,14 @@ impl Store {
         // All that is applied: nothing is under way.
         let view = shared.view();
         while new.copy(&view)? {}
-        new.draft.add_leases(view.leases()?)?;
+        let leases = view.leases().and_then(|all| new.draft.add_leases(all));
+        leases.inspect_err(|_| new.fail_if_damaged(&view))?;
         let received = shared.received.load(Ordering::Acquire);
         new.draft.finish(&writer.standing, received)?;
         // From here on nobody knows which file a crash would leave.
         let file = new.draft.take_into_use();
         let layers = file.and_then(|file| Layers::open(&Arc::new(file), &writer.standing));
-        let layers = layers.inspect_err(|fault| shared.fail(fault))?;
+        let layers = layers.map_err(|fault| shared.fail(&fault))?;
         // Whoever still reads it may go on.
         writer.layers.file.abandon();
         writer.layers = layers;
@@ -101,7 +103,7 @@ impl Defragmentation {
     /// again then. Blocks for the disk.
     ///
     /// # Errors
-    /// The disk failed; the store goes on.
+    /// The disk failed. The store goes on, unless its own file is damaged.
     pub fn step(&mut self) -> Result<bool, StoreFault> {
         let view = self.store.shared.view();
         if self.copy(&view)? {
@@ -123,8 +125,20 @@ impl Defragmentation {
         self.copied
     }
 
+    /// Damage to the old file stops the store. Any fault of the new file only ends the defragmentation.
+    fn fail_if_damaged(&self, view: &View) {
+        if let Some(damage) = view.layers.file.damage() {
+            self.store.shared.fail(damage);
+        }
+    }
+
     /// Copies a piece; whether there is more.
     fn copy(&mut self, view: &View) -> Result<bool, StoreFault> {
+        self.copy_rows(view)
+            .inspect_err(|_| self.fail_if_damaged(view))
+    }
+
+    fn copy_rows(&mut self, view: &View) -> Result<bool, StoreFault> {
         let start = self.last.map_or(Bound::Unbounded, Bound::Excluded);
         let found = view.layers.scan(start, view.standing.revision)?;
         let (bytes, last) = self.draft.append(|push| {

@@ -131,7 +131,7 @@ impl std::error::Error for EtcdError {}
 #[derive(Clone, Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum StoreFault {
-    /// Reading or writing failed, or redb found its file damaged.
+    /// Reading or writing failed.
     #[error("the store failed while {action}: {cause}")]
     Disk {
         /// What was being done.
@@ -139,7 +139,7 @@ pub enum StoreFault {
         /// What redb or the system said.
         cause: Arc<redb::Error>,
     },
-    /// A row is not what this program writes.
+    /// The file fails a checksum, or a row is not what this program writes.
     #[error("the store is damaged: {what}")]
     Damaged {
         /// Where, and what was found.
@@ -188,16 +188,23 @@ impl StoreFault {
         Self::Damaged { what: what.into() }
     }
 
+    pub(crate) fn damaged_file(path: &Path, what: &str) -> Self {
+        Self::damaged(format!("{}: {what}", path.display()))
+    }
+
     pub(crate) fn opening(path: &Path, error: redb::DatabaseError) -> Self {
-        let path = path.to_owned();
-        match error {
-            redb::DatabaseError::DatabaseAlreadyOpen => Self::InUse { path },
-            // redb answers so for a file without its magic number.
-            redb::DatabaseError::Storage(redb::StorageError::Io(error))
-                if error.kind() == std::io::ErrorKind::InvalidData =>
-            {
-                Self::Foreign { path }
+        use std::io::ErrorKind::{InvalidData, UnexpectedEof};
+        match redb::Error::from(error) {
+            // redb's error for a file without its magic number.
+            redb::Error::Io(error) if error.kind() == InvalidData => Self::Foreign {
+                path: path.to_owned(),
+            },
+            redb::Error::Io(error) if error.kind() == UnexpectedEof => {
+                Self::damaged_file(path, "the file is truncated")
             }
+            redb::Error::Corrupted(what) => Self::damaged_file(path, &what),
+            // No release has written an older format of redb's.
+            redb::Error::UpgradeRequired(_) => Self::damaged_file(path, "its header is invalid"),
             other => disk("opening the database")(other),
         }
     }
@@ -205,9 +212,17 @@ impl StoreFault {
 
 /// Turns any of redb's errors into a fault that says what was being done.
 pub(crate) fn disk<E: Into<redb::Error>>(action: &'static str) -> impl FnOnce(E) -> StoreFault {
-    move |cause| StoreFault::Disk {
-        action,
-        cause: Arc::new(cause.into()),
+    move |cause| {
+        let cause = match cause.into() {
+            // A checksum mismatch passes through redb as an I/O error.
+            redb::Error::Io(error) => match error.downcast::<StoreFault>() {
+                Ok(fault) => return fault,
+                Err(error) => redb::Error::Io(error),
+            },
+            cause => cause,
+        };
+        let cause = Arc::new(cause);
+        StoreFault::Disk { action, cause }
     }
 }
 

@@ -2,17 +2,18 @@
 
 use std::fmt;
 use std::io;
-use std::ops::{Bound, Deref};
+use std::ops::Deref;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use quorate_disk::{Disk, DiskFile};
-use redb::{BackendError, Database, StorageBackend};
+use redb::{Database, StorageBackend};
 
 use crate::coalesce::Coalescer;
-use crate::error::{StoreFault, disk};
+use crate::error::{StoreFault, io_fault};
+use crate::integrity::{self, Checksums};
 
 /// A database that is open.
 pub(crate) struct OpenFile {
@@ -24,6 +25,7 @@ pub(crate) struct OpenFile {
 struct File {
     file: Arc<dyn DiskFile>,
     writes: Coalescer,
+    checksums: Arc<Checksums>,
     /// Its content counts no more.
     abandoned: AtomicBool,
     /// It is being closed without a word.
@@ -31,7 +33,7 @@ struct File {
 }
 
 impl OpenFile {
-    /// Opens the database of this name, or creates it.
+    /// Verifies and opens the database of this name, or creates it.
     pub(crate) fn open(
         directory: &dyn Disk,
         name: &str,
@@ -42,9 +44,14 @@ impl OpenFile {
             Err(error) if error.kind() == io::ErrorKind::NotFound => directory.create(name),
             opened => opened,
         };
+        let file = opened.map_err(io_fault("opening the database"))?;
+        if !file.try_lock().map_err(io_fault("locking the database"))? {
+            return Err(StoreFault::InUse { path });
+        }
         let file = Arc::new(File {
-            file: opened.map_err(|error| disk("opening the database")(redb::Error::Io(error)))?,
+            file,
             writes: Coalescer::default(),
+            checksums: Arc::new(Checksums::new(path.clone())),
             abandoned: AtomicBool::new(false),
             closing: AtomicBool::new(false),
         });
@@ -52,14 +59,19 @@ impl OpenFile {
         // redb asserts on some damaged files where it could answer with an error. What it was making is
         // dropped with the panic, so nothing half-made is seen.
         let made = catch_unwind(AssertUnwindSafe(|| {
+            integrity::verify(&file.file, &file.checksums)?;
             redb::Builder::new()
                 .set_cache_size(cache_bytes)
                 .create_with_backend(backend)
+                .map_err(|error| StoreFault::opening(&path, error))
         }));
-        let db = made
-            .map_err(|_| StoreFault::damaged(format!("redb cannot read {}", path.display())))?
-            .map_err(|error| StoreFault::opening(&path, error))?;
+        let db = made.map_err(|_| StoreFault::damaged_file(&path, "redb cannot read it"))??;
         Ok(Self { db, file })
+    }
+
+    /// The checksum mismatch that a read has found, if any.
+    pub(crate) fn damage(&self) -> Option<&StoreFault> {
+        self.file.checksums.damage()
     }
 
     /// Its size in bytes; 0 if the system does not say.
@@ -150,7 +162,8 @@ impl StorageBackend for Backend {
     }
 
     fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
-        self.0.writes.read(self.0.file.as_ref(), offset, out)
+        self.0.writes.read(self.0.file.as_ref(), offset, out)?;
+        self.0.checksums.check(offset, out)
     }
 
     fn set_len(&self, len: u64) -> io::Result<()> {
@@ -162,19 +175,9 @@ impl StorageBackend for Backend {
     }
 
     fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
-        self.0.writes.write(self.to_write()?, offset, data)
-    }
-
-    /// Only all of it can be locked, which is what redb asks for if it can't have parts.
-    fn try_lock_range(&self, start: Bound<u64>, end: Bound<u64>) -> Result<bool, BackendError> {
-        if !matches!(start, Bound::Unbounded | Bound::Included(0)) || end != Bound::Unbounded {
-            return Err(BackendError::Unsupported);
-        }
-        Ok(self.0.file.try_lock()?)
-    }
-
-    fn unlock_range(&self, _start: Bound<u64>, _end: Bound<u64>) -> Result<(), BackendError> {
-        Ok(self.0.file.unlock()?)
+        self.0.writes.write(self.to_write()?, offset, data)?;
+        self.0.checksums.record(offset, data);
+        Ok(())
     }
 
     /// What was not synced is lost, as it may be anyway.

@@ -6,14 +6,16 @@
 //!
 //! A write: [`Store::apply`] runs a batch's commands (`writer`, `apply`, `txn`, `writing`), which add
 //! rows to the `memtable`, then publishes a new `view` to readers and hands the changes to the watch
-//! hub (`watch`). A full memtable is committed without sync. [`Store::checkpoint`] syncs; after a
-//! crash the log is applied again from there.
+//! hub (`watch`). Meanwhile another thread writes the memtable to the database (`commit`):
+//! [`Store::flush`] without sync, [`Store::checkpoint`] with it. After a crash the log is applied
+//! again from the last checkpoint.
 //!
 //! The whole state can be put away in a file, to make a new store of it, and sent to another
 //! member, to be taken over there in place of its own; both while writes go on ([`snapshot`]).
 //!
 //! A read: it takes the newest `view`, the `index` in memory says which revisions it wants as of
-//! the view's, and it reads their rows (`record`). It holds no lock meanwhile.
+//! the view's, and it reads their rows (`record`). It holds no lock meanwhile. Every page that
+//! comes from the disk is checked against a checksum (`integrity`).
 
 mod alarms;
 mod apply;
@@ -21,6 +23,7 @@ mod catalog;
 mod changed_keys;
 mod clock;
 mod coalesce;
+mod commit;
 mod compare;
 mod defragment;
 mod draft;
@@ -28,6 +31,7 @@ mod error;
 mod file;
 mod hash;
 mod index;
+mod integrity;
 mod key_range;
 mod lease_clock;
 mod lease_table;

@@ -2,7 +2,7 @@
 //!
 //! A transaction of redb's costs as much as dozens of rows, so rows wait here until there are many. The log has them
 //! meanwhile. A memtable is only appended to, and readers know how much of it is theirs; when it is written, the next
-//! commit gets an empty one.
+//! commit gets a new one, with what was applied during the transaction.
 
 use std::collections::BTreeMap;
 use std::ops::{Bound, Deref, RangeBounds};
@@ -32,8 +32,9 @@ pub(crate) struct Layers {
     pub(crate) file: Arc<OpenFile>,
 }
 
-#[derive(Default)]
-struct Memtable {
+/// Applied rows and lease changes that are not in the commit.
+#[derive(Clone, Default)]
+pub(crate) struct Memtable {
     /// By revision; all are newer than the commit's.
     rows: Vec<(Revision, Arc<[u8]>)>,
     /// In the order of the log; `None` ends a lease.
@@ -89,6 +90,21 @@ impl Layers {
 
     pub(crate) fn memtable_bytes(&self) -> usize {
         self.memtable.read().bytes
+    }
+
+    /// The memtable as it is now. The rows' bytes are shared.
+    pub(crate) fn copy_memtable(&self) -> Memtable {
+        self.memtable.read().clone()
+    }
+
+    /// Takes over what was pushed to `old` after the copy that this commit has `written`.
+    pub(crate) fn carry_over(&self, old: &Self, written: &Memtable) {
+        let old = old.memtable.read();
+        *self.memtable.write() = Memtable {
+            rows: old.rows[written.rows.len()..].to_vec(),
+            leases: old.leases[written.leases.len()..].to_vec(),
+            bytes: old.bytes - written.bytes,
+        };
     }
 
     /// How many changes of leases were pushed.
@@ -152,13 +168,13 @@ impl Layers {
         ))
     }
 
-    /// Writes the memtable, and where the state stands with it, in the transaction that follows the commit.
+    /// Writes a copy of the memtable, and where the state stands with it, in the transaction that follows the commit.
     pub(crate) fn write(
         &self,
+        memtable: &Memtable,
         standing: &Standing,
         txn: &WriteTransaction,
     ) -> Result<(), StoreFault> {
-        let memtable = self.memtable.read();
         append_rows(txn, |push| {
             let mut rows = memtable.rows.iter();
             rows.try_for_each(|(revision, row)| push(&revision.row_key(), row))

@@ -16,6 +16,7 @@ use tokio::sync::watch;
 use crate::apply::{AppliedMark, ApplyBatch, Outcome};
 use crate::catalog::Catalog;
 use crate::clock::{Clock, MonotonicClock};
+use crate::commit::Committer;
 use crate::draft::{self, Draft};
 use crate::error::{EtcdError, Stop, StoreFault, io_fault};
 use crate::hash::{HashKv, fold, hash_kv, hash_state};
@@ -40,7 +41,7 @@ const READ_ATTEMPTS: usize = 8;
 pub struct StoreOptions {
     /// Memory for pages of the database, in bytes.
     pub cache_bytes: usize,
-    /// How much is applied before it is written to the database, in bytes. Writes wait while it is.
+    /// The bound of the memtable, in bytes: at this size [`Store::apply`] waits for a [flush](Store::flush).
     pub memtable_bytes: usize,
     /// Operations a transaction may have; nested ones share their parent's.
     pub max_txn_ops: usize,
@@ -61,7 +62,7 @@ impl Default for StoreOptions {
     fn default() -> Self {
         Self {
             cache_bytes: 64 << 20,
-            memtable_bytes: 512 << 10,
+            memtable_bytes: 32 << 20,
             max_txn_ops: 128,
             most_answer_bytes: 256 << 20,
             minimum_lease_ttl: 2,
@@ -74,9 +75,9 @@ impl Default for StoreOptions {
 
 /// The consistent state machine of one node. Cheap to clone: clones are the same store.
 ///
-/// [`Self::apply`], [`Self::checkpoint`] and [`Self::compaction_step`] are for one thread, which
-/// may block on the disk. All else may be called from anywhere, and waits for no disk but for
-/// pages that are not in the cache.
+/// [`Self::apply`] is for one thread. [`Self::flush`], [`Self::checkpoint`] and
+/// [`Self::compaction_step`] block on the disk, and may run beside it on another. All else may be
+/// called from anywhere, and waits for no disk but for pages that are not in the cache.
 ///
 /// Dropping the last clone, watch streams included, syncs what the database has, and so
 /// blocks: sync the log before, so that it is never behind the state, and drop it on a thread
@@ -85,6 +86,8 @@ impl Default for StoreOptions {
 pub struct Store {
     pub(crate) shared: Arc<Shared>,
 }
+
+type FaultHandler = Box<dyn FnOnce(StoreFault) + Send>;
 
 pub(crate) struct Shared {
     pub(crate) options: StoreOptions,
@@ -95,7 +98,9 @@ pub(crate) struct Shared {
     /// The last log entry of the snapshot the state began with; 0 if it was never another member's.
     pub(crate) received: AtomicU64,
     pub(crate) writer: Mutex<Writer>,
+    pub(crate) committer: Mutex<Committer>,
     pub(crate) fault: OnceLock<StoreFault>,
+    on_fault: Mutex<Option<FaultHandler>>,
     pub(crate) hub: Hub,
     pub(crate) catalog: watch::Sender<Catalog>,
     /// Compaction has deleted the rows up to this revision.
@@ -107,11 +112,19 @@ pub(crate) struct Shared {
 }
 
 impl Shared {
-    /// Notes the first fault: from then on nothing is written.
-    pub(crate) fn fail(&self, fault: &StoreFault) {
-        if self.fault.set(fault.clone()).is_ok() {
+    /// Records the first fault, and returns it: from then on nothing is written.
+    pub(crate) fn fail(&self, fault: &StoreFault) -> StoreFault {
+        // After a checksum mismatch, redb fails other threads' calls with an error that does not name the cause.
+        let view = self.view();
+        let fault = view.layers.file.damage().unwrap_or(fault);
+        let first = self.fault.get_or_init(|| {
             tracing::error!(%fault, "the store failed");
+            fault.clone()
+        });
+        if let Some(handler) = self.on_fault.lock().take() {
+            handler(first.clone());
         }
+        first.clone()
     }
 
     /// A request's error; a fault is noted, and shows as a damaged store.
@@ -137,13 +150,18 @@ impl Shared {
         if let Some(fault) = self.fault.get() {
             return Err(fault.clone());
         }
-        write(&mut writer).inspect_err(|fault| self.fail(fault))
+        // Half a batch must never reach a commit.
+        assert!(!writer.is_changing, "an earlier write panicked");
+        writer.is_changing = true;
+        let written = write(&mut writer);
+        writer.is_changing = false;
+        written.map_err(|fault| self.fail(&fault))
     }
 }
 
 impl Store {
-    /// Opens the store in `directory`, or creates both. Blocks while it reads all rows once, to
-    /// rebuild the index.
+    /// Opens the store in `directory`, or creates both. Blocks while it verifies the file and reads all
+    /// rows, to rebuild the index.
     ///
     /// # Errors
     /// The file can't be used: damaged, foreign, newer, in use, or the disk fails.
@@ -189,7 +207,9 @@ impl Store {
                 hub: Hub::new(standing.revision),
                 received: AtomicU64::new(received),
                 writer: Mutex::new(Writer::new(layers, standing)),
+                committer: Mutex::default(),
                 fault: OnceLock::new(),
+                on_fault: Mutex::default(),
                 options,
             }),
         })
@@ -216,29 +236,10 @@ impl Store {
     /// The disk failed. The store accepts nothing any more, and the node must stop; after a
     /// restart the log is applied again from the last checkpoint.
     pub fn apply(&self, batch: ApplyBatch) -> Result<Vec<Outcome>, StoreFault> {
-        self.shared
-            .written(|writer| writer.apply(&self.shared, batch))
-    }
-
-    /// Makes everything applied so far survive a crash, and says up to where that is. Blocks for
-    /// the disk's sync.
-    ///
-    /// # Errors
-    /// As [`Self::apply`].
-    pub fn checkpoint(&self) -> Result<AppliedMark, StoreFault> {
-        self.shared
-            .written(|writer| writer.checkpoint(&self.shared))
-    }
-
-    /// Deletes about a thousand rows that the last compaction made superfluous, unless it is
-    /// [held](Self::compaction_is_held). Returns whether there are more: call it again after the
-    /// commands that wait meanwhile.
-    ///
-    /// # Errors
-    /// As [`Self::apply`].
-    pub fn compaction_step(&self) -> Result<bool, StoreFault> {
-        self.shared
-            .written(|writer| writer.compaction_step(&self.shared))
+        let shared = &self.shared;
+        let outcomes = shared.written(|writer| writer.apply(shared, batch))?;
+        self.flush(shared.options.memtable_bytes)?;
+        Ok(outcomes)
     }
 
     /// Whether a [snapshot](Self::snapshot) keeps compaction from deleting rows: then
@@ -310,19 +311,6 @@ impl Store {
             && self.shared.catalog.borrow().under("").next().is_none()
     }
 
-    /// Begins a log behind what is stored, whatever log that came from: as if it had been [received](Self::install)
-    /// with `mark`, which must not be of entry 0. Blocks for the disk.
-    ///
-    /// # Errors
-    /// As [`Self::apply`].
-    pub fn begin_log(&self, mark: AppliedMark) -> Result<(), StoreFault> {
-        let shared = &self.shared;
-        let index = mark.index;
-        shared.written(|writer| writer.begin_log(shared, mark))?;
-        shared.received.store(index, Ordering::Release);
-        Ok(())
-    }
-
     /// The newest wall clock a proposer put into the log, Unix ms; never goes back.
     #[must_use]
     pub fn proposed_at_ms(&self) -> u64 {
@@ -333,6 +321,12 @@ impl Store {
     #[must_use]
     pub fn fault(&self) -> Option<StoreFault> {
         self.shared.fault.get().cloned()
+    }
+
+    /// Calls `handler` when the store fails from now on, also in a read, on the thread that meets the fault. It replaces
+    /// an earlier handler, and must not call the store.
+    pub fn on_fault(&self, handler: impl FnOnce(StoreFault) + Send + 'static) {
+        *self.shared.on_fault.lock() = Some(Box::new(handler));
     }
 
     /// Checks a command as far as that needs no state; call it before proposing.

@@ -1,4 +1,4 @@
-//! The thread that applies: takes what is committed, changes the store, answers, and makes checkpoints.
+//! The thread that applies: takes what is committed, changes the store, responds, and schedules the flusher's jobs.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -12,6 +12,7 @@ use quorate_store::{
 use tokio::sync::watch;
 use tokio::time::Instant;
 
+use super::flusher::{FLUSH_BYTES, Flusher, Job};
 use super::queue::{ApplyQueue, Request, Taken, Waited, entry_bytes};
 use crate::answering;
 use crate::config::ApplyLimits;
@@ -23,6 +24,9 @@ use crate::types::{EntryPayload, LogId, Outcomes, Payload, TypeConfig};
 
 /// How long to leave compaction alone while a snapshot is made.
 const HELD: Duration = Duration::from_millis(100);
+/// How many checkpoints' worth of entries are applied beside one job of the flusher, before writes wait for it. Bounds
+/// the memtable and the log on a slow disk.
+const MAX_CHECKPOINTS_AHEAD: usize = 2;
 
 type Responder = ApplyResponder<TypeConfig>;
 
@@ -42,9 +46,9 @@ pub(crate) struct Applier {
     pub(crate) applied: watch::Sender<Option<u64>>,
     /// Tells what the last checkpoint has.
     pub(crate) durable: watch::Sender<AppliedState>,
-    /// Since when there is something no checkpoint has, and how much.
+    /// Since when there is something that no checkpoint has, finished or in flight, and how much.
     pub(crate) dirty: Option<Dirty>,
-    /// Whether compacted rows may be left to remove: some at a time, between transactions.
+    /// Whether compacted rows may be left to remove: some in each job of the flusher.
     pub(crate) compacting: bool,
 }
 
@@ -62,12 +66,22 @@ pub(crate) struct ApplierThread {
 }
 
 impl ApplierThread {
-    /// Starts the thread.
+    /// Starts the thread, and the flusher's.
     pub(crate) fn start(applier: Applier) -> std::io::Result<Self> {
         let queue = Arc::clone(&applier.queue);
+        // A read can find damage too, and an idle member must stop as well.
+        let faults = applier.fault.clone();
+        applier
+            .store
+            .on_fault(move |fault| faults.report(Fault::Store(fault)));
+        let flusher = Flusher::start(
+            applier.store.clone(),
+            applier.log.clone(),
+            Arc::clone(&queue),
+        )?;
         let thread = thread::Builder::new()
             .name("quorate-apply".to_owned())
-            .spawn(move || applier.run())?;
+            .spawn(move || applier.run(flusher))?;
         Ok(Self {
             queue,
             thread: Some(thread),
@@ -104,45 +118,90 @@ impl Drop for Ends {
 }
 
 impl Applier {
-    fn run(mut self) {
+    fn run(mut self, mut flusher: Flusher) {
         let _ends = Ends {
             queue: Arc::clone(&self.queue),
             fault: self.fault.clone(),
         };
-        if let Err(fault) = self.work() {
+        if let Err(fault) = self.work(&mut flusher) {
             self.fault.report(fault);
         }
     }
 
-    fn work(&mut self) -> Result<(), Fault> {
+    fn work(&mut self, flusher: &mut Flusher) -> Result<(), Fault> {
         let mut entries: Vec<Waited> = Vec::new();
-        while self.turn(&mut entries, self.next_duty())? {}
-        Ok(())
+        loop {
+            // A busy flusher wakes the queue when it is done.
+            let until = self.next_duty().filter(|_| !flusher.is_busy());
+            let taken = self.queue.take(&mut entries, until.map(Instant::into_std));
+            // A request makes a checkpoint or replaces the file, so it must not overtake a job.
+            let must_wait = matches!(taken, Taken::Request(_)) || self.is_too_far_ahead();
+            self.publish_checkpoint(flusher.collect(must_wait)?)?;
+            if !self.handle(taken, &mut entries)? {
+                return Ok(());
+            }
+            if !flusher.is_busy()
+                && let Some(job) = self.next_job()
+            {
+                flusher.submit(job);
+            }
+        }
     }
 
-    /// Does what is next, and waits for it until then; false when the queue is closed. `entries` is a buffer.
+    /// Does what is next, the flusher's job included, and waits for it until then; false when the queue is closed.
+    /// `entries` is a buffer.
+    #[cfg(feature = "simulation")]
     pub(crate) fn turn(
         &mut self,
         entries: &mut Vec<Waited>,
         until: Option<Instant>,
     ) -> Result<bool, Fault> {
-        match self.queue.take(entries, until.map(Instant::into_std)) {
-            Taken::Entries => {
-                self.apply(entries)?;
-                // Whether it compacts is for the store to know; asking costs nothing.
-                self.compacting = true;
-            }
+        let taken = self.queue.take(entries, until.map(Instant::into_std));
+        let is_open = self.handle(taken, entries)?;
+        if is_open && let Some(job) = self.next_job() {
+            self.publish_checkpoint(job.run(&self.store, &self.log)?)?;
+        }
+        Ok(is_open)
+    }
+
+    /// Returns false when the queue is closed.
+    fn handle(&mut self, taken: Taken, entries: &mut Vec<Waited>) -> Result<bool, Fault> {
+        match taken {
+            Taken::Entries => self.apply(entries)?,
             Taken::Request(request) => self.answer(request)?,
             Taken::Nothing => {}
             Taken::Closed => return Ok(false),
         }
-        if self.compacting {
-            self.compacting = self.store.compaction_step().map_err(Fault::Store)?;
-        }
-        if self.checkpoint_is_due() {
-            self.checkpoint()?;
-        }
         Ok(true)
+    }
+
+    /// The job that is due, which the caller must run.
+    fn next_job(&mut self) -> Option<Job> {
+        self.compacting = self.store.is_compacting();
+        if self.checkpoint_is_due() {
+            self.dirty = None;
+            return Some(Job::Checkpoint);
+        }
+        let compacts = self.compacting && !self.store.compaction_is_held();
+        (compacts || self.store.memtable_bytes() >= FLUSH_BYTES).then_some(Job::Flush)
+    }
+
+    fn is_too_far_ahead(&self) -> bool {
+        let limit = self
+            .limits
+            .checkpoint_bytes
+            .saturating_mul(MAX_CHECKPOINTS_AHEAD);
+        self.dirty.is_some_and(|dirty| dirty.bytes >= limit)
+    }
+
+    /// Announces a finished checkpoint, if there is one, which lets the log be purged up to it.
+    fn publish_checkpoint(&self, mark: Option<AppliedMark>) -> Result<(), Fault> {
+        if let Some(mark) = mark {
+            let (_, state) = encoding::decode_applied(&mark.raft_state)
+                .map_err(|error| Fault::Damaged(error.to_string()))?;
+            self.durable.send_replace(state);
+        }
+        Ok(())
     }
 
     /// When there is something to do even if nothing is committed.
@@ -219,7 +278,6 @@ impl Applier {
         tracing::info!(entry = mark.index, "installed a snapshot");
         self.state = state;
         self.dirty = None;
-        self.compacting = true;
         self.durable.send_replace(self.state.clone());
         self.tell(mark.index);
         Ok(())
@@ -283,16 +341,12 @@ impl Applier {
         Ok(())
     }
 
-    /// Makes durable what is applied.
+    /// Makes durable what is applied, on this thread.
     fn checkpoint(&mut self) -> Result<(), Fault> {
-        if self.dirty.is_none() {
+        if self.dirty.take().is_none() {
             return Ok(());
         }
-        self.flush_log()?;
-        self.store.checkpoint().map_err(Fault::Store)?;
-        self.dirty = None;
-        self.durable.send_replace(self.state.clone());
-        Ok(())
+        self.publish_checkpoint(Job::Checkpoint.run(&self.store, &self.log)?)
     }
 }
 

@@ -44,7 +44,7 @@ pub(super) enum Taken {
     /// Entries, now in the caller's buffer.
     Entries,
     Request(Request),
-    /// Nothing until the time given.
+    /// Nothing until the time given, or until a [wake-up](ApplyQueue::wake).
     Nothing,
     /// The queue is closed.
     Closed,
@@ -63,6 +63,7 @@ struct State {
     items: VecDeque<Item>,
     bytes: usize,
     closed: bool,
+    woken: bool,
     /// Consensus waits here for room.
     waits_for_room: Vec<oneshot::Sender<()>>,
 }
@@ -126,8 +127,12 @@ impl ApplyQueue {
             if state.closed {
                 return Taken::Closed;
             }
+            let woken = std::mem::take(&mut state.woken);
             if let Some(taken) = self.take_now(&mut state, into) {
                 return taken;
+            }
+            if woken {
+                return Taken::Nothing;
             }
             match until {
                 None => self.work.wait(&mut state),
@@ -169,6 +174,12 @@ impl ApplyQueue {
             }
         }
         (!into.is_empty()).then_some(Taken::Entries)
+    }
+
+    /// Makes the current or the next [`take`](Self::take) return without waiting.
+    pub(super) fn wake(&self) {
+        self.state.lock().woken = true;
+        self.work.notify_one();
     }
 
     /// Takes nothing more; what waits is dropped, which tells those who wait for it.

@@ -69,6 +69,8 @@ impl Store {
     /// The disk failed. The node must stop; after a restart it has the one state or the other.
     pub fn install(&self, received: Received) -> Result<AppliedMark, StoreFault> {
         let shared = &self.shared;
+        let mut committer = shared.committer.lock();
+        committer.compaction_cursor = None;
         shared.written(|writer| {
             let Received {
                 draft,

@@ -10,7 +10,7 @@ use quorate_proto::etcdserverpb::maintenance_client::MaintenanceClient;
 use quorate_proto::etcdserverpb::{SnapshotRequest, SnapshotResponse};
 use quorate_store::snapshot::{Progress, SnapshotSummary, inspect_snapshot};
 use tonic::transport::Channel;
-use tonic::{Status, Streaming};
+use tonic::{Code, Status, Streaming};
 
 use super::super::reach::first;
 use super::{Meter, failure, io_failure};
@@ -52,9 +52,17 @@ async fn receive(
             Err(Status::deadline_exceeded(why))
         });
         let piece = next.map_err(|status| {
+            let (exit, advice) = match status.code() {
+                Code::DataLoss => (
+                    Exit::Storage,
+                    "this member's store is damaged, so save from another member",
+                ),
+                _ => (Exit::Unavailable, "try again"),
+            };
+            let message = status.message();
             Failure::new(
-                Exit::Unavailable,
-                format!("snapshot transfer failed: {}; try again", status.message()),
+                exit,
+                format!("snapshot transfer failed: {message}; {advice}"),
             )
         })?;
         let Some(piece) = piece else {

@@ -1,0 +1,214 @@
+//! Transactions of the database: memtable flushes, checkpoints and compaction steps.
+//!
+//! They run beside [`Store::apply`]. The writer's lock is held only to copy the memtable before a transaction, and to
+//! move what was applied meanwhile onto the new commit after it. Lock order: the committer, then the writer.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use bytes::Bytes;
+use redb::{Durability, WriteTransaction};
+
+use crate::alarms::Alarms;
+use crate::apply::AppliedMark;
+use crate::error::{StoreFault, disk};
+use crate::memtable::{Layers, Memtable};
+use crate::store::{Shared, Store, stored_size};
+use crate::tables::{self, META, ROWS, Standing};
+
+/// Rows that one compaction step deletes at most.
+const ROWS_PER_STEP: usize = 1024;
+/// Keys that one compaction step looks at.
+const KEYS_PER_STEP: usize = 16 * 1024;
+
+/// Locked for the length of a transaction, and while the file is replaced.
+#[derive(Default)]
+pub(crate) struct Committer {
+    /// The revision being compacted to, and the key at which its next step begins.
+    pub(crate) compaction_cursor: Option<(i64, Bytes)>,
+}
+
+/// The state between two batches, to be committed.
+struct Pending {
+    layers: Arc<Layers>,
+    memtable: Memtable,
+    standing: Standing,
+}
+
+impl Store {
+    /// The size of what is applied and not yet in the database, in bytes.
+    #[must_use]
+    pub fn memtable_bytes(&self) -> usize {
+        self.shared.state.read().view.layers.memtable_bytes()
+    }
+
+    /// Writes the memtable to the database, without sync, if it has at least `min_bytes`.
+    ///
+    /// # Errors
+    /// As [`Self::apply`].
+    pub fn flush(&self, min_bytes: usize) -> Result<(), StoreFault> {
+        if self.memtable_bytes() < min_bytes {
+            return Ok(());
+        }
+        let _committer = self.shared.committer.lock();
+        // A transaction that this one waited for may have written it.
+        if self.memtable_bytes() < min_bytes {
+            return Ok(());
+        }
+        Pending::of(&self.shared)?.commit(&self.shared, Durability::None, |_| Ok(()))
+    }
+
+    /// Makes everything applied so far survive a crash, and returns up to where that is. Blocks for the disk's sync.
+    ///
+    /// # Errors
+    /// As [`Self::apply`].
+    pub fn checkpoint(&self) -> Result<AppliedMark, StoreFault> {
+        self.checkpoint_after(|_| Ok(()))
+    }
+
+    /// As [`checkpoint`](Self::checkpoint). First calls `flush_log` with the last entry that the checkpoint will have,
+    /// so that the durable state is never ahead of the log.
+    ///
+    /// # Errors
+    /// As [`Self::apply`], or the error of `flush_log`.
+    pub fn checkpoint_after<E: From<StoreFault>>(
+        &self,
+        flush_log: impl FnOnce(&AppliedMark) -> Result<(), E>,
+    ) -> Result<AppliedMark, E> {
+        let _committer = self.shared.committer.lock();
+        let pending = Pending::of(&self.shared)?;
+        flush_log(&pending.standing.mark)?;
+        // What earlier transactions wrote without sync becomes durable with this one.
+        pending.commit(&self.shared, Durability::Immediate, |_| Ok(()))?;
+        Ok(pending.standing.mark)
+    }
+
+    /// Begins a log behind what is stored, whatever log that came from: as if it had been [received](Self::install)
+    /// with `mark`, which must not be of entry 0. Blocks for the disk.
+    ///
+    /// # Errors
+    /// As [`Self::apply`].
+    pub fn begin_log(&self, mark: AppliedMark) -> Result<(), StoreFault> {
+        let shared = &self.shared;
+        let _committer = shared.committer.lock();
+        let index = mark.index;
+        shared.written(|writer| {
+            let standing = &mut writer.standing;
+            standing.mark = mark;
+            // The alarms were of the old log's members.
+            standing.alarms = Alarms::default();
+            standing.catalog = standing.catalog.portable();
+            Ok(())
+        })?;
+        Pending::of(shared)?.commit(shared, Durability::Immediate, |txn| {
+            let mut meta = txn.open_table(META).map_err(disk("opening the tables"))?;
+            tables::write_received(&mut meta, index)
+        })?;
+        shared.received.store(index, Ordering::Release);
+        Ok(())
+    }
+
+    /// Whether a compaction has rows left to [delete](Self::compaction_step).
+    #[must_use]
+    pub fn is_compacting(&self) -> bool {
+        let state = self.shared.state.read();
+        state.view.standing.compacted_rows < state.view.standing.compacted
+    }
+
+    /// Deletes about a thousand rows that the last compaction made superfluous, unless it is
+    /// [held](Self::compaction_is_held). Returns whether there are more.
+    ///
+    /// # Errors
+    /// As [`Self::apply`].
+    pub fn compaction_step(&self) -> Result<bool, StoreFault> {
+        let shared = &self.shared;
+        let mut committer = shared.committer.lock();
+        let (target, done) = shared
+            .written(|writer| Ok((writer.standing.compacted, writer.standing.compacted_rows)))?;
+        if done >= target {
+            return Ok(false);
+        }
+        if self.compaction_is_held() {
+            return Ok(true);
+        }
+        let cursor = committer.compaction_cursor.take();
+        let cursor = cursor.and_then(|(of, key)| (of == target).then_some(key));
+        let found = {
+            let index = &shared.state.read().index;
+            index.superseded(target, cursor.as_ref(), ROWS_PER_STEP, KEYS_PER_STEP)
+        };
+        let finished = found.resume.is_none();
+        if !found.rows.is_empty() || finished {
+            // First, so that the index never names a deleted row.
+            shared.state.write().index.forget(&found.keys);
+            let mut pending = Pending::of(shared)?;
+            if finished {
+                pending.standing.compacted_rows = target;
+            }
+            let mut freed = 0;
+            pending.commit(shared, Durability::None, |txn| {
+                let mut rows = txn.open_table(ROWS).map_err(disk("opening the rows"))?;
+                for revision in &found.rows {
+                    let row = rows
+                        .remove(&revision.row_key())
+                        .map_err(disk("deleting a compacted row"))?;
+                    freed += row.map_or(0, |row| stored_size(row.value()));
+                }
+                Ok(())
+            })?;
+            shared.stored_bytes.fetch_sub(freed, Ordering::AcqRel);
+        }
+        committer.compaction_cursor = found.resume.map(|key| (target, key));
+        if finished {
+            shared.compacted_rows.send_replace(target);
+        }
+        Ok(!finished)
+    }
+}
+
+impl Pending {
+    /// Everything applied so far. The caller holds the committer's lock until it is committed.
+    fn of(shared: &Shared) -> Result<Self, StoreFault> {
+        shared.written(|writer| {
+            Ok(Self {
+                layers: Arc::clone(&writer.layers),
+                memtable: writer.layers.copy_memtable(),
+                standing: writer.standing.clone(),
+            })
+        })
+    }
+
+    /// Writes the memtable, and what `also` does, in one transaction; then publishes the new commit.
+    fn commit(
+        &self,
+        shared: &Shared,
+        durability: Durability,
+        also: impl FnOnce(&WriteTransaction) -> Result<(), StoreFault>,
+    ) -> Result<(), StoreFault> {
+        let is_durable = matches!(durability, Durability::Immediate);
+        let write = || {
+            let action = "opening a write transaction";
+            let mut txn = self.layers.file.begin_write().map_err(disk(action))?;
+            txn.set_durability(durability).map_err(disk(action))?;
+            txn.set_quick_repair(is_durable);
+            self.layers.write(&self.memtable, &self.standing, &txn)?;
+            also(&txn)?;
+            txn.commit().map_err(disk("committing a transaction"))?;
+            Layers::open(&self.layers.file, &self.standing)
+        };
+        let layers = write().map_err(|fault| shared.fail(&fault))?;
+        shared.written(|writer| {
+            layers.carry_over(&self.layers, &self.memtable);
+            writer.layers = layers;
+            writer.standing.compacted_rows = self.standing.compacted_rows;
+            if is_durable {
+                writer.durable = self.standing.mark.clone();
+            }
+            writer.publish(shared);
+            Ok(())
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests;
