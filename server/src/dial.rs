@@ -2,6 +2,10 @@
 
 use tonic::transport::{Channel, Endpoint};
 
+/// Far above the stream window, so that h2 does not take a backlog of small messages for a flood; see
+/// `listener/flood_limits.rs`. The stream windows bound the memory.
+const CONNECTION_WINDOW: u32 = 256 << 20;
+
 /// Connects to `host:port` or a URL. `configure` sets the timeouts and flow control that suit the connection's use.
 ///
 /// # Errors
@@ -16,6 +20,10 @@ pub(crate) async fn dial(
         format!("http://{address}")
     };
     let endpoint = Endpoint::from_shared(url).map_err(|_| "invalid address".to_owned())?;
+    let endpoint = endpoint
+        .initial_connection_window_size(CONNECTION_WINDOW)
+        // h2 counts every late response to a cancelled request, over the whole life of the connection.
+        .http2_max_local_error_reset_streams(None);
     let connected = configure(endpoint).connect().await;
     connected.map_err(|error| root_cause(&error))
 }

@@ -5,28 +5,49 @@ use crate::service::Service;
 /// The handler of the gRPC services that [`Service`] serves.
 pub(super) struct Grpc(pub(super) Service);
 
-/// Each RPC calls the [`Service`] method of the same name with its caller. Those under `unimplemented` fail with
-/// the name that is given.
+/// Each RPC calls the [`Service`] method of the same name with its caller.
+///
+/// - `read if PREDICATE` marks the requests that change nothing, and so can be repeated when their response has no
+///   room in the [budget](super::budget).
+/// - Those under `streams` name the generated stream type, its messages, and the limit that pauses it.
+/// - Those under `unimplemented` fail with the name that is given.
 macro_rules! handlers {
     (
         $api:path {
-            $($method:ident($request:ty) -> $response:ty;)*
+            $($method:ident($request:ty) -> $response:ty $(, read if $is_read:path)?;)*
         }
-        $(streams { $($stream:ident = $item:ty;)* })?
+        $(streams { $($open:ident($opening:ty) -> $stream:ident<$item:ty>, $kind:expr;)* })?
         $(unimplemented { $($missing:ident($ignored:ty) -> $never:ty, $name:literal;)* })?
     ) => {
         #[tonic::async_trait]
         impl $api for $crate::api::Grpc {
-            $($(type $stream = $crate::service::Responses<$item>;)*)?
             $(
                 async fn $method(
                     &self,
                     request: tonic::Request<$request>,
                 ) -> Result<tonic::Response<$response>, tonic::Status> {
                     let (caller, request) = $crate::api::caller::split(request);
-                    self.0.$method(&caller, request).await.map(tonic::Response::new)
+                    $(if $is_read(&request) {
+                        let handler = || self.0.$method(&caller, Clone::clone(&request));
+                        let response = $crate::api::budget::read(handler).await?;
+                        return Ok(tonic::Response::new(response.send()));
+                    })?
+                    let response = self.0.$method(&caller, request).await?;
+                    Ok(tonic::Response::new($crate::api::budget::written(response)?.send()))
                 }
             )*
+            $($(
+                type $stream = $crate::api::grpc_stream::Placeholder<$item>;
+
+                async fn $open(
+                    &self,
+                    request: tonic::Request<$opening>,
+                ) -> Result<tonic::Response<Self::$stream>, tonic::Status> {
+                    let (caller, request) = $crate::api::caller::split(request);
+                    let messages = self.0.$open(&caller, request).await?;
+                    Ok($crate::api::grpc_stream::respond(messages, $kind))
+                }
+            )*)?
             $($(
                 async fn $missing(
                     &self,
@@ -41,3 +62,8 @@ macro_rules! handlers {
 }
 
 pub(super) use handlers;
+
+/// The predicate of an RPC that never writes.
+pub(super) fn always<T>(_request: &T) -> bool {
+    true
+}

@@ -2,18 +2,24 @@
 //! the result. It cannot reach this member's state, so it cannot skip a check (`tests/tests/layers.rs`).
 //!
 //! - `etcd`: etcd v3's gRPC services; `quorate`: our own; `http`: the registry in JSON;
-//! - `caller`, `grpc`, `router`: what they share.
+//! - `budget`: the bound on unsent responses;
+//! - `caller`, `grpc`, `grpc_stream`, `request_body`, `router`: what they share.
 
+mod budget;
 mod caller;
 mod etcd;
 mod grpc;
+mod grpc_stream;
 mod http;
 mod quorate;
+mod request_body;
 mod router;
 
 use tonic::service::Routes;
 
-use self::grpc::{Grpc, handlers};
+use self::budget::Budget;
+pub(crate) use self::budget::Scope;
+use self::grpc::{Grpc, always, handlers};
 pub(crate) use self::http::Origins;
 use self::quorate::{admin, calls, registry};
 pub(crate) use self::router::Router;
@@ -25,5 +31,6 @@ pub(crate) fn router(service: &Service, origins: &Origins, others: Routes) -> Ro
         .add_service(registry::server(service.registry().clone()))
         .add_service(admin::server(service.clone()));
     let routes = http::add(service.registry(), origins, routes);
-    etcd::add(service, Router::before(routes)).add_service(calls::server(service.clone()))
+    let router = Router::before(routes, Budget::new(service.max_response_bytes()));
+    etcd::add(service, router).add_service(calls::server(service.clone()))
 }

@@ -4,7 +4,7 @@ use std::convert::Infallible;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 
-use futures::future::{BoxFuture, FutureExt};
+use futures::future::{BoxFuture, FutureExt, MapOk, TryFutureExt};
 use http::{Request, Response};
 use hyper::body::Incoming;
 use tonic::body::Body;
@@ -12,28 +12,38 @@ use tonic::server::NamedService;
 use tonic::service::Routes;
 use tower::Service;
 
+use super::request_body::RequestBody;
+use super::{Budget, grpc_stream};
+
 type Answer = BoxFuture<'static, Result<Response<Body>, Infallible>>;
-type Handler = Arc<dyn Fn(Request<Incoming>) -> Answer + Send + Sync>;
+type Handler = Arc<dyn Fn(Request<RequestBody>) -> Answer + Send + Sync>;
 
 /// Services of gRPC by name, in front of axum's routes: those allocate for each call.
 #[derive(Clone)]
 pub(crate) struct Router {
     services: Vec<(&'static str, Handler)>,
     others: Routes,
+    budget: Arc<Budget>,
 }
 
 impl Router {
-    pub(super) fn before(others: Routes) -> Self {
+    pub(super) fn before(others: Routes, budget: Arc<Budget>) -> Self {
         Self {
             services: Vec::new(),
             others: others.prepare(),
+            budget,
         }
+    }
+
+    /// The bound on the unsent responses of all routes.
+    pub(crate) fn budget(&self) -> &Arc<Budget> {
+        &self.budget
     }
 
     /// Adds one that tonic has generated, and so is always ready.
     pub(super) fn add_service<S>(mut self, service: S) -> Self
     where
-        S: Service<Request<Incoming>, Future = Answer>
+        S: Service<Request<RequestBody>, Future = Answer>
             + NamedService
             + Clone
             + Send
@@ -51,17 +61,19 @@ impl Router {
 impl Service<Request<Incoming>> for &Router {
     type Response = Response<Body>;
     type Error = Infallible;
-    type Future = Answer;
+    type Future = MapOk<Answer, fn(Response<Body>) -> Response<Body>>;
 
     fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), Infallible>> {
         Poll::Ready(Ok(()))
     }
 
-    fn call(&mut self, request: Request<Incoming>) -> Answer {
+    fn call(&mut self, request: Request<Incoming>) -> Self::Future {
+        let request = RequestBody::wrap(request);
         let wanted = request.uri().path().split('/').nth(1);
-        match self.services.iter().find(|(name, _)| Some(*name) == wanted) {
+        let response = match self.services.iter().find(|(name, _)| Some(*name) == wanted) {
             Some((_, handler)) => handler(request),
             None => self.others.clone().call(request).boxed(),
-        }
+        };
+        response.map_ok(grpc_stream::install)
     }
 }

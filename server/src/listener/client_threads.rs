@@ -14,7 +14,7 @@ use tokio::net::TcpListener;
 use tokio::sync::{Semaphore, mpsc};
 use tokio_util::sync::CancellationToken;
 
-use super::connection::Accepted;
+use super::connection::{self, Accepted};
 use super::http::HttpServer;
 use crate::api::Router;
 
@@ -60,6 +60,9 @@ impl ClientThreads {
                 .max_blocking_threads(LARGE_READS)
                 .thread_name(format!("read-{number}"))
                 .build()?;
+            if number == 0 {
+                runtime.spawn(Arc::clone(routes.budget()).close_slow_readers());
+            }
             let (routes, stopping) = (routes.clone(), stopping.clone());
             let thread = Builder::new()
                 .name(format!("client-{number}"))
@@ -177,7 +180,7 @@ impl Dealer {
             tracing::warn!(%from, "{}", self.full);
             return;
         };
-        if let Err(error) = socket.set_nodelay(true) {
+        if let Err(error) = connection::configure(&socket) {
             return tracing::debug!(%from, %error, "cannot set up a new connection");
         }
         if let Some(way) = turn.and_then(|turn| self.ways.get(turn)) {

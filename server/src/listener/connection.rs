@@ -1,4 +1,4 @@
-//! A client's connection: a socket, and its place among the connections allowed at a time.
+//! A client's connection: a socket that fails when it stalls, and its place among the connections allowed at a time.
 
 use std::future::Future;
 use std::io;
@@ -16,8 +16,26 @@ use tonic::transport::server::{Connected, TcpConnectInfo};
 
 /// How long a client may take to close its side, once everything was said.
 const LINGER: Duration = Duration::from_secs(1);
-/// How long a client may take for its first word. Whoever vanished before it would keep its place for ever.
-const FIRST_WORD: Duration = Duration::from_secs(30);
+/// How long a client may take to show which protocol it speaks. From then on, hyper's timeouts and pings apply.
+const PREFACE_TIMEOUT: Duration = Duration::from_secs(30);
+const HTTP2_PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
+/// How long a write may make no progress. Neither HTTP/1 nor a closing HTTP/2 connection has a timeout for that.
+const WRITE_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// Sets the options of a newly accepted socket.
+pub(super) fn configure(socket: &std::net::TcpStream) -> io::Result<()> {
+    #[cfg(target_os = "linux")]
+    {
+        // Both are refinements, which some sandboxes lack.
+        let socket = socket2::SockRef::from(socket);
+        // By default a write waits until a third of several MiB has drained, so a slow reader would look stalled, and
+        // pings would queue behind all of it.
+        drop(socket.set_tcp_notsent_lowat(128 << 10));
+        // Covers data that the kernel has taken but cannot deliver.
+        drop(socket.set_tcp_user_timeout(Some(2 * WRITE_TIMEOUT)));
+    }
+    socket.set_nodelay(true)
+}
 
 /// A connection on its way from the thread that accepted it to the one that serves it.
 pub(crate) struct Accepted {
@@ -31,7 +49,8 @@ impl Accepted {
     pub(crate) fn enter(self) -> io::Result<ClientConnection> {
         Ok(ClientConnection {
             socket: TcpStream::from_std(self.socket)?,
-            unheard: Some(Box::pin(tokio::time::sleep(FIRST_WORD))),
+            preface: Some((HTTP2_PREFACE, Box::pin(tokio::time::sleep(PREFACE_TIMEOUT)))),
+            write_deadline: None,
             has_written: false,
             lingering: None,
             _place: self.place,
@@ -46,8 +65,10 @@ impl Accepted {
 /// never read the last answers. So what a client still sends is read and dropped until it has closed, too.
 pub(crate) struct ClientConnection {
     socket: TcpStream,
-    /// Until the client has said anything: how long that may take.
-    unheard: Option<Pin<Box<Sleep>>>,
+    /// While all that was read is an incomplete HTTP/2 preface: its rest, and the deadline for it.
+    preface: Option<(&'static [u8], Pin<Box<Sleep>>)>,
+    /// Set while writes are blocked.
+    write_deadline: Option<Pin<Box<Sleep>>>,
     has_written: bool,
     /// From when on this side has said everything.
     lingering: Option<Pin<Box<Sleep>>>,
@@ -62,6 +83,22 @@ impl ClientConnection {
             _tracked: Some(tracker.token()),
             ..self
         }
+    }
+
+    /// Turns a write that has been blocked for too long into an error.
+    fn time_write(
+        &mut self,
+        context: &mut Context<'_>,
+        written: Poll<io::Result<usize>>,
+    ) -> Poll<io::Result<usize>> {
+        if written.is_ready() {
+            self.write_deadline = None;
+            return written;
+        }
+        let start = || Box::pin(tokio::time::sleep(WRITE_TIMEOUT));
+        let deadline = self.write_deadline.get_or_insert_with(start);
+        ready!(deadline.as_mut().poll(context));
+        Poll::Ready(Err(io::ErrorKind::TimedOut.into()))
     }
 }
 
@@ -80,12 +117,17 @@ impl AsyncRead for ClientConnection {
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
         let this = &mut *self;
+        let start = buffer.filled().len();
         let read = Pin::new(&mut this.socket).poll_read(context, buffer);
-        if let Some(patience) = &mut this.unheard {
-            if read.is_ready() {
-                this.unheard = None;
-            } else if patience.as_mut().poll(context).is_ready() {
-                return Poll::Ready(Err(io::ErrorKind::TimedOut.into()));
+        if let Some((rest, deadline)) = &mut this.preface {
+            match rest.strip_prefix(&buffer.filled()[start..]) {
+                None | Some([]) => this.preface = None,
+                Some(left) => {
+                    *rest = left;
+                    if read.is_pending() && deadline.as_mut().poll(context).is_ready() {
+                        return Poll::Ready(Err(io::ErrorKind::TimedOut.into()));
+                    }
+                }
             }
         }
         read
@@ -99,7 +141,8 @@ impl AsyncWrite for ClientConnection {
         bytes: &[u8],
     ) -> Poll<io::Result<usize>> {
         self.has_written = true;
-        Pin::new(&mut self.socket).poll_write(context, bytes)
+        let written = Pin::new(&mut self.socket).poll_write(context, bytes);
+        self.time_write(context, written)
     }
 
     /// h2 asks before its first write, and would make a system call of every message from 256 bytes on; so it gathers those
@@ -113,11 +156,13 @@ impl AsyncWrite for ClientConnection {
         context: &mut Context<'_>,
         parts: &[io::IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
+        self.has_written = true;
         let socket = Pin::new(&mut self.socket);
-        match parts {
+        let written = match parts {
             [all] => socket.poll_write(context, all),
             _ => socket.poll_write_vectored(context, parts),
-        }
+        };
+        self.time_write(context, written)
     }
 
     fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
@@ -147,6 +192,80 @@ impl AsyncWrite for ClientConnection {
                 Poll::Ready(_) => return Poll::Ready(Ok(())),
                 Poll::Pending => return Poll::Pending,
             }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io::Write as _;
+    use std::sync::Arc;
+
+    use tokio::io::{AsyncReadExt, AsyncWriteExt};
+    use tokio::sync::Semaphore;
+    use tokio::time::timeout;
+
+    use super::*;
+
+    const HOUR: Duration = Duration::from_secs(3600);
+
+    fn pair() -> (std::net::TcpStream, ClientConnection) {
+        let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+        let client = std::net::TcpStream::connect(listener.local_addr().unwrap()).unwrap();
+        let (socket, _) = listener.accept().unwrap();
+        socket.set_nonblocking(true).unwrap();
+        configure(&socket).unwrap();
+        let place = Arc::new(Semaphore::new(1)).try_acquire_owned().unwrap();
+        (client, Accepted { socket, place }.enter().unwrap())
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn an_incomplete_preface_times_out() {
+        for (opening, times_out) in [
+            (&b""[..], true),
+            (b"P", true),
+            (&HTTP2_PREFACE[..23], true),
+            (HTTP2_PREFACE, false),
+            (b"PU", false),
+        ] {
+            let (mut client, mut connection) = pair();
+            for byte in opening {
+                client.write_all(&[*byte]).unwrap();
+                // Without a deadline: the paused clock does not wait for the kernel.
+                connection.socket.peek(&mut [0]).await.unwrap();
+                connection.read_u8().await.unwrap();
+            }
+            let read = timeout(HOUR, connection.read_u8()).await;
+            let failure = read.ok().map(|read| read.unwrap_err().kind());
+            let expected = times_out.then_some(io::ErrorKind::TimedOut);
+            assert_eq!(failure, expected, "{opening:?}");
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_blocked_write_times_out() {
+        let (_client, mut connection) = pair();
+        let mut endless = tokio::io::repeat(0);
+        let written = timeout(HOUR, tokio::io::copy(&mut endless, &mut connection)).await;
+        assert_eq!(
+            written.unwrap().unwrap_err().kind(),
+            io::ErrorKind::TimedOut
+        );
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn progress_restarts_the_write_timeout() {
+        let (_client, mut connection) = pair();
+        let mut context = Context::from_waker(std::task::Waker::noop());
+        for _ in 0..3 {
+            assert!(
+                connection
+                    .time_write(&mut context, Poll::Pending)
+                    .is_pending()
+            );
+            tokio::time::advance(WRITE_TIMEOUT * 2 / 3).await;
+            connection.socket.writable().await.unwrap();
+            connection.write_u8(0).await.unwrap();
         }
     }
 }

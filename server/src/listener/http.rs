@@ -1,6 +1,5 @@
 //! Speaks HTTP with clients: version 2 with those of gRPC, 1.1 with everybody who has curl. Whichever one begins with.
 
-use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -13,7 +12,8 @@ use tower::Service as _;
 
 use super::connection::Accepted;
 use super::deadline::Deadline;
-use crate::api::Router;
+use super::flood_limits::{CONNECTION_WINDOW, MAX_ERROR_RESETS, MAX_PENDING_RESETS, STREAM_WINDOW};
+use crate::api::{Router, Scope};
 use crate::executor::Executor;
 
 /// What a client takes, at most, from being accepted to being heard.
@@ -40,9 +40,17 @@ impl HttpServer {
             .timer(TokioTimer::new())
             .keep_alive_interval(Some(Duration::from_secs(30)))
             .keep_alive_timeout(Duration::from_secs(20))
+            .initial_stream_window_size(STREAM_WINDOW)
+            .initial_connection_window_size(CONNECTION_WINDOW)
+            .max_pending_accept_reset_streams(MAX_PENDING_RESETS)
+            .max_local_error_reset_streams(MAX_ERROR_RESETS)
             .max_concurrent_streams(streams_per_connection);
-        // With a timer, headers must come within 30 s.
-        protocol.http1().timer(TokioTimer::new());
+        protocol
+            .http1()
+            // With a timer, headers must come within 30 s.
+            .timer(TokioTimer::new())
+            // Otherwise hyper copies each body into a buffer that is outside the budget and never shrinks.
+            .writev(true);
         Self {
             protocol,
             routes: Arc::new(routes),
@@ -58,14 +66,20 @@ impl HttpServer {
             Err(error) => return tracing::debug!(%error, "cannot set up a new connection"),
         };
         let routes = Arc::clone(&self.routes);
-        let service = service_fn(move |request| Deadline(&*routes).call(request));
+        let account = self.routes.budget().open();
+        let service = service_fn({
+            let account = Arc::clone(&account);
+            move |request| {
+                Scope::new(Some(Arc::clone(&account))).respond(Deadline(&*routes).call(request))
+            }
+        });
         let connection = self
             .protocol
-            .serve_connection_with_upgrades(socket, service)
-            .into_owned();
+            .serve_connection_with_upgrades(socket, service);
+        // Pinned inside the task, its state would be stored twice.
+        let mut connection = Box::pin(connection.into_owned());
         let ending = self.ending.clone();
-        tokio::spawn(async move {
-            let mut connection = pin!(connection);
+        let task = tokio::spawn(async move {
             let ended = tokio::select! {
                 biased;
                 ended = &mut connection => ended,
@@ -78,6 +92,7 @@ impl HttpServer {
                 tracing::debug!(%error, "connection failed");
             }
         });
+        account.served_by(task.abort_handle());
     }
 
     /// Lets every connection answer what it was asked, and waits until all are closed.

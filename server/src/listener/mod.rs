@@ -5,6 +5,7 @@ pub(crate) mod client_threads;
 mod connection;
 mod deadline;
 pub(crate) mod descriptors;
+mod flood_limits;
 mod http;
 
 use std::io;
@@ -23,6 +24,7 @@ use tonic::transport::Server;
 
 use self::client_threads::Dealer;
 use self::connection::Accepted;
+use self::flood_limits::{MAX_ERROR_RESETS, MAX_PENDING_RESETS};
 use crate::config::{Config, ListenAddress};
 use crate::failure::{Exit, Failure, no_resources};
 use crate::peers::{CONNECTION_WINDOW, STREAM_WINDOW};
@@ -117,6 +119,8 @@ impl Listeners {
             let served = Server::builder()
                 .initial_stream_window_size(STREAM_WINDOW)
                 .initial_connection_window_size(CONNECTION_WINDOW)
+                .http2_max_pending_accept_reset_streams(Some(MAX_PENDING_RESETS))
+                .http2_max_local_error_reset_streams(Some(MAX_ERROR_RESETS))
                 .http2_keepalive_interval(Some(Duration::from_secs(5)))
                 .http2_keepalive_timeout(Some(Duration::from_secs(5)))
                 .add_routes(peer_routes)

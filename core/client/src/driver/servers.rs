@@ -25,6 +25,12 @@ const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(6);
 /// A ping unanswered this long ends the connection.
 const KEEPALIVE_TIMEOUT: Duration = Duration::from_secs(3);
 
+/// Flow control window of one stream, in bytes.
+const STREAM_WINDOW: u32 = 2 << 20;
+/// h2 charges each unread message up to 256 bytes, and closes the connection when the charges pass half of this window.
+/// With this ratio, the backlog of a paused process runs into its stream's window first.
+const CONNECTION_WINDOW: u32 = 128 * STREAM_WINDOW;
+
 /// Most servers that are learnt.
 const MOST_LEARNT: usize = 64;
 
@@ -286,6 +292,10 @@ impl Server {
             .map_err(|_| invalid("cannot be used with this client_name"))?
             .connect_timeout(options.connect_timeout)
             .tcp_nodelay(true)
+            .initial_stream_window_size(STREAM_WINDOW)
+            .initial_connection_window_size(CONNECTION_WINDOW)
+            // h2 counts every late response to a cancelled request, over the whole life of the connection.
+            .http2_max_local_error_reset_streams(None)
             .http2_keep_alive_interval(KEEPALIVE_INTERVAL)
             .keep_alive_timeout(KEEPALIVE_TIMEOUT)
             .keep_alive_while_idle(false);

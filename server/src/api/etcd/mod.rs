@@ -11,7 +11,8 @@ use quorate_proto::v3lockpb::lock_server::{Lock, LockServer};
 use quorate_proto::{etcdserverpb as pb, v3electionpb as election, v3lockpb as lock};
 use tonic::Streaming;
 
-use super::{Grpc, Router, handlers};
+use super::budget::StreamKind::Subscription;
+use super::{Grpc, Router, always, handlers};
 use crate::service::Service;
 
 /// Adds etcd's services to a router.
@@ -30,30 +31,33 @@ pub(super) fn add(service: &Service, router: Router) -> Router {
 
 handlers! {
     Kv {
-        range(pb::RangeRequest) -> pb::RangeResponse;
+        range(pb::RangeRequest) -> pb::RangeResponse, read if always;
         put(pb::PutRequest) -> pb::PutResponse;
         delete_range(pb::DeleteRangeRequest) -> pb::DeleteRangeResponse;
-        txn(pb::TxnRequest) -> pb::TxnResponse;
+        txn(pb::TxnRequest) -> pb::TxnResponse, read if Service::is_read_only;
         compact(pb::CompactionRequest) -> pb::CompactionResponse;
     }
 }
 
 handlers! {
-    Watch {
-        watch(Streaming<pb::WatchRequest>) -> Self::WatchStream;
+    Watch {}
+    streams {
+        watch(Streaming<pb::WatchRequest>) -> WatchStream<pb::WatchResponse>, Some(Subscription);
     }
-    streams { WatchStream = pb::WatchResponse; }
 }
 
 handlers! {
     Lease {
         lease_grant(pb::LeaseGrantRequest) -> pb::LeaseGrantResponse;
         lease_revoke(pb::LeaseRevokeRequest) -> pb::LeaseRevokeResponse;
-        lease_time_to_live(pb::LeaseTimeToLiveRequest) -> pb::LeaseTimeToLiveResponse;
-        lease_leases(pb::LeaseLeasesRequest) -> pb::LeaseLeasesResponse;
-        lease_keep_alive(Streaming<pb::LeaseKeepAliveRequest>) -> Self::LeaseKeepAliveStream;
+        lease_time_to_live(pb::LeaseTimeToLiveRequest) -> pb::LeaseTimeToLiveResponse, read if always;
+        lease_leases(pb::LeaseLeasesRequest) -> pb::LeaseLeasesResponse, read if always;
     }
-    streams { LeaseKeepAliveStream = pb::LeaseKeepAliveResponse; }
+    streams {
+        // Pausing it would let leases expire.
+        lease_keep_alive(Streaming<pb::LeaseKeepAliveRequest>)
+            -> LeaseKeepAliveStream<pb::LeaseKeepAliveResponse>, None;
+    }
 }
 
 handlers! {
@@ -67,11 +71,12 @@ handlers! {
     Election {
         campaign(election::CampaignRequest) -> election::CampaignResponse;
         proclaim(election::ProclaimRequest) -> election::ProclaimResponse;
-        leader(election::LeaderRequest) -> election::LeaderResponse;
+        leader(election::LeaderRequest) -> election::LeaderResponse, read if always;
         resign(election::ResignRequest) -> election::ResignResponse;
-        observe(election::LeaderRequest) -> Self::ObserveStream;
     }
-    streams { ObserveStream = election::LeaderResponse; }
+    streams {
+        observe(election::LeaderRequest) -> ObserveStream<election::LeaderResponse>, Some(Subscription);
+    }
 }
 
 handlers! {
@@ -92,9 +97,11 @@ handlers! {
         hash(pb::HashRequest) -> pb::HashResponse;
         hash_kv(pb::HashKvRequest) -> pb::HashKvResponse;
         move_leader(pb::MoveLeaderRequest) -> pb::MoveLeaderResponse;
-        snapshot(pb::SnapshotRequest) -> Self::SnapshotStream;
     }
-    streams { SnapshotStream = pb::SnapshotResponse; }
+    streams {
+        // Only a few run at a time, each with a bounded buffer.
+        snapshot(pb::SnapshotRequest) -> SnapshotStream<pb::SnapshotResponse>, None;
+    }
     unimplemented {
         downgrade(pb::DowngradeRequest) -> pb::DowngradeResponse, "Maintenance.Downgrade";
     }

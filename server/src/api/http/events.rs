@@ -4,13 +4,16 @@
 use std::convert::Infallible;
 use std::time::Duration;
 
+use axum::Extension;
+use axum::body::Body;
 use axum::extract::State;
+use axum::extract::ws::WebSocketUpgrade;
 use axum::extract::ws::rejection::WebSocketUpgradeRejection;
-use axum::extract::ws::{CloseFrame, Message, WebSocket, WebSocketUpgrade, close_code};
 use axum::response::sse::{Event as SentEvent, KeepAlive, Sse};
 use axum::response::{IntoResponse, Response};
 use futures::{Stream, stream};
 use http::{HeaderMap, HeaderValue, header};
+use hyper::upgrade::OnUpgrade;
 use quorate_proto::v1;
 use quorate_types::ErrorCode;
 use serde::Deserialize;
@@ -19,17 +22,12 @@ use super::error::HttpError;
 use super::extract::{Asked, Names};
 use super::json::Event;
 use super::services::key;
-use super::{Api, index};
+use super::{Api, index, websocket};
+use crate::api::budget::{Paced, StreamKind};
 use crate::service::{Caller, ServiceWatch};
 
-/// How often a reader hears something, if only that this server is there.
-const SIGN_OF_LIFE: Duration = Duration::from_secs(15);
-/// How long a WebSocket's reader may take for one message.
-const PATIENCE: Duration = Duration::from_secs(30);
-/// How long it may take to close its side.
-const GOODBYE: Duration = Duration::from_secs(1);
-/// Largest message of a client, which has nothing to say.
-const LARGEST_MESSAGE: usize = 4 << 10;
+/// How often an idle stream carries a comment or a ping.
+pub(super) const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(15);
 
 /// Which service, and what its reader knows.
 #[derive(Default, Deserialize)]
@@ -46,7 +44,9 @@ pub(super) async fn follow(
     caller: Caller,
     Names(name): Names<String>,
     Asked(following): Asked<Following>,
-    upgrade: Result<WebSocketUpgrade, WebSocketUpgradeRejection>,
+    // Before `validated`, which removes it.
+    upgrade: Option<Extension<OnUpgrade>>,
+    validated: Result<WebSocketUpgrade, WebSocketUpgradeRejection>,
     headers: HeaderMap,
 ) -> Result<Response, HttpError> {
     // A browser says by itself, when it connects again, what it had last.
@@ -74,14 +74,16 @@ pub(super) async fn follow(
         },
     )?;
     if !wants_socket {
-        let alive = KeepAlive::new().interval(SIGN_OF_LIFE);
-        return Ok(Sse::new(events(watch)).keep_alive(alive).into_response());
+        let alive = KeepAlive::new().interval(KEEPALIVE_INTERVAL);
+        let response = Sse::new(events(watch)).keep_alive(alive).into_response();
+        return Ok(response.map(|body| Body::new(Paced::new(body, StreamKind::Subscription))));
     }
-    match upgrade {
-        Ok(upgrade) => Ok(upgrade
-            .max_message_size(LARGEST_MESSAGE)
-            .on_upgrade(|socket| converse(socket, watch))),
-        Err(error) => Err(HttpError::invalid(error.body_text())),
+    if let Err(error) = validated {
+        return Err(HttpError::invalid(error.body_text()));
+    }
+    match (upgrade, headers.get(header::SEC_WEBSOCKET_KEY)) {
+        (Some(Extension(upgrade)), Some(key)) => Ok(websocket::accept(upgrade, key, watch)),
+        _ => Err(HttpError::invalid("a WebSocket needs HTTP/1.1")),
     }
 }
 
@@ -103,52 +105,6 @@ fn sent(event: &Event<'_>) -> SentEvent {
     }
 }
 
-async fn converse(mut socket: WebSocket, watch: ServiceWatch) {
-    let mut silent = false;
-    let end = loop {
-        let message = tokio::select! {
-            news = watch.next() => match news {
-                Ok(news) => Message::text(text(&news.into())),
-                Err(end) => break HttpError::from(end),
-            },
-            // Pings are answered by reading. Nothing else is expected.
-            heard = socket.recv() => match heard {
-                Some(Ok(_)) => {
-                    silent = false;
-                    continue;
-                }
-                Some(Err(_)) | None => return,
-            },
-            () = tokio::time::sleep(SIGN_OF_LIFE) => {
-                if silent {
-                    return; // It did not answer the last ping.
-                }
-                silent = true;
-                Message::Ping(Default::default())
-            }
-        };
-        if !said(&mut socket, message).await {
-            return;
-        }
-    };
-    let last = Message::text(text(&Event::End(end.told())));
-    let close = CloseFrame {
-        code: close_code::AWAY,
-        reason: "see the last message".into(),
-    };
-    if said(&mut socket, last).await && said(&mut socket, Message::Close(Some(close))).await {
-        // Left with something unread, the socket would be reset, and the last message perhaps never heard.
-        let until_closed = async { while let Some(Ok(_)) = socket.recv().await {} };
-        drop(tokio::time::timeout(GOODBYE, until_closed).await);
-    }
-}
-
-/// Whether it was taken in time.
-async fn said(socket: &mut WebSocket, message: Message) -> bool {
-    let said = tokio::time::timeout(PATIENCE, socket.send(message));
-    matches!(said.await, Ok(Ok(())))
-}
-
-fn text(event: &Event<'_>) -> String {
+pub(super) fn text(event: &Event<'_>) -> String {
     serde_json::to_string(event).expect("a document without maps of odd keys is JSON")
 }

@@ -3,7 +3,7 @@
 //! `openapi.json` is the reference. From the outside in:
 //! - `cors`: which web pages may use it;
 //! - `extract`: what comes in, read strictly, so that a misspelt name is told and not ignored;
-//! - `services`, `instances`, `events`: a module per subject, each a thin adapter over `RegistryService`;
+//! - `services`, `instances`, `events`, `websocket`: a module per subject, each a thin adapter over `RegistryService`;
 //! - `json`: the documents; `index`: where a reader stands; `error`: how refusals look.
 
 mod cors;
@@ -16,6 +16,7 @@ mod json;
 mod services;
 #[cfg(test)]
 mod tests;
+mod websocket;
 
 use axum::Router;
 use axum::extract::{DefaultBodyLimit, Request};

@@ -11,6 +11,7 @@ use super::error::HttpError;
 use super::extract::{Asked, Names};
 use super::json::{Service, Summary};
 use super::{Api, index};
+use crate::api::budget;
 use crate::config::Period;
 use crate::service::Caller;
 
@@ -49,17 +50,13 @@ pub(super) async fn list(
             Some((namespace, name)) => key(namespace, name),
             None => key(&listing.namespace, &after),
         });
-    let page = api
-        .registry
-        .list_services(
-            &caller,
-            v1::ListServicesRequest {
-                namespace: listing.namespace,
-                limit: listing.limit,
-                after,
-            },
-        )
-        .await?;
+    let request = v1::ListServicesRequest {
+        namespace: listing.namespace,
+        limit: listing.limit,
+        after,
+    };
+    let page = budget::read(|| api.registry.list_services(&caller, request.clone())).await?;
+    let page = page.send();
     let last = page.services.last().filter(|_| page.more);
     let next = last.and_then(|last| last.service.as_ref());
     Ok(Json(Services {
@@ -146,11 +143,9 @@ pub(super) async fn snapshot(
     selector: String,
 ) -> Result<Service, HttpError> {
     let service = Some(service);
-    let answer = api
-        .registry
-        .discover(caller, v1::DiscoverRequest { service, selector })
-        .await?;
-    Ok(answer.snapshot.unwrap_or_default().into())
+    let request = v1::DiscoverRequest { service, selector };
+    let response = budget::read(|| api.registry.discover(caller, request.clone())).await?;
+    Ok(response.send().snapshot.unwrap_or_default().into())
 }
 
 /// A service's name as it comes in; the registry checks it.

@@ -3,7 +3,7 @@
 use quorate_proto::v1;
 use quorate_proto::v1::registry_admin_server::{RegistryAdmin, RegistryAdminServer};
 
-use crate::api::{Grpc, handlers};
+use crate::api::{Grpc, always, handlers};
 use crate::service::Service;
 
 pub(crate) fn server(service: Service) -> RegistryAdminServer<impl RegistryAdmin> {
@@ -12,10 +12,10 @@ pub(crate) fn server(service: Service) -> RegistryAdminServer<impl RegistryAdmin
 
 handlers! {
     RegistryAdmin {
-        slots(v1::SlotsRequest) -> v1::SlotsResponse;
+        slots(v1::SlotsRequest) -> v1::SlotsResponse, read if always;
         change_slots(v1::ChangeSlotsRequest) -> v1::SlotsResponse;
         cluster_version(v1::ClusterVersionRequest) -> v1::ClusterVersionResponse;
         decide(v1::Decision) -> v1::Decided;
-        decisions(v1::DecisionsRequest) -> v1::DecisionsResponse;
+        decisions(v1::DecisionsRequest) -> v1::DecisionsResponse, read if always;
     }
 }

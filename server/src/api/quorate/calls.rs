@@ -6,22 +6,28 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use futures::future::{AbortHandle, AbortRegistration, Abortable, BoxFuture};
-use futures::stream::{self, BoxStream, FuturesUnordered};
+use futures::stream::{self, FuturesUnordered};
 use futures::{FutureExt, Stream, StreamExt};
 use prost::Message as _;
 use quorate_proto::calls::{LARGEST_MESSAGE, MOST_UNANSWERED, nothing_done};
+use quorate_proto::etcdserverpb::{DeleteRangeRequest, RangeRequest, TxnRequest, request_op};
 use quorate_proto::v1::call_answer::Body as Answer;
 use quorate_proto::v1::call_request::Body as Call;
 use quorate_proto::v1::calls_server::{Calls, CallsServer};
 use quorate_proto::v1::{CallAnswer, CallAnswers, CallRequest, CallRequests};
+use tokio_util::task::AbortOnDropHandle;
 use tonic::{Request, Response, Status, Streaming};
 
+use crate::api::budget::{Held, Hold, Scope, read, written};
+use crate::api::grpc_stream::{Placeholder, respond};
 use crate::api::{Grpc, caller};
 use crate::service::{Caller, Service};
 use crate::status;
 
 /// Size from which a message of answers is full.
 const MESSAGE_BYTES: usize = 256 << 10;
+/// A transaction with more operations than this may return many values.
+const FEW_OPERATIONS: usize = 4;
 
 pub(crate) fn server(service: Service) -> CallsServer<impl Calls> {
     CallsServer::new(Grpc(service)).max_decoding_message_size(LARGEST_MESSAGE)
@@ -29,7 +35,7 @@ pub(crate) fn server(service: Service) -> CallsServer<impl Calls> {
 
 #[tonic::async_trait]
 impl Calls for Grpc {
-    type ExchangeStream = BoxStream<'static, Result<CallAnswers, Status>>;
+    type ExchangeStream = Placeholder<CallAnswers>;
 
     async fn exchange(
         &self,
@@ -48,7 +54,8 @@ impl Calls for Grpc {
         };
         // Some proxies hold headers back until there is a message.
         let greeting = stream::iter([Ok(CallAnswers::default())]);
-        Ok(Response::new(greeting.chain(exchange).boxed()))
+        // Not paused as a whole: each call takes its own room in the budget.
+        Ok(respond(greeting.chain(exchange), None))
     }
 }
 
@@ -59,7 +66,7 @@ struct Exchange {
     caller: Caller,
     requests: Streaming<CallRequests>,
     end: BoxFuture<'static, Status>,
-    begun: FuturesUnordered<BoxFuture<'static, CallAnswer>>,
+    begun: FuturesUnordered<BoxFuture<'static, Held<CallAnswer>>>,
     /// By number.
     withdrawals: HashMap<u64, AbortHandle>,
     takes_more: bool,
@@ -91,15 +98,14 @@ impl Exchange {
             for request in requests {
                 let (withdrawal, withdrawn) = AbortHandle::new_pair();
                 self.withdrawals.insert(request.number, withdrawal);
-                self.begun.push(
-                    answer(
-                        self.service.clone(),
-                        self.caller.clone(),
-                        request,
-                        withdrawn,
-                    )
-                    .boxed(),
-                );
+                let (number, is_large) = (request.number, may_return_many(&request));
+                let (service, caller) = (self.service.clone(), self.caller.clone());
+                let call = answer(service, caller, request, withdrawn).boxed();
+                self.begun.push(if is_large {
+                    in_own_task(number, call).boxed()
+                } else {
+                    call
+                });
             }
         }
         Poll::Ready(Ok(()))
@@ -120,6 +126,7 @@ impl Stream for Exchange {
         while bytes < MESSAGE_BYTES
             && let Poll::Ready(Some(answer)) = self.begun.poll_next_unpin(context)
         {
+            let answer = answer.send();
             self.withdrawals.remove(&answer.number);
             bytes += answer.encoded_len();
             answers.push(answer);
@@ -139,7 +146,7 @@ async fn answer(
     caller: Caller,
     request: CallRequest,
     withdrawn: AbortRegistration,
-) -> CallAnswer {
+) -> Held<CallAnswer> {
     let time = match request.timeout_ms {
         0 => Duration::MAX,
         milliseconds => Duration::from_millis(milliseconds.into()),
@@ -154,27 +161,81 @@ async fn answer(
         Ok(Err(_)) => Err(Status::cancelled("etcdserver: request canceled")),
         Err(_) => Err(status::too_late()),
     };
-    CallAnswer {
-        number: request.number,
-        body: Some(made.unwrap_or_else(|status| Answer::Failure(status.into()))),
-    }
+    numbered(request.number, made)
 }
 
-async fn make(service: &Service, caller: &Caller, call: Option<Call>) -> Result<Answer, Status> {
-    Ok(
-        match call.ok_or_else(|| status::unimplemented("this kind of call"))? {
-            Call::Range(request) => Answer::Range(service.range(caller, request).await?),
-            Call::Put(request) => Answer::Put(service.put(caller, request).await?),
-            Call::DeleteRange(request) => {
-                Answer::DeleteRange(service.delete_range(caller, request).await?)
-            }
-            Call::Txn(request) => Answer::Txn(service.txn(caller, request).await?),
-            Call::LeaseGrant(request) => {
-                Answer::LeaseGrant(service.lease_grant(caller, request).await?)
-            }
-            Call::LeaseRevoke(request) => {
-                Answer::LeaseRevoke(service.lease_revoke(caller, request).await?)
-            }
-        },
-    )
+fn numbered(number: u64, result: Result<Held<Answer>, Status>) -> Held<CallAnswer> {
+    let failure = |status: Status| Held(Answer::Failure(status.into()), Hold::default());
+    result.unwrap_or_else(failure).map(|body| CallAnswer {
+        number,
+        body: Some(body),
+    })
+}
+
+async fn make(
+    service: &Service,
+    caller: &Caller,
+    call: Option<Call>,
+) -> Result<Held<Answer>, Status> {
+    let call = call.ok_or_else(|| status::unimplemented("this kind of call"))?;
+    Ok(match call {
+        Call::Range(request) => {
+            let response = read(|| service.range(caller, request.clone())).await?;
+            response.map(Answer::Range)
+        }
+        Call::Txn(request) if Service::is_read_only(&request) => {
+            let response = read(|| service.txn(caller, request.clone())).await?;
+            response.map(Answer::Txn)
+        }
+        Call::Txn(request) => written(service.txn(caller, request).await?)?.map(Answer::Txn),
+        Call::Put(request) => written(service.put(caller, request).await?)?.map(Answer::Put),
+        Call::DeleteRange(request) => {
+            written(service.delete_range(caller, request).await?)?.map(Answer::DeleteRange)
+        }
+        Call::LeaseGrant(request) => {
+            written(service.lease_grant(caller, request).await?)?.map(Answer::LeaseGrant)
+        }
+        Call::LeaseRevoke(request) => {
+            written(service.lease_revoke(caller, request).await?)?.map(Answer::LeaseRevoke)
+        }
+    })
+}
+
+/// Finishes a call even while the stream is not polled. Otherwise a response that another thread has built would wait
+/// for a client that does not read, without being counted.
+async fn in_own_task(
+    number: u64,
+    mut call: BoxFuture<'static, Held<CallAnswer>>,
+) -> Held<CallAnswer> {
+    // The first poll happens here, so that calls begin in order.
+    if let Poll::Ready(answer) = futures::poll!(&mut call) {
+        return answer;
+    }
+    let task = tokio::spawn(Scope::new(Scope::account()).run(call));
+    AbortOnDropHandle::new(task).await.unwrap_or_else(|error| {
+        let status = Status::internal(format!("a request handler failed: {error}"));
+        numbered(number, Err(status))
+    })
+}
+
+/// Whether the response can hold more than a few values.
+fn may_return_many(request: &CallRequest) -> bool {
+    let range = |range: &RangeRequest| !range.range_end.is_empty() && range.limit != 1;
+    let delete = |delete: &DeleteRangeRequest| !delete.range_end.is_empty() && delete.prev_kv;
+    let txn = |txn: &TxnRequest| {
+        let mut operations = txn.success.iter().chain(&txn.failure);
+        txn.success.len().max(txn.failure.len()) > FEW_OPERATIONS
+            || operations.any(|operation| match &operation.request {
+                Some(request_op::Request::RequestRange(request)) => range(request),
+                Some(request_op::Request::RequestDeleteRange(request)) => delete(request),
+                Some(request_op::Request::RequestTxn(_)) => true,
+                Some(request_op::Request::RequestPut(_)) | None => false,
+            })
+    };
+    match &request.body {
+        Some(Call::Range(request)) => range(request),
+        Some(Call::DeleteRange(request)) => delete(request),
+        Some(Call::Txn(request)) => txn(request),
+        _ => false,
+    }
 }

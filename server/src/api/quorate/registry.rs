@@ -8,8 +8,10 @@ use quorate_proto::v1::registry_server::{Registry, RegistryServer};
 use quorate_types::Error;
 use tonic::{Request, Response, Status, Streaming};
 
+use crate::api::budget::{self, Held, StreamKind};
 use crate::api::caller;
-use crate::service::{RegistryService, Responses};
+use crate::api::grpc_stream::{Placeholder, respond};
+use crate::service::RegistryService;
 use crate::status::from_error;
 
 /// How long a session's stream may be open without its first message.
@@ -29,19 +31,16 @@ pub(crate) fn server(service: RegistryService) -> RegistryServer<impl Registry> 
 
 #[tonic::async_trait]
 impl Registry for RegistryApi {
-    type SessionStream = Responses<v1::SessionResponse>;
-    type WatchServiceStream = Responses<v1::WatchServiceResponse>;
+    type SessionStream = Placeholder<v1::SessionResponse>;
+    type WatchServiceStream = Placeholder<v1::WatchServiceResponse>;
 
     async fn session(
         &self,
         request: Request<Streaming<v1::SessionRequest>>,
     ) -> Result<Response<Self::SessionStream>, Status> {
         let (caller, requests) = caller::split(request);
-        Ok(Response::new(self.service.session(
-            caller,
-            requests,
-            self.open_timeout,
-        )))
+        let responses = self.service.session(caller, requests, self.open_timeout);
+        Ok(respond(responses, Some(StreamKind::Session)))
     }
 
     async fn register(
@@ -73,7 +72,8 @@ impl Registry for RegistryApi {
         request: Request<v1::DiscoverRequest>,
     ) -> Result<Response<v1::DiscoverResponse>, Status> {
         let (caller, request) = caller::split(request);
-        encode(self.service.discover(&caller, request).await)
+        let response = budget::read(|| self.service.discover(&caller, request.clone())).await;
+        encode(response.map(Held::send))
     }
 
     async fn list_services(
@@ -81,7 +81,8 @@ impl Registry for RegistryApi {
         request: Request<v1::ListServicesRequest>,
     ) -> Result<Response<v1::ListServicesResponse>, Status> {
         let (caller, request) = caller::split(request);
-        encode(self.service.list_services(&caller, request).await)
+        let response = budget::read(|| self.service.list_services(&caller, request.clone())).await;
+        encode(response.map(Held::send))
     }
 
     async fn explain(
@@ -89,7 +90,8 @@ impl Registry for RegistryApi {
         request: Request<v1::ExplainRequest>,
     ) -> Result<Response<v1::ExplainResponse>, Status> {
         let (caller, request) = caller::split(request);
-        encode(self.service.explain(&caller, request).await)
+        let response = budget::read(|| self.service.explain(&caller, request.clone())).await;
+        encode(response.map(Held::send))
     }
 
     async fn watch_service(
@@ -106,7 +108,7 @@ impl Registry for RegistryApi {
                 Err(error) => Some((Err(from_error(error)), None)),
             }
         });
-        Ok(Response::new(responses.boxed()))
+        Ok(respond(responses.boxed(), Some(StreamKind::Subscription)))
     }
 }
 

@@ -15,6 +15,7 @@ use tokio_stream::wrappers::{ReceiverStream, TcpListenerStream};
 use tokio_util::task::AbortOnDropHandle;
 use tonic::transport::{Channel, Server};
 use tonic::{Code, Streaming};
+use tower::util::MapResponseLayer;
 
 use super::*;
 
@@ -34,6 +35,7 @@ async fn start(open_within: Duration) -> Running {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = format!("http://{}", listener.local_addr().unwrap());
     let server = Server::builder()
+        .layer(MapResponseLayer::new(crate::api::grpc_stream::install))
         .add_service(door)
         .serve_with_incoming(TcpListenerStream::new(listener));
     let server = tokio::spawn(async move { server.await.unwrap() });
