@@ -121,7 +121,7 @@ lint-c: $(VENV)/created
 # Tests
 
 .PHONY: test-rust test-python test-node test-c test-foreign test-conformance test-parity test-docs test-packages
-.PHONY: test-stored chaos simulation
+.PHONY: test-stored upgrade-test chaos simulation
 
 test-rust: ## Run the unit, property, process and end-to-end tests in Rust
 	$(CARGO_TEST) $(RUST)
@@ -178,9 +178,29 @@ test-packages: debug python $(NODE_MODULES) ## Build each SDK on its own with pi
 	cd $(NODE) && QUORATE_NODE_PROFILE=dev npm run build && node --test test/package.test.mjs
 	cargo check --locked -p quorate-c
 
+# The last release, built from this repository's history.
+RELEASE := 6ea089f
+RELEASED := target/$(RELEASE)
+RELEASED_SERVER := $(CURDIR)/$(RELEASED)/target/debug/quorate
+$(RELEASED)/Makefile:
+	$(call need,git cat-file -e $(RELEASE),fetch the history with 'git fetch --unshallow')
+	mkdir -p $(@D)
+	git archive $(RELEASE) | tar -x -C $(@D)
+
+$(RELEASED_SERVER): | $(RELEASED)/Makefile
+	$(STEP) "Compiling the server of release $(RELEASE), once"
+	cd $(RELEASED) && MAKEFLAGS= $(CARGO_BUILD) --no-default-features -p quorate-server
+
+# The release's own SDK tests run against this server too. All SDKs share the core that they exercise.
+upgrade-test: debug $(RELEASED_SERVER) ## Upgrade a cluster of the last release under load, and test that release's SDK
+	MAKEFLAGS= $(MAKE) -C $(RELEASED) PROFILE=dev python
+	QUORATE_BINARY=$(CURDIR)/target/debug/quorate QUORATE_RELEASED=$(RELEASED_SERVER) \
+		$(RELEASED)/.venv/bin/python -m pytest -q -s tests/upgrade
+	cd $(RELEASED) && QUORATE_BINARY=$(CURDIR)/target/debug/quorate .venv/bin/python -m pytest -q bindings/python/tests
+
 # CHAOS_SEED selects the faults, CHAOS_SECONDS sets the duration and CHAOS_MEMBERS the cluster size.
-chaos: debug ## Inject random process, network, clock and disk faults, and check the clients' histories
-	CHAOS_SEED=$${CHAOS_SEED:-$$RANDOM} CHAOS_SECONDS=$${CHAOS_SECONDS:-60} \
+chaos: debug $(RELEASED_SERVER) ## Inject random faults, operator accidents and a rolling upgrade, and check the clients' histories
+	CHAOS_SEED=$${CHAOS_SEED:-$$RANDOM} CHAOS_SECONDS=$${CHAOS_SECONDS:-60} QUORATE_RELEASED=$(RELEASED_SERVER) \
 		$(CARGO_TEST) $(RUST) --test chaos -- --nocapture under_fire
 
 # A range of seeds, or one seed, whose trace is then printed.

@@ -11,6 +11,7 @@ mod members;
 mod operators;
 mod recovery;
 mod registry;
+mod versions;
 
 use anyhow::{Context, Result, ensure};
 use quorate_proto::etcdserverpb::cluster_client::ClusterClient;

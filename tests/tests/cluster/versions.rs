@@ -1,0 +1,123 @@
+//! The cluster version, and the bound on responses of writes that it brings.
+
+use anyhow::{Context, Result, ensure};
+use futures::future::try_join_all;
+use quorate_proto::etcdserverpb::request_op::Request;
+use quorate_proto::etcdserverpb::{DeleteRangeRequest, RangeRequest, RequestOp, TxnRequest};
+use quorate_tests::cluster::{Cluster, PATIENCE};
+use quorate_tests::server::Server;
+
+use crate::{get, kv, put};
+
+async fn until(mut holds: impl AsyncFnMut() -> Result<bool>) -> Result<()> {
+    let polling = async {
+        while !holds().await? {
+            tokio::time::sleep(std::time::Duration::from_millis(50)).await;
+        }
+        Ok(())
+    };
+    tokio::time::timeout(PATIENCE, polling).await?
+}
+
+async fn version(member: &Server) -> Result<u64> {
+    let rows = member.command("cluster-version").await?;
+    rows[0]["cluster_version"].as_u64().context("no version")
+}
+
+/// Writes a key, and reads all of `data/` so many times.
+fn write_and_read(key: &str, times: usize) -> TxnRequest {
+    let read = Request::RequestRange(RangeRequest {
+        key: b"data/".to_vec(),
+        range_end: b"data0".to_vec(),
+        ..RangeRequest::default()
+    });
+    let requests = std::iter::repeat_n(read, times).chain([Request::RequestPut(put(key, "v"))]);
+    let success = requests.map(|request| RequestOp {
+        request: Some(request),
+    });
+    TxnRequest {
+        success: success.collect(),
+        ..TxnRequest::default()
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn one_member_holds_the_version_and_writes_are_bounded_once_it_rises() -> Result<()> {
+    let flags = ["--election-timeout", "2s", "--max-answer-size", "1MiB"];
+    let mut cluster =
+        Cluster::start_with(1, &[&flags[..], &["--max-cluster-version", "1"]].concat())?;
+    cluster.leader().await?;
+    // Its own limit is the default, yet it must reject the same writes.
+    cluster.join(&flags[..2])?;
+    cluster.join(&flags)?;
+    let [held, lenient, strict] = cluster.members() else {
+        anyhow::bail!("not three members");
+    };
+    until(async || {
+        let members = held.command("member list").await?;
+        Ok(members.to_string().matches("\"voter\"").count() == 3)
+    })
+    .await?;
+    for number in 0..3 {
+        let value = "x".repeat(200_000);
+        kv(held)
+            .await?
+            .put(put(&format!("data/{number}"), &value))
+            .await?;
+    }
+    let is_held = |member: &Server| member.log().contains("holds it with --max-cluster-version");
+    until(async || Ok(cluster.members().iter().any(is_held))).await?;
+    ensure!(version(lenient).await? == 1);
+    kv(strict).await?.txn(write_and_read("before", 2)).await?;
+
+    cluster.member(0).terminate()?;
+    cluster
+        .member(0)
+        .set_flags(&[&flags[..], &["--name", "m0"]].concat());
+    cluster.member(0).restart()?;
+    for member in cluster.members() {
+        until(async || Ok(version(member).await? == 2)).await?;
+    }
+    cluster.leader().await?;
+    let strict = kv(&cluster.members()[2]).await?;
+    let rejected = strict.clone().txn(write_and_read("after", 2)).await.err();
+    ensure!(
+        rejected
+            .context("accepted")?
+            .message()
+            .contains("too large")
+    );
+    // Each fits alone, but no two fit one log entry.
+    let concurrent = (0..8).map(|number| {
+        let (mut client, request) = (strict.clone(), write_and_read(&format!("c{number}"), 1));
+        async move { client.txn(request).await }
+    });
+    try_join_all(concurrent).await?;
+    strict
+        .clone()
+        .put(put("data/3", &"x".repeat(600_000)))
+        .await?;
+    let delete = DeleteRangeRequest {
+        key: b"data/".to_vec(),
+        range_end: b"data0".to_vec(),
+        prev_kv: true,
+    };
+    let rejected = strict.clone().delete_range(delete).await.err();
+    ensure!(
+        rejected
+            .context("accepted")?
+            .message()
+            .contains("too large")
+    );
+    for member in cluster.members() {
+        for (key, exists) in [
+            ("before", true),
+            ("after", false),
+            ("c7", true),
+            ("data/0", true),
+        ] {
+            ensure!(get(member, key).await?.is_some() == exists, "{key}");
+        }
+    }
+    Ok(())
+}
