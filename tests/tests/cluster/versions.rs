@@ -55,7 +55,8 @@ async fn one_member_holds_the_version_and_writes_are_bounded_once_it_rises() -> 
     };
     until(async || {
         let members = held.command("member list").await?;
-        Ok(members.to_string().matches("\"voter\"").count() == 3)
+        // The third is listed as the leader.
+        Ok(members.to_string().matches("\"voter\"").count() == 2)
     })
     .await?;
     for number in 0..3 {
