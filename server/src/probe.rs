@@ -1,11 +1,13 @@
 //! Finding out whether a persistent instance is up: by TCP, HTTP, or gRPC's health protocol, with rise and fall as
 //! HAProxy has them.
 
+mod pool;
+
 use std::convert::identity;
 use std::time::Duration;
 
-use anyhow::{Context, ensure};
-use http::header::{CONNECTION, HOST, USER_AGENT};
+use anyhow::{Context, bail, ensure};
+use http::header::{CONNECTION, HOST, LOCATION, USER_AGENT};
 use hyper_util::rt::TokioIo;
 use quorate_proto::v1::Probe;
 use quorate_proto::v1::probe::Kind;
@@ -15,8 +17,13 @@ use tokio_util::task::AbortOnDropHandle;
 use tonic_health::pb::HealthCheckRequest;
 use tonic_health::pb::health_check_response::ServingStatus;
 use tonic_health::pb::health_client::HealthClient;
+use url::{Position, Url};
 
+pub(crate) use self::pool::{Lane, Pool, max_in_flight};
 use crate::dial::dial;
+
+/// Redirects that an HTTP probe follows before it fails.
+const MAX_REDIRECTS: usize = 10;
 
 /// # Errors
 /// `InvalidArgument` if it can't be carried out.
@@ -67,7 +74,43 @@ pub(crate) async fn run(probe: &Probe, address: &str) -> anyhow::Result<()> {
         .context("the probe timed out")?
 }
 
+/// Follows redirects on the same host, as the kubelet does. Any other redirect counts as success.
 async fn get(address: &str, path: &str) -> anyhow::Result<()> {
+    let (mut address, mut path) = (address.to_owned(), path.to_owned());
+    for _ in 0..=MAX_REDIRECTS {
+        let response = request(&address, &path).await?;
+        let status = response.status;
+        ensure!(
+            status.is_success() || status.is_redirection(),
+            "the response status is {status}"
+        );
+        let location = response.headers.get(LOCATION);
+        let next = location
+            .filter(|_| matches!(status.as_u16(), 301..=303 | 307 | 308))
+            .and_then(|location| redirect(&address, &path, location.as_bytes()));
+        match next {
+            Some(next) => (address, path) = next,
+            None => return Ok(()),
+        }
+    }
+    bail!("more than {MAX_REDIRECTS} redirects")
+}
+
+/// The address and path that `location` names, if it is plain HTTP on the same host.
+fn redirect(address: &str, path: &str, location: &[u8]) -> Option<(String, String)> {
+    let from = Url::parse(&format!("http://{address}{path}")).ok()?;
+    let to = from.join(str::from_utf8(location).ok()?).ok()?;
+    if to.scheme() != "http" || to.host() != from.host() {
+        return None;
+    }
+    let address = format!("{}:{}", to.host_str()?, to.port_or_known_default()?);
+    Some((
+        address,
+        to[Position::BeforePath..Position::AfterQuery].to_owned(),
+    ))
+}
+
+async fn request(address: &str, path: &str) -> anyhow::Result<http::response::Parts> {
     let socket = TokioIo::new(TcpStream::connect(address).await?);
     let (mut requests, connection) = hyper::client::conn::http1::handshake(socket).await?;
     let _connection = AbortOnDropHandle::new(tokio::spawn(connection));
@@ -75,15 +118,8 @@ async fn get(address: &str, path: &str) -> anyhow::Result<()> {
         .header(HOST, address)
         .header(USER_AGENT, "quorate-probe")
         .header(CONNECTION, "close");
-    let status = requests
-        .send_request(request.body(String::new())?)
-        .await?
-        .status();
-    ensure!(
-        status.is_success() || status.is_redirection(),
-        "the response status is {status}"
-    );
-    Ok(())
+    let response = requests.send_request(request.body(String::new())?).await?;
+    Ok(response.into_parts().0)
 }
 
 async fn ask_health(address: &str, service: &str) -> anyhow::Result<()> {
@@ -134,6 +170,26 @@ impl Verdict {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_redirects_to_plain_http_on_the_same_host_are_followed() {
+        for (from, location, expected) in [
+            ("db:81", "/ready?deep=1#top", Some("db:81 /ready?deep=1")),
+            ("db:81", "ready", Some("db:81 /a/ready")),
+            ("db:81", "../b c", Some("db:81 /b%20c")),
+            ("db:81", "HTTP://DB", Some("db:80 /")),
+            ("db:81", "//db:82/x", Some("db:82 /x")),
+            ("[::1]:81", "/x", Some("[::1]:81 /x")),
+            ("db:81", "https://db/x", None),
+            ("db:81", "//other/x", None),
+            ("db:81", "http://db:81@other/x", None),
+            ("db:81", "http://[", None),
+        ] {
+            let found = redirect(from, "/a/health", location.as_bytes());
+            let found = found.map(|(address, path)| format!("{address} {path}"));
+            assert_eq!(found.as_deref(), expected, "{location}");
+        }
+    }
 
     #[test]
     fn only_a_whole_series_turns_the_verdict() {

@@ -16,6 +16,11 @@ pub(crate) struct Directory {
 // === impl Directory ===
 
 impl Directory {
+    /// The number of namespaces, if this service would add one.
+    pub(crate) fn other_namespaces(&self, key: &ServiceKey) -> Option<usize> {
+        (!self.namespaces.contains_key(key.namespace())).then_some(self.namespaces.len())
+    }
+
     /// Enters a service.
     ///
     /// # Errors
@@ -29,7 +34,8 @@ impl Directory {
             return Err(Error::new(
                 ErrorCode::ResourceExhausted,
                 format!(
-                    "service limit reached in namespace {} ({limit} services)",
+                    "service limit reached in namespace {} ({limit} services); raise the server's \
+                     --max-services-per-namespace to allow more",
                     key.namespace()
                 ),
             ));

@@ -17,6 +17,7 @@
 //! - `sweep`, `lease_clock`: what time does, and what it must not do while this server stalls;
 //! - `preservation`: how much silence takes at a time; `overrides`: what operators have decided;
 //! - `placement`: which nodes keep which slot; `replication`: one registry on many nodes;
+//! - `limit`: a limit that an upgraded cluster only warns about;
 //! - `registry`: the front of it all.
 //!
 //! ```
@@ -39,6 +40,7 @@ mod directory;
 mod explain;
 mod fact;
 mod lease_clock;
+mod limit;
 mod listing;
 mod metrics;
 mod options;
@@ -65,6 +67,7 @@ mod warm_up;
 mod watch;
 
 pub use clock::{Clock, SystemClock};
+pub use limit::Limit;
 pub use metrics::Metrics;
 pub use options::{EvictionBudget, Limits, NodeOptions, RegistryOptions};
 pub use placement::{DEFAULT_CAPACITY, MAX_CAPACITY, Planner, change_slots};

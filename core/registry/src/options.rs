@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use crate::limit::Limit;
+
 /// Identity, patience and limits of a registry.
 #[derive(Clone, Debug)]
 pub struct RegistryOptions {
@@ -72,6 +74,10 @@ pub struct EvictionBudget {
 /// message.
 #[derive(Clone, Debug)]
 pub struct Limits {
+    /// Namespaces with a service in this node's memory.
+    pub namespaces: Limit,
+    /// Instances in this node's memory, replicas and mirrors included.
+    pub instances: Limit,
     /// Instances of one service.
     pub instances_per_service: usize,
     /// Bytes of names, addresses and metadata of one service's instances; bounds the size of a
@@ -132,6 +138,8 @@ impl RegistryOptions {
 impl Default for Limits {
     fn default() -> Self {
         Self {
+            namespaces: Limit::new("--max-namespaces", 100_000),
+            instances: Limit::new("--max-instances", 5_000_000),
             instances_per_service: 100_000,
             bytes_per_service: 16 << 20,
             tombstones_per_service: 1_024,

@@ -1,6 +1,7 @@
 //! What operators have decided about instances. It changes what consumers are shown, never what is kept or replicated:
 //! so it outlasts any registration, and when it ends, the instance is as it reports itself.
 
+use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 
 use quorate_proto::v1::r#override::Effect;
@@ -11,59 +12,113 @@ use crate::plane::{Plane, publish};
 use crate::record::Record;
 use crate::service::What;
 
-/// All that hold, the oldest first.
-pub(crate) type Overrides = Arc<[Override]>;
+/// The overrides in force, indexed so that a lookup visits only those that can match.
+#[derive(Default)]
+pub(crate) struct Overrides {
+    /// The oldest first.
+    all: Vec<Override>,
+    /// By the service's name in the target; the empty name matches every service.
+    by_service: HashMap<String, Matches>,
+}
 
-/// Those for the instances of one service.
-pub(crate) struct Rules<'a>(Vec<(&'a OverrideTarget, &'a Override)>);
+/// Indexes into [`Overrides::all`], in ascending order.
+#[derive(Default)]
+struct Matches {
+    budgets: Vec<usize>,
+    /// The others, by the first of instance id, host and zone that the target names.
+    by_instance: HashMap<Vec<u8>, Vec<usize>>,
+}
+
+/// The overrides for the instances of one service.
+pub(crate) struct Rules<'a> {
+    all: &'a [Override],
+    namespace: &'a str,
+    matches: [Option<&'a Matches>; 2],
+}
 
 fn fits(wanted: &str, found: &[u8]) -> bool {
     wanted.is_empty() || wanted.as_bytes() == found
 }
 
-fn of_service<'a>(
-    all: &'a [Override],
-    key: &ServiceKey,
-) -> impl DoubleEndedIterator<Item = (&'a OverrideTarget, &'a Override)> {
-    let all = all
-        .iter()
-        .filter_map(|one| Some((one.target.as_ref()?, one)));
-    all.filter(|(target, _)| {
-        fits(&target.namespace, key.namespace().as_bytes())
-            && fits(&target.service, key.name().as_bytes())
-    })
+impl Overrides {
+    fn new(all: Vec<Override>) -> Self {
+        let mut by_service: HashMap<String, Matches> = HashMap::new();
+        for (index, one) in all.iter().enumerate() {
+            let Some(target) = &one.target else { continue };
+            let matches = by_service.entry(target.service.clone()).or_default();
+            if matches!(one.effect, Some(Effect::EvictionPercent(_))) {
+                matches.budgets.push(index);
+            } else {
+                let mut names = [&target.id, &target.host, &target.zone].into_iter();
+                let name = names.find(|name| !name.is_empty()).cloned();
+                let name = name.unwrap_or_default().into_bytes();
+                matches.by_instance.entry(name).or_default().push(index);
+            }
+        }
+        Self { all, by_service }
+    }
+
+    fn without(&self, others: &Self) -> Self {
+        let others: HashSet<&Override> = others.all.iter().collect();
+        let rest = self.all.iter().filter(|one| !others.contains(one));
+        Self::new(rest.cloned().collect())
+    }
 }
 
 /// The eviction budget of a service, in percent, if an operator has given one.
-pub(crate) fn eviction_percent(all: &[Override], key: &ServiceKey) -> Option<u8> {
-    of_service(all, key)
-        .rev()
-        .find_map(|(_, one)| match one.effect? {
-            Effect::EvictionPercent(percent) => Some(percent.min(100) as u8),
-            Effect::OutOfService(_) | Effect::Weight(_) => None,
-        })
+pub(crate) fn eviction_percent(overrides: &Overrides, key: &ServiceKey) -> Option<u8> {
+    let rules = Rules::of(overrides, key);
+    let budgets = rules.matches().flat_map(|matches| &matches.budgets);
+    let newest = budgets
+        .filter(|index| rules.target(**index).is_some())
+        .max()?;
+    match overrides.all[*newest].effect? {
+        Effect::EvictionPercent(percent) => Some(percent.min(100) as u8),
+        Effect::OutOfService(_) | Effect::Weight(_) => None,
+    }
 }
 
 impl<'a> Rules<'a> {
-    pub(crate) fn of(all: &'a [Override], key: &ServiceKey) -> Self {
-        Self(
-            of_service(all, key)
-                .filter(|(_, one)| !matches!(one.effect, Some(Effect::EvictionPercent(_))))
-                .collect(),
-        )
+    pub(crate) fn of(overrides: &'a Overrides, key: &'a ServiceKey) -> Self {
+        Self {
+            all: &overrides.all,
+            namespace: key.namespace(),
+            matches: ["", key.name()].map(|name| overrides.by_service.get(name)),
+        }
     }
 
+    fn matches(&self) -> impl Iterator<Item = &'a Matches> + use<'a> {
+        self.matches.into_iter().flatten()
+    }
+
+    /// The target of an override, unless it is in another namespace.
+    fn target(&self, index: usize) -> Option<&'a OverrideTarget> {
+        let target = self.all[index].target.as_ref();
+        target.filter(|target| fits(&target.namespace, self.namespace.as_bytes()))
+    }
+
+    /// Whether it is certain that none applies to any instance.
     pub(crate) fn is_empty(&self) -> bool {
-        self.0.is_empty()
+        self.matches().all(|matches| matches.by_instance.is_empty())
     }
 
-    /// Those for one instance.
-    pub(crate) fn about(&self, record: &Record) -> impl Iterator<Item = &'a Override> {
-        let (host, zone) = record.place();
-        let theirs = self.0.iter().filter(move |(target, _)| {
-            fits(&target.id, record.id()) && fits(&target.host, host) && fits(&target.zone, zone)
-        });
-        theirs.map(|(_, one)| *one)
+    /// Those for one instance, the oldest first.
+    pub(crate) fn about(&self, record: &Record) -> impl Iterator<Item = &'a Override> + use<'a> {
+        let (id, (host, zone)) = (record.id(), record.place());
+        let applies = |target: &OverrideTarget| {
+            fits(&target.id, id) && fits(&target.host, host) && fits(&target.zone, zone)
+        };
+        let mut found: Vec<usize> = Vec::new();
+        for matches in self.matches() {
+            for name in [id, host, zone, &[]] {
+                let candidates = matches.by_instance.get(name).into_iter().flatten();
+                found.extend(candidates.filter(|index| self.target(**index).is_some_and(applies)));
+            }
+        }
+        found.sort_unstable();
+        found.dedup();
+        let all = self.all;
+        found.into_iter().map(move |index| &all[index])
     }
 
     /// An instance as consumers see it; `None` if it is out of service.
@@ -82,20 +137,15 @@ impl<'a> Rules<'a> {
 
 impl Plane {
     /// These hold from now on, and no others.
-    pub(crate) fn set_overrides(&self, all: &Overrides) {
+    pub(crate) fn set_overrides(&self, all: Vec<Override>) {
         let before = self.slots.lock_number(0).overrides.clone();
-        let only_in = |some: &[Override], others: &[Override]| -> Vec<_> {
-            some.iter()
-                .filter(|one| !others.contains(one))
-                .cloned()
-                .collect()
-        };
-        if before == *all {
+        if before.all == all {
             return;
         }
+        let all = Arc::new(Overrides::new(all));
         let changes = [
-            (only_in(&before, all), What::Restored),
-            (only_in(all, &before), What::Overridden),
+            (before.without(&all), What::Restored),
+            (all.without(&before), What::Overridden),
         ];
         let moment = self.lease.moment();
         for number in 0..SLOTS {
@@ -123,6 +173,70 @@ impl Plane {
             }
             drop(slot);
             publish(subscribers);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+    use proptest::test_runner::RngSeed;
+    use quorate_types::Instance;
+
+    use super::*;
+    use crate::record::Draft;
+
+    /// All fields draw from the same names, so that an id can equal a host or a zone.
+    fn any_override() -> impl Strategy<Value = Override> {
+        let name = prop::sample::select(vec!["", "", "a", "b"]).prop_map(str::to_owned);
+        let effect = prop_oneof![
+            (0..100u32).prop_map(Effect::Weight),
+            (0..100u32).prop_map(Effect::EvictionPercent)
+        ];
+        (prop::array::uniform5(name), effect).prop_map(
+            |([namespace, service, id, host, zone], effect)| Override {
+                target: Some(OverrideTarget {
+                    namespace,
+                    service,
+                    id,
+                    host,
+                    zone,
+                }),
+                effect: Some(effect),
+                signature: None,
+            },
+        )
+    }
+
+    proptest! {
+        #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(14), ..ProptestConfig::default() })]
+
+        #[test]
+        fn the_index_finds_what_a_scan_finds(
+            all in prop::collection::vec(any_override(), 0..30),
+            [id, host, zone] in prop::array::uniform3("[ab]"),
+        ) {
+            let key = ServiceKey::new("a", "b").unwrap();
+            let instance = Instance { id: id.clone(), zone: zone.clone(), ..Instance::new(format!("{host}:1")) };
+            let record = Draft::new(instance).into_record(1);
+            let (mut expected, mut budget) = (Vec::new(), None);
+            for one in &all {
+                let target = one.target.as_ref().unwrap();
+                if !fits(&target.namespace, b"a") || !fits(&target.service, b"b") {
+                    continue;
+                }
+                let names = [(&target.id, &id), (&target.host, &host), (&target.zone, &zone)];
+                if let Some(Effect::EvictionPercent(percent)) = one.effect {
+                    budget = Some(percent as u8);
+                } else if names.iter().all(|(wanted, found)| fits(wanted, found.as_bytes())) {
+                    expected.push(one);
+                }
+            }
+            let overrides = Overrides::new(all.clone());
+            let rules = Rules::of(&overrides, &key);
+            prop_assert!(expected.is_empty() || !rules.is_empty());
+            prop_assert_eq!(rules.about(&record).collect::<Vec<_>>(), expected);
+            prop_assert_eq!(eviction_percent(&overrides, &key), budget);
         }
     }
 }

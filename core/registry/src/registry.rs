@@ -2,6 +2,7 @@
 
 use std::fmt;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use quorate_proto::convert;
@@ -207,7 +208,13 @@ impl Registry {
     /// These hold from now on, the oldest first. Looks at every instance that a change may be about, so call it where
     /// that may take a moment, and one at a time.
     pub fn set_overrides(&self, overrides: Vec<v1::Override>) {
-        self.plane.set_overrides(&overrides.into());
+        self.plane.set_overrides(overrides);
+    }
+
+    /// Sets whether an earlier release created the cluster, in which case a default [`Limit`](crate::Limit) only warns.
+    pub fn set_upgraded(&self, is_upgraded: bool) {
+        let slots = &self.plane.slots;
+        slots.is_upgraded.store(is_upgraded, Ordering::Relaxed);
     }
 
     /// The table it goes by.
@@ -279,6 +286,13 @@ impl Registry {
     #[cfg(test)]
     pub(crate) fn session_ids(&self) -> Vec<u64> {
         self.plane.sessions.ids()
+    }
+
+    #[cfg(test)]
+    pub(crate) fn subscriber_count(&self, key: &ServiceKey) -> usize {
+        let slot = self.plane.slots.lock(key);
+        slot.get(key)
+            .map_or(0, |service| service.subscriber_count())
     }
 
     #[cfg(test)]

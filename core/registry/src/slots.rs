@@ -5,12 +5,14 @@
 
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use parking_lot::{Mutex, MutexGuard};
 use quorate_types::{Error, SLOTS, ServiceKey};
 
 use crate::directory::Directory;
 use crate::lease_clock::Moment;
+use crate::options::Limits;
 use crate::overrides::Overrides;
 use crate::service::Service;
 use crate::view::Freshness;
@@ -19,7 +21,9 @@ use crate::view::Freshness;
 pub(crate) struct Slots {
     slots: Box<[Mutex<Slot>]>,
     directory: Mutex<Directory>,
-    services_per_namespace: usize,
+    limits: Limits,
+    /// See [`Limit`](crate::Limit).
+    pub(crate) is_upgraded: AtomicBool,
     /// How the slots are held, once more: so that nobody has to lock them all to know.
     overview: Mutex<Overview>,
 }
@@ -49,19 +53,20 @@ pub(crate) struct Slot {
     number: u16,
     holding: Holding,
     /// The same in all slots: here they change together with the versions of the services.
-    pub(crate) overrides: Overrides,
+    pub(crate) overrides: Arc<Overrides>,
 }
 
 // === impl Slots ===
 
 impl Slots {
     /// Empty slots, whose services' versions start above `floor`.
-    pub(crate) fn new(floor: u64, warming: bool, services_per_namespace: usize) -> Self {
+    pub(crate) fn new(floor: u64, warming: bool, limits: Limits) -> Self {
+        let overrides = Arc::new(Overrides::default());
         let slot = |number| {
             Mutex::new(Slot {
                 services: HashMap::new(),
                 floor,
-                overrides: Overrides::default(),
+                overrides: overrides.clone(),
                 number,
                 holding: if warming {
                     Holding::Filling { since: 0 }
@@ -73,7 +78,8 @@ impl Slots {
         Self {
             slots: (0..SLOTS).map(slot).collect(),
             directory: Mutex::default(),
-            services_per_namespace,
+            limits,
+            is_upgraded: AtomicBool::new(false),
             overview: Mutex::new(Overview {
                 whole: [if warming { 0 } else { u8::MAX }; _],
                 filling: (0..SLOTS).filter(|_| warming).collect(),
@@ -116,13 +122,13 @@ impl Slots {
     /// The service, made if there is none; `true` if it was made.
     ///
     /// # Errors
-    /// `ResourceExhausted` if the namespace is full.
+    /// `ResourceExhausted` if the namespace is full, or would be one too many.
     pub(crate) fn open<'a>(
         &self,
         slot: &'a mut Slot,
         key: ServiceKey,
     ) -> Result<(&'a mut Service, bool), Error> {
-        self.open_within(slot, key, self.services_per_namespace)
+        self.open_within(slot, key, Some(&self.limits))
     }
 
     /// As [`open`](Self::open), for what other nodes have: they keep to the limits.
@@ -131,19 +137,25 @@ impl Slots {
         slot: &'a mut Slot,
         key: ServiceKey,
     ) -> Result<(&'a mut Service, bool), Error> {
-        self.open_within(slot, key, usize::MAX)
+        self.open_within(slot, key, None)
     }
 
     fn open_within<'a>(
         &self,
         slot: &'a mut Slot,
         key: ServiceKey,
-        limit: usize,
+        limits: Option<&Limits>,
     ) -> Result<(&'a mut Service, bool), Error> {
         let key = Arc::new(key);
         let made = !slot.services.contains_key(&key);
         if made {
-            self.directory.lock().enter(&key, limit)?;
+            let mut directory = self.directory.lock();
+            if let Some((limits, count)) = limits.zip(directory.other_namespaces(&key)) {
+                let is_upgraded = self.is_upgraded.load(Ordering::Relaxed);
+                limits.namespaces.check("namespace", count, is_upgraded)?;
+            }
+            let services = limits.map_or(usize::MAX, |limits| limits.services_per_namespace);
+            directory.enter(&key, services)?;
         }
         let floor = slot.floor;
         let service = slot

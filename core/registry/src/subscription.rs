@@ -6,7 +6,7 @@
 
 use std::collections::VecDeque;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
 use parking_lot::Mutex;
 use quorate_proto::v1;
@@ -25,6 +25,8 @@ pub(crate) struct Subscription {
     queued: AtomicBool,
     /// Cleared by unsubscribing: nothing is sent any more.
     active: AtomicBool,
+    /// Its index among the service's subscribers. Used only under the slot's lock.
+    pub(crate) index: AtomicUsize,
     /// Locked before a slot.
     pub(crate) reading: Mutex<Reading>,
 }
@@ -45,6 +47,8 @@ struct Waiting {
     /// A heartbeat to be answered, with the interval to tell if it is news.
     heartbeat_ack: Option<u32>,
     changed: VecDeque<Arc<Subscription>>,
+    /// Subscriptions that ended while in `changed`, since it was last purged.
+    inactive: usize,
     ended: Option<SessionEnd>,
 }
 
@@ -65,6 +69,7 @@ impl Subscription {
             mailbox,
             queued: AtomicBool::new(false),
             active: AtomicBool::new(true),
+            index: AtomicUsize::new(0),
             reading: Mutex::new(reading),
         })
     }
@@ -83,7 +88,7 @@ impl Subscription {
     pub(crate) fn deactivate(&self) {
         self.active.store(false, Ordering::Release);
         if self.queued.load(Ordering::Acquire) {
-            self.mailbox.forget_changed(self);
+            self.mailbox.count_inactive();
         }
     }
 }
@@ -128,12 +133,16 @@ impl Mailbox {
         }
     }
 
-    /// Whoever subscribes and unsubscribes without reading must not fill the queue.
-    fn forget_changed(&self, subscription: &Subscription) {
+    /// A client that subscribes and unsubscribes without reading must not fill the queue. It is purged when half of it
+    /// may be inactive, so each removal takes amortized constant time.
+    fn count_inactive(&self) {
         let mut state = self.state.lock();
-        let is_it = |other: &Arc<Subscription>| std::ptr::eq(&**other, subscription);
-        if let Some(at) = state.changed.iter().position(is_it) {
-            state.changed.remove(at);
+        state.inactive += 1;
+        if state.inactive * 2 > state.changed.len() {
+            state.inactive = 0;
+            state
+                .changed
+                .retain(|subscription| subscription.is_active());
         }
     }
 

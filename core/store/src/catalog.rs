@@ -1,14 +1,15 @@
 //! The catalog: named documents that the cluster keeps for itself, such as the registry's slot table.
 //!
-//! They are replicated as keys are, and are none: they have no history, take no revision, and no client of etcd's sees
-//! them, or deletes them with "all keys". They are few and change rarely, so all are in memory, under one version.
+//! They are replicated like keys, but have no history, take no revision, and are invisible to etcd clients. All are in
+//! memory, under one version. Versions share their structure, so a change takes logarithmic time.
 
-use std::collections::BTreeMap;
-use std::ops::Bound::{Included, Unbounded};
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Bound::{Excluded, Included, Unbounded};
 use std::sync::Arc;
 
 use quorate_proto::log::{Amendment, Document};
 use redb::ReadableTable;
+use rpds::RedBlackTreeMapSync;
 
 use crate::error::{StoreFault, disk};
 
@@ -19,12 +20,27 @@ const ROW: &str = "catalog/";
 /// Among the single rows.
 const VERSION: &str = "catalog version";
 
+/// Amendments whose names are remembered. A reader that is further behind compares all documents.
+const JOURNAL: u64 = 4_096;
+
 /// The catalog at one version. Cheap to clone.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default)]
 pub struct Catalog {
     version: u64,
-    documents: Arc<BTreeMap<Arc<str>, Arc<[u8]>>>,
+    documents: RedBlackTreeMapSync<Arc<str>, Arc<[u8]>>,
+    /// The number and size of the documents in each directory.
+    usage: Arc<BTreeMap<Box<str>, (usize, usize)>>,
+    /// The names that each recent version changed. Not stored.
+    journal: RedBlackTreeMapSync<u64, Vec<Arc<str>>>,
 }
+
+impl PartialEq for Catalog {
+    fn eq(&self, other: &Self) -> bool {
+        self.version == other.version && self.documents == other.documents
+    }
+}
+
+impl Eq for Catalog {}
 
 impl Catalog {
     /// Grows with each amendment.
@@ -48,10 +64,64 @@ impl Catalog {
             .take_while(move |(name, _)| name.starts_with(prefix))
     }
 
+    /// The last name in a directory, which is the part of a name up to and including its first slash.
+    #[must_use]
+    pub fn last_in(&self, directory: &str) -> Option<&str> {
+        // '0' follows '/'.
+        let end = format!("{}0", directory.strip_suffix('/')?);
+        let bounds = (Included(directory), Excluded(&*end));
+        let (name, _) = self.documents.range::<str, _>(bounds).next_back()?;
+        Some(name)
+    }
+
+    /// The number of documents in a directory, and the bytes of their contents.
+    #[must_use]
+    pub fn usage(&self, directory: &str) -> (usize, usize) {
+        self.usage.get(directory).copied().unwrap_or_default()
+    }
+
+    /// The names of the documents that were added, changed or removed since an earlier version of this catalog.
+    #[must_use]
+    pub fn changed_since<'a>(&'a self, before: &'a Self) -> BTreeSet<&'a str> {
+        let differs = |name: &&str| self.get(name) != before.get(name);
+        let next = before.version + 1;
+        if self.journal.contains_key(&next) {
+            let names = self.journal.range(next..).flat_map(|(_, names)| names);
+            return names.map(|name| &**name).filter(differs).collect();
+        }
+        if self.documents.ptr_eq(&before.documents) {
+            return BTreeSet::new();
+        }
+        let names = self.documents.keys().chain(before.documents.keys());
+        names.map(|name| &**name).filter(differs).collect()
+    }
+
     pub(crate) fn new(version: u64, documents: Vec<Document>) -> Self {
-        Self {
+        let mut catalog = Self {
             version,
-            documents: Arc::new(documents.into_iter().map(entry).collect()),
+            ..Self::default()
+        };
+        for document in documents {
+            catalog.set(document.name.into(), Some(document.content.into()));
+        }
+        catalog
+    }
+
+    /// Puts a document, or removes it.
+    fn set(&mut self, name: Arc<str>, content: Option<Arc<[u8]>>) {
+        let directory = &name[..name.find('/').map_or(0, |slash| slash + 1)];
+        let usage = Arc::make_mut(&mut self.usage);
+        let (count, bytes) = usage.entry(directory.into()).or_default();
+        if let Some(old) = self.documents.get(&*name) {
+            *count -= 1;
+            *bytes -= old.len();
+        }
+        if let Some(content) = content {
+            *count += 1;
+            *bytes += content.len();
+            self.documents.insert_mut(name, content);
+        } else {
+            self.documents.remove_mut(&*name);
         }
     }
 
@@ -66,7 +136,10 @@ impl Catalog {
     /// What another cluster can begin with.
     pub(crate) fn portable(&self) -> Self {
         let mut portable = self.clone();
-        Arc::make_mut(&mut portable.documents).retain(|name, _| !name.starts_with(OF_CLUSTER));
+        for (name, _) in self.under(OF_CLUSTER) {
+            portable.set(name.into(), None);
+        }
+        portable.journal = RedBlackTreeMapSync::default();
         portable.version += 1;
         portable
     }
@@ -77,11 +150,18 @@ impl Catalog {
             return false;
         }
         self.version += 1;
-        let documents = Arc::make_mut(&mut self.documents);
-        for name in amendment.delete {
-            documents.remove(&*name);
+        let removed = amendment.delete.into_iter().map(|name| (name, None));
+        let put = amendment.put.into_iter();
+        let put = put.map(|document| (document.name, Some(document.content.into())));
+        let mut names = Vec::new();
+        for (name, content) in removed.chain(put) {
+            let name: Arc<str> = name.into();
+            self.set(name.clone(), content);
+            names.push(name);
         }
-        documents.extend(amendment.put.into_iter().map(entry));
+        self.journal.insert_mut(self.version, names);
+        self.journal
+            .remove_mut(&self.version.saturating_sub(JOURNAL));
         true
     }
 
@@ -95,17 +175,14 @@ impl Catalog {
         let version = version.value().try_into().map(u64::from_le_bytes);
         let version =
             version.map_err(|_| StoreFault::damaged("the catalog version has the wrong size"))?;
-        let mut documents = BTreeMap::new();
+        let mut catalog = Self::new(version, Vec::new());
         for row in meta.iter().map_err(disk(action))? {
             let (name, content) = row.map_err(disk(action))?;
             if let Some(name) = name.value().strip_prefix(ROW) {
-                documents.insert(name.into(), content.value().into());
+                catalog.set(name.into(), Some(content.value().into()));
             }
         }
-        Ok(Self {
-            version,
-            documents: Arc::new(documents),
-        })
+        Ok(catalog)
     }
 
     /// Writes how it differs from the one that is on the disk; part of the caller's transaction.
@@ -115,18 +192,12 @@ impl Catalog {
         meta: &mut redb::Table<'_, &'static str, &'static [u8]>,
     ) -> Result<(), StoreFault> {
         let action = "writing the catalog";
-        for (name, _) in before
-            .under("")
-            .filter(|(name, _)| self.get(name).is_none())
-        {
-            meta.remove(&*format!("{ROW}{name}"))
-                .map_err(disk(action))?;
-        }
-        for (name, content) in self.under("") {
-            if before.get(name) != Some(content) {
-                meta.insert(&*format!("{ROW}{name}"), content)
-                    .map_err(disk(action))?;
-            }
+        for name in self.changed_since(before) {
+            let row = format!("{ROW}{name}");
+            match self.get(name) {
+                Some(content) => meta.insert(&*row, content).map_err(disk(action))?,
+                None => meta.remove(&*row).map_err(disk(action))?,
+            };
         }
         meta.insert(VERSION, &self.version.to_le_bytes()[..])
             .map_err(disk(action))?;
@@ -134,12 +205,10 @@ impl Catalog {
     }
 }
 
-fn entry(document: Document) -> (Arc<str>, Arc<[u8]>) {
-    (document.name.into(), document.content.into())
-}
-
 #[cfg(test)]
 mod tests {
+    use proptest::prelude::*;
+    use proptest::test_runner::RngSeed;
     use quorate_proto::log::command::Op;
 
     use super::*;
@@ -176,6 +245,67 @@ mod tests {
         }
         to.store.install(incoming.finish().unwrap()).unwrap();
         to
+    }
+
+    proptest! {
+        #![proptest_config(ProptestConfig { cases: 32, rng_seed: RngSeed::Fixed(14), ..ProptestConfig::default() })]
+
+        #[test]
+        fn every_version_matches_a_plain_map(
+            steps in prop::collection::vec(("[a-c]/[0-3]", 0..3usize, "[a-c]/[0-3]", 0..10u8), 1..30),
+        ) {
+            let (mut catalog, mut model) = (Catalog::default(), BTreeMap::new());
+            let mut versions = vec![(catalog.clone(), model.clone())];
+            for (name, size, delete, event) in steps {
+                model.remove(&delete);
+                model.insert(name.clone(), vec![0; size]);
+                let put = vec![Document { name, content: vec![0; size] }];
+                assert!(catalog.amend(Amendment { version: catalog.version, put, delete: vec![delete] }));
+                match event {
+                    0 => catalog = Catalog::new(catalog.version, catalog.documents()),
+                    1 => catalog = catalog.portable(),
+                    _ => {}
+                }
+                for directory in ["a/", "b/", "c/"] {
+                    let within: Vec<_> = model.iter().filter(|(name, _)| name.starts_with(directory)).collect();
+                    let bytes = within.iter().map(|(_, content)| content.len()).sum::<usize>();
+                    prop_assert_eq!(catalog.usage(directory), (within.len(), bytes));
+                    prop_assert_eq!(catalog.last_in(directory), within.last().map(|(name, _)| name.as_str()));
+                }
+                versions.push((catalog.clone(), model.clone()));
+                for (before, old) in &versions {
+                    let changed = old.keys().chain(model.keys()).filter(|name| old.get(*name) != model.get(*name));
+                    prop_assert_eq!(catalog.changed_since(before), changed.map(String::as_str).collect::<BTreeSet<_>>());
+                }
+            }
+        }
+    }
+
+    #[test]
+    fn a_change_copies_no_other_document_and_the_journal_is_bounded() {
+        let mut catalog = Catalog::default();
+        let mut add = |number: u64| {
+            let put = vec![Document {
+                name: format!("a/{number:05}"),
+                content: vec![1],
+            }];
+            assert!(catalog.amend(Amendment {
+                version: number,
+                put,
+                delete: Vec::new(),
+            }));
+            catalog.clone()
+        };
+        let first = add(0);
+        let [before, after] = (1..5_000)
+            .fold([first.clone(), first.clone()], |[_, last], number| {
+                [last, add(number)]
+            });
+        let (_, content) = after.documents.first().unwrap();
+        assert_eq!(Arc::strong_count(content), 1);
+        assert_eq!(after.changed_since(&before), ["a/04999"].into());
+        assert_eq!(after.journal.size() as u64, JOURNAL);
+        assert_eq!(after.changed_since(&first).len(), 4_999);
     }
 
     #[test]

@@ -13,7 +13,7 @@ use serde::Deserialize;
 use super::cluster::{Duty, InitialClusterState, InitialMember, PeerUrl, Role};
 use super::discovery::Fallback;
 use super::retention::CompactionMode;
-use super::values::{ByteSize, ListenAddress, LogFormat, LogLevel, Origin, Percent, Period};
+use super::values::{ByteSize, Count, ListenAddress, LogFormat, LogLevel, Origin, Percent, Period};
 
 macro_rules! settings {
     ($($(#[$meta:meta])* $name:ident: $kind:ty,)*) => {
@@ -293,6 +293,52 @@ settings! {
     #[arg(long, env = "QUORATE_MAX_STREAMS_PER_CONNECTION", value_name = "N",
           help_heading = "Limits", hide_env_values = true)]
     max_streams_per_connection: u32,
+
+    /// Maximum number of namespaces that have a service on this node. In a cluster
+    /// upgraded from a release without this limit, the default only logs a warning [default: 100000]
+    #[arg(long, env = "QUORATE_MAX_NAMESPACES", value_name = "N", allow_negative_numbers = true,
+          help_heading = "Limits", hide_env_values = true)]
+    max_namespaces: Count,
+
+    /// Maximum number of services of one namespace on this node [default: 100000]
+    #[arg(long, env = "QUORATE_MAX_SERVICES_PER_NAMESPACE", value_name = "N", allow_negative_numbers = true,
+          help_heading = "Limits", hide_env_values = true)]
+    max_services_per_namespace: Count,
+
+    /// Maximum number of service instances on this node, including replicas and mirrors. In a cluster
+    /// upgraded from a release without this limit, the default only logs a warning [default: 5000000]
+    #[arg(long, env = "QUORATE_MAX_INSTANCES", value_name = "N", allow_negative_numbers = true,
+          help_heading = "Limits", hide_env_values = true)]
+    max_instances: Count,
+
+    /// Maximum number of instances of one service. Their names, addresses and metadata must also fit in 16MiB
+    /// [default: 100000]
+    #[arg(long, env = "QUORATE_MAX_INSTANCES_PER_SERVICE", value_name = "N", allow_negative_numbers = true,
+          help_heading = "Limits", hide_env_values = true)]
+    max_instances_per_service: Count,
+
+    /// Maximum number of persistent instances in the cluster. Their definitions must also fit in 32MiB
+    /// [default: 100000]
+    #[arg(long, env = "QUORATE_MAX_PERSISTENT_INSTANCES", value_name = "N", allow_negative_numbers = true,
+          help_heading = "Limits", hide_env_values = true)]
+    max_persistent_instances: Count,
+
+    /// Maximum number of registry sessions on this node [default: 100000]
+    #[arg(long, env = "QUORATE_MAX_SESSIONS", value_name = "N", allow_negative_numbers = true,
+          help_heading = "Limits", hide_env_values = true)]
+    max_sessions: Count,
+
+    /// Maximum number of leases in the cluster. In a cluster
+    /// upgraded from a release without this limit, the default only logs a warning [default: 5000000]
+    #[arg(long, env = "QUORATE_MAX_LEASES", value_name = "N", allow_negative_numbers = true,
+          help_heading = "Limits", hide_env_values = true)]
+    max_leases: Count,
+
+    /// Maximum number of clients that hold or wait for one lock or election. In a cluster
+    /// upgraded from a release without this limit, the default only logs a warning [default: 100000]
+    #[arg(long, env = "QUORATE_MAX_WAITERS", value_name = "N", allow_negative_numbers = true,
+          help_heading = "Limits", hide_env_values = true)]
+    max_waiters: Count,
 
     /// Number of threads that serve client connections, from 1 to 1024 [default: one per CPU core]
     #[arg(long, env = "QUORATE_CLIENT_THREADS", value_name = "N",

@@ -5,6 +5,7 @@ mod cluster;
 mod discovery;
 mod etcd;
 mod file;
+mod limits;
 mod retention;
 mod values;
 
@@ -24,6 +25,7 @@ pub(crate) use etcd::{FLAGS as ETCD_FLAGS, Meaning as EtcdMeaning};
 pub(crate) use retention::Retention;
 pub(crate) use values::{ListenAddress, LogFormat, LogLevel, Origin, Period};
 
+use self::limits::CountLimits;
 use crate::failure::{Exit, Failure};
 
 /// All settings, decided. [`ServeArguments`] says what each is for.
@@ -79,6 +81,7 @@ pub(crate) struct Config {
     pub(crate) max_answer_bytes: usize,
     pub(crate) max_connections: usize,
     pub(crate) max_streams_per_connection: u32,
+    pub(crate) limits: CountLimits,
     pub(crate) client_threads: usize,
     pub(crate) log_format: LogFormat,
     pub(crate) log_level: LogLevel,
@@ -96,6 +99,7 @@ impl Config {
             None => ServeArguments::default(),
         };
         let settings = arguments.over(file);
+        let limits = CountLimits::of(&settings);
         let auto_compaction = Retention::parse(
             settings.auto_compaction_mode.unwrap_or_default(),
             settings.auto_compaction_retention.as_deref().unwrap_or("0"),
@@ -191,6 +195,7 @@ impl Config {
             max_answer_bytes: settings.max_answer_size.map_or(256 << 20, |size| size.0),
             max_connections: settings.max_connections.unwrap_or(10_000),
             max_streams_per_connection: settings.max_streams_per_connection.unwrap_or(10_000),
+            limits,
             client_threads: settings.client_threads.unwrap_or(cores),
             log_format: settings.log_format.unwrap_or(LogFormat::Text),
             log_level: settings.log_level.unwrap_or_else(|| fixed("info")),

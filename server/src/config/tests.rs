@@ -46,6 +46,22 @@ fn a_flag_wins_over_the_file_and_the_file_over_the_default() {
 }
 
 #[test]
+fn a_limit_in_the_file_is_an_integer_or_a_string() {
+    let resolve = |text| {
+        let (_file, path) = file(text);
+        Config::resolve(arguments(&["--config", &path]))
+    };
+    let config = resolve("max-sessions = 1_000\nmax-instances-per-service = \"2,000\"").unwrap();
+    let limits = config.limits.for_registry();
+    assert_eq!(
+        (limits.sessions, limits.instances_per_service),
+        (1_000, 2_000)
+    );
+    let failure = resolve("\nmax-leases = 1.5").unwrap_err().to_string();
+    assert!(failure.contains("line 2: invalid value '1.5'"), "{failure}");
+}
+
+#[test]
 fn several_addresses_are_separated_by_commas() {
     let config =
         Config::resolve(arguments(&["--listen-client", "127.0.0.1:1,127.0.0.1:2"])).unwrap();

@@ -117,6 +117,37 @@ impl FromStr for ByteSize {
     }
 }
 
+/// A limit on a number of things: at least 1. Groups of three digits may be separated by `_` or `,`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
+#[serde(try_from = "toml::Value")]
+pub(crate) struct Count(pub(crate) usize);
+
+impl FromStr for Count {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        let groups: Vec<&str> = text.trim().split(['_', ',']).collect();
+        let is_grouped = groups[1..].iter().all(|group| group.len() == 3);
+        match groups.concat().parse() {
+            Ok(0) => Err("the limit must be at least 1; to lift it, set a large number".to_owned()),
+            Ok(count) if is_grouped && !groups[0].is_empty() => Ok(Self(count)),
+            _ => Err("expected a positive whole number without a unit, such as 1000000".to_owned()),
+        }
+    }
+}
+
+impl TryFrom<toml::Value> for Count {
+    type Error = String;
+
+    fn try_from(value: toml::Value) -> Result<Self, String> {
+        let text = value
+            .as_str()
+            .map_or_else(|| value.to_string(), str::to_owned);
+        text.parse()
+            .map_err(|expected| format!("invalid value '{text}': {expected}"))
+    }
+}
+
 /// A share of something: a whole number from 1 to 100 and `%`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
 #[serde(try_from = "String")]
@@ -274,6 +305,26 @@ mod tests {
         assert_eq!(read("2 GiB"), Ok(2 << 30));
         for bad in ["KiB", "1KB", "1.5MiB", "99999999999GiB"] {
             assert!(read(bad).is_err(), "{bad}");
+        }
+    }
+
+    #[test]
+    fn a_count_is_positive_and_may_be_grouped() {
+        for good in ["1000000", "1_000_000", "1,000,000", " 1000000\r"] {
+            assert_eq!(good.parse(), Ok(Count(1_000_000)), "{good}");
+        }
+        for bad in [
+            "",
+            "0",
+            "-1",
+            "1,5",
+            ",100",
+            "1.000",
+            "1e6",
+            "1M",
+            "99999999999999999999",
+        ] {
+            assert!(bad.parse::<Count>().is_err(), "{bad}");
         }
     }
 

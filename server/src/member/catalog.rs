@@ -16,9 +16,9 @@ const INSTANCES: &str = "instance/";
 const AUDIT: &str = "audit/";
 
 const MOST_OVERRIDES: usize = 1_000;
-const MOST_INSTANCES: usize = 10_000;
-/// Of either kind, all together.
-const MOST_BYTES: usize = 16 << 20;
+/// Both sizes together must fit in the 64 MiB that the command line accepts as a listing.
+const MAX_OVERRIDE_BYTES: usize = 16 << 20;
+const MAX_INSTANCE_BYTES: usize = 32 << 20;
 /// The oldest go.
 const AUDIT_RECORDS: usize = 1_000;
 /// Of any text in a target or a signature, in bytes.
@@ -26,7 +26,7 @@ const LONGEST_TEXT: usize = 512;
 
 /// The slot table, once there is one.
 pub(crate) fn slot_table(catalog: &Catalog) -> Option<v1::SlotTable> {
-    all(catalog, SLOTS).pop()
+    decode(SLOTS, catalog.get(SLOTS)?)
 }
 
 /// The oldest first.
@@ -36,6 +36,22 @@ pub(crate) fn overrides(catalog: &Catalog) -> Vec<v1::Override> {
 
 pub(crate) fn persistent_instances(catalog: &Catalog) -> Vec<v1::PersistentInstance> {
     all(catalog, INSTANCES)
+}
+
+/// The earlier and the current definition of each persistent instance that changed between two versions.
+pub(crate) fn changed_instances<'a>(
+    before: &'a Catalog,
+    now: &'a Catalog,
+) -> impl Iterator<Item = [Option<v1::PersistentInstance>; 2]> {
+    let names = now.changed_since(before).into_iter();
+    let names = names.filter(|name| name.starts_with(INSTANCES));
+    names.map(move |name| [before, now].map(|catalog| decode(name, catalog.get(name)?)))
+}
+
+/// Whether the slot table or an override changed between two versions.
+pub(crate) fn slots_or_overrides_changed(before: &Catalog, now: &Catalog) -> bool {
+    let mut names = now.changed_since(before).into_iter();
+    names.any(|name| name == SLOTS || name.starts_with(OVERRIDES))
 }
 
 /// The oldest first.
@@ -60,6 +76,7 @@ pub(crate) fn decide(
     catalog: &Catalog,
     what: What,
     signature: &v1::Signature,
+    max_instances: usize,
 ) -> Result<Amendment, Error> {
     let (mut put, mut delete) = (Vec::new(), Vec::new());
     let named = |wanted: &dyn Fn(v1::Override) -> bool| -> Vec<String> {
@@ -75,13 +92,7 @@ pub(crate) fn decide(
             let kind = |one: &v1::Override| one.effect.as_ref().map(std::mem::discriminant);
             delete = named(&|old| old.target == new.target && kind(&old) == kind(&new));
             if delete.is_empty() {
-                check_room(
-                    catalog,
-                    OVERRIDES,
-                    MOST_OVERRIDES,
-                    "override",
-                    "override clear",
-                )?;
+                check_override_room(catalog)?;
             }
             new.signature = Some(signature.clone());
             put.push(document(next_name(catalog, OVERRIDES), &new));
@@ -106,18 +117,7 @@ pub(crate) fn decide(
             new.instance = Some((&instance).into());
             new.probe.iter().try_for_each(probe::check)?;
             let name = instance_name(&service, &instance.id);
-            if catalog
-                .get(&name)
-                .is_none_or(|old| old.len() < new.encoded_len())
-            {
-                check_room(
-                    catalog,
-                    INSTANCES,
-                    MOST_INSTANCES,
-                    "persistent instance",
-                    "persistent remove",
-                )?;
-            }
+            check_instance_room(catalog, &name, new.encoded_len(), max_instances)?;
             put.push(document(name, &new));
             format!("add persistent instance {} to {service}", instance.id)
         }
@@ -164,7 +164,7 @@ pub(crate) fn audited(
     amendment
         .put
         .push(document(next_name(catalog, AUDIT), &record));
-    let too_many = (catalog.under(AUDIT).count() + 1).saturating_sub(AUDIT_RECORDS);
+    let too_many = (catalog.usage(AUDIT).0 + 1).saturating_sub(AUDIT_RECORDS);
     amendment.delete.extend(
         catalog
             .under(AUDIT)
@@ -247,22 +247,41 @@ fn check_texts<const N: usize>(texts: [&String; N]) -> Result<(), Error> {
     Ok(())
 }
 
-fn check_room(
-    catalog: &Catalog,
-    prefix: &str,
-    most: usize,
-    kind: &str,
-    command: &str,
-) -> Result<(), Error> {
-    let sizes = || catalog.under(prefix).map(|(_, content)| content.len());
-    if sizes().count() >= most || sizes().sum::<usize>() >= MOST_BYTES {
+fn check_override_room(catalog: &Catalog) -> Result<(), Error> {
+    let (count, bytes) = catalog.usage(OVERRIDES);
+    if count >= MOST_OVERRIDES || bytes >= MAX_OVERRIDE_BYTES {
         let why = format!(
-            "{kind} limit reached ({most} {kind}s or {} MiB); remove some with 'quorate {command}'",
-            MOST_BYTES >> 20
+            "override limit reached ({MOST_OVERRIDES} overrides or {} MiB); remove some with 'quorate override clear'",
+            MAX_OVERRIDE_BYTES >> 20
         );
         return Err(Error::new(ErrorCode::ResourceExhausted, why));
     }
     Ok(())
+}
+
+/// An update is not subject to the limit on the count.
+fn check_instance_room(
+    catalog: &Catalog,
+    name: &str,
+    size: usize,
+    max: usize,
+) -> Result<(), Error> {
+    let (count, bytes) = catalog.usage(INSTANCES);
+    let old = catalog.get(name);
+    let why = if old.is_none() && count >= max {
+        format!(
+            "persistent instance limit reached ({max}); remove some with 'quorate persistent remove', or raise the \
+             server's --max-persistent-instances"
+        )
+    } else if old.is_none_or(|old| old.len() < size) && bytes >= MAX_INSTANCE_BYTES {
+        format!(
+            "persistent instance limit reached ({} MiB); remove some with 'quorate persistent remove'",
+            MAX_INSTANCE_BYTES >> 20
+        )
+    } else {
+        return Ok(());
+    };
+    Err(Error::new(ErrorCode::ResourceExhausted, why))
 }
 
 fn instance_name(service: &ServiceKey, id: &str) -> String {
@@ -272,9 +291,8 @@ fn instance_name(service: &ServiceKey, id: &str) -> String {
 /// A name behind all others of its kind.
 fn next_name(catalog: &Catalog, prefix: &str) -> String {
     let last = catalog
-        .under(prefix)
-        .last()
-        .and_then(|(name, _)| name[prefix.len()..].parse().ok());
+        .last_in(prefix)
+        .and_then(|name| name[prefix.len()..].parse().ok());
     format!("{prefix}{:020}", last.unwrap_or(0u64) + 1)
 }
 
@@ -286,10 +304,14 @@ fn document(name: String, content: &impl Message) -> Document {
 }
 
 fn all<T: Message + Default>(catalog: &Catalog, prefix: &str) -> Vec<T> {
-    let read = |(name, content)| {
-        T::decode(content)
-            .inspect_err(|error| tracing::error!(name, %error, "cannot decode a catalog entry"))
-            .ok()
-    };
-    catalog.under(prefix).filter_map(read).collect()
+    let documents = catalog.under(prefix);
+    documents
+        .filter_map(|(name, content)| decode(name, content))
+        .collect()
+}
+
+fn decode<T: Message + Default>(name: &str, content: &[u8]) -> Option<T> {
+    T::decode(content)
+        .inspect_err(|error| tracing::error!(name, %error, "cannot decode a catalog entry"))
+        .ok()
 }

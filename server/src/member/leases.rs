@@ -50,8 +50,12 @@ impl Member {
         .await
     }
 
-    /// What is known of a lease; `None` if there is no such lease.
-    pub(crate) async fn lease_time_left(&self, id: i64) -> Result<Option<LeaseInfo>, Status> {
+    /// What is known of a lease; `None` if there is no such lease. Its keys are copied only `with_keys`.
+    pub(crate) async fn lease_time_left(
+        &self,
+        id: i64,
+        with_keys: bool,
+    ) -> Result<Option<LeaseInfo>, Status> {
         let left = self
             .ask_leader(
                 || self.time_left_here(id),
@@ -67,7 +71,8 @@ impl Member {
         }
         // The keys are in every member's state.
         self.read_barrier().await?;
-        let keys = self.store().leases().remaining(id).map(|lease| lease.keys);
+        let lease = with_keys.then(|| self.store().leases().remaining(id));
+        let keys = lease.flatten().map(|lease| lease.keys);
         Ok(Some(LeaseInfo {
             granted: left.granted_seconds,
             remaining: left.remaining_seconds,
@@ -166,7 +171,7 @@ impl Member {
         let term = self.node().leads_in().ok_or(NotNow::Again)?;
         // What was granted before the question is applied first.
         self.read_barrier().await.map_err(|_| NotNow::Again)?;
-        let left = self.store().leases().remaining(id);
+        let left = self.store().leases().time_left(id);
         self.still_leads(term)?;
         Ok(
             left.map_or_else(LeaseTimeLeftAnswer::default, |lease| LeaseTimeLeftAnswer {
@@ -277,6 +282,7 @@ mod tests {
             read_only: false,
             max_request_bytes: 1 << 20,
             max_answer_bytes: 1 << 20,
+            limits: crate::member::limits::Limits::default(),
         };
         let stopping = CancellationToken::new();
         let member = Member::new(node, store, Arc::new(NoPeers), options, stopping);

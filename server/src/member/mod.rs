@@ -4,6 +4,7 @@ pub(crate) mod blocking;
 pub(crate) mod catalog;
 pub(crate) mod hash_check;
 mod leases;
+pub(crate) mod limits;
 pub(crate) mod quota;
 pub(crate) mod stall;
 pub(crate) mod versions;
@@ -76,6 +77,7 @@ pub(crate) struct MemberOptions {
     pub(crate) max_cluster_version: u32,
     /// Whether this member bootstrapped an empty cluster, with a release that has cluster versions.
     pub(crate) began_new_cluster: bool,
+    pub(crate) limits: limits::Limits,
 }
 
 /// This member, as the doors see it; cheap to clone.

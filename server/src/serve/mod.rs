@@ -367,6 +367,7 @@ fn member_options(config: &Config, addresses: &Addresses, data_dir: &DataDir) ->
         timing: config.timing.clone(),
         watch_progress_interval: config.watch_progress_interval,
         read_only: config.role == Role::ReadOnlyProxy,
+        limits: config.limits.for_member(config.max_connections),
         max_request_bytes: config.max_request_bytes,
         max_answer_bytes: config.max_answer_bytes,
         cluster_version: ClusterVersion::new(data_dir.identity().cluster_version()),
@@ -419,6 +420,7 @@ fn registry_options(
         takes_sessions: config.has_duty(Duty::Session),
         addresses: addresses.filter(is_reachable).map(str::to_owned).collect(),
     };
+    options.limits = config.limits.for_registry();
     options.push_interval = config.push_interval;
     options.eviction_budget = config.eviction_budget;
     options

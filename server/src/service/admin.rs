@@ -100,8 +100,9 @@ impl Service {
         let v1::Decision { what, signature } = request;
         let what = what.ok_or_else(|| Status::invalid_argument("the request names no change"))?;
         let signature = dated(signature);
+        let max_instances = admin.member.options().limits.persistent_instances;
         admin
-            .amend(|catalog| catalog::decide(catalog, what.clone(), &signature))
+            .amend(|catalog| catalog::decide(catalog, what.clone(), &signature, max_instances))
             .await?;
         Ok(v1::Decided {})
     }

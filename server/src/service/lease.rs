@@ -27,7 +27,9 @@ pub(super) async fn grant(
         0 => member.new_lease_id(),
         chosen => chosen,
     };
-    member.lease_grant(LeaseGrant { id, ttl_seconds }).await
+    member
+        .lease_grant_within_limits(LeaseGrant { id, ttl_seconds })
+        .await
 }
 
 impl Service {
@@ -72,7 +74,7 @@ impl Service {
     ) -> Result<LeaseTimeToLiveResponse, Status> {
         let member = self.admit(caller)?;
         let LeaseTimeToLiveRequest { id, keys } = request;
-        let found = member.lease_time_left(id).await?;
+        let found = member.lease_time_left(id, keys).await?;
         let mut response = LeaseTimeToLiveResponse {
             header: Some(member.header()),
             id,
@@ -82,9 +84,7 @@ impl Service {
         if let Some(lease) = found {
             response.ttl = lease.remaining;
             response.granted_ttl = lease.granted;
-            if keys {
-                response.keys = lease.keys.iter().map(|key| key.to_vec()).collect();
-            }
+            response.keys = lease.keys.iter().map(|key| key.to_vec()).collect();
         }
         Ok(response)
     }

@@ -174,7 +174,7 @@ async fn enter(
     });
     // Put in both branches: a second call with this lease takes the ticket over from the first.
     let response = member
-        .txn(TxnRequest {
+        .txn_within_limits(TxnRequest {
             compare: vec![equals(
                 &key,
                 CompareTarget::Create,
@@ -183,7 +183,19 @@ async fn enter(
             success: vec![put.clone(), own.clone(), range(first_in(prefix.clone()))],
             failure: vec![put, own, range(first_in(prefix.clone()))],
         })
-        .await?;
+        .await;
+    if own_lease && response.is_err() {
+        let member_for_chore = member.clone();
+        // If this fails too, the lease expires.
+        member.spawn_chore(async move {
+            drop(
+                member_for_chore
+                    .lease_revoke(LeaseRevoke { id: lease })
+                    .await,
+            )
+        });
+    }
+    let response = response?;
     let (own, first) = (kv_of(&response, 1), kv_of(&response, 2));
     let own = own.ok_or_else(|| {
         Status::internal(

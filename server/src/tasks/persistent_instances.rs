@@ -3,72 +3,112 @@
 //!
 //! So what there is needs a quorum to change, and how it is does not.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_proto::{convert, v1};
 use quorate_registry::Registry;
+use quorate_store::Catalog;
 use quorate_types::ServiceKey;
-use tokio::sync::{Semaphore, watch};
-use tokio::time::{sleep, timeout};
+use tokio::sync::watch;
+use tokio::time::{Instant, MissedTickBehavior, sleep, timeout_at};
 use tokio_util::task::AbortOnDropHandle;
 
 use crate::member::{Member, catalog};
-use crate::probe::{self, Verdict};
+use crate::probe::{self, Lane, Pool, Verdict};
 
 /// How soon it is noticed that this node leads other slots.
 const LOOK: Duration = Duration::from_millis(500);
-const REFRESH: Duration = Duration::from_secs(5);
+/// Seconds between two registrations of an instance.
+const REFRESH_SECONDS: u64 = 5;
 /// Far longer than a change of leaders takes.
 const TTL_MS: u32 = 30_000;
-/// Probes at a time: each has a connection.
-const AT_A_TIME: usize = 256;
 
 /// Service and id.
 type Name = (ServiceKey, String);
+
+/// The persistent instances of one slot. Each has a task while this node leads the slot.
+#[derive(Default)]
+struct Slot {
+    is_led: bool,
+    instances: BTreeMap<Name, (v1::PersistentInstance, Option<AbortOnDropHandle<()>>)>,
+}
+
+/// What the tasks of all instances share.
+struct Shared {
+    registry: Registry,
+    probes: Pool,
+    started: Instant,
+}
 
 /// Keeps those of the slots that this node leads, until this future is dropped.
 pub(crate) async fn keep(member: Member, registry: Registry) {
     // What is on the disk may have been deleted since. Without a quorum it has to do.
     drop(member.read_barrier().await);
+    let shared = Arc::new(Shared {
+        registry,
+        probes: Pool::new(member.options().limits.probes),
+        started: Instant::now(),
+    });
     let mut changes = member.store().catalog();
     changes.mark_changed();
-    let probes = Arc::new(Semaphore::new(AT_A_TIME));
-    let mut all: HashMap<Name, v1::PersistentInstance> = HashMap::new();
-    let mut kept: HashMap<Name, AbortOnDropHandle<()>> = HashMap::new();
+    let mut ticks = tokio::time::interval(LOOK);
+    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let mut slots: HashMap<u16, Slot> = HashMap::new();
+    let mut known = Catalog::default();
     loop {
-        if timeout(LOOK, changes.changed()).await.is_ok() {
-            let found = catalog::persistent_instances(&member.catalog()).into_iter();
-            let before = std::mem::replace(
-                &mut all,
-                found.filter_map(|one| Some((name(&one)?, one))).collect(),
-            );
-            kept.retain(|name, _| before.get(name) == all.get(name));
-            for (service, id) in before
-                .into_keys()
-                .filter(|name| !all.contains_key(name) && registry.leads(&name.0))
-            {
-                // If that fails, it goes at its TTL.
-                drop(
-                    registry
-                        .deregister(&v1::DeregisterRequest {
-                            service: Some((&service).into()),
-                            id,
-                        })
-                        .await,
-                );
+        tokio::select! {
+            Ok(()) = changes.changed() => {
+                let before = std::mem::replace(&mut known, member.catalog());
+                for [old, new] in catalog::changed_instances(&before, &known) {
+                    if let Some(name) = new.as_ref().or(old.as_ref()).and_then(name) {
+                        let slot = slots.entry(name.0.slot().number()).or_default();
+                        slot.set(name, new, &shared).await;
+                    }
+                }
             }
+            _ = ticks.tick() => slots.values_mut().for_each(|slot| slot.follow_leadership(&shared)),
         }
-        for (name, one) in &all {
-            if !registry.leads(&name.0) {
-                kept.remove(name);
-            } else if !kept.contains_key(name) {
-                let keeping = keep_one(registry.clone(), name.clone(), one.clone(), probes.clone());
-                kept.insert(name.clone(), AbortOnDropHandle::new(tokio::spawn(keeping)));
+    }
+}
+
+impl Slot {
+    /// Adds or replaces an instance, or removes it.
+    async fn set(&mut self, name: Name, new: Option<v1::PersistentInstance>, shared: &Arc<Shared>) {
+        self.instances.remove(&name);
+        if let Some(new) = new {
+            let task = self.is_led.then(|| spawn(shared, &name, &new));
+            self.instances.insert(name, (new, task));
+            self.follow_leadership(shared);
+        } else if shared.registry.leads(&name.0) {
+            let request = v1::DeregisterRequest {
+                service: Some((&name.0).into()),
+                id: name.1,
+            };
+            // If that fails, it goes at its TTL.
+            drop(shared.registry.deregister(&request).await);
+        }
+    }
+
+    /// Starts or stops all tasks if this node has gained or lost the slot.
+    fn follow_leadership(&mut self, shared: &Arc<Shared>) {
+        let any = self.instances.keys().next();
+        let is_led = any.is_some_and(|(service, _)| shared.registry.leads(service));
+        if std::mem::replace(&mut self.is_led, is_led) != is_led {
+            for (name, (one, task)) in &mut self.instances {
+                *task = is_led.then(|| spawn(shared, name, one));
             }
         }
     }
+}
+
+fn spawn(shared: &Arc<Shared>, name: &Name, one: &v1::PersistentInstance) -> AbortOnDropHandle<()> {
+    AbortOnDropHandle::new(tokio::spawn(keep_one(
+        shared.clone(),
+        name.clone(),
+        one.clone(),
+    )))
 }
 
 fn name(one: &v1::PersistentInstance) -> Option<Name> {
@@ -78,13 +118,9 @@ fn name(one: &v1::PersistentInstance) -> Option<Name> {
     ))
 }
 
-async fn keep_one(
-    registry: Registry,
-    (key, id): Name,
-    one: v1::PersistentInstance,
-    probes: Arc<Semaphore>,
-) {
+async fn keep_one(shared: Arc<Shared>, (key, id): Name, one: v1::PersistentInstance) {
     use v1::InstanceStatus::{Down, Up};
+    let registry = &shared.registry;
     let instance = one.instance.unwrap_or_default();
     let known = match one.probe {
         Some(_) => registry
@@ -98,10 +134,10 @@ async fn keep_one(
         let Some(probe) = &one.probe else { return };
         let interval = Duration::from_millis(probe.interval_ms.into());
         let mut verdict = Verdict::new(known.map(|status| status == Up));
+        let mut lane = Lane::default();
         loop {
-            let turn = probes.acquire().await;
-            let result = probe::run(probe, &instance.address).await;
-            drop(turn);
+            let start = || probe::run(probe, &instance.address);
+            let result = shared.probes.run(&mut lane, start).await;
             if verdict.turns(result.is_ok(), probe) {
                 verdicts.send_replace(Some(if result.is_ok() { Up } else { Down }));
                 match result {
@@ -133,7 +169,9 @@ async fn keep_one(
                     tracing::warn!(service = %key, id, %error, "cannot register a persistent instance");
                 }
             }
-            drop(timeout(REFRESH, status.changed()).await);
+            // On whole seconds, so that the thread wakes once for many instances.
+            let next = Duration::from_secs(shared.started.elapsed().as_secs() + REFRESH_SECONDS);
+            drop(timeout_at(shared.started + next, status.changed()).await);
         }
     };
     tokio::join!(probing, registering);

@@ -22,8 +22,14 @@ pub(crate) fn hand_over(catalog: &Catalog, registry: &Registry) {
 pub(crate) async fn follow(member: Member, registry: Registry) {
     let mut changes = member.store().catalog();
     changes.mark_changed();
+    let mut before = None;
     while changes.changed().await.is_ok() {
+        registry.set_upgraded(member.is_upgraded());
         let (catalog, registry) = (member.catalog(), registry.clone());
+        let before = before.replace(catalog.clone());
+        if before.is_some_and(|before| !catalog::slots_or_overrides_changed(&before, &catalog)) {
+            continue;
+        }
         // It may look at a million instances. It fails only when this process ends.
         drop(tokio::task::spawn_blocking(move || hand_over(&catalog, &registry)).await);
     }

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use quorate_types::{Error, ErrorCode, Instance, InstanceStatus, RemovalReason, ServiceKey};
 
@@ -56,6 +57,14 @@ impl Plane {
             None => new_lease(moment),
         };
         let mut slot = self.slots.lock(&key);
+        let limit = &self.options.limits.instances;
+        // The gauge is below zero for a moment if a removal is counted before its registration.
+        let count = self.counters.instances.get().cast_signed().max(0) as usize;
+        let lacks_it = |service: &Service| service.get(draft.id().as_bytes()).is_none();
+        if limit.is_reached(count) && slot.get(&key).is_none_or(lacks_it) {
+            let is_upgraded = self.slots.is_upgraded.load(Ordering::Relaxed);
+            limit.check("instance", count, is_upgraded)?;
+        }
         let is_kept = slot.is_kept();
         if resumes > 0 && !slot.is_whole() {
             // Only where a replica can object.

@@ -65,11 +65,7 @@ impl Plane {
         // Views of services nobody ever registered still need a version: the start.
         let floor = lease.moment().unix.as_micros() as u64;
         Self {
-            slots: Slots::new(
-                floor,
-                warm_up.is_some(),
-                options.limits.services_per_namespace,
-            ),
+            slots: Slots::new(floor, warm_up.is_some(), options.limits.clone()),
             // This node is never silent to itself.
             runs: Runs::new(Run::new(options.member_id, options.epoch, i64::MAX)),
             relay: Relay::default(),

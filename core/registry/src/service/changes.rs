@@ -211,7 +211,8 @@ impl Service {
             return Err(Error::new(
                 ErrorCode::ResourceExhausted,
                 format!(
-                    "instance limit reached for service {} ({} instances)",
+                    "instance limit reached for service {} ({} instances); raise the server's \
+                     --max-instances-per-service to allow more",
                     self.key, limits.instances_per_service
                 ),
             ));

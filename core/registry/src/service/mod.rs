@@ -21,6 +21,7 @@ mod timeline;
 use std::collections::{BTreeMap, HashMap};
 use std::ops::Bound::{Excluded, Unbounded};
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 
 use quorate_types::{ContentHash, ServiceKey};
 
@@ -270,16 +271,19 @@ impl Service {
     }
 
     pub(crate) fn subscribe(&mut self, subscription: Arc<Subscription>) {
+        subscription.index.store(self.subscribers.len(), Relaxed);
         Arc::make_mut(&mut self.subscribers).push(subscription);
     }
 
     pub(crate) fn unsubscribe(&mut self, subscription: &Arc<Subscription>) {
-        if let Some(at) = self
-            .subscribers
-            .iter()
-            .position(|other| Arc::ptr_eq(other, subscription))
-        {
-            Arc::make_mut(&mut self.subscribers).swap_remove(at);
+        let index = subscription.index.load(Relaxed);
+        let found = self.subscribers.get(index);
+        if found.is_some_and(|found| Arc::ptr_eq(found, subscription)) {
+            let subscribers = Arc::make_mut(&mut self.subscribers);
+            subscribers.swap_remove(index);
+            if let Some(moved) = subscribers.get(index) {
+                moved.index.store(index, Relaxed);
+            }
         }
     }
 }

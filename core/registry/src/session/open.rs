@@ -176,7 +176,9 @@ impl Session {
         if known.by_token.len() >= limit {
             return Err(Error::new(
                 ErrorCode::ResourceExhausted,
-                format!("session limit reached ({limit} per server)"),
+                format!(
+                    "session limit reached ({limit} per server); raise the server's --max-sessions to allow more"
+                ),
             ));
         }
         let state = Arc::new(SessionState {

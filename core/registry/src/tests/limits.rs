@@ -5,7 +5,7 @@ use quorate_proto::v1::session_command::Body as Command;
 use quorate_types::ErrorCode::{self, ResourceExhausted};
 
 use super::clients::*;
-use crate::SessionEnd;
+use crate::{Limit, SessionEnd};
 
 #[test]
 fn instances_of_a_service_are_limited_by_number() {
@@ -63,6 +63,62 @@ fn instances_of_a_service_are_limited_by_size() {
         ResourceExhausted
     );
     assert_eq!(world.registry.metrics().services, 1);
+}
+
+#[test]
+fn default_limits_on_instances_and_namespaces_spare_an_upgraded_cluster() {
+    let world = World::with(|options| {
+        options.limits.instances = Limit::new("--max-instances", 3);
+        options.limits.namespaces = Limit::new("--max-namespaces", 2);
+    });
+    let client = world.open("a");
+    let in_namespace = |namespace: &str, id| {
+        Command::Register(v1::SessionRegister {
+            service: Some(v1::ServiceKey {
+                namespace: namespace.into(),
+                name: "web".into(),
+            }),
+            instance: Some(instance(id, 10)),
+            ..Default::default()
+        })
+    };
+    client.ok(in_namespace("a", "i"));
+    client.ok(in_namespace("b", "i"));
+    assert!(
+        client
+            .call(in_namespace("c", "i"))
+            .message
+            .contains("--max-namespaces")
+    );
+    client.ok(in_namespace("b", "j"));
+    assert!(
+        client
+            .call(in_namespace("b", "k"))
+            .message
+            .contains("--max-instances")
+    );
+    // Registering an existing instance again adds nothing.
+    client.ok(in_namespace("b", "j"));
+    assert_eq!(world.registry.metrics().services, 2);
+    world.registry.set_upgraded(true);
+    client.ok(in_namespace("c", "i"));
+}
+
+#[test]
+fn subscribers_can_leave_in_any_order() {
+    let world = World::new();
+    let mut clients: Vec<_> = (0..20).map(|n| world.open(&format!("c{n}"))).collect();
+    for client in &clients {
+        client.ok(subscribe("web", None));
+        client.take();
+    }
+    for step in 0..19 {
+        drop(clients.remove(step * 7 % clients.len()));
+        world.register("web", instance(&format!("i{step}"), 10));
+        assert!(clients.iter().all(|client| !client.take().is_empty()));
+        let key = quorate_types::ServiceKey::new("", "web").unwrap();
+        assert_eq!(world.registry.subscriber_count(&key), clients.len());
+    }
 }
 
 #[test]

@@ -1,0 +1,65 @@
+//! The limits on counts of things that clients create, as the registry and the member take them.
+
+use super::ServeArguments;
+use super::values::Count;
+use crate::{member, probe};
+
+/// The values that the operator has set. A default differs from the same value set explicitly: see
+/// [`quorate_registry::Limit`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct CountLimits {
+    namespaces: Option<usize>,
+    services_per_namespace: Option<usize>,
+    instances: Option<usize>,
+    instances_per_service: Option<usize>,
+    persistent_instances: Option<usize>,
+    sessions: Option<usize>,
+    leases: Option<usize>,
+    waiters: Option<usize>,
+}
+
+impl CountLimits {
+    pub(super) fn of(settings: &ServeArguments) -> Self {
+        let set = |count: Option<Count>| count.map(|count| count.0);
+        Self {
+            namespaces: set(settings.max_namespaces),
+            services_per_namespace: set(settings.max_services_per_namespace),
+            instances: set(settings.max_instances),
+            instances_per_service: set(settings.max_instances_per_service),
+            persistent_instances: set(settings.max_persistent_instances),
+            sessions: set(settings.max_sessions),
+            leases: set(settings.max_leases),
+            waiters: set(settings.max_waiters),
+        }
+    }
+
+    pub(crate) fn for_registry(&self) -> quorate_registry::Limits {
+        let default = quorate_registry::Limits::default();
+        quorate_registry::Limits {
+            namespaces: default.namespaces.set_to(self.namespaces),
+            instances: default.instances.set_to(self.instances),
+            services_per_namespace: self
+                .services_per_namespace
+                .unwrap_or(default.services_per_namespace),
+            instances_per_service: self
+                .instances_per_service
+                .unwrap_or(default.instances_per_service),
+            sessions: self.sessions.unwrap_or(default.sessions),
+            ..default
+        }
+    }
+
+    /// Probes get the file descriptors that `max_connections` leaves.
+    pub(crate) fn for_member(&self, max_connections: usize) -> member::limits::Limits {
+        let default = member::limits::Limits::default();
+        member::limits::Limits {
+            leases: default.leases.set_to(self.leases),
+            waiters: default.waiters.set_to(self.waiters),
+            persistent_instances: self
+                .persistent_instances
+                .unwrap_or(default.persistent_instances),
+            probes: probe::max_in_flight(max_connections),
+            ..default
+        }
+    }
+}
