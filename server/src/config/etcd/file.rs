@@ -1,9 +1,11 @@
 //! etcd's configuration file: YAML, its keys the names of the flags.
 
+use std::collections::HashMap;
 use std::fs;
 use std::path::Path;
 
-use yaml_rust2::{Yaml, YamlLoader};
+use yaml_rust2::parser::Parser;
+use yaml_rust2::{Event, Yaml, YamlLoader};
 
 use super::Given;
 use super::flags::Flag;
@@ -14,6 +16,11 @@ const SECTIONS: [(&str, &str); 2] = [
     ("client-transport-security", ""),
     ("peer-transport-security", "peer-"),
 ];
+
+/// Maximum nesting of lists and mappings. etcd's settings need three levels.
+const MAX_DEPTH: usize = 16;
+/// Maximum number of nodes plus bytes of text, with aliases expanded.
+const MAX_SIZE: usize = 100_000;
 
 /// What a file says.
 #[derive(Debug, Default)]
@@ -35,6 +42,7 @@ pub(super) fn read(path: &Path) -> Result<File, String> {
 }
 
 fn parse(text: &str) -> Result<File, String> {
+    check_size(text)?;
     let documents = YamlLoader::load_from_str(text).map_err(|error| error.to_string())?;
     let mut file = File::default();
     match documents.first() {
@@ -42,6 +50,38 @@ fn parse(text: &str) -> Result<File, String> {
         Some(settings) => section(settings, "", &mut file)?,
     }
     Ok(file)
+}
+
+/// The loader recurses for each level and copies each alias, so a small file could exhaust the stack or the memory.
+fn check_size(text: &str) -> Result<(), String> {
+    let mut parser = Parser::new_from_str(text);
+    let (mut size, mut open, mut anchors) = (0, Vec::new(), HashMap::new());
+    loop {
+        let (event, mark) = parser.next_token().map_err(|error| error.to_string())?;
+        match event {
+            Event::StreamEnd => return Ok(()),
+            Event::SequenceStart(anchor, _) | Event::MappingStart(anchor, _) => {
+                open.push((anchor, size));
+                size += 1;
+            }
+            Event::SequenceEnd | Event::MappingEnd => {
+                anchors.extend(open.pop().map(|(anchor, start)| (anchor, size - start)));
+            }
+            Event::Scalar(text, _, anchor, _) => {
+                anchors.insert(anchor, 1 + text.len());
+                size += 1 + text.len();
+            }
+            Event::Alias(anchor) => size += anchors.get(&anchor).unwrap_or(&1),
+            _ => {}
+        }
+        if open.len() > MAX_DEPTH || size > MAX_SIZE {
+            return Err(format!(
+                "line {}: the settings exceed {MAX_DEPTH} levels of nesting, or {MAX_SIZE} bytes with aliases \
+                 expanded; remove the keys that are not etcd flags",
+                mark.line()
+            ));
+        }
+    }
 }
 
 fn section(settings: &Yaml, prefix: &str, file: &mut File) -> Result<(), String> {
