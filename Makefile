@@ -209,6 +209,19 @@ simulation: ## Inject faults in simulated time; a seed always gives the same tra
 	SIMULATION_SEEDS=$(SIMULATION_SEEDS) $(CARGO_TEST) $(RUST) --test chaos -- --nocapture --test-threads=1 simulation
 	SIMULATION_SEEDS=$(SIMULATION_SEEDS) $(CARGO_TEST) $(RUST) --lib -- --nocapture divided::simulation
 
+# FUZZ selects the parsers, and FUZZ_SECONDS is the time for each. `make -j2 fuzz` runs two at a time.
+FUZZ ?= wal log snapshot cache config selector
+FUZZ_SECONDS ?= 600
+.PHONY: fuzz fuzzer
+fuzz: $(FUZZ:%=fuzz-%) ## Fuzz each parser with libFuzzer for ten minutes (needs a C++ compiler)
+
+fuzz-%: fuzzer
+	fuzz/run $* -max_total_time=$(FUZZ_SECONDS)
+
+fuzzer:
+	MAKEFLAGS= RUSTC_WORKSPACE_WRAPPER=$(CURDIR)/fuzz/instrument $(CARGO_BUILD) $(RUST) --examples --bin quorate-fuzz \
+		--features quorate-fuzz/libfuzzer --config profile.dev.package.libfuzzer-sys.opt-level=2
+
 # Optimized builds and benchmarks
 
 .PHONY: bench release dist

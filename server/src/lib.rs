@@ -33,6 +33,8 @@ mod peers;
 mod probe;
 mod serve;
 mod service;
+#[doc(hidden)]
+pub mod settings_check;
 mod status;
 mod tasks;
 mod version;

@@ -266,7 +266,7 @@ settings! {
           help_heading = "Timing", hide_env_values = true)]
     drain_timeout: Period,
 
-    /// Storage quota for keys and values, including history that is not yet compacted; 0 disables it. Writes that
+    /// Quota for keys, values and their history, on disk and in memory; 0 disables it. Writes that
     /// add data are rejected while the quota is reached or the disk has less than 256MiB free [default: 8GiB]
     #[arg(long, env = "QUORATE_QUOTA", value_name = "SIZE",
           help_heading = "Limits", hide_env_values = true)]

@@ -60,7 +60,7 @@ impl Service {
     ) -> Result<TxnResponse, Status> {
         let member = self.admit(caller)?;
         if !is_read_only(&request) {
-            return member.txn(request).await;
+            return member.txn_within_limits(request).await;
         }
         // Nothing to remember: a read, at one moment for all its ranges.
         let all = |holds: &dyn Fn(&RangeRequest) -> bool| {
