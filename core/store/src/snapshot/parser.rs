@@ -15,6 +15,8 @@ use crate::revision::Revision;
 
 /// Bytes of the length of the largest part there may be.
 const LONGEST_LENGTH: usize = 5;
+/// No revision or key version gets this far, and counting on from here cannot overflow.
+const MAX_REVISION: i64 = 1 << 62;
 
 /// What a snapshot holds.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -172,7 +174,9 @@ impl Contents {
                 if head.format > FORMAT {
                     return Err(Problem::Newer(head.format));
                 }
-                if head.revision < 1 || !(0..=head.revision).contains(&head.compacted_revision) {
+                if !(1..=MAX_REVISION).contains(&head.revision)
+                    || !(0..=head.revision).contains(&head.compacted_revision)
+                {
                     return damage("the header has invalid revisions");
                 }
                 self.head = Some(head.clone());
@@ -186,8 +190,12 @@ impl Contents {
                     if row.main < 1 || row.main > head.revision || self.last >= Some(at) {
                         return damage("rows are out of order");
                     }
-                    if Record::decode(&row.record).is_err() {
-                        return damage("cannot decode a row");
+                    match Record::decode(&row.record) {
+                        Err(_) => return damage("cannot decode a row"),
+                        Ok(Record::Put { version, .. }) if version > MAX_REVISION => {
+                            return damage("a row has an invalid version");
+                        }
+                        Ok(_) => {}
                     }
                     self.last = Some(at);
                     hash::add_row(&mut self.history, &at.row_key(), &row.record);
