@@ -74,8 +74,10 @@ fn state(store: &Store) -> Option<Vec<u8>> {
     drain(store.snapshot_for_member().ok()?)
 }
 
+type Read = fn(&Store) -> Option<Vec<u8>>;
+
 /// Every way in which stored bytes leave the file. `None` if it fails.
-const READS: [fn(&Store) -> Option<Vec<u8>>; 5] = [
+const READS: [Read; 5] = [
     state,
     |store| drain(store.snapshot().ok()?),
     |store| Some(format!("{:?}", store.range(&range("\0", "\0")).ok()?).into()),
