@@ -51,6 +51,7 @@ def fill_more(address):
     """Writes that only the log has when the server is killed."""
     etcdctl(address, "put", "rewritten", "3")
     etcdctl(address, "put", "last", "in the log")
+    etcdctl(address, "txn", stdin='\nput txn/c "in the log"\nget txn/ --prefix\n\n\n')
 
 
 def describe(address):
