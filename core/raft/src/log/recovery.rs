@@ -17,6 +17,8 @@ use crate::types::{Entry, LogId, Vote};
 
 /// No log gets this far, and counting on from here cannot overflow.
 const MAX_INDEX: u64 = 1 << 62;
+/// Most recovered entries are never read again. The newest stay in memory for the comparison of histories.
+const MAX_RECOVERED_CACHE_BYTES: usize = 4 << 20;
 
 /// The log as it was found.
 pub(crate) struct Recovered {
@@ -62,7 +64,7 @@ pub(crate) fn directory(path: &Path) -> Result<Arc<dyn Disk>, RaftFault> {
 /// # Errors
 /// The log's own; and if it is another member's.
 pub(crate) fn open(disk: Arc<dyn Disk>, config: &NodeConfig) -> Result<Recovered, RaftFault> {
-    let mut replay = Replay::new(config.limits.log.cache_bytes);
+    let mut replay = Replay::new(config.limits.log.cache_bytes.min(MAX_RECOVERED_CACHE_BYTES));
     let (wal, report) = Wal::open_on(disk, config.wal.clone(), |record| {
         replay.visit(record).map_err(|error| WalError::Rejected {
             sequence: record.sequence,
