@@ -20,7 +20,7 @@ use crate::peers::Admission;
 
 /// How long a member may take to hash its history.
 const HASHED_WITHIN: Duration = Duration::from_secs(600);
-/// How often it is tried again at once if history is compacted meanwhile, or a member is still catching up.
+/// How often it is tried again at once if history is compacted meanwhile.
 const ATTEMPTS: usize = 5;
 /// After a check, connections trigger no other for so many times as long as the hashing took. However often members
 /// reconnect, hashing then takes about 2% of the time.
@@ -49,7 +49,7 @@ pub(crate) async fn compare_members(member: Member, admission: Arc<Admission>, i
                 let own = member.hash_history(revision).await;
                 hashing += began.elapsed();
                 if let Ok(own) = own
-                    && compare_once(&member, revision, own).await
+                    && compare_once(&member, &admission, revision, own).await
                 {
                     break;
                 }
@@ -59,8 +59,8 @@ pub(crate) async fn compare_members(member: Member, admission: Arc<Admission>, i
     }
 }
 
-/// Compares the other members' hashes with this one's. Returns false if another attempt would compare more of them.
-async fn compare_once(member: &Member, revision: i64, own: Hashed) -> bool {
+/// Compares the other members' hashes with this one's. Returns false if a compaction got in the way.
+async fn compare_once(member: &Member, admission: &Admission, revision: i64, own: Hashed) -> bool {
     let own_id = member.options().member_id;
     let members = member.node().status().members;
     let others = members.iter().filter(|known| known.id != own_id);
@@ -86,7 +86,10 @@ async fn compare_once(member: &Member, revision: i64, own: Hashed) -> bool {
         .iter()
         .filter_map(|&(id, hashed)| Some((id, hashed?)));
     let mut said: BTreeMap<u64, Hashed> = hashes.collect();
-    let is_complete = said.len() == responses.len();
+    if said.len() < responses.len() {
+        // Again after the pause: hashing at once would compete with the member that is catching up.
+        admission.connected.notify_one();
+    }
     said.insert(own_id, own);
     let verdict = compare(&said, members.len());
     match &verdict {
@@ -112,7 +115,7 @@ async fn compare_once(member: &Member, revision: i64, own: Hashed) -> bool {
             }
         }
     }
-    is_complete && verdict != Verdict::NotComparable
+    verdict != Verdict::NotComparable
 }
 
 async fn doubt(member: &Member, member_id: u64) {
