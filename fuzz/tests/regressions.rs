@@ -63,6 +63,19 @@ fn a_snapshot_cannot_have_the_last_revision_or_key_version() {
 }
 
 #[test]
+fn a_snapshot_cannot_have_the_last_log_index_or_catalog_version() {
+    let accepts = |index, catalog_version| {
+        let place = nested(7, &[number(1, index), number(4, catalog_version)]);
+        let head = nested(1, &[number(1, 2), number(2, 1), place]);
+        let parts = [head, nested(4, &[])].map(|part| nested(1, &[part]));
+        (target("snapshot").run)(&parts.concat())
+    };
+    assert!(accepts(1, 1));
+    assert!(!accepts(1, u64::MAX));
+    assert!(!accepts(u64::MAX, 1));
+}
+
+#[test]
 fn yaml_cannot_nest_deeply_or_multiply_its_aliases() {
     let accepts = |yaml: String| (target("config").run)(format!("yaml\n{yaml}").as_bytes());
     let lists = |depth| format!("unknown:\n  {}x", "- ".repeat(depth));

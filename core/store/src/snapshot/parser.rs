@@ -15,7 +15,7 @@ use crate::revision::Revision;
 
 /// Bytes of the length of the largest part there may be.
 const LONGEST_LENGTH: usize = 5;
-/// No revision or key version gets this far, and counting on from here cannot overflow.
+/// No revision, version or log index gets this far, and counting on from here cannot overflow.
 const MAX_REVISION: i64 = 1 << 62;
 
 /// What a snapshot holds.
@@ -178,6 +178,11 @@ impl Contents {
                     || !(0..=head.revision).contains(&head.compacted_revision)
                 {
                     return damage("the header has invalid revisions");
+                }
+                if let Some(place) = &head.place
+                    && place.index.max(place.catalog_version) > MAX_REVISION.cast_unsigned()
+                {
+                    return damage("the header has an invalid log index or catalog version");
                 }
                 self.head = Some(head.clone());
             }
