@@ -229,8 +229,8 @@ settings! {
           help_heading = "Timing", hide_env_values = true)]
     watch_progress_interval: Period,
 
-    /// Interval at which the leader compares the key-value hashes of all members. 0s disables the check
-    /// [default: 12h]
+    /// Interval at which the leader compares the key-value hashes of all members. It also compares them after a
+    /// member reconnects. 0s disables both [default: 12h]
     #[arg(long, env = "QUORATE_CORRUPTION_CHECK_INTERVAL", value_name = "DURATION",
           help_heading = "Timing", hide_env_values = true)]
     corruption_check_interval: Period,

@@ -69,6 +69,11 @@ impl Service {
         self.0.member.options().max_request_bytes + MESSAGE_OVERHEAD
     }
 
+    /// The largest response, in bytes.
+    pub(crate) fn max_response_bytes(&self) -> usize {
+        self.0.member.options().max_answer_bytes
+    }
+
     pub(crate) fn registry(&self) -> &RegistryService {
         &self.0.registry
     }

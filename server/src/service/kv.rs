@@ -18,6 +18,11 @@ const SMALL_RANGE: i64 = 64;
 const FEW_KEYS: usize = 10_000;
 
 impl Service {
+    /// Whether a transaction changes nothing, whichever branch it takes.
+    pub(crate) fn is_read_only(request: &TxnRequest) -> bool {
+        is_read_only(request)
+    }
+
     pub(crate) async fn range(
         &self,
         caller: &Caller,

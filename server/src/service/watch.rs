@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use futures::future::BoxFuture;
 use futures::stream::{self, StreamExt, TryStreamExt};
-use quorate_proto::etcdserverpb::{TxnRequest, WatchRequest, WatchResponse};
+use quorate_proto::etcdserverpb::{WatchRequest, WatchResponse};
 use quorate_store::{WatchLimits, WatchStream};
 use tokio::time::{Instant, Interval, MissedTickBehavior};
 use tonic::Status;
@@ -19,20 +19,6 @@ const BURST: usize = 32 << 10;
 const FRAMING: usize = 64;
 
 impl Service {
-    /// The largest response, in bytes (`--max-answer-size`).
-    pub(crate) fn max_response_bytes(&self) -> usize {
-        let server = Caller {
-            requires_leader: false,
-        };
-        let member = self.admit(&server);
-        member.map_or(0, |member| member.options().max_answer_bytes)
-    }
-
-    /// Whether a transaction changes nothing, whichever branch it takes.
-    pub(crate) fn is_read_only(request: &TxnRequest) -> bool {
-        quorate_store::is_read_only(request)
-    }
-
     pub(crate) async fn watch(
         &self,
         caller: &Caller,
