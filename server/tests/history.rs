@@ -129,8 +129,7 @@ async fn small_keys_reach_the_warning_and_the_quota_by_their_memory_and_compact_
     let (code, _, error) = quorate(&server, "put a b");
     assert!(code == 1 && error.contains("'quorate compact'"), "{error}");
 
-    // A delete at the compacted revision itself is kept for watchers, so another revision follows it.
-    json_of(&server, "del --prefix k/1");
+    // A delete at the compacted revision itself is kept for watchers, so only a later compaction frees it.
     json_of(&server, "del --prefix k/");
     json_of(&server, "compact --all");
     until("the end of the alarm", async || !has_alarm().await).await;

@@ -63,9 +63,10 @@ class Member:
             return True
         return False
 
-    def versions(self):
+    def versions(self, *tried_first):
         """The cluster version, and by name the version that each member supports."""
-        command = [NEW, "cluster-version", "--endpoints", self.client, "--output", "json"]
+        endpoints = ",".join(member.client for member in (*tried_first, self))
+        command = [NEW, "cluster-version", "--endpoints", endpoints, "--output", "json"]
         rows = json.loads(subprocess.run(command, stdout=subprocess.PIPE, timeout=TIMEOUT, check=True).stdout)
         return rows[0]["cluster_version"], {row["name"]: row["supported"] for row in rows}
 
@@ -155,7 +156,7 @@ def test_three_members_are_replaced_under_load_and_one_goes_back_first(tmp_path,
     load.continues()
     replace(one, NEW, *HOLD)
     replace(two, NEW)
-    assert one.versions() == (1, {"one": 2, "two": 2, "three": 1})
+    assert one.versions(three) == (1, {"one": 2, "two": 2, "three": 1})
     replace(three, NEW)
     until("the leader has seen the hold", lambda: any("holds it with" in each.log.read_text() for each in members))
     replace(two, OLD)

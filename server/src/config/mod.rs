@@ -251,7 +251,7 @@ impl Config {
             .collect();
         if chosen.len() > 1 {
             return Err(format!(
-                "{} are mutually exclusive; set only one",
+                "{} are mutually exclusive; set only one. A new or replaced member of a running cluster needs only --join",
                 chosen.join(" and ")
             ));
         }

@@ -74,7 +74,8 @@ impl DataDir {
 
     fn rejection(&self, why: &str) -> Failure {
         self.rejected(format!(
-            "{why}. Run 'quorate member remove {}', then start with an empty directory and --join. If the other \
+            "{why}. If you still have the member's current directory, put it back. Otherwise run \
+             'quorate member remove {}', then start with an empty directory and --join. If the other \
              members have no quorum, or this directory has the data that you want, keep it and recover with \
              --force-new-cluster on the member with the newest data",
             self.identity.member_id

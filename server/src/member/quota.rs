@@ -2,6 +2,9 @@
 
 use std::fmt;
 
+use quorate_proto::etcdserverpb::RangeRequest;
+use quorate_store::Store;
+
 use crate::member::Member;
 
 /// What the disk must have left: for the log's next segments, and for what the store writes before it frees anything.
@@ -26,6 +29,9 @@ pub(crate) struct Space {
     /// The cluster began with a release that did not count the index, and may hold more than the quota by today's
     /// count. So the index counts toward the warning, but not toward the alarm.
     pub(crate) is_upgraded: bool,
+    /// No key is left, and the history is compacted up to the last delete. Its tombstones stay for watchers until a
+    /// later revision is compacted, so an alarm that blocked the next write would never end.
+    pub(crate) only_tombstones: bool,
     /// The most that may be; 0: no limit.
     pub(crate) quota: u64,
     /// Free on the disk; `None` if it does not say.
@@ -48,6 +54,7 @@ impl Space {
             stored: member.store().stored_bytes(),
             index: member.store().index_bytes(),
             is_upgraded: member.is_upgraded(),
+            only_tombstones: has_only_tombstones(member.store()),
             quota: options.quota_bytes,
             disk_free: disk.and_then(|disk| disk.f_bavail.checked_mul(disk.f_frsize)),
         }
@@ -79,13 +86,25 @@ impl Space {
             self.used()
         };
         let margin = |of: u64| if was_short { of / 16 } else { 0 };
-        if quota > 0 && used >= quota - margin(quota) {
+        if quota > 0 && used >= quota - margin(quota) && !self.only_tombstones {
             return Some(Shortage::Quota { used, quota });
         }
         let needed = DISK_RESERVE + margin(DISK_RESERVE);
         let free = self.disk_free.filter(|free| *free < needed)?;
         Some(Shortage::Disk { free })
     }
+}
+
+fn has_only_tombstones(store: &Store) -> bool {
+    let count_keys = || {
+        store.range(&RangeRequest {
+            key: vec![0],
+            range_end: vec![0],
+            count_only: true,
+            ..RangeRequest::default()
+        })
+    };
+    store.compacted_revision() == store.revision() && count_keys().is_ok_and(|all| all.count == 0)
 }
 
 impl fmt::Display for Shortage {
@@ -112,6 +131,7 @@ mod tests {
             stored,
             index: 0,
             is_upgraded: false,
+            only_tombstones: false,
             quota,
             disk_free,
         }

@@ -1,27 +1,30 @@
 //! `quorate cluster-version`: the progress of a rolling upgrade.
 
 use quorate_proto::v1::ClusterVersionRequest;
+use quorate_proto::v1::registry_admin_client::RegistryAdminClient;
 use tonic::Code;
 
-use super::admin::{answer, reach};
 use super::output::Printer;
+use super::reach::first;
 use super::{Connection, Ending};
-use crate::failure::{Exit, Failure};
 
 pub(super) const EXAMPLES: &str = "\
 The cluster version rises by itself when every member responds and allows a higher one. Until then, a member can go \
 back to the previous release. To hold the version, see --max-cluster-version in 'quorate serve --help'.";
 
 pub(super) async fn run(connection: Connection) -> Ending {
-    let (mut admin, _) = reach(&connection).await?;
-    let response = admin.cluster_version(ClusterVersionRequest {}).await;
-    if matches!(&response, Err(status) if status.code() == Code::Unimplemented) {
-        return Err(Failure::new(
-            Exit::Failed,
-            "the server runs a release that supports only cluster version 1; name an upgraded member in --endpoints",
-        ));
-    }
-    let response = answer(response)?;
+    let query = |channel| async {
+        let mut admin = RegistryAdminClient::new(channel);
+        let response = admin.cluster_version(ClusterVersionRequest {}).await;
+        response.map_err(|status| match status.code() {
+            Code::Unimplemented => {
+                "its release lacks this command, so the cluster version is 1".to_owned()
+            }
+            _ => status.message().to_owned(),
+        })
+    };
+    let response = first(&connection.endpoints, connection.request_timeout, query).await?;
+    let response = response.into_inner();
     let rows = response.members.into_iter().map(|member| {
         let state = match member.support {
             None => "unreachable",
