@@ -257,8 +257,9 @@ when the process starts. For health checks and alerts, see [Monitoring](../opera
 ";
 
 /// The sections of the metrics page: a name prefix and a heading.
-const METRICS_SECTIONS: [(&str, &str); 4] = [
+const METRICS_SECTIONS: [(&str, &str); 5] = [
     ("quorate_registry_", "Service registry"),
+    ("quorate_cluster_", "Raft"),
     ("quorate_raft_", "Raft"),
     ("quorate_store_", "Key-value store"),
     ("process_", "Process"),
