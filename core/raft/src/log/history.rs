@@ -37,7 +37,7 @@ impl LogHistory {
             let committed = state.committed_in_log()?;
             let mut recent = (0..=committed.index).rev().take(SAMPLE_DEPTH);
             recent
-                .find_map(|index| Some((state.index.id(index)?, Some(state.index.batch(index)?))))
+                .find_map(|index| Some((state.index.id(index)?, Some(state.index.batch(index)??))))
                 .unwrap_or((committed, None))
         };
         Some(CommittedEntry {
@@ -58,8 +58,11 @@ impl LogHistory {
             let ours = state.committed_at(theirs.index);
             (ours, state.index.batch(theirs.index))
         };
-        let mut hashes = batch.iter().map(hash).zip(sample.batch_hash);
-        ours.is_some_and(|ours| ours != theirs || hashes.any(|(ours, theirs)| ours != theirs))
+        // An entry without commands differs from one with commands, even under the same id.
+        let commands_differ = batch
+            .zip(sample.batch_hash)
+            .is_some_and(|(ours, theirs)| ours.as_ref().map(hash) != Some(theirs));
+        ours.is_some_and(|ours| ours != theirs || commands_differ)
     }
 }
 

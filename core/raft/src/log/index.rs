@@ -69,13 +69,15 @@ impl LogIndex {
         kept.or(self.purged.filter(|purged| purged.index == index))
     }
 
-    /// The commands of an entry, if it has any and is in the cache.
-    pub(crate) fn batch(&self, index: u64) -> Option<Payload> {
+    /// The commands of an entry, if it has any. The outer `None`: the entry is not in the cache.
+    pub(crate) fn batch(&self, index: u64) -> Option<Option<Payload>> {
         let offset = index.checked_sub(self.end() - self.cache.len() as u64)?;
-        match &self.cache.get(usize::try_from(offset).ok()?)?.payload {
-            EntryPayload::Normal(payload) => Some(payload.clone()),
-            EntryPayload::Blank | EntryPayload::Membership(_) => None,
-        }
+        Some(
+            match &self.cache.get(usize::try_from(offset).ok()?)?.payload {
+                EntryPayload::Normal(payload) => Some(payload.clone()),
+                EntryPayload::Blank | EntryPayload::Membership(_) => None,
+            },
+        )
     }
 
     /// The oldest entry's place.

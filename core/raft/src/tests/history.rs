@@ -36,6 +36,13 @@ async fn logs_with_the_same_ids_and_other_commands_contradict_each_other() {
     put(&one.node, "k", b"more").await.unwrap();
     assert!(ahead.contradicts(&sample));
     assert!(!behind.contradicts(&ahead.sample().unwrap()));
+
+    // The entry before the first write has no commands.
+    let mut earlier = sample;
+    earlier.id.as_mut().unwrap().index -= 1;
+    assert!(ahead.contradicts(&earlier));
+    earlier.batch_hash = None;
+    assert!(!ahead.contradicts(&earlier));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
