@@ -9,13 +9,7 @@ use tonic::{Code, Status};
 
 /// A refusal, with etcd's code and exact text.
 pub(crate) fn refused(error: EtcdError) -> Status {
-    let code = Code::from(error.code() as i32);
-    if error == EtcdError::AnswerTooLarge {
-        let otherwise = "or, for a single key, a transaction or a delete, request less or raise the server's \
-                         --max-answer-size";
-        return Status::new(code, format!("{error}; {otherwise}"));
-    }
-    Status::new(code, error.message())
+    Status::new(Code::from(error.code() as i32), error.message())
 }
 
 /// A proposal or a linearizable read without an answer, in etcd's words.
