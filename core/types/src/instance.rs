@@ -210,6 +210,8 @@ pub enum InstanceStatus {
 }
 
 impl InstanceStatus {
+    const ALL: [Self; 4] = [Self::Up, Self::Starting, Self::Draining, Self::Down];
+
     /// The lower-case name, as every language and the command line show it.
     #[must_use]
     pub const fn name(self) -> &'static str {
@@ -224,9 +226,7 @@ impl InstanceStatus {
     /// Reads what [`name`](Self::name) gives.
     #[must_use]
     pub fn from_name(name: &str) -> Option<Self> {
-        [Self::Up, Self::Starting, Self::Draining, Self::Down]
-            .into_iter()
-            .find(|status| status.name() == name)
+        Self::ALL.into_iter().find(|status| status.name() == name)
     }
 }
 
@@ -239,9 +239,10 @@ impl fmt::Display for InstanceStatus {
 impl FromStr for InstanceStatus {
     type Err = Error;
 
-    /// As [`from_name`](Self::from_name), for a name that a person gave.
+    /// As [`from_name`](Self::from_name), in any letter case.
     fn from_str(name: &str) -> Result<Self, Error> {
-        Self::from_name(name).ok_or_else(|| {
+        let is_named = |status: &Self| crate::input::is_name(name, status.name());
+        Self::ALL.into_iter().find(is_named).ok_or_else(|| {
             Error::new(
                 ErrorCode::InvalidArgument,
                 format!("unknown status {name:?}: use up, starting, draining or down"),

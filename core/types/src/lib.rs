@@ -4,9 +4,11 @@
 //! - [`service`]: a service's validated name and the slot it hashes to;
 //! - [`instance`]: what a service registers, its limits, and its content hash;
 //! - [`selector`]: which instances of a service a consumer wants;
+//! - [`input`]: the grammar of durations, sizes and other values that people type;
 //! - [`error`]: the one list of error codes, the same in every language.
 
 pub mod error;
+pub mod input;
 pub mod instance;
 pub mod selector;
 pub mod service;

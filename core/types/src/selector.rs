@@ -16,6 +16,8 @@ const LONGEST: usize = 1024;
 /// - `consumer=NAME`: whose subset. The same name gets the same from every server, and when an instance comes or goes,
 ///   at most one of them changes.
 ///
+/// Spaces around `=` are allowed, and so is `==`. `version==2` selects the version `2`, and also the literal version `=2`.
+///
 /// ```
 /// let selector: quorate_types::Selector = "zone=fra-1,metadata.tier=gold,subset=5".parse()?;
 /// assert_eq!(selector.zone.as_deref(), Some("fra-1"));
@@ -43,18 +45,25 @@ impl Selector {
         version: &[u8],
         has_label: impl Fn(&str, &str) -> bool,
     ) -> bool {
-        self.zone
-            .as_ref()
-            .is_none_or(|wanted| wanted.as_bytes() == zone)
-            && self
-                .version
-                .as_ref()
-                .is_none_or(|wanted| wanted.as_bytes() == version)
-            && self
-                .metadata
-                .iter()
-                .all(|(key, value)| has_label(key, value))
+        let matches = |wanted: &Option<String>, actual: &[u8]| {
+            wanted.as_deref().is_none_or(|wanted| {
+                wanted.as_bytes() == actual || operand(wanted).as_bytes() == actual
+            })
+        };
+        matches(&self.zone, zone)
+            && matches(&self.version, version)
+            && self.metadata.iter().all(|(key, value)| {
+                let plain = (key.trim_end(), operand(value));
+                has_label(key, value)
+                    || (plain != (key.as_str(), value.as_str()) && has_label(plain.0, plain.1))
+            })
     }
+}
+
+/// The value of `name==value` or `name = value`, given the text after the first `=`. That text itself is a valid value
+/// too, so both must match.
+fn operand(text: &str) -> &str {
+    text.strip_prefix('=').unwrap_or(text).trim_start()
 }
 
 impl FromStr for Selector {
@@ -81,12 +90,12 @@ impl FromStr for Selector {
             };
             let unknown = || wrong("expected zone=, version=, metadata.KEY=, subset= or consumer=");
             let (name, value) = term.split_once('=').ok_or_else(unknown)?;
-            let is_repeated = match name {
+            let is_repeated = match name.trim_end().to_ascii_lowercase().as_str() {
                 "zone" => selector.zone.replace(value.to_owned()).is_some(),
                 "version" => selector.version.replace(value.to_owned()).is_some(),
                 "consumer" => selector.consumer.replace(value.to_owned()).is_some(),
                 "subset" => {
-                    let size = value
+                    let size = operand(value)
                         .parse()
                         .map_err(|_| wrong("expected a number, at least 1"))?;
                     selector.subset.replace(size).is_some()
@@ -129,5 +138,26 @@ mod tests {
             assert!(wrong.parse::<Selector>().is_err(), "{wrong}");
         }
         assert_eq!(" ".parse(), Ok(Selector::default()));
+    }
+
+    #[test]
+    fn a_double_equals_sign_and_spaces_compare_too() {
+        let admits = |text: &str, version: &str| {
+            let selector: Selector = text.parse().unwrap();
+            selector.admits(b"", version.as_bytes(), |key, value| {
+                (key, value) == ("tier", "gold")
+            })
+        };
+        for text in [
+            "version==2",
+            "Version = 2",
+            "version == 2, metadata.tier == gold",
+        ] {
+            assert!(admits(text, "2"), "{text}");
+            assert!(!admits(text, "3"), "{text}");
+        }
+        assert!(admits("version==2", "=2"));
+        assert!(!admits("version=2", "=2"));
+        assert!(!admits("metadata.tier==silver", "2"));
     }
 }
