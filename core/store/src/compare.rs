@@ -9,7 +9,7 @@ use quorate_proto::etcdserverpb::request_op::Request;
 use quorate_proto::etcdserverpb::{Compare, RequestOp, TxnRequest};
 
 use crate::error::{Stop, StoreFault};
-use crate::index::Head;
+use crate::index::{Head, Query};
 use crate::key_range::KeyRange;
 use crate::record::Record;
 use crate::revision::Revision;
@@ -48,7 +48,7 @@ impl Reader<'_> {
     fn compare(&self, compare: &Compare) -> Result<bool, Stop> {
         let range = KeyRange::borrowed(&compare.key, &compare.range_end);
         let Some(key) = range.single() else {
-            let found = self.live(&range, self.revision, usize::MAX)?.versions;
+            let found = self.select(&range, &Query::all(self.revision))?;
             if found.is_empty() {
                 return Ok(holds_without_key(compare));
             }

@@ -5,12 +5,14 @@
 //! insert while a transaction is under way, and nobody sees half of it.
 
 mod history;
+mod queues;
 mod search;
 mod summary;
 mod tree;
 
 use bytes::Bytes;
 
+use self::queues::Queues;
 pub(crate) use self::search::{Found, Query, Rank};
 pub(crate) use self::summary::Span;
 use self::summary::Summary;
@@ -48,6 +50,7 @@ pub(crate) struct Seen {
 #[derive(Debug, Default)]
 pub(crate) struct Index {
     root: Node,
+    queues: Queues,
     keys: usize,
     /// An estimate of its memory that depends only on the content, so that members and restarts agree on it.
     bytes: usize,
@@ -66,7 +69,8 @@ impl Store {
     /// The memory that the index of keys and their history takes, about, in bytes. Compaction frees it.
     #[must_use]
     pub fn index_bytes(&self) -> u64 {
-        self.shared.state.read().index.bytes as u64
+        let index = &self.shared.state.read().index;
+        (index.bytes + index.queues.bytes()) as u64
     }
 }
 
@@ -164,6 +168,11 @@ impl Index {
         next: impl FnOnce(Option<Head>) -> Option<Head>,
     ) {
         self.bytes += CHANGE_BYTES;
+        let next = |old| {
+            let new = next(old);
+            self.queues.replace(key, old, new);
+            new
+        };
         if self.root.push(key, revision, next).old.is_none() {
             self.keys += 1;
             self.bytes += key_bytes(key);

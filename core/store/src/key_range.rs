@@ -1,7 +1,5 @@
 //! Ranges of keys, as requests spell them.
 
-use std::ops::Bound;
-
 use bytes::Bytes;
 
 /// A non-empty key, an interval of keys, or every key from one on.
@@ -62,16 +60,6 @@ impl KeyRange {
 
     pub(crate) fn contains(&self, key: &[u8]) -> bool {
         key >= &self.start[..] && self.ends_after(key)
-    }
-
-    /// Its start and its end.
-    pub(crate) fn bounds(&self) -> (Bound<&[u8]>, Bound<&[u8]>) {
-        let end = match &self.end {
-            RangeEnd::Single => Bound::Included(&self.start[..]),
-            RangeEnd::Before(end) => Bound::Excluded(&end[..]),
-            RangeEnd::Open => Bound::Unbounded,
-        };
-        (Bound::Included(&self.start[..]), end)
     }
 
     /// Whether `key` is in the range or before it.

@@ -14,11 +14,9 @@ use crate::key_range::KeyRange;
 use crate::record::Record;
 use crate::revision::Revision;
 use crate::txn::taken;
-use crate::view::{Reader, read_row};
+use crate::view::{NUMBERS_BYTES, Reader, read_row};
 use crate::writing::Writing;
 
-/// What a key costs in a response beside its name and value, as reads count it.
-const KEY_OVERHEAD: usize = 32;
 /// A response up to this size does not count towards the total of its log entry.
 const SMALL_RESPONSE: usize = 64 << 10;
 
@@ -120,7 +118,7 @@ impl Meter<'_> {
     }
 
     fn put(&mut self, request: &PutRequest) -> Result<(), Stop> {
-        let mut size = KEY_OVERHEAD + request.key.len() + request.value.len();
+        let mut size = NUMBERS_BYTES + request.key.len() + request.value.len();
         if request.prev_kv || request.ignore_value {
             let old = self.size_of_key(&request.key, self.reader.revision, true)?;
             if request.prev_kv {
@@ -153,13 +151,19 @@ impl Meter<'_> {
                 if values {
                     *size
                 } else {
-                    KEY_OVERHEAD + key.len()
+                    NUMBERS_BYTES + key.len()
                 }
             };
             self.charge(written.map(size).sum())?;
         }
+        let stored = |meter: &Self, key: &[u8]| {
+            if is_current && meter.has_changed(key) {
+                return Ok(0);
+            }
+            meter.size_of_key(key, at, values)
+        };
         if let Some(key) = range.single() {
-            return self.charge(self.size_of_key(key, at, values)?);
+            return self.charge(stored(self, key)?);
         }
         let mut limit = request.limit;
         if sorts_rows {
@@ -177,9 +181,15 @@ impl Meter<'_> {
         });
         let keys = keys.inspect_err(|_| self.left = 0)?.kvs;
         for kv in keys {
-            self.charge(self.size_of_key(&kv.key, at, values)?)?;
+            self.charge(stored(self, &kv.key)?)?;
         }
         Ok(())
+    }
+
+    /// Whether an earlier operation overwrites or deletes the key.
+    fn has_changed(&self, key: &[u8]) -> bool {
+        self.puts.iter().any(|(written, _)| written == key)
+            || self.deletes.iter().any(|deleted| deleted.contains(key))
     }
 
     /// At most this many keys of a range are overwritten or deleted by earlier operations. Each can leave a page,
@@ -195,7 +205,7 @@ impl Meter<'_> {
             .iter()
             .filter(|deleted| overlap(deleted, range))
         {
-            changed += self.reader.live(deleted, at, 0)?.count;
+            changed += self.reader.count(deleted, at)?;
         }
         Ok(i64::try_from(changed).unwrap_or(i64::MAX))
     }
@@ -204,8 +214,8 @@ impl Meter<'_> {
     fn size_of_key(&self, key: &[u8], at: i64, with_value: bool) -> Result<usize, Stop> {
         Ok(match self.reader.lookup(key, at)? {
             None => 0,
-            Some((row, _)) if with_value => KEY_OVERHEAD + key.len() + self.size_of_value(row)?,
-            Some(_) => KEY_OVERHEAD + key.len(),
+            Some((row, _)) if with_value => NUMBERS_BYTES + key.len() + self.size_of_value(row)?,
+            Some(_) => NUMBERS_BYTES + key.len(),
         })
     }
 
@@ -225,11 +235,7 @@ impl Meter<'_> {
 
 /// Two intervals overlap if one contains the start of the other.
 fn overlap(a: &KeyRange, b: &KeyRange) -> bool {
-    let contains_start = |outer: &KeyRange, inner: &KeyRange| match inner.bounds().0 {
-        std::ops::Bound::Included(start) => outer.contains(start),
-        _ => true,
-    };
-    contains_start(a, b) || contains_start(b, a)
+    a.contains(&b.start) || b.contains(&a.start)
 }
 
 #[cfg(test)]

@@ -7,7 +7,7 @@ use parking_lot::{RwLock, RwLockReadGuard};
 use quorate_proto::mvccpb::KeyValue;
 
 use crate::error::{EtcdError, StoreFault};
-use crate::index::{Found, Head, Index, Query, Rank, Seen};
+use crate::index::{Found, Head, Index, Query, Rank, Seen, Span};
 use crate::key_range::KeyRange;
 use crate::memtable::{Layers, LeaseTimes};
 use crate::record::Record;
@@ -95,12 +95,6 @@ pub(crate) fn read_row<R>(
     Ok(read(Record::decode(&row)?))
 }
 
-/// The result of [`Reader::live`].
-pub(crate) struct Live {
-    pub(crate) versions: Vec<Seen>,
-    pub(crate) count: usize,
-}
-
 /// Reads as of one revision: for readers the view's, for the writer its own, unpublished one.
 pub(crate) struct Reader<'a> {
     pub(crate) state: &'a RwLock<State>,
@@ -134,22 +128,6 @@ impl Reader<'_> {
         Ok(state)
     }
 
-    /// The first `wanted` versions in `range` that exist at `at`, in key order, and the number of all.
-    pub(crate) fn live(&self, range: &KeyRange, at: i64, wanted: usize) -> Result<Live, EtcdError> {
-        let mut versions = Vec::new();
-        if wanted > 0 {
-            versions = self.select(
-                range,
-                &Query {
-                    wanted,
-                    ..Query::all(at)
-                },
-            )?;
-        }
-        let count = self.count(range, at)?;
-        Ok(Live { versions, count })
-    }
-
     /// The versions in `range` that the query selects, in key order or its reverse.
     pub(crate) fn select(&self, range: &KeyRange, query: &Query) -> Result<Vec<Seen>, EtcdError> {
         let (mut found, mut rest) = (Found::default(), Some(range.clone()));
@@ -168,8 +146,15 @@ impl Reader<'_> {
         query: &Query,
     ) -> Result<Vec<Seen>, EtcdError> {
         if query.wanted <= KEYS_PER_RANKING {
-            let state = self.state_at(query.at)?;
-            if let Some(found) = state.index.first_by(rank, range, query, KEYS_PER_RANKING) {
+            let index = &self.state_at(query.at)?.index;
+            if rank == Rank::Created
+                && query.descending
+                && query.created != Span::ALL
+                && let Some(found) = index.last_waiters(range, query, KEYS_PER_RANKING)
+            {
+                return Ok(found);
+            }
+            if let Some(found) = index.first_by(rank, range, query, KEYS_PER_RANKING) {
                 return Ok(found);
             }
         }

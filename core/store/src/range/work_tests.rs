@@ -1,7 +1,8 @@
 //! Ranges do work in proportion to what they return, not to what the index holds. Work is counted, not timed.
 
-use quorate_proto::etcdserverpb::RangeRequest;
 use quorate_proto::etcdserverpb::range_request::{SortOrder, SortTarget};
+use quorate_proto::etcdserverpb::{PutRequest, RangeRequest};
+use quorate_proto::log::command::Op;
 
 use crate::index::VISITED;
 use crate::testing::*;
@@ -99,6 +100,32 @@ fn the_ends_of_a_queue_are_found_without_visiting_its_keys_or_the_deleted_ones()
     assert!(response.count == 2 && visited < 1000, "{visited} visits");
     let (response, visited) = work(|| fixture.delete("k/", "k0"));
     assert!(response.deleted == 2 && visited < 1000, "{visited} visits");
+}
+
+#[test]
+fn a_predecessor_in_the_middle_of_a_queue_is_found_without_visiting_its_keys() {
+    let fixture = Fixture::new().reopened_with(|options| options.memtable_bytes = usize::MAX);
+    let leases = (1..=5000).map(|number| number * 7919 % 5003);
+    let key = |lease: i64| format!("q/{lease:x}");
+    fixture.batch(leases.clone().map(|lease| grant(lease, 600)).collect());
+    let joins = leases.map(|lease| {
+        Op::Put(PutRequest {
+            lease,
+            ..put_request(&key(lease), "")
+        })
+    });
+    fixture.batch(joins.collect());
+    let request = RangeRequest {
+        limit: 1,
+        sort_target: SortTarget::Create.into(),
+        sort_order: SortOrder::Descend.into(),
+        max_create_revision: 2501,
+        ..range("q/", "q0")
+    };
+    let (response, visited) = work(|| fixture.range(&request).unwrap());
+    assert_eq!(response.kvs[0].key, key(2500 * 7919 % 5003));
+    assert_eq!((response.count, response.more), (5000, true));
+    assert!(visited < 500, "{visited} visits");
 }
 
 #[test]

@@ -32,7 +32,7 @@ fn txn(success: Vec<RequestOp>) -> Op {
 
 fn size(kvs: &[KeyValue]) -> usize {
     let sizes = kvs.iter().map(|kv| kv.key.len() + kv.value.len());
-    sizes.sum::<usize>() + KEY_OVERHEAD * kvs.len()
+    sizes.sum::<usize>() + NUMBERS_BYTES * kvs.len()
 }
 
 fn txn_size(response: &TxnResponse) -> usize {
@@ -80,6 +80,16 @@ fn a_write_is_rejected_whole_one_byte_past_the_limit() {
     assert_eq!(rejected, Err(EtcdError::AnswerTooLarge));
     assert_eq!(fixture.store.revision(), revision);
     assert_eq!(reply_size(&fixture.propose(bounded(write(), 2000))), 2000);
+}
+
+#[test]
+fn a_value_that_the_write_replaces_or_deletes_does_not_count() {
+    for change in [op_put("a", "small"), op_delete("a", "")] {
+        let fixture = Fixture::new();
+        fixture.put("a", &"x".repeat(2000));
+        let write = txn(vec![change, op_range("a", "b"), op_range("a", "")]);
+        assert!(fixture.propose(bounded(write, 1000)).is_ok());
+    }
 }
 
 #[test]

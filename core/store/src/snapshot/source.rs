@@ -210,7 +210,7 @@ impl SnapshotSource {
 fn living_keys(store: &Store, view: &View) -> Result<u64, Stop> {
     let reader = view.reader(&store.shared.state);
     let all = KeyRange::borrowed(b"\0", b"\0");
-    Ok(reader.live(&all, view.standing.revision, 0)?.count as u64)
+    Ok(reader.count(&all, view.standing.revision)? as u64)
 }
 
 /// The magic number, the head and the leases; and how many those are.

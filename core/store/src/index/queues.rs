@@ -1,0 +1,211 @@
+//! The waiters of locks and elections in order of creation, to find a waiter's predecessor without visiting its queue.
+//!
+//! A waiter's key is the queue's prefix, which ends in `/`, and its lease id in hexadecimal. Lease ids can be random, and
+//! then every subtree of the index has waiters from all over the queue, so that a search can skip none.
+
+use std::collections::{BTreeSet, HashMap};
+use std::sync::Arc;
+
+use super::search::Query;
+use super::summary::{Span, Summary};
+use super::tree::visit;
+use super::{Head, Index, Seen};
+use crate::key_range::{KeyRange, RangeEnd};
+
+/// About the memory that a waiter takes here.
+const WAITER_BYTES: usize = 96;
+
+/// The live keys that have the form of a waiter's.
+#[derive(Debug, Default)]
+pub(super) struct Queues {
+    /// The prefix, create revision and lease of each.
+    waiters: BTreeSet<(Arc<[u8]>, i64, i64)>,
+    lengths: HashMap<Arc<[u8]>, usize>,
+}
+
+/// The queue's prefix, if this is a waiter's key.
+fn prefix_of(key: &[u8], lease: i64) -> Option<&[u8]> {
+    if lease == 0 {
+        return None;
+    }
+    let prefix = key.strip_suffix(format!("{lease:x}").as_bytes())?;
+    prefix.ends_with(b"/").then_some(prefix)
+}
+
+impl Queues {
+    pub(super) fn bytes(&self) -> usize {
+        self.waiters.len() * WAITER_BYTES
+    }
+
+    /// Records that a key's newest version has changed.
+    pub(super) fn replace(&mut self, key: &[u8], old: Option<Head>, new: Option<Head>) {
+        let [old, new] = [old, new].map(|head| head.map(|head| (head.create_revision, head.lease)));
+        if old == new {
+            return;
+        }
+        if let Some((created, lease)) = old
+            && let Some((prefix, length)) = prefix_of(key, lease).map(|prefix| self.take(prefix))
+        {
+            self.waiters.remove(&(Arc::clone(&prefix), created, lease));
+            if length > 1 {
+                self.lengths.insert(prefix, length - 1);
+            } else if self.lengths.len() < self.lengths.capacity() / 8 {
+                self.lengths.shrink_to(64);
+            }
+        }
+        if let Some((created, lease)) = new
+            && let Some((prefix, length)) = prefix_of(key, lease).map(|prefix| self.take(prefix))
+        {
+            self.waiters.insert((Arc::clone(&prefix), created, lease));
+            self.lengths.insert(prefix, length + 1);
+        }
+    }
+
+    /// Removes a queue's length, to be changed and put back.
+    fn take(&mut self, prefix: &[u8]) -> (Arc<[u8]>, usize) {
+        let known = self.lengths.remove_entry(prefix);
+        known.unwrap_or_else(|| (prefix.into(), 0))
+    }
+}
+
+impl Index {
+    /// Versions in key order that include the `query.wanted` most recently created. `None` unless `range` is a queue
+    /// that has only waiters, or if finding them takes more than `budget` visits.
+    pub(crate) fn last_waiters(
+        &self,
+        range: &KeyRange,
+        query: &Query,
+        budget: usize,
+    ) -> Option<Vec<Seen>> {
+        let (prefix, &length) = self.queues.lengths.get_key_value(&range.start[..])?;
+        let name = &prefix[..prefix.len() - 1];
+        let is_queue =
+            matches!(&range.end, RangeEnd::Before(end) if end.strip_suffix(b"0") == Some(name));
+        if !is_queue
+            || query.modified != Span::ALL
+            || query.created.min > query.created.max
+            || self.count(range.clone(), i64::MAX, budget) != (length, None)
+        {
+            return None;
+        }
+        // The queue has the newest state. Keys that have changed since `query.at` come from the tree.
+        let mut found = Vec::new();
+        let has_changed = |summary: &Summary| summary.changed > query.at;
+        let entries = self.root.entries(range.clone(), false, has_changed);
+        for (visited, entry) in entries.enumerate() {
+            if visited == budget {
+                return None;
+            }
+            if entry.history.changed() > query.at {
+                let seen = entry.history.seen_at(query.at);
+                found.extend(seen.map(|seen| (entry.key.to_vec(), seen)));
+            }
+        }
+        let first = (Arc::clone(prefix), query.created.min, i64::MIN);
+        let last = (Arc::clone(prefix), query.created.max, i64::MAX);
+        let (mut matches, mut oldest) = (0, i64::MAX);
+        let waiters = self.queues.waiters.range(first..=last).rev();
+        for (visited, &(_, created, lease)) in waiters.enumerate() {
+            // The caller breaks ties by key, so it needs all of them.
+            if matches >= query.wanted && created < oldest {
+                break;
+            }
+            if visited == budget {
+                return None;
+            }
+            visit();
+            let key = [prefix, format!("{lease:x}").as_bytes()].concat();
+            let history = self.root.get(&key)?;
+            if history.changed() <= query.at {
+                found.push((key, history.seen_at(query.at)?));
+                (matches, oldest) = (matches + 1, created);
+            }
+        }
+        found.sort_unstable_by(|a, b| a.0.cmp(&b.0));
+        Some(found.into_iter().map(|(_, seen)| seen).collect())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+    use proptest::test_runner::RngSeed;
+
+    use super::*;
+    use crate::index::VISITED;
+    use crate::revision::Revision;
+
+    fn key(lease: i64) -> Vec<u8> {
+        format!("q/{lease:x}").into_bytes()
+    }
+
+    fn before(max: i64, at: i64) -> Query {
+        Query {
+            created: Span { max, ..Span::ALL },
+            descending: true,
+            wanted: 2,
+            ..Query::all(at)
+        }
+    }
+
+    #[test]
+    fn a_predecessor_is_found_without_visiting_the_queue_while_waiters_leave() {
+        let (mut index, queue) = (Index::default(), KeyRange::borrowed(b"q/", b"q0"));
+        let lease = |main: i64| main * 7919 % 30_011;
+        for main in 1..=30_000 {
+            index.put(&key(lease(main)), Revision::new(main, 0), lease(main));
+        }
+        index.delete(&key(lease(15_000)), Revision::new(30_001, 0));
+        for (at, expected) in [(30_000, 15_000), (30_001, 14_999)] {
+            let start = VISITED.get();
+            let found = index.last_waiters(&queue, &before(15_000, at), 1000);
+            let newest = found.unwrap().iter().map(|seen| seen.revision.main).max();
+            assert_eq!(newest, Some(expected));
+            assert!(VISITED.get() - start < 500);
+        }
+        for main in (1..=30_000).filter(|&main| main != 15_000) {
+            index.delete(&key(lease(main)), Revision::new(30_001 + main, 0));
+        }
+        assert_eq!((index.queues.bytes(), index.queues.lengths.len()), (0, 0));
+    }
+
+    proptest! {
+        #![proptest_config(ProptestConfig { cases: 200, rng_seed: RngSeed::Fixed(14), ..ProptestConfig::default() })]
+
+        /// Waiters come, go, share a revision, and lose their lease, which makes them ordinary keys.
+        #[test]
+        fn the_last_waiters_are_those_of_a_full_scan(
+            changes in prop::collection::vec((1_i64..20, 0_u8..40, any::<bool>()), 1..80),
+            (age, max) in (0_i64..10, 0_i64..60),
+        ) {
+            let (mut index, queue) = (Index::default(), KeyRange::borrowed(b"q/", b"q0"));
+            let (mut main, mut created) = (1, HashMap::new());
+            for (sub, (lease, kind, is_later)) in (0..).zip(changes) {
+                main += i64::from(is_later);
+                let revision = Revision::new(main, sub);
+                if kind > 25 && index.head(&key(lease)).is_some() {
+                    index.delete(&key(lease), revision);
+                } else {
+                    let head = index.put(&key(lease), revision, if kind == 0 { 0 } else { lease });
+                    created.insert(sub, head.create_revision);
+                }
+            }
+            let query = before(max, main - age);
+            let last = |found: Vec<Seen>| {
+                let mut found: Vec<_> = found.iter().map(|seen| (created[&seen.revision.sub], seen.revision)).collect();
+                found.retain(|(created, _)| *created <= max);
+                found.sort_by_key(|(created, _)| -created);
+                found.truncate(query.wanted);
+                found
+            };
+            let entries = index.root.entries(queue.clone(), false, |_| true);
+            let all = entries.filter_map(|entry| entry.history.seen_at(query.at)).collect();
+            let found = index.last_waiters(&queue, &query, usize::MAX);
+            let leases: Vec<_> = index.heads(queue).map(|(_, head)| head.lease).collect();
+            prop_assert_eq!(found.is_some(), !leases.is_empty() && !leases.contains(&0));
+            if let Some(found) = found {
+                prop_assert_eq!(last(found), last(all));
+            }
+        }
+    }
+}
