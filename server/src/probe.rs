@@ -1,9 +1,9 @@
 //! Finding out whether a persistent instance is up: by TCP, HTTP, or gRPC's health protocol, with rise and fall as
 //! HAProxy has them.
 
+mod lookup;
 mod pool;
 
-use std::convert::identity;
 use std::time::Duration;
 
 use anyhow::{Context, bail, ensure};
@@ -19,6 +19,7 @@ use tonic_health::pb::health_check_response::ServingStatus;
 use tonic_health::pb::health_client::HealthClient;
 use url::{Position, Url};
 
+use self::lookup::resolve;
 pub(crate) use self::pool::{Lane, Pool, max_in_flight};
 use crate::dial::dial;
 
@@ -65,13 +66,17 @@ pub(crate) async fn run(probe: &Probe, address: &str) -> anyhow::Result<()> {
         match &probe.kind {
             Some(Kind::HttpPath(path)) => get(address, path).await,
             Some(Kind::GrpcService(service)) => ask_health(address, service).await,
-            Some(Kind::Tcp(_)) | None => Ok(TcpStream::connect(address).await.map(drop)?),
+            Some(Kind::Tcp(_)) | None => connect(address).await.map(drop),
         }
     };
     let time = Duration::from_millis(probe.timeout_ms.into());
     tokio::time::timeout(time, probing)
         .await
         .context("the probe timed out")?
+}
+
+async fn connect(address: &str) -> anyhow::Result<TcpStream> {
+    Ok(TcpStream::connect(&resolve(address).await?[..]).await?)
 }
 
 /// Follows redirects on the same host, as the kubelet does. Any other redirect counts as success.
@@ -111,7 +116,7 @@ fn redirect(address: &str, path: &str, location: &[u8]) -> Option<(String, Strin
 }
 
 async fn request(address: &str, path: &str) -> anyhow::Result<http::response::Parts> {
-    let socket = TokioIo::new(TcpStream::connect(address).await?);
+    let socket = TokioIo::new(connect(address).await?);
     let (mut requests, connection) = hyper::client::conn::http1::handshake(socket).await?;
     let _connection = AbortOnDropHandle::new(tokio::spawn(connection));
     let request = http::Request::get(path)
@@ -123,7 +128,15 @@ async fn request(address: &str, path: &str) -> anyhow::Result<http::response::Pa
 }
 
 async fn ask_health(address: &str, service: &str) -> anyhow::Result<()> {
-    let channel = dial(address, identity).await.map_err(anyhow::Error::msg)?;
+    let origin: http::Uri = format!("http://{address}").parse()?;
+    let mut channel = Err("the host has no address".to_owned());
+    for one in resolve(address).await? {
+        channel = dial(&one.to_string(), |to| to.origin(origin.clone())).await;
+        if channel.is_ok() {
+            break;
+        }
+    }
+    let channel = channel.map_err(anyhow::Error::msg)?;
     let answer = HealthClient::new(channel)
         .check(HealthCheckRequest {
             service: service.to_owned(),
