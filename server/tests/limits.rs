@@ -94,6 +94,10 @@ async fn a_full_wait_queue_rejects_only_newcomers() {
         .collect();
     let rejected = timeout(TIMEOUT, both.next()).await.unwrap().unwrap();
     assert_limit(&rejected.unwrap_err(), "--max-waiters");
+    let builder = Client::builder().endpoints([server.address()]);
+    let client = builder.request_timeout(TIMEOUT).build().unwrap();
+    let error = client.lock("job").acquire().await.unwrap_err();
+    assert_eq!(error.code(), ErrorCode::ResourceExhausted, "{error}");
 
     assert_eq!(lock(&channel, "job", 1).await.unwrap(), key);
     lock(&channel, "other", 1).await.unwrap();

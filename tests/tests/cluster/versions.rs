@@ -4,19 +4,13 @@ use anyhow::{Context, Result, ensure};
 use futures::future::try_join_all;
 use quorate_proto::etcdserverpb::request_op::Request;
 use quorate_proto::etcdserverpb::{DeleteRangeRequest, RangeRequest, RequestOp, TxnRequest};
-use quorate_tests::cluster::{Cluster, PATIENCE};
+use quorate_tests::cluster::{Cluster, eventually};
 use quorate_tests::server::Server;
 
 use crate::{get, kv, put};
 
 async fn until(mut holds: impl AsyncFnMut() -> Result<bool>) -> Result<()> {
-    let polling = async {
-        while !holds().await? {
-            tokio::time::sleep(std::time::Duration::from_millis(50)).await;
-        }
-        Ok(())
-    };
-    tokio::time::timeout(PATIENCE, polling).await?
+    eventually(async || holds().await?.then_some(()).context("not yet")).await
 }
 
 async fn version(member: &Server) -> Result<u64> {
