@@ -14,6 +14,9 @@ const SHOWN_KEY: usize = 64;
 /// Longest pause a server may ask for.
 const MAX_RETRY_AFTER: Duration = Duration::from_secs(300);
 
+/// An etcd learner rejects requests with this text before it handles them. The gRPC code depends on the release.
+const LEARNER: &str = "etcdserver: rpc not supported for learner";
+
 /// What a call does to what, for messages: `put "config/a"`.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Operation<'a> {
@@ -76,6 +79,7 @@ impl Failure {
         let transport = transport_failure(status);
         let (code, reach) = match transport {
             Some(broken) => broken,
+            None if status.message() == LEARNER => (ErrorCode::Unavailable, Reach::NotTaken),
             None => {
                 let code = code_of(status.code(), status.message());
                 let reach = match code {

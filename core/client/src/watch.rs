@@ -131,8 +131,8 @@ impl WatchBatch {
 /// watch pauses, and goes on from the store's history when it reads again.
 ///
 /// The watch ends with an error if that cannot be: [`ErrorCode::OutOfRange`](crate::ErrorCode) when
-/// the history it needs was compacted away (see [`KeyWatch::compacted`]), `PermissionDenied`, or
-/// `Closed`. While no server answers it waits.
+/// the history it needs was compacted away, or the cluster was restored or replaced (see
+/// [`KeyWatch::compacted`]), `PermissionDenied`, or `Closed`. While no server answers it waits.
 #[must_use = "a dropped watch is cancelled"]
 pub struct KeyWatch {
     watching: Watching,
@@ -156,8 +156,8 @@ impl KeyWatch {
         StreamExt::next(self).await
     }
 
-    /// If the watch ended because its history is gone: the revision up to which it is. Read the keys
-    /// anew, then watch from the revision of that read + 1.
+    /// If the watch ended because its history is gone: the revision up to which it is, or the revision
+    /// of the cluster that has replaced the watch's. Read the keys anew, then watch from the revision of that read + 1.
     #[must_use]
     pub fn compacted(&self) -> Option<i64> {
         self.watching.buffer.compacted()
@@ -187,7 +187,8 @@ impl fmt::Debug for KeyWatch {
 }
 
 impl Client {
-    /// Watches a key, or all keys of a prefix. Does not wait: see [`KeyWatch::started`].
+    /// Watches a key, or all keys of a prefix. Does not wait: see [`KeyWatch::started`]. The watch
+    /// sees every write that this client makes after this call.
     ///
     /// # Errors
     /// [`ErrorCode::InvalidArgument`](crate::ErrorCode) for an empty key that is no prefix.

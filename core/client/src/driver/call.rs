@@ -9,6 +9,7 @@
 //! - an answer, good or bad, ends the call.
 
 use std::future::Future;
+use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -16,9 +17,12 @@ use quorate_types::{Error, ErrorCode};
 use tokio_util::sync::CancellationToken;
 use tonic::Status;
 
-use super::connection::{Connection, Request};
+use super::cluster::revision_request;
+use super::connection::{Access, Connection, Request};
 use super::now;
-use super::servers::Servers;
+use super::servers::{ServerId, Servers};
+use super::watch_starts::{PinnedStart, WatchStarts};
+use crate::engine::watches::WatchKey;
 use crate::error::{Failure, Operation, Reach};
 use crate::metrics::{Counters, count};
 
@@ -26,6 +30,8 @@ use crate::metrics::{Counters, count};
 pub(crate) const MAX_ANSWER: usize = 256 * 1024 * 1024;
 /// With less time than this left, another attempt is not worth its noise.
 const SHORTEST_ATTEMPT: Duration = Duration::from_millis(10);
+/// How long a write waits for the confirmation of a new watch before it pins the watch's start with a read.
+const WATCH_CONFIRMATION_WAIT: Duration = Duration::from_millis(50);
 
 /// Whether a request may be sent again when its outcome is unknown.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -45,6 +51,7 @@ pub(crate) struct Calls {
     /// Ends calls with [`ErrorCode::Closed`].
     gate: CancellationToken,
     counters: Arc<Counters>,
+    watch_starts: WatchStarts,
 }
 
 impl Calls {
@@ -59,6 +66,7 @@ impl Calls {
             timeout,
             gate,
             counters,
+            watch_starts: WatchStarts::default(),
         }
     }
 
@@ -82,17 +90,62 @@ impl Calls {
         &self.counters
     }
 
-    /// [Makes a call](Self::call) of a request.
+    pub(super) fn watch_starts(&self) -> &WatchStarts {
+        &self.watch_starts
+    }
+
+    /// [Makes a call](Self::call) of a request. The client's existing watches see what it writes.
     pub(crate) async fn send<R: Request>(
         &self,
         operation: Operation<'_>,
         repeat: Repeat,
         request: &R,
     ) -> Result<R::Answer, Error> {
-        self.call(operation, repeat, |connection, time| async move {
-            connection.send(request, time).await
-        })
-        .await
+        let call = async {
+            let deadline = now() + self.timeout;
+            if request.access() == Access::Write
+                && let Some(newest) = self.watch_starts.newest()
+            {
+                Box::pin(self.start_watches(operation, newest, deadline)).await?;
+            }
+            let attempt = |connection: Arc<Connection>, time| async move {
+                connection.send(request, time).await
+            };
+            self.attempts(operation, repeat, deadline, attempt).await
+        };
+        tokio::select! {
+            biased;
+            () = self.gate.cancelled() => Err(closed(operation)),
+            result = call => result,
+        }
+    }
+
+    /// Returns when all watches up to `newest` have a start revision.
+    async fn start_watches(
+        &self,
+        operation: Operation<'_>,
+        newest: WatchKey,
+        deadline: Instant,
+    ) -> Result<(), Error> {
+        let read = async {
+            tokio::time::sleep(WATCH_CONFIRMATION_WAIT.min(self.timeout / 4)).await;
+            let attempt = |connection: Arc<Connection>, time| async move {
+                connection.send(&revision_request(), time).await
+            };
+            self.attempts(operation, Repeat::Safe, deadline, attempt)
+                .await
+        };
+        let response = tokio::select! {
+            biased;
+            () = self.watch_starts.wait(newest) => return Ok(()),
+            response = read => response?,
+        };
+        let start = PinnedStart {
+            revision: response.header.unwrap_or_default().revision + 1,
+            replaced: self.servers.cluster_replaced(),
+        };
+        self.watch_starts.pin(newest, &start);
+        Ok(())
     }
 
     /// Makes the call. `attempt` sends it over the connection it is given, within the time it is
@@ -114,7 +167,7 @@ impl Calls {
         tokio::select! {
             biased;
             () = self.gate.cancelled() => Err(closed(operation)),
-            result = self.attempts(operation, repeat, attempt) => result,
+            result = self.attempts(operation, repeat, now() + self.timeout, attempt) => result,
         }
     }
 
@@ -122,13 +175,13 @@ impl Calls {
         &self,
         operation: Operation<'_>,
         repeat: Repeat,
+        deadline: Instant,
         mut attempt: F,
     ) -> Result<T, Error>
     where
         F: FnMut(Arc<Connection>, Duration) -> A,
         A: Future<Output = Result<tonic::Response<T>, Status>>,
     {
-        let deadline = now() + self.timeout;
         let (mut server, mut connection) = match self.servers.asked_until() {
             None => self.servers.connection_now(),
             Some(until) if until < deadline => {
@@ -142,15 +195,36 @@ impl Calls {
             }
         };
         let mut tries = 1u32;
+        let mut previous: Option<Failure> = None;
         loop {
             let time = self.attempt_time(deadline, repeat);
-            let failure = match tokio::time::timeout(time, attempt(connection, time)).await {
+            let outcome = {
+                let mut first = pin!(attempt(connection, time));
+                let hedges = repeat == Repeat::Safe && self.servers.len() == 1;
+                let wait = if hedges { time / 2 } else { time };
+                match tokio::time::timeout(wait, &mut first).await {
+                    Err(_) if hedges => {
+                        let hedged = self.hedge(&mut server, first, &mut attempt, time - wait);
+                        tokio::time::timeout(time - wait, Box::pin(hedged)).await
+                    }
+                    outcome => outcome,
+                }
+            };
+            let failure = match outcome {
                 Ok(Ok(response)) => {
                     self.servers.succeeded(server);
                     return Ok(response.into_inner());
                 }
                 Ok(Err(status)) => Failure::from_status(&status),
-                Err(_) => Failure::no_answer(time),
+                Err(_) => match previous.take() {
+                    // The attempt only got the last moments of the call, so the failure before it is the cause.
+                    Some(previous) if time < self.timeout / 8 => Failure {
+                        reach: Reach::Unknown,
+                        retry_after: None,
+                        ..previous
+                    },
+                    _ => Failure::no_answer(self.timeout),
+                },
             };
             if failure.reach == Reach::Answered {
                 self.servers.succeeded(server);
@@ -169,10 +243,44 @@ impl Calls {
                 let error = failure.into_error(operation, address, writes);
                 return Err(after_attempts(error, tries));
             }
+            previous = Some(failure);
             // Half of what is left at most, so that there is always time for one more attempt.
             (server, connection) = self.servers.connection_after_backoff(left / 2).await;
             tries += 1;
             count(&self.counters.retries);
+        }
+    }
+
+    /// Races a slow attempt against a second one on a new connection. With one address there may be no other server,
+    /// so the slow attempt keeps its full time. Sets `server` to the second attempt's, if that wins.
+    async fn hedge<T, A>(
+        &self,
+        server: &mut ServerId,
+        first: Pin<&mut A>,
+        attempt: &mut impl FnMut(Arc<Connection>, Duration) -> A,
+        time: Duration,
+    ) -> Result<tonic::Response<T>, Status>
+    where
+        A: Future<Output = Result<tonic::Response<T>, Status>>,
+    {
+        self.servers.failed(*server, None);
+        count(&self.counters.retries);
+        let (other, connection) = self.servers.connection_now();
+        let second = attempt(connection, time);
+        let second = async {
+            match second.await {
+                Err(status) if Failure::from_status(&status).reach != Reach::Answered => {}
+                result => return result,
+            }
+            std::future::pending().await
+        };
+        tokio::select! {
+            biased;
+            result = first => result,
+            result = second => {
+                *server = other;
+                result
+            }
         }
     }
 

@@ -1,5 +1,6 @@
 //! The connection to one server, and which way a request takes on it: together with others, or by itself.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::BoxFuture;
@@ -16,6 +17,7 @@ use tonic::transport::Channel;
 use tonic::{Response, Status};
 
 use super::call::{MAX_ANSWER, timed};
+use super::cluster::{Cluster, HasHeader};
 use super::multiplex::{LARGEST_CALL, Multiplex};
 
 /// An answer that may have more keys than this would hold up those behind it.
@@ -26,13 +28,15 @@ const FEW_KEYS: i64 = 16;
 pub(crate) struct Connection {
     channel: Channel,
     multiplex: Multiplex,
+    cluster: Arc<Cluster>,
 }
 
 impl Connection {
-    pub(super) fn new(channel: Channel) -> Self {
+    pub(super) fn new(channel: Channel, cluster: Arc<Cluster>) -> Self {
         Self {
             channel,
             multiplex: Multiplex::new(),
+            cluster,
         }
     }
 
@@ -47,22 +51,37 @@ impl Connection {
         request: &R,
         time: Duration,
     ) -> Result<Response<R::Answer>, Status> {
-        if request.is_small()
+        let baseline = self.cluster.known();
+        let response = if request.is_small()
             && let Some(answer) = self
                 .multiplex
                 .call(&self.channel, request.to_call(), time)
                 .await
         {
-            return R::answer(answer?).map(Response::new);
-        }
-        request.by_itself(self.channel(), time).await
+            Response::new(R::answer(answer?)?)
+        } else {
+            request.by_itself(self.channel(), time).await?
+        };
+        let linearizable = request.access() >= Access::Read;
+        self.cluster
+            .observe(baseline, response.get_ref(), linearizable);
+        Ok(response)
     }
+}
+
+/// What a request does to the keys. All but a stale read are linearizable.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Access {
+    StaleRead,
+    Read,
+    Write,
 }
 
 /// A request of etcd's that can go either way.
 pub(crate) trait Request: Sync {
-    type Answer;
+    type Answer: HasHeader;
 
+    fn access(&self) -> Access;
     /// Whether it is, and its answer.
     fn is_small(&self) -> bool;
     fn to_call(&self) -> call_request::Body;
@@ -75,9 +94,14 @@ pub(crate) trait Request: Sync {
 }
 
 macro_rules! requests {
-    ($($variant:ident($request:ty) -> $answer:ty, $client:ident::$method:ident $(, if $few:ident)?;)*) => {$(
+    ($($variant:ident($request:ty) -> $answer:ty, $client:ident::$method:ident, $access:expr $(, if $few:ident)?;)*) => {$(
         impl Request for $request {
             type Answer = $answer;
+
+            fn access(&self) -> Access {
+                let access: fn(&Self) -> Access = $access;
+                access(self)
+            }
 
             fn is_small(&self) -> bool {
                 self.encoded_len() <= LARGEST_CALL $(&& $few(self))?
@@ -108,12 +132,31 @@ macro_rules! requests {
 }
 
 requests! {
-    Range(RangeRequest) -> RangeResponse, KvClient::range, if reads_few;
-    Put(PutRequest) -> PutResponse, KvClient::put;
-    DeleteRange(DeleteRangeRequest) -> DeleteRangeResponse, KvClient::delete_range, if returns_few;
-    Txn(TxnRequest) -> TxnResponse, KvClient::txn, if each_answers_few;
-    LeaseGrant(LeaseGrantRequest) -> LeaseGrantResponse, LeaseClient::lease_grant;
-    LeaseRevoke(LeaseRevokeRequest) -> LeaseRevokeResponse, LeaseClient::lease_revoke;
+    Range(RangeRequest) -> RangeResponse, KvClient::range, range_access, if reads_few;
+    Put(PutRequest) -> PutResponse, KvClient::put, |_| Access::Write;
+    DeleteRange(DeleteRangeRequest) -> DeleteRangeResponse, KvClient::delete_range, |_| Access::Write, if returns_few;
+    Txn(TxnRequest) -> TxnResponse, KvClient::txn, txn_access, if each_answers_few;
+    LeaseGrant(LeaseGrantRequest) -> LeaseGrantResponse, LeaseClient::lease_grant, |_| Access::Read;
+    LeaseRevoke(LeaseRevokeRequest) -> LeaseRevokeResponse, LeaseClient::lease_revoke, |_| Access::Write;
+}
+
+fn range_access(request: &RangeRequest) -> Access {
+    if request.serializable {
+        Access::StaleRead
+    } else {
+        Access::Read
+    }
+}
+
+/// etcd serves a transaction without operations as a stale read.
+fn txn_access(request: &TxnRequest) -> Access {
+    let operations = request.success.iter().chain(&request.failure);
+    let accesses = operations.map(|operation| match &operation.request {
+        Some(request_op::Request::RequestRange(range)) => range_access(range),
+        Some(request_op::Request::RequestTxn(txn)) => txn_access(txn),
+        _ => Access::Write,
+    });
+    accesses.max().unwrap_or(Access::StaleRead)
 }
 
 fn reads_few(request: &RangeRequest) -> bool {

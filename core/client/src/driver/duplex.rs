@@ -9,9 +9,11 @@ use futures::{FutureExt, StreamExt, TryFutureExt};
 use quorate_types::ErrorCode;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::UnboundedReceiverStream;
+use tokio_util::sync::CancellationToken;
 use tonic::transport::Channel;
 use tonic::{Request, Response, Status, Streaming};
 
+use super::cluster::HasHeader;
 use super::servers::{ServerId, Servers};
 use crate::error::{Failure, Reach};
 use crate::metrics::{Counters, count};
@@ -52,10 +54,12 @@ enum State<O, I> {
         outbound: mpsc::UnboundedSender<O>,
         inbound: Inbound<I>,
         answered: bool,
+        /// Cancelled when the stream's cluster is replaced; no response is passed on after that.
+        replaced: CancellationToken,
     },
 }
 
-impl<O: Send + 'static, I: Send + 'static> Duplex<O, I> {
+impl<O: Send + 'static, I: HasHeader + Send + 'static> Duplex<O, I> {
     pub(crate) fn new(
         servers: Servers,
         counters: Arc<Counters>,
@@ -87,7 +91,7 @@ impl<O: Send + 'static, I: Send + 'static> Duplex<O, I> {
         self.broken_before = false;
     }
 
-    /// Closes it because its server does not answer.
+    /// Closes it because its server does not answer; the next one uses a new connection.
     pub(crate) fn give_up(&mut self) {
         if let State::Open { server, .. } = self.state {
             self.servers.failed(server, None);
@@ -112,12 +116,16 @@ impl<O: Send + 'static, I: Send + 'static> Duplex<O, I> {
             State::Waiting(wait) => {
                 let (server, channel) = wait.await;
                 let (outbound, receiver) = mpsc::unbounded_channel();
-                let inbound = (self.start)(channel, UnboundedReceiverStream::new(receiver));
+                let inbound = (self.start)(channel.clone(), UnboundedReceiverStream::new(receiver));
+                let cluster = self.servers.cluster();
+                let replaced = cluster.replaced();
+                let inbound = Arc::clone(cluster).observe_stream(channel, inbound);
                 self.state = State::Open {
                     server,
                     outbound,
                     inbound,
                     answered: false,
+                    replaced,
                 };
                 if self.broken_before {
                     count(&self.counters.stream_reconnects);
@@ -128,9 +136,10 @@ impl<O: Send + 'static, I: Send + 'static> Duplex<O, I> {
                 server,
                 inbound,
                 answered,
+                replaced,
                 ..
-            } => match inbound.next().await {
-                Some(Ok(message)) => {
+            } => match replaced.run_until_cancelled(inbound.next()).await.flatten() {
+                Some(Ok(message)) if !replaced.is_cancelled() => {
                     if !*answered {
                         *answered = true;
                         self.servers.succeeded(*server);
@@ -143,11 +152,13 @@ impl<O: Send + 'static, I: Send + 'static> Duplex<O, I> {
                         _ => Failure {
                             code: ErrorCode::Unavailable,
                             reach: Reach::Unknown,
-                            cause: "the server ended the stream".to_owned(),
+                            cause: "the stream ended".to_owned(),
                             retry_after: None,
                         },
                     };
-                    self.servers.failed(*server, failure.retry_after);
+                    if !replaced.is_cancelled() {
+                        self.servers.failed(*server, failure.retry_after);
+                    }
                     tracing::debug!(
                         server = self.servers.address(*server),
                         cause = %failure.cause,

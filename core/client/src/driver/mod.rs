@@ -2,7 +2,9 @@
 
 mod cache_file;
 pub(crate) mod call;
+mod cluster;
 pub(crate) mod connection;
+pub(crate) mod connector;
 pub(crate) mod disk;
 pub(crate) mod duplex;
 pub(crate) mod leases;
@@ -10,6 +12,7 @@ mod multiplex;
 pub(crate) mod servers;
 pub(crate) mod session;
 pub(crate) mod watch_buffer;
+mod watch_starts;
 pub(crate) mod watches;
 
 use std::time::Instant;

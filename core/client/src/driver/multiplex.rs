@@ -3,6 +3,9 @@
 //! The stream is opened by the first call, and closed when there was none for a while. Nothing is sent before the
 //! server has taken it, so a call that fails until then was certainly not made. It is not the registry's stream:
 //! discovery must not stand behind writes that wait for a quorum.
+//!
+//! A proxy counts a whole stream as one request body, and limits its size. So a stream takes [`STREAM_BYTES`] of calls;
+//! later ones open the next, and the full one ends with its last response.
 
 use std::collections::HashMap;
 use std::error::Error as _;
@@ -26,8 +29,13 @@ use crate::error::root_cause;
 
 /// Largest call, in bytes. A larger one gains nothing here, and would hold up the others.
 pub(super) const LARGEST_CALL: usize = 8 << 10;
-/// Most calls in a message, with room for what surrounds them.
-const MOST_AT_ONCE: usize = LARGEST_MESSAGE / LARGEST_CALL / 2;
+/// The most that is sent on one stream: half of nginx's default `client_max_body_size`.
+const STREAM_BYTES: usize = 512 << 10;
+const _: () = assert!(STREAM_BYTES <= LARGEST_MESSAGE);
+/// An upper bound for the bytes around a call, and those of its withdrawal.
+const CALL_OVERHEAD: usize = 48;
+/// Most calls in a message.
+const MOST_AT_ONCE: usize = 128;
 /// A stream without calls for this long is closed; after twice as long at the latest.
 const IDLE: Duration = Duration::from_secs(10);
 /// How long a server that has no such stream, as etcd, is not asked for one again.
@@ -39,31 +47,34 @@ type Outcome = Option<Result<Answer, Status>>;
 /// The stream to one server, if there is one. Dropped, it ends.
 #[derive(Debug)]
 pub(super) struct Multiplex {
-    /// Unbounded in type, bounded by `places`.
-    queue: Mutex<Option<mpsc::UnboundedSender<Queued>>>,
+    queue: Mutex<Option<Queue>>,
     places: Arc<Semaphore>,
-    shared: Arc<Shared>,
+    refused: Refused,
 }
 
-/// What callers and the stream's task tell each other beside calls.
-#[derive(Debug, Default)]
-struct Shared {
-    /// When the server has last said that it has no such stream.
-    refused: Mutex<Option<Instant>>,
-    somebody_left: Notify,
+/// The way to the stream that takes new calls.
+#[derive(Debug)]
+struct Queue {
+    /// Unbounded in type, bounded by `places`.
+    calls: mpsc::UnboundedSender<Queued>,
+    bytes_left: usize,
+    somebody_left: Arc<Notify>,
 }
+
+/// When the server last responded that it has no such stream.
+type Refused = Arc<Mutex<Option<Instant>>>;
 
 /// A caller's wait for its outcome.
-struct Waiting<'a> {
+struct Waiting {
     told: oneshot::Receiver<Outcome>,
-    shared: &'a Shared,
+    somebody_left: Arc<Notify>,
 }
 
-impl Drop for Waiting<'_> {
+impl Drop for Waiting {
     fn drop(&mut self) {
         if !self.told.is_terminated() {
             self.told.close();
-            self.shared.somebody_left.notify_one();
+            self.somebody_left.notify_one();
         }
     }
 }
@@ -93,7 +104,7 @@ impl Multiplex {
         Self {
             queue: Mutex::default(),
             places: Arc::new(Semaphore::new(MOST_UNANSWERED)),
-            shared: Arc::default(),
+            refused: Arc::default(),
         }
     }
 
@@ -106,7 +117,7 @@ impl Multiplex {
             is_withdrawn: false,
             _place,
         };
-        self.enqueue(
+        let somebody_left = self.enqueue(
             channel,
             Queued {
                 call,
@@ -121,37 +132,50 @@ impl Multiplex {
         };
         let mut waiting = Waiting {
             told,
-            shared: &self.shared,
+            somebody_left,
         };
         (&mut waiting.told).await.unwrap_or_else(ended)
     }
 
-    fn enqueue(&self, channel: &Channel, queued: Queued) -> Option<()> {
+    /// Returns the signal by which the caller notifies the call's stream that it has left.
+    fn enqueue(&self, channel: &Channel, mut queued: Queued) -> Option<Arc<Notify>> {
+        let bytes = queued.call.encoded_len() + CALL_OVERHEAD;
         let mut queue = self.queue.lock();
-        let queued = match queue.as_ref() {
-            None => queued,
-            Some(open) => match open.send(queued) {
-                Ok(()) => return Some(()),
-                Err(ended) => ended.0,
-            },
-        };
+        if let Some(open) = queue.as_mut().filter(|open| open.bytes_left >= bytes) {
+            open.bytes_left -= bytes;
+            match open.calls.send(queued) {
+                Ok(()) => return Some(Arc::clone(&open.somebody_left)),
+                Err(ended) => queued = ended.0,
+            }
+        }
         if self
-            .shared
             .refused
             .lock()
             .is_some_and(|at| now() < at + REFUSED_FOR)
         {
             return None;
         }
-        let (sender, receiver) = mpsc::unbounded_channel();
-        queue.insert(sender).send(queued).ok()?;
-        tokio::spawn(run(channel.clone(), receiver, Arc::clone(&self.shared)));
-        Some(())
+        let (calls, receiver) = mpsc::unbounded_channel();
+        calls.send(queued).ok()?;
+        let somebody_left = Arc::new(Notify::new());
+        let (refused, left) = (Arc::clone(&self.refused), Arc::clone(&somebody_left));
+        tokio::spawn(run(channel.clone(), receiver, refused, left));
+        *queue = Some(Queue {
+            calls,
+            bytes_left: STREAM_BYTES - bytes,
+            somebody_left: Arc::clone(&somebody_left),
+        });
+        Some(somebody_left)
     }
 }
 
 /// One stream, from opening it until everybody who wanted it is told.
-async fn run(channel: Channel, mut queue: mpsc::UnboundedReceiver<Queued>, shared: Arc<Shared>) {
+async fn run(
+    channel: Channel,
+    mut queue: mpsc::UnboundedReceiver<Queued>,
+    refused: Refused,
+    somebody_left: Arc<Notify>,
+) {
     let (messages, outbound) = mpsc::unbounded_channel();
     let mut client = CallsClient::new(channel).max_decoding_message_size(MAX_ANSWER);
     let mut unsent = None;
@@ -165,7 +189,9 @@ async fn run(channel: Channel, mut queue: mpsc::UnboundedReceiver<Queued>, share
                 sent: HashMap::new(),
                 last_number: 0,
             };
-            let ended = open.serve(&mut queue, answers.into_inner(), &shared).await;
+            let ended = open
+                .serve(&mut queue, answers.into_inner(), &somebody_left)
+                .await;
             queue.close();
             if let Err(status) = ended {
                 open.fail(&status);
@@ -176,7 +202,7 @@ async fn run(channel: Channel, mut queue: mpsc::UnboundedReceiver<Queued>, share
         }
         // Each call hears for itself what there is to say.
         Err(status) if status.code() == Code::Unavailable => {}
-        Err(_) => *shared.refused.lock() = Some(now()),
+        Err(_) => *refused.lock() = Some(now()),
     }
     queue.close();
     while let Some(queued) = queue.recv().await {
@@ -197,21 +223,22 @@ impl Open {
         &mut self,
         queue: &mut mpsc::UnboundedReceiver<Queued>,
         mut answers: Streaming<CallAnswers>,
-        shared: &Shared,
+        somebody_left: &Notify,
     ) -> Result<(), Status> {
         let mut looks = tokio::time::interval_at((now() + IDLE).into(), IDLE);
         let mut at_last_look = 0;
         let mut taken = Vec::new();
-        loop {
+        let mut takes_more = true;
+        while takes_more || self.sent.values().any(|caller| !caller.is_withdrawn) {
             tokio::select! {
                 // Nothing is sent into a stream that is known to have ended.
                 biased;
                 message = answers.message() => {
                     self.hand_out(message?.ok_or_else(|| Status::unavailable("the server ended the stream"))?);
                 }
-                () = shared.somebody_left.notified() => self.withdraw(),
-                count = queue.recv_many(&mut taken, MOST_AT_ONCE) => match count {
-                    0 => return Ok(()),
+                () = somebody_left.notified() => self.withdraw(),
+                count = queue.recv_many(&mut taken, MOST_AT_ONCE), if takes_more => match count {
+                    0 => takes_more = false,
                     _ => self.send(&mut taken),
                 },
                 _ = looks.tick() => {
@@ -222,6 +249,7 @@ impl Open {
                 }
             }
         }
+        Ok(())
     }
 
     fn send(&mut self, taken: &mut Vec<Queued>) {

@@ -1,7 +1,10 @@
-//! The servers as channels: lazily connected, one HTTP/2 connection each.
+//! The servers as channels: lazily connected, one current HTTP/2 connection each.
+//!
+//! After a failure a server gets a new connection, because its address may be a load balancer or a name with several
+//! addresses. Calls and streams on the old connection continue, and it closes with the last of them.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use antidote::{Mutex, RwLock};
@@ -10,9 +13,12 @@ use quorate_proto::etcdserverpb::maintenance_client::MaintenanceClient;
 use quorate_proto::v1;
 use quorate_types::{Error, ErrorCode};
 use tokio::sync::Notify;
+use tokio_util::sync::CancellationToken;
 use tonic::transport::{Channel, Endpoint};
 
+use super::cluster::Cluster;
 use super::connection::Connection;
+use super::connector::{Connector, Route};
 use super::now;
 use crate::builder::Options;
 pub(crate) use crate::engine::servers::ServerId;
@@ -30,6 +36,9 @@ const STREAM_WINDOW: u32 = 2 << 20;
 /// h2 charges each unread message up to 256 bytes, and closes the connection when the charges pass half of this window.
 /// With this ratio, the backlog of a paused process runs into its stream's window first.
 const CONNECTION_WINDOW: u32 = 128 * STREAM_WINDOW;
+
+/// A younger connection is not replaced, so that a server that fails every request at once is not flooded with new ones.
+const MIN_CONNECTION_AGE: Duration = Duration::from_millis(50);
 
 /// Most servers that are learnt.
 const MOST_LEARNT: usize = 64;
@@ -56,14 +65,26 @@ struct Shared {
 struct Server {
     address: String,
     endpoint: Endpoint,
-    connection: OnceLock<Arc<Connection>>,
+    connector: Connector,
+    cluster: Arc<Cluster>,
+    current: Mutex<Option<Current>>,
 }
 
-/// What connections need of the options.
+/// The connection that new calls and streams to a server use.
+#[derive(Debug)]
+struct Current {
+    connection: Arc<Connection>,
+    opened_for: ServerId,
+    opened_at: Instant,
+}
+
+/// What all connections share.
 #[derive(Debug)]
 struct Dialling {
     client_name: String,
     connect_timeout: Duration,
+    cluster: Arc<Cluster>,
+    route: Arc<Mutex<Option<Route>>>,
 }
 
 impl Servers {
@@ -79,6 +100,8 @@ impl Servers {
         let dialling = Dialling {
             client_name: options.client_name.clone(),
             connect_timeout: options.connect_timeout,
+            cluster: Arc::default(),
+            route: Arc::default(),
         };
         let servers = options
             .endpoints
@@ -102,6 +125,20 @@ impl Servers {
     pub(crate) fn connection_now(&self) -> (ServerId, Arc<Connection>) {
         let server = self.shared.set.lock().choose(now()).server;
         (server, self.open(server))
+    }
+
+    pub(super) fn cluster(&self) -> &Arc<Cluster> {
+        &self.shared.options.cluster
+    }
+
+    /// Cancelled when the cluster that the client uses now turns out to be restored or replaced.
+    pub(crate) fn cluster_replaced(&self) -> CancellationToken {
+        self.cluster().replaced()
+    }
+
+    /// The connection that was opened last, if any was.
+    pub(crate) fn route(&self) -> Option<Route> {
+        *self.shared.options.route.lock()
     }
 
     /// If every server has asked to be left alone: until when.
@@ -156,28 +193,43 @@ impl Servers {
         self.shared.set.lock().leave(server);
     }
 
-    /// The index of another server that answers: the one with these addresses; without any, the first that does. One that
-    /// works is not left for one that may not.
-    pub(crate) async fn reach_other(&self, than: ServerId, addresses: &[String]) -> Option<usize> {
+    /// The index of another server that responds: the one with these addresses; without any, the first that does. One that
+    /// works is not left for one that may not. The last resort is a new connection to the same address, if that leads to
+    /// another member than `member_id`.
+    pub(crate) async fn reach_other(
+        &self,
+        than: ServerId,
+        member_id: u64,
+        addresses: &[String],
+    ) -> Option<usize> {
         let others = self.shared.set.lock().indexes().to_vec();
         for index in others.into_iter().filter(|index| *index != than.index) {
-            let channel = {
-                let server = &self.shared.servers.read()[index];
-                if !addresses.is_empty() && !addresses.contains(&server.address) {
-                    continue;
-                }
-                server.open().channel()
-            };
-            let mut server = MaintenanceClient::new(channel);
-            let asked = tokio::time::timeout(
-                self.shared.options.connect_timeout,
-                server.status(StatusRequest {}),
-            );
-            if matches!(asked.await, Ok(Ok(_))) {
+            let server = self.id(index);
+            if (addresses.is_empty() || addresses.contains(&self.address(server)))
+                && self.member_at(&self.open(server)).await.is_some()
+            {
                 return Some(index);
             }
         }
-        None
+        if !addresses.is_empty() {
+            return None;
+        }
+        let server = self.id(than.index);
+        let new = self.shared.servers.read()[server.index].connect(server);
+        if self.member_at(&new.connection).await? == member_id {
+            return None;
+        }
+        *self.shared.servers.read()[server.index].current.lock() = Some(new);
+        Some(server.index)
+    }
+
+    /// The id of the member that responds on this connection.
+    async fn member_at(&self, connection: &Connection) -> Option<u64> {
+        let mut server = MaintenanceClient::new(connection.channel());
+        let timeout = self.shared.options.connect_timeout;
+        let status = tokio::time::timeout(timeout, server.status(StatusRequest {})).await;
+        let header = status.ok()?.ok()?.into_inner().header;
+        Some(header.unwrap_or_default().member_id)
     }
 
     /// Goes on with one that was [reached](Self::reach_other).
@@ -247,15 +299,18 @@ impl Servers {
 
     /// Address and channel of every server that the program gave, for questions to each of them.
     pub(crate) fn each(&self) -> Vec<(String, Channel)> {
-        let given = &self.shared.servers.read()[..self.shared.given];
+        let given = (0..self.shared.given).map(|index| self.id(index));
         given
-            .iter()
-            .map(|server| (server.address.clone(), server.open().channel()))
+            .map(|server| (self.address(server), self.open(server).channel()))
             .collect()
     }
 
+    fn id(&self, index: usize) -> ServerId {
+        self.shared.set.lock().id(index)
+    }
+
     fn open(&self, server: ServerId) -> Arc<Connection> {
-        self.shared.servers.read()[server.index].open()
+        self.shared.servers.read()[server.index].open(server)
     }
 }
 
@@ -276,8 +331,7 @@ impl Server {
         if address.starts_with("https://") {
             return Err(invalid("requires TLS, which this version does not support"));
         }
-        let authority = address.strip_prefix("http://").unwrap_or(address);
-        let authority = authority.strip_suffix('/').unwrap_or(authority);
+        let authority = quorate_types::input::address(address);
         let uri: http::Uri = format!("http://{authority}")
             .parse()
             .map_err(|_| invalid("cannot be parsed"))?;
@@ -290,8 +344,6 @@ impl Server {
         let endpoint = Endpoint::from(uri)
             .user_agent(options.client_name.as_str())
             .map_err(|_| invalid("cannot be used with this client_name"))?
-            .connect_timeout(options.connect_timeout)
-            .tcp_nodelay(true)
             .initial_stream_window_size(STREAM_WINDOW)
             .initial_connection_window_size(CONNECTION_WINDOW)
             // h2 counts every late response to a cancelled request, over the whole life of the connection.
@@ -302,13 +354,31 @@ impl Server {
         Ok(Self {
             address: authority.to_owned(),
             endpoint,
-            connection: OnceLock::new(),
+            // Not the endpoint's connect timeout: tonic does not report that one as a failure to connect.
+            connector: Connector::new(options.connect_timeout, options.route.clone()),
+            cluster: options.cluster.clone(),
+            current: Mutex::default(),
         })
     }
 
-    fn open(&self) -> Arc<Connection> {
-        self.connection
-            .get_or_init(|| Arc::new(Connection::new(self.endpoint.connect_lazy())))
-            .clone()
+    /// The current connection; a new one if the server has failed since that was opened.
+    fn open(&self, server: ServerId) -> Arc<Connection> {
+        let mut current = self.current.lock();
+        current.take_if(|current| {
+            current.opened_for.use_count < server.use_count
+                && current.opened_at + MIN_CONNECTION_AGE <= now()
+        });
+        let current = current.get_or_insert_with(|| self.connect(server));
+        current.connection.clone()
+    }
+
+    fn connect(&self, server: ServerId) -> Current {
+        let connector = self.connector.clone();
+        let channel = self.endpoint.connect_with_connector_lazy(connector);
+        Current {
+            connection: Arc::new(Connection::new(channel, self.cluster.clone())),
+            opened_for: server,
+            opened_at: now(),
+        }
     }
 }

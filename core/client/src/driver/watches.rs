@@ -7,22 +7,30 @@ use std::time::Duration;
 
 use quorate_proto::etcdserverpb::watch_client::WatchClient;
 use quorate_proto::etcdserverpb::watch_request::RequestUnion;
-use quorate_proto::etcdserverpb::{WatchCancelRequest, WatchRequest, WatchResponse};
+use quorate_proto::etcdserverpb::{
+    WatchCancelRequest, WatchProgressRequest, WatchRequest, WatchResponse,
+};
 use quorate_types::{Error, ErrorCode};
 use tokio::sync::mpsc;
+use tokio::time::{MissedTickBehavior, interval_at};
 use tokio_util::sync::CancellationToken;
+use tonic::metadata::MetadataValue;
 use tonic::transport::Channel;
 
 use super::call::{Calls, MAX_ANSWER, closed};
 use super::duplex::{Duplex, Event, Inbound, Outbound, inbound, requiring_leader};
 use super::now;
+use super::servers::Servers;
 use super::watch_buffer::WatchBuffer;
+use super::watch_starts::WatchStarts;
 use crate::engine::watches::{Command, End, WatchKey, WatchSet, WatchSpec};
 use crate::error::Operation;
 use crate::watch::WatchBatch;
 
 /// The longest wait before another attempt while something is watched.
 const LONGEST_WAIT: Duration = Duration::from_secs(5);
+/// Between two progress requests on the stream.
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(3);
 
 /// Tells the task what to watch; cheap to clone. The queue holds at most a few messages for each
 /// watch of the program.
@@ -30,6 +38,7 @@ const LONGEST_WAIT: Duration = Duration::from_secs(5);
 pub(crate) struct WatchHub {
     messages: mpsc::UnboundedSender<Message>,
     last_key: Arc<AtomicU64>,
+    starts: WatchStarts,
 }
 
 #[derive(Debug)]
@@ -59,10 +68,13 @@ impl WatchHub {
         let hub = Self {
             messages,
             last_key: Arc::default(),
+            starts: calls.watch_starts().clone(),
         };
         let task = Task {
             set: WatchSet::default(),
             buffers: HashMap::new(),
+            starts: calls.watch_starts().clone(),
+            servers: calls.servers().clone(),
             stream: Duplex::new(
                 calls.servers().clone(),
                 calls.counters().clone(),
@@ -83,7 +95,11 @@ impl WatchHub {
             revision,
             buffer: buffer.clone(),
         };
+        if revision == 0 {
+            self.starts.add(watch);
+        }
         if self.messages.send(add).is_err() {
+            self.starts.remove(watch);
             buffer.end(end_of_client());
         }
         Watching {
@@ -119,7 +135,16 @@ fn end_of_client() -> End {
 struct Task {
     set: WatchSet,
     buffers: HashMap<WatchKey, Arc<WatchBuffer>>,
+    starts: WatchStarts,
+    servers: Servers,
     stream: Duplex<WatchRequest, WatchResponse>,
+}
+
+/// What woke the task.
+enum Wakeup {
+    Message(Message),
+    Stream(Event<WatchResponse>),
+    Timer,
 }
 
 impl Task {
@@ -128,6 +153,9 @@ impl Task {
         mut messages: mpsc::UnboundedReceiver<Message>,
         closing: CancellationToken,
     ) {
+        let mut replaced = self.servers.cluster_replaced();
+        let mut progress = interval_at((now() + PROGRESS_INTERVAL).into(), PROGRESS_INTERVAL);
+        progress.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             let wakeup = self.set.next_wakeup();
             let sleep = async {
@@ -136,15 +164,32 @@ impl Task {
                     None => std::future::pending().await,
                 }
             };
-            let commands = tokio::select! {
+            let woken = tokio::select! {
                 biased;
                 () = closing.cancelled() => break,
                 message = messages.recv() => match message {
-                    Some(message) => Vec::from_iter(self.heard(message)),
+                    Some(message) => Wakeup::Message(message),
                     None => break,
                 },
-                event = self.stream.next() => self.happened(event),
-                () = sleep => Vec::from_iter(self.set.poll(now())),
+                _ = progress.tick(), if !self.set.is_empty() => {
+                    self.send(RequestUnion::ProgressRequest(WatchProgressRequest {}));
+                    continue;
+                }
+                event = self.stream.next() => Wakeup::Stream(event),
+                () = replaced.cancelled() => Wakeup::Timer,
+                () = sleep => Wakeup::Timer,
+            };
+            // First, so that a watch that was created on the new cluster does not end with the old ones.
+            if replaced.is_cancelled() {
+                replaced = self.servers.cluster_replaced();
+                for watch in self.set.positioned() {
+                    self.end_replaced(watch);
+                }
+            }
+            let commands = match woken {
+                Wakeup::Message(message) => Vec::from_iter(self.heard(message)),
+                Wakeup::Stream(event) => self.happened(event),
+                Wakeup::Timer => Vec::from_iter(self.set.poll(now())),
             };
             for command in commands {
                 self.carry_out(command);
@@ -160,9 +205,26 @@ impl Task {
         while let Some(message) = messages.recv().await {
             self.heard(message);
         }
-        for buffer in self.buffers.values() {
+        for (watch, buffer) in self.buffers {
+            self.starts.remove(watch);
             buffer.end(end_of_client());
         }
+    }
+
+    /// Ends a watch of a cluster that was replaced. It ends as after a compaction, which has the same remedy.
+    fn end_replaced(&mut self, watch: WatchKey) {
+        if let Some(cancel) = self.set.remove(watch) {
+            self.carry_out(cancel);
+        }
+        let revision = self.servers.cluster().known().revision;
+        let message = format!(
+            "watch: the cluster was restored or replaced, and is now at revision {revision}; read the keys again"
+        );
+        let end = End {
+            error: Error::new(ErrorCode::OutOfRange, message),
+            compacted: Some(revision),
+        };
+        self.carry_out(Command::End(watch, end));
     }
 
     fn heard(&mut self, message: Message) -> Option<Command> {
@@ -178,6 +240,7 @@ impl Task {
             }
             Message::Remove(watch) => {
                 self.buffers.remove(&watch);
+                self.starts.remove(watch);
                 self.set.remove(watch)
             }
             Message::Resume(watch) => self.set.resume(watch, now()),
@@ -210,11 +273,19 @@ impl Task {
             Command::Cancel(watch_id) => {
                 self.send(RequestUnion::CancelRequest(WatchCancelRequest { watch_id }));
             }
-            Command::Started(watch, revision) => {
-                if let Some(buffer) = self.buffers.get(&watch) {
-                    buffer.started(revision);
+            Command::Started(watch, revision) => match self.starts.remove(watch) {
+                Some(pinned) if pinned.replaced.is_cancelled() => self.end_replaced(watch),
+                Some(pinned) if pinned.revision < revision => {
+                    for command in self.set.rewind(watch, pinned.revision, now()) {
+                        self.carry_out(command);
+                    }
                 }
-            }
+                _ => {
+                    if let Some(buffer) = self.buffers.get(&watch) {
+                        buffer.started(revision);
+                    }
+                }
+            },
             Command::Deliver {
                 watch,
                 revision,
@@ -230,6 +301,7 @@ impl Task {
                 }
             }
             Command::End(watch, end) => {
+                self.starts.remove(watch);
                 if let Some(buffer) = self.buffers.remove(&watch) {
                     buffer.end(end);
                 }
@@ -251,6 +323,10 @@ impl Task {
 fn open(channel: Channel, outbound: Outbound<WatchRequest>) -> Inbound<WatchResponse> {
     inbound(async move {
         let mut client = WatchClient::new(channel).max_decoding_message_size(MAX_ANSWER);
-        client.watch(requiring_leader(outbound)).await
+        let mut request = requiring_leader(outbound);
+        // A Quorate server then sends the progress of idle watches after each compaction.
+        let when = MetadataValue::from_static("compaction");
+        request.metadata_mut().insert("quorate-progress", when);
+        client.watch(request).await
     })
 }

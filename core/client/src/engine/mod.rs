@@ -2,6 +2,7 @@
 //! async; randomness is handed in.
 
 pub(crate) mod backoff;
+pub(crate) mod cluster;
 pub(crate) mod leases;
 pub(crate) mod servers;
 pub(crate) mod session;

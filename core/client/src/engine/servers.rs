@@ -16,7 +16,7 @@ use super::backoff::Backoff;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct ServerId {
     pub(crate) index: usize,
-    use_count: u64,
+    pub(crate) use_count: u64,
 }
 
 /// What to use next, and when.
@@ -196,12 +196,15 @@ impl ServerSet {
         self.pause_until.take().is_some()
     }
 
+    /// The current use of the server with this index.
+    pub(crate) fn id(&self, index: usize) -> ServerId {
+        let use_count = self.servers[index].use_count;
+        ServerId { index, use_count }
+    }
+
     fn choice(&self, index: usize, not_before: Instant) -> Choice {
         Choice {
-            server: ServerId {
-                index,
-                use_count: self.servers[index].use_count,
-            },
+            server: self.id(index),
             not_before,
         }
     }

@@ -5,6 +5,8 @@
 //! Ids on the stream are chosen here and never used twice, so a late message of a cancelled watch
 //! belongs to nobody. A watch whose reader is slow is parked: cancelled on the server, and asked for
 //! again from where it was when the reader has caught up, so it holds up nobody else.
+//!
+//! Progress responses move an idle watch forward, so that it does not ask for compacted history after a reconnect.
 
 use std::collections::{HashMap, VecDeque};
 use std::time::{Duration, Instant};
@@ -80,6 +82,9 @@ struct Watch {
     parked: bool,
     /// Events of a revision that is not complete yet.
     incomplete: Vec<Event>,
+    /// The revision of the stream's last progress response, or 0 if the watch has had a response of its own since.
+    /// `None` while the watch is not confirmed.
+    progress: Option<i64>,
 }
 
 impl WatchSet {
@@ -108,6 +113,7 @@ impl WatchSet {
                 id: None,
                 parked: false,
                 incomplete: Vec::new(),
+                progress: None,
             },
         );
         self.create(watch, now)
@@ -135,6 +141,25 @@ impl WatchSet {
             return None;
         }
         self.create(watch, now)
+    }
+
+    /// Starts a watch that has delivered nothing again, from an earlier revision.
+    pub(crate) fn rewind(&mut self, watch: WatchKey, revision: i64, now: Instant) -> Vec<Command> {
+        let Some(state) = self.watches.get_mut(&watch) else {
+            return Vec::new();
+        };
+        state.next_revision = revision;
+        let cancel = state.id.take().and_then(|id| self.forget(id));
+        cancel.into_iter().chain(self.create(watch, now)).collect()
+    }
+
+    /// The watches that are waiting for a specific revision, which only means something in their cluster.
+    pub(crate) fn positioned(&self) -> Vec<WatchKey> {
+        let positioned = self
+            .watches
+            .iter()
+            .filter(|(_, watch)| watch.next_revision > 0);
+        positioned.map(|(&key, _)| key).collect()
     }
 
     /// There is a fresh stream: asks for everything.
@@ -192,6 +217,11 @@ impl WatchSet {
     /// The server said something.
     pub(crate) fn received(&mut self, response: WatchResponse) -> Vec<Command> {
         let mut id = response.watch_id;
+        let revision = response.header.as_ref().map_or(0, |h| h.revision);
+        if id == -1 && !response.created && !response.canceled {
+            self.progressed(revision);
+            return Vec::new();
+        }
         if id == -1 {
             // A refused watch, if it was asked for; etcd answers in the order of the questions.
             match self.unconfirmed.front() {
@@ -208,11 +238,11 @@ impl WatchSet {
         if response.canceled {
             return vec![self.cancelled(watch, id, &response)];
         }
-        let revision = response.header.as_ref().map_or(0, |h| h.revision);
         let state = self
             .watches
             .get_mut(&watch)
             .expect("every active id belongs to a watch of the set");
+        state.progress = Some(0);
         let mut commands = Vec::new();
         if response.created {
             if state.next_revision == 0 {
@@ -227,6 +257,20 @@ impl WatchSet {
             state.next_revision = state.next_revision.max(revision + 1);
         }
         commands
+    }
+
+    /// Takes the response to a progress request. Older etcd releases send it ahead of events that it covers, so a
+    /// watch accepts it only with the next one, and only if it has had no events in between.
+    fn progressed(&mut self, revision: i64) {
+        for watch in self.watches.values_mut() {
+            if let Some(previous) = &mut watch.progress
+                && watch.id.is_some()
+                && watch.incomplete.is_empty()
+            {
+                let complete = std::mem::replace(previous, revision);
+                watch.next_revision = watch.next_revision.max(complete + 1);
+            }
+        }
     }
 
     fn cancelled(&mut self, watch: WatchKey, id: i64, response: &WatchResponse) -> Command {
@@ -264,6 +308,7 @@ impl WatchSet {
         }
         self.last_id += 1;
         state.id = Some(self.last_id);
+        state.progress = None;
         self.active.insert(self.last_id, watch);
         self.unconfirmed.push_back((self.last_id, now));
         Some(Command::Create(WatchCreateRequest {

@@ -257,6 +257,30 @@ fn all_end_when_no_stream_can_be_had() {
     assert!(set.is_empty() && set.next_wakeup().is_none());
 }
 
+#[test]
+fn a_progress_response_counts_when_the_next_one_follows_without_events() {
+    let now = Instant::now();
+    let resumes_at = |responses: &[(i64, i64, &[i64])]| {
+        let mut set = WatchSet::default();
+        set.connected(now);
+        set.add(1, spec("k"), 5, now);
+        // Not confirmed yet, so these say nothing about it.
+        set.received(answer(-1, 90, &[]));
+        set.received(answer(-1, 90, &[]));
+        set.received(created(1, 9));
+        for &(id, revision, events) in responses {
+            set.received(answer(id, revision, events));
+        }
+        asked(&set.connected(now)[0]).1
+    };
+    assert_eq!(resumes_at(&[(-1, 20, &[])]), 5);
+    assert_eq!(resumes_at(&[(-1, 20, &[]), (-1, 30, &[])]), 21);
+    assert_eq!(
+        resumes_at(&[(-1, 20, &[]), (1, 20, &[7]), (-1, 30, &[])]),
+        8
+    );
+}
+
 proptest! {
     /// A server with a history of one event or more per revision; the stream breaks, the reader is
     /// slow, responses are cut into fragments: the reader sees each event once, in order.

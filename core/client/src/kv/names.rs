@@ -49,7 +49,9 @@ impl FromStr for Comparison {
 }
 
 fn find<T: Copy>(named: &[(T, &str)], name: &str) -> Option<T> {
-    let found = named.iter().find(|(_, other)| *other == name);
+    let found = named
+        .iter()
+        .find(|(_, other)| quorate_types::input::is_name(name, other));
     found.map(|(value, _)| *value)
 }
 

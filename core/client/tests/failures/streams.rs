@@ -20,7 +20,7 @@ use crate::stub::{Counts, Reply, Scripts, Stub, builder, header, soon};
 
 type Responses<T> = BoxStream<'static, Result<T, Status>>;
 
-fn events(watch_id: i64, revisions: &[i64]) -> WatchResponse {
+pub(crate) fn events(watch_id: i64, revisions: &[i64]) -> WatchResponse {
     let event = |&revision| Event {
         kv: Some(KeyValue {
             key: "k".into(),
@@ -37,7 +37,7 @@ fn events(watch_id: i64, revisions: &[i64]) -> WatchResponse {
     }
 }
 
-fn created(watch_id: i64, revision: i64) -> WatchResponse {
+pub(crate) fn created(watch_id: i64, revision: i64) -> WatchResponse {
     WatchResponse {
         header: header(revision),
         created: true,
@@ -46,7 +46,10 @@ fn created(watch_id: i64, revision: i64) -> WatchResponse {
 }
 
 /// Waits for the first watch asked for, then says what `answer` makes of it.
-fn after_create<F>(mut requests: Streaming<WatchRequest>, answer: F) -> Responses<WatchResponse>
+pub(crate) fn after_create<F>(
+    mut requests: Streaming<WatchRequest>,
+    answer: F,
+) -> Responses<WatchResponse>
 where
     F: FnOnce(WatchCreateRequest) -> Vec<Result<WatchResponse, Status>> + Send + 'static,
 {
@@ -183,7 +186,7 @@ async fn the_stream_closes_with_the_last_watch_and_the_last_handle() {
     drop(soon(open.acquire()).await.unwrap());
 }
 
-fn grants() -> Scripts {
+pub(crate) fn grants() -> Scripts {
     Scripts {
         grant: Some(Box::new(|_, request| {
             Reply::Answer(LeaseGrantResponse {
@@ -199,7 +202,7 @@ fn grants() -> Scripts {
     }
 }
 
-fn renew(
+pub(crate) fn renew(
     requests: Streaming<LeaseKeepAliveRequest>,
     ttl: i64,
 ) -> Responses<LeaseKeepAliveResponse> {

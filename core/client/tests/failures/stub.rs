@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use futures::StreamExt;
+use futures::future::BoxFuture;
 use futures::stream::BoxStream;
 use quorate::{Builder, Client};
 use quorate_proto::etcdserverpb::kv_server::{Kv, KvServer};
@@ -19,6 +20,8 @@ use tonic::{Request, Response, Status, Streaming};
 /// What the server does with a request.
 pub(crate) enum Reply<T> {
     Answer(T),
+    /// The response, once this future has it.
+    Later(BoxFuture<'static, T>),
     Fail(Status),
     /// No answer, ever.
     Silence,
@@ -221,6 +224,7 @@ impl Service {
         };
         match script(count, request.into_inner()) {
             Reply::Answer(answer) => Ok(Response::new(answer)),
+            Reply::Later(answer) => Ok(Response::new(answer.await)),
             Reply::Fail(status) => Err(status),
             Reply::Silence => std::future::pending().await,
             Reply::Hangup => {

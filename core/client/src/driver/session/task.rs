@@ -195,9 +195,10 @@ impl Task {
                     let wait = u64::from(advice.after_ms)
                         + u64::from(self.random.u32(..=advice.within_ms));
                     let servers = self.servers.clone();
+                    let member_id = self.shared.core.lock().engine.member_id();
                     self.moving.spawn(async move {
                         sleep(Duration::from_millis(wait)).await;
-                        servers.reach_other(server, &advice.to).await
+                        servers.reach_other(server, member_id, &advice.to).await
                     });
                 }
             }

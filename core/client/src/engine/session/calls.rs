@@ -117,8 +117,7 @@ impl Session {
             deadline: now + patience,
             said: false,
         });
-        let open = matches!(self.phase, Phase::Live(_) | Phase::Opening { .. });
-        if !open && !self.registrations.any_sent() {
+        if !matches!(self.phase, Phase::Live(_)) && !self.registrations.any_sent() {
             self.finish();
         }
         self.settle();

@@ -78,6 +78,7 @@ impl Session {
         self.counts.resumed += u64::from(opened.resumed);
         self.resume_token = opened.resume_token;
         self.cluster = Some(opened.cluster_id);
+        self.member_id = opened.member_id;
         self.last_failure = None;
         self.registrations.session_opened(opened.resumed);
         self.subscriptions.session_opened(opened.cluster_id);

@@ -40,9 +40,9 @@ mod tests;
 /// Names a caller that waits for an answer.
 pub(crate) type Ticket = u64;
 
-/// Most commands in one message, and about how many bytes.
+/// Most commands in one message, and about how many bytes: well below a proxy's limit for the whole stream.
 const BATCH: usize = 512;
-const BATCH_BYTES: usize = 1024 * 1024;
+const BATCH_BYTES: usize = 256 * 1024;
 
 /// What the engine is told once.
 #[derive(Clone, Debug)]
@@ -148,6 +148,7 @@ pub(crate) struct Session {
     open_unsent: bool,
     resume_token: Bytes,
     cluster: Option<u64>,
+    member_id: u64,
     /// Against sessions that open and break at once; connecting has a backoff of its own.
     flapping: Backoff,
     last_request: u64,
@@ -171,6 +172,7 @@ impl Session {
             open_unsent: false,
             resume_token: Bytes::new(),
             cluster: None,
+            member_id: 0,
             flapping: Backoff::default(),
             last_request: 0,
             requests: BTreeMap::new(),
@@ -362,6 +364,11 @@ impl Session {
         self.cluster
     }
 
+    /// The member that last opened a session.
+    pub(crate) fn member_id(&self) -> u64 {
+        self.member_id
+    }
+
     /// Why there is no server, if there is none and one was tried.
     pub(crate) fn last_failure(&self) -> Option<&str> {
         match self.phase {
@@ -476,8 +483,12 @@ impl Session {
     /// Turns what the parts have to say into outputs.
     fn settle(&mut self) {
         for notice in self.registrations.take_notices() {
-            if let Notice::Answer(ticket, _) = &notice {
+            if let Notice::Answer(ticket, answer) = &notice {
                 self.callers_due.clear(ticket);
+                // A stream that serves callers is not flapping, however soon a proxy's body limit ends it.
+                if answer.is_ok() && matches!(self.phase, Phase::Live(_)) {
+                    self.flapping.reset();
+                }
             }
             self.outputs.push(Output::Notice(notice));
         }

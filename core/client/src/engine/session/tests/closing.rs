@@ -85,3 +85,12 @@ fn while_disconnected_with_nothing_registered_it_just_ends() {
     bench.session.close(bench.now, PATIENCE);
     assert!(closed(&mut bench));
 }
+
+#[test]
+fn a_server_that_has_not_opened_the_session_is_not_waited_for() {
+    let mut bench = Bench::new();
+    bench.follow("web");
+    bench.connect();
+    bench.session.close(bench.now, PATIENCE);
+    assert!(closed(&mut bench));
+}

@@ -199,6 +199,19 @@ fn a_session_that_breaks_at_once_again_and_again_is_opened_ever_more_rarely() {
 }
 
 #[test]
+fn short_sessions_that_serve_callers_are_opened_again_promptly() {
+    let mut bench = Bench::live();
+    for number in 1..12 {
+        bench.register(&format!("i{number}"), 1);
+        let sent = bench.pull();
+        bench.ack(&sent[0], number);
+        bench.break_stream();
+        bench.connect();
+        bench.open(true);
+    }
+}
+
+#[test]
 fn a_drained_server_is_left_and_given_its_time() {
     let mut bench = Bench::live();
     bench.hear(Body::Drain(v1::SessionDrain {

@@ -1,0 +1,126 @@
+//! Checks every key, lease and watch response for a restored or replaced cluster, and signals one.
+
+use std::sync::Arc;
+
+use antidote::Mutex;
+use futures::{StreamExt, TryStreamExt};
+use quorate_proto::etcdserverpb::kv_client::KvClient;
+use quorate_proto::etcdserverpb::{
+    DeleteRangeResponse, LeaseGrantResponse, LeaseKeepAliveResponse, LeaseRevokeResponse,
+    PutResponse, RangeRequest, RangeResponse, ResponseHeader, TxnResponse, WatchResponse,
+};
+use tokio_util::sync::CancellationToken;
+use tonic::transport::Channel;
+
+use super::duplex::{Inbound, requiring_leader};
+use crate::engine::cluster::{KnownCluster, Verdict};
+
+/// A response with etcd's header.
+pub(crate) trait HasHeader {
+    fn header(&self) -> Option<&ResponseHeader>;
+}
+
+macro_rules! has_header {
+    ($($response:ty),*) => {$(
+        impl HasHeader for $response {
+            fn header(&self) -> Option<&ResponseHeader> {
+                self.header.as_ref()
+            }
+        }
+    )*};
+}
+
+has_header!(
+    DeleteRangeResponse,
+    LeaseGrantResponse,
+    LeaseKeepAliveResponse,
+    LeaseRevokeResponse,
+    PutResponse,
+    RangeResponse,
+    TxnResponse,
+    WatchResponse
+);
+
+/// The cluster behind all connections of a client.
+#[derive(Debug, Default)]
+pub(crate) struct Cluster(Mutex<State>);
+
+#[derive(Debug, Default)]
+struct State {
+    known: KnownCluster,
+    replaced: CancellationToken,
+}
+
+impl Cluster {
+    pub(super) fn known(&self) -> KnownCluster {
+        self.0.lock().known
+    }
+
+    /// Cancelled when the current cluster turns out to be restored or replaced.
+    pub(super) fn replaced(&self) -> CancellationToken {
+        self.0.lock().replaced.clone()
+    }
+
+    /// Checks a response against what was [known](Self::known) before its request was sent.
+    pub(super) fn observe(
+        &self,
+        baseline: KnownCluster,
+        response: &impl HasHeader,
+        linearizable: bool,
+    ) -> Verdict {
+        let Some(header) = response.header() else {
+            return Verdict::Unchanged;
+        };
+        let mut state = self.0.lock();
+        let verdict = state.known.observe(baseline, header, linearizable);
+        if verdict == Verdict::Replaced {
+            // Under the lock, so that the old token is cancelled before anybody has the new one.
+            std::mem::take(&mut state.replaced).cancel();
+            drop(state);
+            tracing::warn!(
+                cluster = format_args!("{:x}", header.cluster_id),
+                revision = header.revision,
+                previous_revision = baseline.revision,
+                "the cluster was restored or replaced; watches end, and locks and leases are lost"
+            );
+        }
+        verdict
+    }
+
+    /// Checks the responses of a new stream. If the first one is behind, it is held back until a linearizable read has
+    /// shown whether the member only lags.
+    pub(super) fn observe_stream<I: HasHeader + Send + 'static>(
+        self: Arc<Self>,
+        channel: Channel,
+        responses: Inbound<I>,
+    ) -> Inbound<I> {
+        let baseline = self.known();
+        let mut first = Some((Arc::clone(&self), channel));
+        let check = move |response: I| {
+            let behind = self.observe(baseline, &response, false) == Verdict::Behind;
+            let verification = first.take().filter(|_| behind).map(|(cluster, channel)| {
+                Box::pin(async move {
+                    let request = requiring_leader(revision_request());
+                    let read = KvClient::new(channel).range(request).await;
+                    read.map(|read| cluster.observe(baseline, read.get_ref(), true))
+                })
+            });
+            async move {
+                match verification {
+                    Some(verification) => verification.await.map(|_| response),
+                    None => Ok(response),
+                }
+            }
+        };
+        responses.and_then(check).boxed()
+    }
+}
+
+/// The cheapest linearizable read, for the revision in its header.
+pub(super) fn revision_request() -> RangeRequest {
+    RangeRequest {
+        key: vec![0],
+        count_only: true,
+        ..RangeRequest::default()
+    }
+}
