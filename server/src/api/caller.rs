@@ -29,5 +29,8 @@ fn from_headers(headers: &HeaderMap) -> Caller {
         requires_leader: headers
             .get("hasleader")
             .is_some_and(|value| value == "true"),
+        wants_compaction_progress: headers
+            .get("quorate-progress")
+            .is_some_and(|value| value == "compaction"),
     }
 }

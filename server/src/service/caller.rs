@@ -14,6 +14,9 @@ use crate::status::{no_leader, server_stopped};
 pub(crate) struct Caller {
     /// etcd's `hasleader`: without a leader, the caller wants an error at once, not a wait or a stale response.
     pub(crate) requires_leader: bool,
+    /// The SDK's `quorate-progress: compaction`: idle watches get a progress notification after each compaction. etcd
+    /// sends none then, so other clients get none.
+    pub(crate) wants_compaction_progress: bool,
 }
 
 impl Caller {
