@@ -78,7 +78,7 @@ impl Election {
         self
     }
 
-    /// How long to campaign. Default: as long as it takes.
+    /// How long to campaign. Default: as long as it takes. Zero tries once.
     pub fn timeout(mut self, timeout: Duration) -> Self {
         self.timeout = Some(timeout);
         self
@@ -281,17 +281,25 @@ impl Leadership {
         self.holding.token()
     }
 
-    /// Whether leadership is lost. `false` is a snapshot, not a promise: see [`Leadership::token`].
+    /// Whether leadership is lost, by a clock that counts suspend. `false` is a snapshot, not a
+    /// promise: see [`Leadership::token`].
     #[must_use]
     pub fn is_lost(&self) -> bool {
-        self.holding.lost_token().is_cancelled()
+        self.holding.is_lost()
+    }
+
+    /// The time until the lease's deadline, unless it is renewed before. For the command line.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn remaining(&self) -> Duration {
+        self.holding.remaining()
     }
 
     /// Resolves when leadership is lost: it could not be renewed in time, its lease was revoked or
-    /// its key deleted by somebody else, or the client was closed. It never resolves for what was given
-    /// up.
+    /// its key deleted by somebody else, the cluster was restored or replaced, or the client was
+    /// closed. It never resolves after a resignation.
     pub fn lost(&self) -> impl Future<Output = ()> + Send + 'static {
-        self.holding.lost_token().clone().cancelled_owned()
+        self.holding.lost()
     }
 
     /// Changes what others see of the leader. Proclaim one value after the other: of two at the same
@@ -316,7 +324,8 @@ impl Leadership {
         }
     }
 
-    /// Gives leadership up; the next in line leads when this returns.
+    /// Gives leadership up; the next in line leads when this returns. If the future is dropped, it
+    /// resigns in the background.
     ///
     /// # Errors
     /// [`ErrorCode::LockLost`] if it was lost before; [`ErrorCode::Unavailable`] or

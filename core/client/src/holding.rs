@@ -2,8 +2,8 @@
 //!
 //! Each place in line has a lease of its own, so that one that is lost takes nothing else with it.
 //! If it is lost while waiting, which takes an outage longer than its time to live, a new place is
-//! taken at the end of the line. Nothing is ever leaked: whoever stops waiting drops the lease, and
-//! with it the ticket.
+//! taken at the end of the line. Once a server has granted its first lease, a waiter retries through
+//! any outage. Nothing is ever leaked: whoever stops waiting drops the lease, and with it the ticket.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -27,6 +27,8 @@ pub const DEFAULT_TTL: Duration = Duration::from_secs(10);
 /// How long a caller whose own time is up waits for its ticket to be withdrawn; after that it is
 /// withdrawn behind its back.
 const WITHDRAWAL: Duration = Duration::from_millis(500);
+/// The longest pause between a waiter's attempts: until the next one, the lock may have no holder.
+const MAX_BACKOFF: Duration = Duration::from_secs(1);
 
 /// What is wanted.
 #[derive(Clone, Debug)]
@@ -34,7 +36,7 @@ pub(crate) struct Wanted {
     pub(crate) name: String,
     pub(crate) value: Vec<u8>,
     pub(crate) ttl: Duration,
-    /// `None` waits as long as it takes.
+    /// `None` waits as long as it takes; zero tries once.
     pub(crate) timeout: Option<Duration>,
     /// What it is called in messages: `lock`, `election`.
     pub(crate) kind: &'static str,
@@ -57,6 +59,15 @@ pub(crate) struct Holding {
 impl Wanted {
     /// Stands in line until it is this one's turn.
     pub(crate) async fn acquire(self, inner: &Arc<Inner>) -> Result<Holding, Error> {
+        if self.timeout == Some(Duration::ZERO) {
+            return self
+                .try_acquire(inner)
+                .await
+                .map_err(|error| match error.code() {
+                    ErrorCode::Conflict => Error::new(ErrorCode::Timeout, error.message()),
+                    _ => error,
+                });
+        }
         self.check()?;
         let mut lease = None;
         let turn = self.turn(inner, &mut lease, true);
@@ -110,14 +121,17 @@ impl Wanted {
         waits: bool,
     ) -> Result<Holding, Error> {
         let mut backoff = Backoff::default();
+        let mut reached_server = false;
         loop {
-            let lease = slot.insert(grant(inner, self.ttl).await?);
+            let granted = retry_if(waits && reached_server, inner, || grant(inner, self.ttl));
+            let lease = slot.insert(granted.await?);
+            reached_server = true;
             let mut ticket = Ticket::new(&self.name, lease.id(), self.value.clone(), waits);
             let lost = lease.lost();
             let end = tokio::select! {
                 biased;
                 () = lost => Step::Gone,
-                end = walk(inner, &mut ticket) => match end {
+                end = walk(inner, &mut ticket, waits) => match end {
                     Ok(end) => end,
                     // The lease, gone before the ticket could be attached to it.
                     Err(error) if error.code() == ErrorCode::NotFound => Step::Gone,
@@ -125,7 +139,7 @@ impl Wanted {
                 },
             };
             match end {
-                Step::Held(token) => {
+                Step::Held(token) if !lease.is_lost() => {
                     let lease = slot.take().expect("put there above, and borrowed since");
                     return Ok(Holding::new(inner, lease, ticket.key(), token));
                 }
@@ -139,8 +153,7 @@ impl Wanted {
                         "lost the position in the wait queue; queueing again"
                     );
                     *slot = None;
-                    let wait = backoff.next(&mut inner.fork_rng());
-                    tokio::time::sleep(wait).await;
+                    pause(inner, &mut backoff).await;
                 }
             }
         }
@@ -156,11 +169,14 @@ async fn withdraw(lease: Option<Lease>) {
 }
 
 /// Goes from step to step until one of the last three.
-async fn walk(inner: &Arc<Inner>, ticket: &mut Ticket) -> Result<Step, Error> {
+async fn walk(inner: &Arc<Inner>, ticket: &mut Ticket, waits: bool) -> Result<Step, Error> {
     let mut step = ticket.enter();
     loop {
         step = match step {
-            Step::Enter(txn) => ticket.entered(&txn_call(&inner.calls, &txn, Repeat::Safe).await?),
+            Step::Enter(txn) => {
+                let enter = || txn_call(&inner.calls, &txn, Repeat::Safe);
+                ticket.entered(&retry_if(waits, inner, enter).await?)
+            }
             Step::Find(request) => ticket.found(&patient_range(inner, &request).await?),
             Step::Verify(request) => ticket.verified(&patient_range(inner, &request).await?),
             Step::Await { key, revision } => {
@@ -178,17 +194,31 @@ pub(crate) async fn patient_range(
     inner: &Arc<Inner>,
     request: &RangeRequest,
 ) -> Result<RangeResult, Error> {
+    retry_if(true, inner, || range(&inner.calls, request)).await
+}
+
+/// Makes an idempotent call; with `retry`, repeats it until a server responds or the client closes.
+async fn retry_if<T, F>(retry: bool, inner: &Inner, call: impl Fn() -> F) -> Result<T, Error>
+where
+    F: Future<Output = Result<T, Error>>,
+{
     let mut backoff = Backoff::default();
     loop {
-        match range(&inner.calls, request).await {
-            Err(error) if matches!(error.code(), ErrorCode::Unavailable | ErrorCode::Timeout) => {
-                tracing::debug!(%error, "retrying a read");
-                let wait = backoff.next(&mut inner.fork_rng());
-                tokio::time::sleep(wait).await;
+        match call().await {
+            Err(error)
+                if retry && matches!(error.code(), ErrorCode::Unavailable | ErrorCode::Timeout) =>
+            {
+                tracing::debug!(%error, "retrying a request");
             }
             result => return result,
         }
+        pause(inner, &mut backoff).await;
     }
+}
+
+async fn pause(inner: &Inner, backoff: &mut Backoff) {
+    let wait = backoff.next(&mut inner.fork_rng()).min(MAX_BACKOFF);
+    tokio::time::sleep(wait).await;
 }
 
 fn watch_key(inner: &Arc<Inner>, key: Vec<u8>, revision: i64) -> KeyWatch {
@@ -218,7 +248,7 @@ async fn deletion(inner: &Arc<Inner>, key: Vec<u8>, revision: i64) -> Result<(),
 
 impl Holding {
     fn new(inner: &Arc<Inner>, lease: Lease, key: &[u8], token: i64) -> Self {
-        let lost = lease.lost_token().child_token();
+        let lost = lease.status().child_token();
         let released = CancellationToken::new();
         inner.tasks.spawn(watch_over(
             inner.clone(),
@@ -248,8 +278,16 @@ impl Holding {
         self.lease.id()
     }
 
-    pub(crate) fn lost_token(&self) -> &CancellationToken {
-        &self.lost
+    pub(crate) fn is_lost(&self) -> bool {
+        self.lease.is_lost() || self.lost.is_cancelled()
+    }
+
+    pub(crate) fn lost(&self) -> impl Future<Output = ()> + Send + use<> {
+        self.lease.status().clone().lost(self.lost.clone())
+    }
+
+    pub(crate) fn remaining(&self) -> Duration {
+        self.lease.status().remaining()
     }
 
     /// Gives it up now.
@@ -258,7 +296,7 @@ impl Holding {
     /// [`ErrorCode::LockLost`] if it was lost before; [`ErrorCode::Unavailable`] or
     /// [`ErrorCode::Timeout`] if no server answers: it then ends by its time to live at the latest.
     pub(crate) async fn release(self, what: &str) -> Result<(), Error> {
-        let was_lost = self.lost.is_cancelled();
+        let was_lost = self.is_lost();
         let closed = self.lease.client_is_closed();
         drop(self.watching);
         match self.lease.revoke().await {

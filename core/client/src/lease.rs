@@ -8,13 +8,12 @@ use bytes::Bytes;
 use quorate_proto::etcdserverpb::lease_client::LeaseClient;
 use quorate_proto::etcdserverpb::{LeaseGrantRequest, LeaseTimeToLiveRequest};
 use quorate_types::{Error, ErrorCode};
-use tokio_util::sync::CancellationToken;
 
 use crate::Client;
 use crate::client::Inner;
 use crate::driver::call::{Repeat, closed, timed};
 use crate::driver::connection::Connection;
-use crate::driver::{leases, now};
+use crate::driver::leases::{self, LeaseStatus, boot_time};
 use crate::error::Operation;
 
 /// A lease this client renews every third of its time to live. Dropping it revokes it in the
@@ -24,7 +23,7 @@ pub struct Lease {
     inner: Arc<Inner>,
     id: i64,
     ttl: Duration,
-    lost: CancellationToken,
+    status: Arc<LeaseStatus>,
     /// Whether there is something left to give up.
     held: bool,
 }
@@ -42,33 +41,39 @@ impl Lease {
         self.ttl
     }
 
-    /// Whether it is lost.
+    /// Whether it is lost. It reads the clock, so it is right at once after a pause or a suspend.
     #[must_use]
     pub fn is_lost(&self) -> bool {
-        self.lost.is_cancelled()
+        self.status.is_lost()
     }
 
     /// Resolves when the lease is lost: the server no longer has it, it could not be renewed in
-    /// time, or the client was closed. It never resolves because of [`Lease::revoke`].
+    /// time, the cluster was restored or replaced, or the client was closed. It never resolves
+    /// because of [`Lease::revoke`].
     pub fn lost(&self) -> impl Future<Output = ()> + Send + 'static {
-        self.lost.clone().cancelled_owned()
+        self.status.clone().lost(self.status.child_token())
     }
 
-    pub(crate) fn lost_token(&self) -> &CancellationToken {
-        &self.lost
+    pub(crate) fn status(&self) -> &Arc<LeaseStatus> {
+        &self.status
     }
 
     pub(crate) fn client_is_closed(&self) -> bool {
         self.inner.closing.is_cancelled()
     }
 
-    /// Ends it now; its keys are deleted.
+    /// Ends it now; its keys are deleted. If the future is dropped, it ends in the background.
     ///
     /// # Errors
-    /// [`ErrorCode::SessionExpired`] if it had ended before;
+    /// [`ErrorCode::SessionExpired`] at once if it was lost before;
     /// [`ErrorCode::Unavailable`] or [`ErrorCode::Timeout`] if no server answers: it then ends by
     /// its time to live at the latest.
     pub async fn revoke(mut self) -> Result<(), Error> {
+        if self.status.release() && !self.client_is_closed() {
+            // No server may be reachable, so the revocation is left to `drop`.
+            let message = format!("lease {:x} was already lost", self.id);
+            return Err(Error::new(ErrorCode::SessionExpired, message));
+        }
         let outcome = leases::revoke(&self.inner.calls, self.id).await;
         match outcome {
             Ok(()) => {
@@ -93,6 +98,7 @@ impl Lease {
 impl Drop for Lease {
     fn drop(&mut self) {
         if self.held {
+            self.status.release();
             self.inner.leases.revoke(self.id);
         }
     }
@@ -187,7 +193,7 @@ pub(crate) async fn grant(inner: &Arc<Inner>, ttl: Duration) -> Result<Lease, Er
             inner: inner.clone(),
             id,
             ttl: Duration::from_secs(seconds.unsigned_abs()),
-            lost: CancellationToken::new(),
+            status: LeaseStatus::new(),
             held: true,
         };
         let operation = Operation::plain("grant lease");
@@ -195,19 +201,23 @@ pub(crate) async fn grant(inner: &Arc<Inner>, ttl: Duration) -> Result<Lease, Er
             lease.held = false;
             return Err(closed(operation));
         }
-        let sent = now();
+        let mut sent = boot_time();
+        let mut last_sent = sent;
         let mut tries = 0u32;
         let request = LeaseGrantRequest { ttl: seconds, id };
         let granted = inner
             .calls
             .call(operation, Repeat::Safe, |connection, time| {
                 tries += 1;
+                last_sent = boot_time();
                 async move { connection.send(&request, time).await }
             });
         match granted.await {
             Ok(answer) => {
                 let granted = u64::try_from(answer.ttl).unwrap_or(0);
                 lease.ttl = Duration::from_secs(granted.max(1));
+                // Time spent on attempts that failed does not count against the lease.
+                sent = last_sent;
             }
             // An earlier attempt, whose answer was lost, made it.
             Err(error) if error.code() == ErrorCode::Conflict && tries > 1 => {}
@@ -223,8 +233,11 @@ pub(crate) async fn grant(inner: &Arc<Inner>, ttl: Duration) -> Result<Lease, Er
                 return Err(error);
             }
         }
-        let keeper = &inner.leases;
-        keeper.add(id, lease.ttl, sent, lease.lost.clone());
+        // Read after the response, which may itself have revealed a new cluster.
+        let cluster_replaced = inner.calls.servers().cluster_replaced();
+        let status = lease.status.clone();
+        status.granted(sent.saturating_add(lease.ttl), cluster_replaced);
+        inner.leases.add(id, lease.ttl, sent, status);
         return Ok(lease);
     }
 }

@@ -57,7 +57,7 @@ impl LockRequest {
         self
     }
 
-    /// How long to stand in line. Default: as long as it takes.
+    /// How long to wait in the queue. Default: as long as it takes. Zero tries once.
     pub fn timeout(mut self, timeout: Duration) -> Self {
         self.wanted.timeout = Some(timeout);
         self
@@ -65,13 +65,13 @@ impl LockRequest {
 
     /// Waits for the lock, first come, first served. Dropping the future leaves the line.
     ///
-    /// If the place in line is lost because no server answered for the time to live, a new one is
-    /// taken at the end of the line.
+    /// Once it has reached a server, the call outlasts any outage. If its lease ends meanwhile, it
+    /// queues again at the end.
     ///
     /// # Errors
     /// [`ErrorCode::Timeout`](crate::ErrorCode) after [`LockRequest::timeout`], with the place in
-    /// line given up; `Unavailable` if no server answers when it enters the line; `InvalidArgument`
-    /// for an empty name; `Closed`.
+    /// line given up; `Unavailable` or `Timeout` if it reaches no server within the request
+    /// timeout; `InvalidArgument` for an empty name; `Closed`.
     pub async fn acquire(self) -> Result<LockGuard, Error> {
         let name = self.wanted.name.clone();
         let holding = self.wanted.acquire(&self.client.inner).await?;
@@ -123,20 +123,29 @@ impl LockGuard {
         self.holding.token()
     }
 
-    /// Whether the lock is lost. `false` is a snapshot, not a promise: see [`LockGuard::token`].
+    /// Whether the lock is lost, by a clock that counts suspend. `false` is a snapshot, not a
+    /// promise: see [`LockGuard::token`].
     #[must_use]
     pub fn is_lost(&self) -> bool {
-        self.holding.lost_token().is_cancelled()
+        self.holding.is_lost()
+    }
+
+    /// The time until the lease's deadline, unless it is renewed before. For the command line.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn remaining(&self) -> Duration {
+        self.holding.remaining()
     }
 
     /// Resolves when the lock is lost: it could not be renewed in time, its lease was revoked or its
-    /// key deleted by somebody else, or the client was closed. It never resolves for what was given
-    /// up.
+    /// key deleted by somebody else, the cluster was restored or replaced, or the client was closed.
+    /// It never resolves after a release.
     pub fn lost(&self) -> impl Future<Output = ()> + Send + 'static {
-        self.holding.lost_token().clone().cancelled_owned()
+        self.holding.lost()
     }
 
-    /// Releases the lock; the next in line has it when this returns.
+    /// Releases the lock; the next in line has it when this returns. If the future is dropped, the
+    /// lock is released in the background.
     ///
     /// # Errors
     /// [`ErrorCode::LockLost`](crate::ErrorCode) if it was lost before; `Unavailable` or `Timeout`

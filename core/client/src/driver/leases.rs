@@ -1,9 +1,11 @@
 //! The two tasks behind all leases of a client: one renews them over one stream, one revokes those
 //! that nobody wants any more.
 
+mod status;
+
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
@@ -16,15 +18,18 @@ use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 use tonic::transport::Channel;
 
+pub(crate) use self::status::{LeaseStatus, boot_time};
 use super::call::{Calls, Repeat};
 use super::duplex::{Duplex, Event, Inbound, Outbound, inbound, requiring_leader};
-use super::now;
-use crate::engine::leases::{Command, LeaseBook, Loss};
+use super::servers::Servers;
+use crate::engine::leases::{BootTime, Command, LeaseBook, Loss};
 use crate::error::Operation;
 use crate::metrics::{Counters, count};
 
 /// While leases are held, a server is tried at least this often: they expire otherwise.
 const LONGEST_WAIT: Duration = Duration::from_secs(1);
+/// Timers stop during a suspend, so the clock is read at least this often while leases are held.
+const MAX_SLEEP: Duration = Duration::from_secs(1);
 /// How many revocations are under way at once.
 const REVOCATIONS_AT_ONCE: usize = 16;
 
@@ -42,8 +47,8 @@ enum Message {
     Add {
         id: i64,
         ttl: Duration,
-        sent: Instant,
-        lost: CancellationToken,
+        sent: BootTime,
+        status: Arc<LeaseStatus>,
     },
     Remove(i64),
 }
@@ -77,20 +82,20 @@ impl LeaseKeeper {
         self.renewals.send(Message::Ask(id)).is_ok()
     }
 
-    /// Renews this lease from now on; `lost` is cancelled when it is lost. `sent` is when the
-    /// request that granted it was sent.
-    pub(crate) fn add(&self, id: i64, ttl: Duration, sent: Instant, lost: CancellationToken) {
+    /// Renews this lease from now on, and keeps `status` up to date. `sent` is when the request
+    /// that granted it was sent.
+    pub(crate) fn add(&self, id: i64, ttl: Duration, sent: BootTime, status: Arc<LeaseStatus>) {
         let add = Message::Add {
             id,
             ttl,
             sent,
-            lost,
+            status,
         };
         if let Err(refused) = self.renewals.send(add)
-            && let Message::Add { lost, .. } = refused.0
+            && let Message::Add { status, .. } = refused.0
         {
             // The client was closed.
-            lost.cancel();
+            status.lose();
         }
     }
 
@@ -125,7 +130,8 @@ impl LeaseQueues {
         let renewal = Renewal {
             asked: HashSet::new(),
             book: LeaseBook::default(),
-            lost: HashMap::new(),
+            statuses: HashMap::new(),
+            servers: calls.servers().clone(),
             stream: Duplex::new(
                 calls.servers().clone(),
                 calls.counters().clone(),
@@ -144,7 +150,8 @@ struct Renewal {
     /// Leases that a server may have granted already, and nobody has yet.
     asked: HashSet<i64>,
     book: LeaseBook,
-    lost: HashMap<i64, CancellationToken>,
+    statuses: HashMap<i64, Arc<LeaseStatus>>,
+    servers: Servers,
     stream: Duplex<LeaseKeepAliveRequest, LeaseKeepAliveResponse>,
     counters: Arc<Counters>,
     revocations: mpsc::UnboundedSender<i64>,
@@ -156,11 +163,14 @@ impl Renewal {
         mut messages: mpsc::UnboundedReceiver<Message>,
         closing: CancellationToken,
     ) {
+        let mut cluster_replaced = self.servers.cluster_replaced();
         loop {
             let wakeup = self.book.next_wakeup();
             let sleep = async {
                 match wakeup {
-                    Some(at) => tokio::time::sleep_until(at.into()).await,
+                    Some(at) => {
+                        tokio::time::sleep(at.saturating_sub(boot_time()).min(MAX_SLEEP)).await;
+                    }
                     None => std::future::pending().await,
                 }
             };
@@ -171,6 +181,12 @@ impl Renewal {
                     Some(message) => self.heard(message),
                     None => break,
                 },
+                () = cluster_replaced.cancelled() => {
+                    cluster_replaced = self.servers.cluster_replaced();
+                    for id in self.book.ids().collect::<Vec<_>>() {
+                        self.remove_if_lost(id, Loss::ClusterReplaced);
+                    }
+                }
                 event = self.stream.next() => self.happened(event),
                 () = sleep => {}
             }
@@ -183,8 +199,8 @@ impl Renewal {
         for id in self.book.ids().chain(self.asked.iter().copied()) {
             let _ = self.revocations.send(id);
         }
-        for lost in self.lost.values() {
-            lost.cancel();
+        for status in self.statuses.values() {
+            status.lose();
         }
     }
 
@@ -197,16 +213,18 @@ impl Renewal {
                 id,
                 ttl,
                 sent,
-                lost,
+                status,
             } => {
                 self.asked.remove(&id);
                 self.book.add(id, ttl, sent);
-                self.lost.insert(id, lost);
+                self.statuses.insert(id, status);
             }
             Message::Remove(id) => {
+                // The owner may have seen the loss first; it still has to be logged and counted.
+                self.remove_if_lost(id, Loss::NotRenewed);
                 self.asked.remove(&id);
                 self.book.remove(id);
-                self.lost.remove(&id);
+                self.statuses.remove(&id);
             }
         }
     }
@@ -220,13 +238,17 @@ impl Renewal {
                 let lost = self.book.renewed(answer.id, ttl.map(Duration::from_secs));
                 if let Some(command) = lost {
                     self.carry_out(command);
+                } else if let Some(deadline) = self.book.deadline(answer.id)
+                    && let Some(status) = self.statuses.get(&answer.id)
+                {
+                    status.renewed(deadline);
                 }
             }
         }
     }
 
     fn act(&mut self) {
-        for command in self.book.poll(now()) {
+        for command in self.book.poll(boot_time()) {
             self.carry_out(command);
         }
         if self.book.is_empty() {
@@ -237,9 +259,26 @@ impl Renewal {
         }
     }
 
+    /// Stops renewing a lease whose status already reports a loss. Returns whether it does.
+    fn remove_if_lost(&mut self, id: i64, loss: Loss) -> bool {
+        let lost = self
+            .statuses
+            .get(&id)
+            .is_some_and(|status| status.is_lost());
+        if lost {
+            self.book.remove(id);
+            self.carry_out(Command::Lost(id, loss));
+        }
+        lost
+    }
+
     fn carry_out(&mut self, command: Command) {
         match command {
-            Command::Renew(id) => self.stream.send(LeaseKeepAliveRequest { id }),
+            Command::Renew(id) => {
+                if !self.remove_if_lost(id, Loss::NotRenewed) {
+                    self.stream.send(LeaseKeepAliveRequest { id });
+                }
+            }
             Command::Reconnect => {
                 self.stream.give_up();
                 self.book.disconnected();
@@ -247,10 +286,10 @@ impl Renewal {
             Command::Lost(id, loss) => {
                 tracing::warn!(lease = format_args!("{id:x}"), ?loss, "lease lost");
                 count(&self.counters.leases_lost);
-                if let Some(lost) = self.lost.remove(&id) {
-                    lost.cancel();
+                if let Some(status) = self.statuses.remove(&id) {
+                    status.lose();
                 }
-                if loss == Loss::NotRenewed {
+                if loss != Loss::Gone {
                     // The server may still have it, and others wait for its keys to go.
                     let _ = self.revocations.send(id);
                 }

@@ -2,16 +2,21 @@
 //!
 //! A lease is renewed every third of its time to live. It counts as lost when the server says so,
 //! or when it was not renewed in time by the clock of this side: from the moment the last renewal
-//! that was answered was *sent*, so that the server cannot have let it go earlier. A question that
-//! stays without an answer for another third makes the stream suspect.
+//! that was answered was *sent*, so that the server cannot have let it go earlier. A renewal that
+//! gets no response within half of the remaining time is repeated on a new connection.
 
 use std::collections::{BTreeSet, HashMap};
-use std::time::{Duration, Instant};
+use std::time::Duration;
+
+/// A point in time, on a clock that counts suspend.
+pub(crate) type BootTime = Duration;
 
 /// A lease's parts: renewed after one, suspicious after two, lost after three.
 const PARTS: u32 = 3;
 /// The longest time an answer is awaited before the stream is suspect.
 const MAX_PATIENCE: Duration = Duration::from_secs(5);
+/// The shortest such time, unless a third of the TTL is less: a new connection needs some.
+const MIN_RENEWAL_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// etcd's longest time to live; more than that is not believed.
 const MAX_TTL: Duration = Duration::from_secs(9_000_000_000);
@@ -34,6 +39,8 @@ pub(crate) enum Loss {
     Gone,
     /// It was not renewed in time.
     NotRenewed,
+    /// The cluster that granted it was restored or replaced.
+    ClusterReplaced,
 }
 
 /// All leases of a client.
@@ -41,7 +48,7 @@ pub(crate) enum Loss {
 pub(crate) struct LeaseBook {
     leases: HashMap<i64, Held>,
     /// When each lease needs attention next.
-    wakeups: BTreeSet<(Instant, i64)>,
+    wakeups: BTreeSet<(BootTime, i64)>,
     connected: bool,
 }
 
@@ -49,26 +56,28 @@ pub(crate) struct LeaseBook {
 struct Held {
     ttl: Duration,
     /// Lost from then on.
-    deadline: Instant,
-    renew_at: Instant,
+    deadline: BootTime,
+    renew_at: BootTime,
     /// When the renewal that is not answered yet was sent.
-    asked: Option<Instant>,
+    asked: Option<BootTime>,
     /// Its entry in `wakeups`.
-    wakeup: Instant,
+    wakeup: BootTime,
 }
 
 impl Held {
-    fn next_wakeup(&self, connected: bool) -> Instant {
+    fn next_wakeup(&self, connected: bool) -> BootTime {
         match (connected, self.asked) {
             (false, _) => self.deadline,
-            (true, Some(asked)) => (asked + patience(self.ttl)).min(self.deadline),
+            (true, Some(asked)) => (asked + self.renewal_timeout(asked)).min(self.deadline),
             (true, None) => self.renew_at.min(self.deadline),
         }
     }
-}
 
-fn patience(ttl: Duration) -> Duration {
-    (ttl / PARTS).min(MAX_PATIENCE)
+    /// Leaves time for several attempts: a load balancer may choose the same silent server again.
+    fn renewal_timeout(&self, sent: BootTime) -> Duration {
+        let shortest = MIN_RENEWAL_TIMEOUT.min(self.ttl / PARTS);
+        (self.deadline.saturating_sub(sent) / 2).clamp(shortest, MAX_PATIENCE)
+    }
 }
 
 impl LeaseBook {
@@ -80,8 +89,13 @@ impl LeaseBook {
         self.leases.keys().copied()
     }
 
+    /// When the lease is lost, unless it is renewed before.
+    pub(crate) fn deadline(&self, id: i64) -> Option<BootTime> {
+        self.leases.get(&id).map(|held| held.deadline)
+    }
+
     /// A lease granted for `ttl`; the request for it was sent at `sent`.
-    pub(crate) fn add(&mut self, id: i64, ttl: Duration, sent: Instant) {
+    pub(crate) fn add(&mut self, id: i64, ttl: Duration, sent: BootTime) {
         self.remove(id);
         let ttl = ttl.min(MAX_TTL);
         let mut held = Held {
@@ -142,7 +156,7 @@ impl LeaseBook {
     }
 
     /// What is to be done now.
-    pub(crate) fn poll(&mut self, now: Instant) -> Vec<Command> {
+    pub(crate) fn poll(&mut self, now: BootTime) -> Vec<Command> {
         let mut commands = Vec::new();
         while let Some(&(at, id)) = self.wakeups.first()
             && at <= now
@@ -173,7 +187,7 @@ impl LeaseBook {
     }
 
     /// When `poll` has something to do next, if nothing else happens.
-    pub(crate) fn next_wakeup(&self) -> Option<Instant> {
+    pub(crate) fn next_wakeup(&self) -> Option<BootTime> {
         self.wakeups.first().map(|&(at, _)| at)
     }
 }
@@ -187,10 +201,10 @@ mod tests {
     const TTL: Duration = Duration::from_secs(9);
     const SECOND: Duration = Duration::from_secs(1);
 
-    fn connected() -> (LeaseBook, Instant) {
+    fn connected() -> (LeaseBook, BootTime) {
         let mut book = LeaseBook::default();
         book.connected();
-        (book, Instant::now())
+        (book, 1000 * SECOND)
     }
 
     #[test]
@@ -255,9 +269,31 @@ mod tests {
     }
 
     #[test]
+    fn several_connections_are_tried_before_the_deadline() {
+        let (mut book, start) = connected();
+        book.add(1, TTL, start);
+        let mut renewals = Vec::new();
+        while let Some(now) = book.next_wakeup() {
+            for command in book.poll(now) {
+                match command {
+                    Command::Renew(_) => renewals.push((now - start).as_millis()),
+                    Command::Reconnect => {
+                        book.disconnected();
+                        book.connected();
+                        assert_eq!(book.poll(now), [Command::Renew(1)]);
+                        renewals.push((now - start).as_millis());
+                    }
+                    Command::Lost(..) => assert_eq!(now, start + TTL),
+                }
+            }
+        }
+        assert_eq!(renewals, [3000, 6000, 7500, 8250, 8750]);
+    }
+
+    #[test]
     fn without_a_stream_nothing_is_asked_and_everything_is_due_after() {
         let mut book = LeaseBook::default();
-        let start = Instant::now();
+        let start = 1000 * SECOND;
         book.add(1, TTL, start);
         assert_eq!(book.poll(start + 5 * SECOND), []);
         book.connected();

@@ -1,5 +1,6 @@
 //! Places in line when answers are lost.
 
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -215,4 +216,72 @@ async fn giving_up_is_not_losing_even_if_the_deletion_is_heard_of_first() {
         ErrorCode::Timeout
     );
     assert!(lost.now_or_never().is_none(), "given up is not lost");
+}
+
+/// A server on which the lock is free.
+fn free_lock(store: &Store) -> Scripts {
+    let kept = store.clone();
+    Scripts {
+        txn: Some(Box::new(move |_, txn| Reply::Answer(enter(&kept, &txn)))),
+        ..scripts(store)
+    }
+}
+
+#[tokio::test]
+async fn a_paused_holder_sees_the_loss_before_the_renewal_task_runs() {
+    let stub = Stub::start(Scripts {
+        keep_alive: Some(Box::new(|_, _| stream::pending().boxed())),
+        ..free_lock(&Store::default())
+    })
+    .await;
+    let client = builder(&[stub.address]).build().unwrap();
+    let ttl = Duration::from_secs(1);
+    let lease = soon(client.lease(ttl)).await.unwrap();
+    let guard = soon(client.lock("l").ttl(ttl).acquire()).await.unwrap();
+    // Blocks the runtime's only thread, as a pause of the process would.
+    std::thread::sleep(ttl);
+    assert!(guard.is_lost());
+    assert!(lease.lost().now_or_never().is_some());
+    // Neither waits for a server.
+    let unlocked = guard.unlock().now_or_never().unwrap();
+    assert_eq!(unlocked.unwrap_err().code(), ErrorCode::LockLost);
+    let revoked = lease.revoke().now_or_never().unwrap();
+    assert_eq!(revoked.unwrap_err().code(), ErrorCode::SessionExpired);
+}
+
+#[tokio::test]
+async fn a_waiter_that_reached_a_server_outlasts_an_outage() {
+    let store = Store::default();
+    let (kept, down) = (store.clone(), Arc::new(AtomicBool::new(false)));
+    let (goes_down, is_down) = (down.clone(), down.clone());
+    let mut script = scripts(&store);
+    let grant = script.grant.take().unwrap();
+    let first = AtomicBool::new(true);
+    let stub = Stub::start(Scripts {
+        // The first lease ends, and the outage begins.
+        txn: Some(Box::new(move |_, txn| {
+            if first.swap(false, Ordering::SeqCst) {
+                goes_down.store(true, Ordering::SeqCst);
+                return Reply::Fail(Status::not_found("etcdserver: requested lease not found"));
+            }
+            Reply::Answer(enter(&kept, &txn))
+        })),
+        // It lasts until a call has failed for good: the next one has a new lease id.
+        grant: Some(Box::new({
+            let failing = Mutex::new(None);
+            move |n, request| {
+                if is_down.load(Ordering::SeqCst)
+                    && *failing.lock().unwrap().get_or_insert(request.id) == request.id
+                {
+                    return Reply::Fail(Status::unavailable("etcdserver: no leader"));
+                }
+                grant(n, request)
+            }
+        })),
+        ..script
+    })
+    .await;
+    let client = builder(&[stub.address]).build().unwrap();
+    let guard = soon(client.lock("l").acquire()).await.unwrap();
+    assert!(down.load(Ordering::SeqCst) && !guard.is_lost());
 }

@@ -1,0 +1,157 @@
+//! Whether a lease still holds, by a clock that counts suspend.
+//!
+//! The renewal task and the lease's owner share this. The owner compares the deadline itself: after
+//! a pause of the process, it may run before the renewal task does.
+
+use std::future::poll_fn;
+use std::pin::pin;
+use std::sync::Arc;
+use std::time::Duration;
+
+use antidote::Mutex;
+use tokio_util::sync::CancellationToken;
+
+use crate::engine::leases::BootTime;
+
+/// The time since boot, including suspend, during which a server's clock goes on.
+#[cfg(unix)]
+pub(crate) fn boot_time() -> BootTime {
+    use rustix::time::{ClockId, clock_gettime};
+    #[cfg(target_os = "linux")]
+    let time = clock_gettime(ClockId::Boottime);
+    // On macOS this clock counts suspend, unlike `Instant`.
+    #[cfg(not(target_os = "linux"))]
+    let time = clock_gettime(ClockId::Monotonic);
+    Duration::try_from(time).unwrap_or_default()
+}
+
+/// The time since the first call.
+#[cfg(not(unix))]
+pub(crate) fn boot_time() -> BootTime {
+    use std::sync::LazyLock;
+    use std::time::Instant;
+    static START: LazyLock<Instant> = LazyLock::new(Instant::now);
+    START.elapsed()
+}
+
+/// The status of one lease. Once lost, it stays lost; once released, it cannot become lost.
+#[derive(Debug)]
+pub(crate) struct LeaseStatus {
+    /// `None` before the grant and after the release.
+    term: Mutex<Option<Term>>,
+    lost: CancellationToken,
+}
+
+#[derive(Debug)]
+struct Term {
+    deadline: BootTime,
+    /// Cancelled when the cluster that granted the lease is restored or replaced.
+    cluster_replaced: CancellationToken,
+}
+
+impl LeaseStatus {
+    pub(crate) fn new() -> Arc<Self> {
+        Arc::new(Self {
+            term: Mutex::new(None),
+            lost: CancellationToken::new(),
+        })
+    }
+
+    pub(crate) fn granted(&self, deadline: BootTime, cluster_replaced: CancellationToken) {
+        *self.term.lock() = Some(Term {
+            deadline,
+            cluster_replaced,
+        });
+    }
+
+    pub(super) fn renewed(&self, deadline: BootTime) {
+        if let Some(term) = &mut *self.term.lock() {
+            term.deadline = deadline;
+        }
+    }
+
+    pub(super) fn lose(&self) {
+        let term = self.term.lock();
+        if term.is_some() {
+            self.lost.cancel();
+        }
+    }
+
+    /// The owner releases the lease. Returns whether it was lost before.
+    pub(crate) fn release(&self) -> bool {
+        self.is_lost();
+        *self.term.lock() = None;
+        self.lost.is_cancelled()
+    }
+
+    /// Reads the clock, and signals the loss if nothing has yet.
+    pub(crate) fn is_lost(&self) -> bool {
+        if let Some(term) = &*self.term.lock()
+            && (term.deadline <= boot_time() || term.cluster_replaced.is_cancelled())
+        {
+            self.lost.cancel();
+        }
+        self.lost.is_cancelled()
+    }
+
+    /// The time until the deadline; zero once it has passed.
+    pub(crate) fn remaining(&self) -> Duration {
+        let deadline = self.term.lock().as_ref().map(|term| term.deadline);
+        deadline.unwrap_or_default().saturating_sub(boot_time())
+    }
+
+    /// A token that is cancelled with the loss, and can also be cancelled by itself.
+    pub(crate) fn child_token(&self) -> CancellationToken {
+        self.lost.child_token()
+    }
+
+    /// Resolves when `token`, a [child token](Self::child_token), is cancelled. Every poll reads the
+    /// clock, so a timeout around it cannot win after a pause.
+    pub(crate) async fn lost(self: Arc<Self>, token: CancellationToken) {
+        let mut cancelled = pin!(token.cancelled());
+        poll_fn(|context| {
+            self.is_lost();
+            cancelled.as_mut().poll(context)
+        })
+        .await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn granted() -> (Arc<LeaseStatus>, CancellationToken) {
+        let (status, cluster) = (LeaseStatus::new(), CancellationToken::new());
+        status.granted(Duration::MAX, cluster.clone());
+        assert!(!status.is_lost());
+        (status, cluster)
+    }
+
+    #[test]
+    fn a_late_renewal_does_not_undo_a_reported_loss() {
+        let (status, _cluster) = granted();
+        status.renewed(boot_time());
+        assert!(status.is_lost());
+        assert_eq!(status.remaining(), Duration::ZERO);
+        status.renewed(Duration::MAX);
+        assert!(status.is_lost() && status.release());
+    }
+
+    #[test]
+    fn a_lease_is_lost_with_its_cluster() {
+        let (status, cluster) = granted();
+        cluster.cancel();
+        assert!(status.release());
+    }
+
+    #[test]
+    fn a_released_lease_is_never_lost() {
+        let (status, cluster) = granted();
+        assert!(!status.release());
+        status.renewed(Duration::ZERO);
+        status.lose();
+        cluster.cancel();
+        assert!(!status.is_lost());
+    }
+}
