@@ -73,6 +73,8 @@ export abstract class Kept<Events extends Record<keyof Events, unknown[]>> exten
       this.#keeper.release(this);
       return end;
     };
+    // A signal cancels only the wait, also one that is already aborted.
+    if (signal?.aborted) begin(undefined).catch(() => {});
     await run(begin, signal);
   }
 

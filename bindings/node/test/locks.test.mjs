@@ -103,6 +103,27 @@ test('an abort at any moment leaves no ticket behind', async () => {
   for (const left of [lock, `${lock}-free`, election]) await line(left, 0);
 });
 
+test('a release takes effect whenever its signal is aborted', async () => {
+  const prefix = name();
+  // Referenced to the end, so that garbage collection cannot release them.
+  const handles = [];
+  for (let round = 0; round < 10; round++) {
+    const guard = await client.lock(`${prefix}/lock-${round}`, { timeoutMs: 0 });
+    const leadership = await client.election(`${prefix}/election-${round}`).campaign('x', { timeoutMs: 0 });
+    const lease = await client.lease(60_000);
+    await client.put(`${prefix}/key-${round}`, '', { lease });
+    handles.push(guard, leadership, lease);
+    const abort = new AbortController();
+    const { signal } = abort;
+    if (round === 0) abort.abort();
+    const calls = [guard.unlock({ signal }), leadership.resign({ signal }), lease.revoke({ signal })];
+    abort.abort();
+    for (const call of calls.map((one) => assert.rejects(one, CancelledError))) await call;
+  }
+  await line(prefix, 0);
+  assert.ok(handles.every((handle) => !handle.isLost));
+});
+
 test('what is given up is not kept, though nobody waits for the answer', async () => {
   const lock = name();
   const service = name();

@@ -1,10 +1,11 @@
 //! What is held until it is given up: a lock, leadership, a lease, a registration.
 
 use std::fmt;
-use std::future::Future;
+use std::future::{Future, poll_fn};
 use std::sync::Arc;
 use std::time::Duration;
 
+use antidote::Mutex;
 use futures::FutureExt;
 use futures::future::{BoxFuture, Shared};
 use quorate_types::Error;
@@ -22,11 +23,28 @@ pub struct Holding<T> {
 }
 
 struct Inner<T> {
-    /// Read by those who use it, written by the one who gives it up; then `None`.
-    held: Arc<RwLock<Option<T>>>,
+    /// `None` from the call that releases it. The future of that call then owns it, together with
+    /// the calls in flight, so that dropping that future releases it too.
+    held: Mutex<Option<Held<T>>>,
     lost: Shared<BoxFuture<'static, ()>>,
+    /// Held while `lost` is polled. A poll checks the lease's deadline, and `Shared` would report
+    /// "pending" to one thread while another is polling.
+    polling: Arc<Mutex<()>>,
     /// Given up: nobody needs to wait for the loss any more.
     given_up: CancellationToken,
+}
+
+/// Read by the calls that use it, written by the one that releases it.
+type Held<T> = Arc<RwLock<Option<T>>>;
+
+impl<T> Inner<T> {
+    fn lost(&self) -> impl Future<Output = ()> + Send + use<T> {
+        let (mut lost, polling) = (self.lost.clone(), Arc::clone(&self.polling));
+        poll_fn(move |context| {
+            let _polling = polling.lock();
+            lost.poll_unpin(context)
+        })
+    }
 }
 
 impl<T: Send + Sync + 'static> Holding<T> {
@@ -34,7 +52,8 @@ impl<T: Send + Sync + 'static> Holding<T> {
     pub fn new(held: T, lost: impl Future<Output = ()> + Send + 'static) -> Self {
         Self {
             inner: Inherited::new(Inner {
-                held: Arc::new(RwLock::new(Some(held))),
+                held: Mutex::new(Some(Arc::new(RwLock::new(Some(held))))),
+                polling: Arc::new(Mutex::new(())),
                 lost: lost.boxed().shared(),
                 given_up: CancellationToken::new(),
             }),
@@ -46,7 +65,8 @@ impl<T: Send + Sync + 'static> Holding<T> {
     /// # Errors
     /// `Forked` in a child process.
     pub fn ask<R>(&self, question: impl FnOnce(&T) -> R) -> Result<Option<R>, Error> {
-        let held = self.inner.get()?.held.try_read().ok();
+        let slot = self.inner.get()?.held.lock();
+        let held = slot.as_ref().and_then(|held| held.try_read().ok());
         Ok(held.as_deref().and_then(Option::as_ref).map(question))
     }
 
@@ -63,8 +83,11 @@ impl<T: Send + Sync + 'static> Holding<T> {
         R: Send + 'static,
         C: for<'a> FnOnce(&'a T) -> BoxFuture<'a, Result<R, Error>> + Send + 'static,
     {
-        let held = Arc::clone(&self.inner.get()?.held);
+        let held = self.inner.get()?.held.lock().clone();
         Ok(async move {
+            let Some(held) = held else {
+                return Err(gone());
+            };
             match &*held.read().await {
                 Some(held) => call(held).await,
                 None => Err(gone()),
@@ -77,7 +100,7 @@ impl<T: Send + Sync + 'static> Holding<T> {
     /// # Errors
     /// `Forked` in a child process.
     pub fn is_lost(&self) -> Result<bool, Error> {
-        Ok(self.inner.get()?.lost.clone().now_or_never().is_some())
+        Ok(self.inner.get()?.lost().now_or_never().is_some())
     }
 
     /// Waits until it is lost, and answers `true`; `false` when the time is up or it was given
@@ -90,7 +113,7 @@ impl<T: Send + Sync + 'static> Holding<T> {
         timeout: Option<Duration>,
     ) -> Result<impl Future<Output = bool> + Send + use<T>, Error> {
         let inner = self.inner.get()?;
-        let (lost, given_up) = (inner.lost.clone(), inner.given_up.clone());
+        let (lost, given_up) = (inner.lost(), inner.given_up.clone());
         Ok(async move {
             let end = async {
                 tokio::select! {
@@ -106,7 +129,8 @@ impl<T: Send + Sync + 'static> Holding<T> {
         })
     }
 
-    /// Gives it up with `how`, when nobody uses it; does nothing the second time.
+    /// Gives it up with `how`, when nobody uses it; does nothing the second time. If the future is
+    /// dropped, even before its first poll, the value is dropped, which releases it in the background.
     ///
     /// # Errors
     /// `Forked` in a child process; inside what `how` gives.
@@ -118,12 +142,13 @@ impl<T: Send + Sync + 'static> Holding<T> {
         F: Future<Output = Result<(), Error>> + Send + 'static,
     {
         let inner = self.inner.get()?;
-        let (held, given_up) = (Arc::clone(&inner.held), inner.given_up.clone());
+        let held = inner.held.lock().take();
+        inner.given_up.cancel();
         Ok(async move {
+            let Some(held) = held else { return Ok(()) };
             let Some(held) = held.write().await.take() else {
                 return Ok(());
             };
-            given_up.cancel();
             how(held).await
         })
     }
@@ -198,6 +223,19 @@ mod tests {
         done.send(()).unwrap();
         assert_eq!(using.await, Ok(1));
         assert_eq!(giving_up.await, Ok(()));
+    }
+
+    #[tokio::test]
+    async fn a_cancelled_release_drops_the_value_after_the_calls_in_flight() {
+        let value = Arc::new(7);
+        let holding = Holding::new(value.clone(), pending());
+        let using = holding.using(|_| pending::<Result<(), Error>>().boxed(), gone);
+        let mut using = Box::pin(using.unwrap());
+        assert!(poll!(&mut using).is_pending());
+        drop(holding.give_up(|_| async { Ok(()) }).unwrap());
+        assert_eq!(Arc::strong_count(&value), 2);
+        drop(using);
+        assert_eq!(Arc::strong_count(&value), 1);
     }
 
     #[tokio::test]
