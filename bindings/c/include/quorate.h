@@ -16,8 +16,10 @@
  *   only whoever frees a handle must be the last to use it. Results do not change.
  * - Waiting. Functions that wait take timeout_ms: below 0 (QUORATE_NO_LIMIT) there is no limit but
  *   the client's request timeout, which bounds every call to the servers, though not the time in line
- *   for a lock; 0 gives up at once if it would wait. And a quorate_cancel_t *, or NULL, with which
- *   another thread or a signal handler withdraws the call. A signal alone does not end a wait.
+ *   for a lock; 0 gives up at once if it would wait, but tries a lock or a campaign once. And a
+ *   quorate_cancel_t *, or NULL, with which another thread or a signal handler withdraws the call. A
+ *   signal alone does not end a wait. An unlock, resignation, revocation, deregistration or close
+ *   that times out or is cancelled goes on in the background.
  * - Arguments. NULL where something is needed, text that is not UTF-8, a number that is none of its
  *   enum and a handle of another kind are QUORATE_INVALID_ARGUMENT. Text ends with a NUL; bytes have
  *   a size instead, and if that is 0 the pointer may be NULL.
@@ -2282,11 +2284,12 @@ void quorate_lease_info_free(struct quorate_lease_info_t **info);
 void quorate_hold_options_init(struct quorate_hold_options_t *options, size_t struct_size);
 
 /**
- * Waits for a lock, first come, first served, as long as `timeout_ms` allows. `options` may be
- * NULL. Whoever stops waiting leaves the line. Free the lock with quorate_lock_free().
+ * Waits for a lock, first come, first served, as long as `timeout_ms` allows; 0 tries once. Once
+ * the call has reached a server, it outlasts an outage. `options` may be NULL. A call that fails
+ * leaves the wait queue. Free the lock with quorate_lock_free().
  *
- * Errors: QUORATE_TIMEOUT, QUORATE_CANCELLED, QUORATE_UNAVAILABLE if no server answers when it
- * enters the line, QUORATE_INVALID_ARGUMENT, QUORATE_CLOSED.
+ * Errors: QUORATE_TIMEOUT, QUORATE_CANCELLED, QUORATE_UNAVAILABLE if it reaches no server within
+ * the request timeout, QUORATE_INVALID_ARGUMENT, QUORATE_CLOSED.
  */
 quorate_code_t quorate_lock(const struct quorate_client_t *client,
                             const char *name,
@@ -2297,8 +2300,8 @@ quorate_code_t quorate_lock(const struct quorate_client_t *client,
                             struct quorate_error_t **error);
 
 /**
- * Takes a lock if nobody holds it and nobody waits for it. `options` may be NULL. Free the lock
- * with quorate_lock_free().
+ * Takes a lock if nobody holds it and nobody waits for it. With a `timeout_ms` of 0, only the
+ * request timeout applies. `options` may be NULL. Free the lock with quorate_lock_free().
  *
  * Errors: QUORATE_CONFLICT if somebody does; otherwise as quorate_lock().
  */
@@ -2541,8 +2544,8 @@ quorate_code_t quorate_queue_dispatch(struct quorate_queue_t *queue,
 quorate_code_t quorate_queue_close(struct quorate_queue_t *queue, struct quorate_error_t **error);
 
 /**
- * Closes a queue, frees it and sets the program's pointer to NULL. No thread may be waiting for
- * its next event. Does nothing with NULL.
+ * Closes a queue, frees it and sets the program's pointer to NULL. A running callback may use the
+ * queue until it returns. No thread may be waiting for its next event. Does nothing with NULL.
  */
 void quorate_queue_free(struct quorate_queue_t **queue);
 

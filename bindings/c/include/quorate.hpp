@@ -267,6 +267,8 @@ class Queue {
   Queue(Queue &&) = default;
   /* Assigning would end the old queue after its callback. */
   Queue &operator=(Queue &&) = delete;
+  /* Waits for a running callback while it can still use this object. */
+  ~Queue() { quorate_queue_close(handle_.get(), nullptr); }
 
   /* Readable while events wait; see quorate_queue_fd(). */
   int fd() const noexcept { return quorate_queue_fd(handle_.get()); }

@@ -100,8 +100,10 @@ pub unsafe extern "C" fn quorate_client_close(
     unsafe {
         entry(error, || {
             let client = Arc::clone(self::client(client)?);
+            // A task of its own, so that a timeout or a cancellation ends only the wait.
+            let closing = runtime::handle()?.spawn(async move { client.close().await });
             let close = async move {
-                client.close().await;
+                let _ = closing.await;
                 Ok(())
             };
             block(close, timeout_ms, cancel)

@@ -74,11 +74,12 @@ pub unsafe extern "C" fn quorate_hold_options_init(
     plain((), || unsafe { initialise(options, struct_size) });
 }
 
-/// Waits for a lock, first come, first served, as long as `timeout_ms` allows. `options` may be
-/// NULL. Whoever stops waiting leaves the line. Free the lock with quorate_lock_free().
+/// Waits for a lock, first come, first served, as long as `timeout_ms` allows; 0 tries once. Once
+/// the call has reached a server, it outlasts an outage. `options` may be NULL. A call that fails
+/// leaves the wait queue. Free the lock with quorate_lock_free().
 ///
-/// Errors: QUORATE_TIMEOUT, QUORATE_CANCELLED, QUORATE_UNAVAILABLE if no server answers when it
-/// enters the line, QUORATE_INVALID_ARGUMENT, QUORATE_CLOSED.
+/// Errors: QUORATE_TIMEOUT, QUORATE_CANCELLED, QUORATE_UNAVAILABLE if it reaches no server within
+/// the request timeout, QUORATE_INVALID_ARGUMENT, QUORATE_CLOSED.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_lock(
     client: *const quorate_client_t,
@@ -110,8 +111,8 @@ pub unsafe extern "C" fn quorate_lock(
     }
 }
 
-/// Takes a lock if nobody holds it and nobody waits for it. `options` may be NULL. Free the lock
-/// with quorate_lock_free().
+/// Takes a lock if nobody holds it and nobody waits for it. With a `timeout_ms` of 0, only the
+/// request timeout applies. `options` may be NULL. Free the lock with quorate_lock_free().
 ///
 /// Errors: QUORATE_CONFLICT if somebody does; otherwise as quorate_lock().
 #[unsafe(no_mangle)]
@@ -134,6 +135,7 @@ pub unsafe extern "C" fn quorate_try_lock(
             let request = client
                 .lock(name)
                 .ttl(milliseconds(options.ttl_ms, "ttl_ms")?);
+            let timeout_ms = if timeout_ms == 0 { -1 } else { timeout_ms };
             let guard = block(request.try_acquire(), timeout_ms, cancel)?;
             place.put(give(State::new(guard)));
             Ok(())

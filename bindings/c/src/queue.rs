@@ -21,7 +21,7 @@ use crate::arguments::{invalid, place, timeout};
 use crate::cancel::{Cancel, cancelled, optional, quorate_cancel_t};
 use crate::error::{entry, plain, quorate_code_t, quorate_error_t};
 use crate::event::{Event, quorate_event_free, quorate_event_t};
-use crate::handle::{borrow, give, opaque, take};
+use crate::handle::{borrow, give, opaque, peek, take};
 use crate::log;
 use crate::runtime::with_signals_blocked;
 use crate::watch::Origin;
@@ -365,16 +365,18 @@ pub unsafe extern "C" fn quorate_queue_close(
     }
 }
 
-/// Closes a queue, frees it and sets the program's pointer to NULL. No thread may be waiting for
-/// its next event. Does nothing with NULL.
+/// Closes a queue, frees it and sets the program's pointer to NULL. A running callback may use the
+/// queue until it returns. No thread may be waiting for its next event. Does nothing with NULL.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_queue_free(queue: *mut *mut quorate_queue_t) {
     plain((), || {
         // SAFETY: as the crate's page asks of every caller.
-        if let Some(state) = unsafe { take(queue) }
-            && let Ok(queue) = state.queue.get()
-        {
-            queue.close();
+        let state = unsafe { queue.as_ref().and_then(|&handle| peek(handle)) };
+        // A reference of its own: the callback that `close` waits for may free the handle.
+        if let Some(open) = state.and_then(|state| state.queue.get().ok().cloned()) {
+            open.close();
         }
+        // SAFETY: as above; and no callback runs any more, unless it is the caller.
+        drop(unsafe { take(queue) });
     });
 }

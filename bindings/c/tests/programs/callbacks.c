@@ -116,6 +116,40 @@ static void ended_outside(quorate_client_t *client) {
   quorate_watch_free(&watch);
 }
 
+/* Uses its queue until another thread has begun to free it, and once more after that. */
+static void use_queue(const quorate_event_t *event, void *user_data) {
+  (void)event;
+  struct program *program = user_data;
+  CHECK(pthread_mutex_lock(&program->mutex) == 0);
+  program->calls++;
+  CHECK(pthread_cond_signal(&program->changed) == 0);
+  CHECK(pthread_mutex_unlock(&program->mutex) == 0);
+  quorate_code_t code;
+  do {
+    poll(NULL, 0, 1);
+    code = quorate_queue_next(program->queue, 0, NULL, (quorate_event_t *[]){NULL}, NULL);
+  } while (code == QUORATE_FAILED_PRECONDITION);
+  CHECK(code == QUORATE_CLOSED && quorate_queue_fd(program->queue) >= 0);
+  program->left = true;
+}
+
+static void freed_under_a_callback(quorate_client_t *client) {
+  struct program program = {.queue = open_queue()};
+  CHECK(pthread_mutex_init(&program.mutex, NULL) == 0);
+  CHECK(pthread_cond_init(&program.changed, NULL) == 0);
+  OK(quorate_queue_dispatch(program.queue, use_queue, &program, &error));
+  quorate_watch_t *watch = NULL;
+  OK(quorate_watch_service(client, "freed", program.queue, NULL, &watch, &error));
+  CHECK(pthread_mutex_lock(&program.mutex) == 0);
+  while (program.calls == 0) pthread_cond_wait(&program.changed, &program.mutex);
+  CHECK(pthread_mutex_unlock(&program.mutex) == 0);
+  quorate_queue_free(&program.queue);
+  CHECK(program.left && program.queue == NULL);
+  quorate_watch_free(&watch);
+  pthread_cond_destroy(&program.changed);
+  pthread_mutex_destroy(&program.mutex);
+}
+
 enum { READERS = 3, WATCHES = 4, CHANGES = 200 };
 
 struct shared {
@@ -183,6 +217,7 @@ int main(int argc, char **argv) {
   quorate_client_t *client = open_client(argv[1]);
   reentrant(client);
   ended_outside(client);
+  freed_under_a_callback(client);
   many_readers(client);
   close_client(&client);
   return 0;

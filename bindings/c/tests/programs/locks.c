@@ -216,6 +216,43 @@ static void cancelling(quorate_client_t *client) {
   quorate_lock_free(&lock);
 }
 
+/* A timeout of 0 tries once; a release takes effect even if it is cancelled before it starts. */
+static void without_waiting(quorate_client_t *client) {
+  quorate_lock_t *lock = NULL, *second = NULL, *tried = NULL;
+  quorate_leadership_t *leads = NULL;
+  OK(quorate_lock(client, "now/lock", NULL, 0, NULL, &lock, &error));
+  FAILS(QUORATE_TIMEOUT, quorate_lock(client, "now/lock", NULL, 0, NULL, &second, &error));
+  OK(quorate_try_lock(client, "now/tried", NULL, 0, NULL, &tried, &error));
+  OK(quorate_campaign(client, "now/chief", TEXT("x"), NULL, 0, NULL, &leads, &error));
+  CHECK(waiting(client, "now/") == 3);
+
+  quorate_cancel_t *cancel = NULL;
+  OK(quorate_cancel_open(&cancel, &error));
+  quorate_cancel_fire(cancel);
+  FAILS(QUORATE_CANCELLED, quorate_lock_unlock(lock, SOON, cancel, &error));
+  FAILS(QUORATE_CANCELLED, quorate_lock_unlock(tried, SOON, cancel, &error));
+  FAILS(QUORATE_CANCELLED, quorate_leadership_resign(leads, SOON, cancel, &error));
+  until_waiting(client, "now/", 0);
+  quorate_cancel_free(&cancel);
+  quorate_leadership_free(&leads);
+  quorate_lock_free(&tried);
+  quorate_lock_free(&lock);
+}
+
+static void cancelled_close(quorate_client_t *client, const char *server) {
+  quorate_client_t *other = open_client(server);
+  quorate_lock_t *lock = NULL;
+  OK(quorate_lock(other, "closed", NULL, SOON, NULL, &lock, &error));
+  quorate_cancel_t *cancel = NULL;
+  OK(quorate_cancel_open(&cancel, &error));
+  quorate_cancel_fire(cancel);
+  FAILS(QUORATE_CANCELLED, quorate_client_close(other, SOON, cancel, &error));
+  until_waiting(client, "closed/", 0);
+  quorate_cancel_free(&cancel);
+  quorate_lock_free(&lock);
+  close_client(&other);
+}
+
 int main(int argc, char **argv) {
   CHECK(argc == 2);
   quorate_client_t *client = open_client(argv[1]);
@@ -223,6 +260,8 @@ int main(int argc, char **argv) {
   losses(client);
   elections(client);
   cancelling(client);
+  without_waiting(client);
+  cancelled_close(client, argv[1]);
   /* What is held when the client closes is given up, and says so. */
   quorate_lock_t *lock = NULL;
   OK(quorate_lock(client, "last", NULL, SOON, NULL, &lock, &error));
