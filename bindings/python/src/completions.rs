@@ -4,9 +4,6 @@
 //! would delay heartbeats. They put results here and write one byte to a socket, which the event
 //! loop watches; it then takes a whole batch.
 
-use std::io::{Read, Write};
-use std::os::fd::AsRawFd;
-use std::os::unix::net::UnixStream;
 use std::sync::Arc;
 
 use antidote::Mutex;
@@ -16,6 +13,7 @@ use quorate_bridge::{EventQueue, Inherited};
 
 use crate::errors::raise;
 use crate::operation::Slot;
+use crate::wakeup::Wakeup;
 
 /// More results than this cannot wait: each belongs to an operation somebody awaits, so the
 /// bound only ends a program that starts operations without end.
@@ -28,12 +26,19 @@ type Queue = EventQueue<(u64, Arc<Mutex<Slot>>)>;
 pub(crate) struct Completions {
     queue: Inherited<Arc<Queue>>,
     /// Readable while results wait.
-    ready: UnixStream,
+    ready: Arc<Wakeup>,
 }
 
 impl Completions {
     pub(crate) fn queue(&self) -> PyResult<&Arc<Queue>> {
         self.queue.get().map_err(|error| raise(&error))
+    }
+
+    fn take_all(&self) -> PyResult<Vec<(u64, Arc<Mutex<Slot>>)>> {
+        // First, because a forked child must not consume its parent's wake-ups.
+        let queue = self.queue()?;
+        self.ready.clear();
+        Ok(queue.drain(usize::MAX))
     }
 }
 
@@ -41,13 +46,9 @@ impl Completions {
 impl Completions {
     #[new]
     fn new() -> PyResult<Self> {
-        let (ready, bell) = UnixStream::pair()?;
-        ready.set_nonblocking(true)?;
-        bell.set_nonblocking(true)?;
-        let wake = move || {
-            // It can only be full of wake-ups already, which is as good.
-            let _ = (&bell).write(&[1]);
-        };
+        let ready = Arc::new(Wakeup::new()?);
+        let writer = Arc::clone(&ready);
+        let wake = move || writer.wake();
         Ok(Self {
             queue: Inherited::new(Arc::new(EventQueue::new(CAPACITY, wake))),
             ready,
@@ -56,18 +57,21 @@ impl Completions {
 
     /// The descriptor that is readable while results wait.
     fn fileno(&self) -> i32 {
-        self.ready.as_raw_fd()
+        self.ready.fileno()
+    }
+
+    /// The tickets of the operations that have finished since the last call. Each result stays in
+    /// its operation until `Operation.result` takes it.
+    fn finished(&self) -> PyResult<Vec<u64>> {
+        let finished = self.take_all()?.into_iter();
+        Ok(finished.map(|(ticket, _)| ticket).collect())
     }
 
     /// Takes all results that wait and are still wanted: a list of (ticket, value, error), one
     /// of the last two `None`.
     fn drain<'py>(&self, py: Python<'py>) -> PyResult<Bound<'py, PyList>> {
-        let queue = self.queue()?;
-        // Before the queue is drained, so that no wake-up is lost. An error means it was empty.
-        let mut wakes = [0u8; 64];
-        while matches!((&self.ready).read(&mut wakes), Ok(count) if count == wakes.len()) {}
         let results = PyList::empty(py);
-        for (ticket, slot) in queue.drain(usize::MAX) {
+        for (ticket, slot) in self.take_all()? {
             let Some(answer) = slot.lock().take() else {
                 continue;
             };

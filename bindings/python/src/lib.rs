@@ -2,7 +2,7 @@
 //!
 //! Every operation of the client is here once; the package gives it a sync and an asyncio face.
 //! - [`client`]: the operations;
-//! - [`operation`], [`completions`], [`stream`]: how they are waited for, without the
+//! - [`operation`], [`completions`], [`stream`], [`wakeup`]: how they are waited for, without the
 //!   interpreter's lock ever being taken on one of the client's threads;
 //! - [`locks`], [`registration`], on [`holding`]: handles of what is held until given up;
 //! - [`pick`]: the hot path;
@@ -28,6 +28,7 @@ mod runtime;
 mod stream;
 mod txn;
 mod values;
+mod wakeup;
 
 #[pymodule]
 mod _quorate {
@@ -40,7 +41,7 @@ mod _quorate {
     #[pymodule_export]
     use crate::locks::{Guard, Leadership, Lease};
     #[pymodule_export]
-    use crate::logs::{next_logs, set_log_level};
+    use crate::logs::{log_fileno, next_logs, set_log_level};
     #[pymodule_export]
     use crate::operation::Operation;
     #[pymodule_export]

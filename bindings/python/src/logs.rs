@@ -1,84 +1,64 @@
 //! The client's log records on their way to Python's `logging`.
 //!
 //! Our threads never call Python's logging, which would need the interpreter's lock and could
-//! wait for us. They put records into a queue and ring a bell; a Python thread waits for the
-//! bell with the interpreter detached, and takes the records.
+//! wait for us. They put records into a queue and make a descriptor readable; a Python thread or
+//! greenlet waits for that, and takes the records.
 
+use std::io;
 use std::sync::OnceLock;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::UNIX_EPOCH;
 
-use antidote::{Condvar, Mutex};
 use pyo3::prelude::*;
 use quorate_bridge::fork::{MAX_DEPTH, depth};
 use quorate_bridge::{LogDrain, LogLevel};
 use tracing_subscriber::filter::{LevelFilter, Targets};
 use tracing_subscriber::layer::SubscriberExt;
 
+use crate::wakeup::Wakeup;
+
 static DRAIN: OnceLock<LogDrain> = OnceLock::new();
 
-/// One for each generation of forks: an inherited one may be locked for ever.
-static BELLS: [Bell; MAX_DEPTH] = [const { Bell::new() }; MAX_DEPTH];
-
-/// Records taken at a time.
-const BATCH: usize = 256;
+/// One for each generation of forks: an inherited one is the parent's.
+static READERS: [OnceLock<Reader>; MAX_DEPTH] = [const { OnceLock::new() }; MAX_DEPTH];
 
 /// A record as (logging level, module, message, seconds since 1970).
 type Record = (u8, &'static str, String, f64);
 
-struct Bell {
-    state: Mutex<State>,
-    changed: Condvar,
+/// The state of the thread or greenlet that takes this process's records.
+struct Reader {
+    wakeup: Wakeup,
+    stopped: AtomicBool,
 }
 
-#[derive(Default)]
-struct State {
-    rung: bool,
-    stopped: bool,
+fn reader() -> io::Result<&'static Reader> {
+    let cell = READERS.get(depth());
+    let cell = cell.ok_or_else(|| io::Error::other("too many nested forks"))?;
+    if let Some(reader) = cell.get() {
+        return Ok(reader);
+    }
+    let wakeup = Wakeup::new()?;
+    let stopped = AtomicBool::new(false);
+    Ok(cell.get_or_init(|| Reader { wakeup, stopped }))
 }
 
-impl Bell {
-    const fn new() -> Self {
-        Self {
-            state: Mutex::new(State {
-                rung: false,
-                stopped: false,
-            }),
-            changed: Condvar::new(),
-        }
-    }
-
-    fn change(&self, change: impl FnOnce(&mut State)) {
-        change(&mut self.state.lock());
-        self.changed.notify_all();
-    }
-
-    /// Waits until it is rung; `false` once it is stopped.
-    fn wait(&self) -> bool {
-        let mut state = self.state.lock();
-        while !state.rung && !state.stopped {
-            state = self.changed.wait(state);
-        }
-        state.rung = false;
-        !state.stopped
-    }
-}
-
-fn ring() {
-    if let Some(bell) = BELLS.get(depth()) {
-        bell.change(|state| state.rung = true);
+fn wake() {
+    if let Ok(reader) = reader() {
+        reader.wakeup.wake();
     }
 }
 
 /// Ends the thread that waits for records.
 pub(crate) fn stop() {
-    if let Some(bell) = BELLS.get(depth()) {
-        bell.change(|state| state.stopped = true);
+    if let Some(reader) = READERS.get(depth()).and_then(OnceLock::get) {
+        reader.stopped.store(true, Ordering::SeqCst);
+        reader.wakeup.wake();
     }
 }
 
 fn drain() -> &'static LogDrain {
     DRAIN.get_or_init(|| {
-        let drain = LogDrain::new(LogLevel::Warn, ring);
+        let drain = LogDrain::new(LogLevel::Warn, wake);
         let ours = Targets::new().with_target("quorate", LevelFilter::TRACE);
         let subscriber = tracing_subscriber::registry()
             .with(ours)
@@ -101,28 +81,33 @@ pub(crate) fn set_log_level(level: i32) {
     });
 }
 
-/// Blocks until there are records. Returns how many were dropped and those that were not; `None`
-/// when the process exits.
+/// The descriptor that is readable while there are records.
 #[pyfunction]
-pub(crate) fn next_logs(py: Python<'_>) -> Option<(u64, Vec<Record>)> {
-    let drain = drain();
-    let bell = BELLS.get(depth())?;
-    py.detach(|| {
-        loop {
-            let records = drain.drain(BATCH);
-            if !records.is_empty() {
-                let records = records.into_iter().map(|record| {
-                    let since = record.time.duration_since(UNIX_EPOCH).unwrap_or_default();
-                    let level = level_number(record.level);
-                    (level, record.target, record.message, since.as_secs_f64())
-                });
-                return Some((drain.take_lost(), records.collect()));
-            }
-            if !bell.wait() {
-                return None;
-            }
+pub(crate) fn log_fileno() -> PyResult<i32> {
+    Ok(reader()?.wakeup.fileno())
+}
+
+/// Returns how many records were dropped, and the queued records. With `block`, waits until there
+/// are some; `None` if there are none and the process exits, or without `block`.
+#[pyfunction]
+pub(crate) fn next_logs(py: Python<'_>, block: bool) -> PyResult<Option<(u64, Vec<Record>)>> {
+    let (drain, reader) = (drain(), reader()?);
+    loop {
+        reader.wakeup.clear();
+        let records = drain.drain(usize::MAX);
+        if !records.is_empty() {
+            let records = records.into_iter().map(|record| {
+                let since = record.time.duration_since(UNIX_EPOCH).unwrap_or_default();
+                let level = level_number(record.level);
+                (level, record.target, record.message, since.as_secs_f64())
+            });
+            return Ok(Some((drain.take_lost(), records.collect())));
         }
-    })
+        if !block || reader.stopped.load(Ordering::SeqCst) {
+            return Ok(None);
+        }
+        py.detach(|| reader.wakeup.wait())?;
+    }
 }
 
 fn level_number(level: LogLevel) -> u8 {

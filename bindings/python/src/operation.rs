@@ -7,6 +7,7 @@ use std::sync::Arc;
 use antidote::Mutex;
 use pyo3::exceptions::PyRuntimeError;
 use pyo3::prelude::*;
+use pyo3::sync::PyOnceLock;
 use quorate::Error;
 use quorate_bridge::{Inherited, ending, wait};
 use tokio::task::AbortHandle;
@@ -87,12 +88,9 @@ impl Operation {
         let work = self.state()?.work.lock().take();
         work.ok_or_else(|| PyRuntimeError::new_err("an operation can run only once"))
     }
-}
 
-#[pymethods]
-impl Operation {
     /// Blocks until it is done; signals are handled meanwhile.
-    fn wait(&self, py: Python<'_>) -> PyResult<Py<PyAny>> {
+    fn block(&self, py: Python<'_>) -> PyResult<Py<PyAny>> {
         let work = self.take()?;
         let runtime = runtime::hold()?;
         let mut signal = None;
@@ -110,6 +108,30 @@ impl Operation {
         if let Some(error) = signal {
             return Err(error);
         }
+        answer.map_err(|error| raise(&error))?(py)
+    }
+}
+
+#[pymethods]
+impl Operation {
+    /// Waits until it is done. Every call of the blocking client waits here: under gevent or
+    /// eventlet by yielding to other greenlets, otherwise by blocking the thread.
+    fn wait(this: &Bound<'_, Self>) -> PyResult<Py<PyAny>> {
+        static CURRENT_HUB: PyOnceLock<Py<PyAny>> = PyOnceLock::new();
+        let py = this.py();
+        let current_hub = CURRENT_HUB.import(py, "quorate._green", "current_hub")?;
+        let hub = current_hub.call0()?;
+        if hub.is_none() {
+            return this.get().block(py);
+        }
+        Ok(hub.call_method1("wait", (this,))?.unbind())
+    }
+
+    /// Takes the result, once `Completions.finished` has returned its ticket.
+    fn result(&self, py: Python<'_>) -> PyResult<Py<PyAny>> {
+        let answer = self.state()?.slot.lock().take();
+        let answer =
+            answer.ok_or_else(|| PyRuntimeError::new_err("the operation has no result"))?;
         answer.map_err(|error| raise(&error))?(py)
     }
 
