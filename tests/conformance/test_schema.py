@@ -44,6 +44,8 @@ def test_there_are_enough() -> None:
         {"call": "close", "client": "a", "within_ms": 0},
         {"kill": "server", "call": "close", "client": "a"},
         {"kill": "server", "expect": {}},
+        {"route": "wire"},
+        {"kill": "server", "to": "two"},
         {"await": "x", "program": "y"},
         {"check": "$a"},
         {"repeat": 2, "steps": []},
@@ -64,6 +66,7 @@ def test_what_the_mistakes_vary_is_valid() -> None:
         {"call": "get", "client": "a", "key": {"hex": "ff"}, "error": ["ok", "timeout"]},
         {"call": "txn", "client": "a", "then": [{"op": "put", "key": "k", "value": ""}]},
         {"kill": "server", "within_ms": 1},
+        {"route": "wire", "to": "two"},
         {"check": "$a", "is": {"greater": 1}},
         {"repeat": 2, "steps": [{"pause": "server"}]},
     ]

@@ -1,4 +1,5 @@
-//! A TCP proxy that can cut its connections or hold answers back: what a network does to a client.
+//! A TCP proxy that can cut, silence or reroute its connections, or hold responses back: what a
+//! network or a load balancer does to a client.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -26,6 +27,10 @@ pub struct Proxy {
 struct Network {
     /// A number that grows with each cut.
     cuts: watch::Sender<u64>,
+    /// Changes when the open connections are to stop carrying data.
+    silences: watch::Sender<()>,
+    /// Where new connections go.
+    target: watch::Sender<String>,
     /// New connections are closed at once.
     severed: AtomicBool,
     /// One for each piece of an answer that may pass.
@@ -44,15 +49,16 @@ impl Proxy {
         let address = listener.local_addr()?;
         let network = Arc::new(Network {
             cuts: watch::Sender::new(0),
+            silences: watch::Sender::new(()),
+            target: watch::Sender::new(target.to_owned()),
             severed: AtomicBool::new(false),
             allowed: Semaphore::new(UNLIMITED),
             held: watch::Sender::new(0),
         });
-        let target = target.to_owned();
         let shared = network.clone();
         let accepting = tokio::spawn(async move {
             while let Ok((client, _)) = listener.accept().await {
-                tokio::spawn(pass(client, target.clone(), shared.clone()));
+                tokio::spawn(pass(client, shared.clone()));
             }
         });
         Ok(Self {
@@ -77,6 +83,17 @@ impl Proxy {
     pub fn sever(&self) {
         self.network.severed.store(true, Ordering::Release);
         self.cut();
+    }
+
+    /// Leaves the open connections open but passes nothing more on, as after a lost NAT entry. New
+    /// connections work.
+    pub fn silence(&self) {
+        self.network.silences.send_replace(());
+    }
+
+    /// Sends new connections to `target`. The open ones stay where they are.
+    pub fn route_to(&self, target: &str) {
+        self.network.target.send_replace(target.to_owned());
     }
 
     /// Accepts connections again.
@@ -116,12 +133,14 @@ impl Drop for Proxy {
     }
 }
 
-async fn pass(client: TcpStream, target: String, network: Arc<Network>) {
+async fn pass(client: TcpStream, network: Arc<Network>) {
     // In this order a connection that comes meanwhile sees either the cut or the flag.
     let mut cuts = network.cuts.subscribe();
     if network.severed.load(Ordering::Acquire) {
         return;
     }
+    let mut silences = network.silences.subscribe();
+    let target = network.target.borrow().clone();
     let Ok(server) = TcpStream::connect(&target).await else {
         return;
     };
@@ -129,24 +148,28 @@ async fn pass(client: TcpStream, target: String, network: Arc<Network>) {
     if client.set_nodelay(true).is_err() || server.set_nodelay(true).is_err() {
         return;
     }
-    let (mut from_client, to_client) = client.into_split();
-    let (from_server, mut to_server) = server.into_split();
+    let (mut from_client, mut to_client) = client.into_split();
+    let (mut from_server, mut to_server) = server.into_split();
     let questions = async {
         copy(&mut from_client, &mut to_server).await?;
         to_server.shutdown().await
     };
+    let responses = network.answers(&mut from_server, &mut to_client);
     // Either end may close at any time; that is what a connection does.
     tokio::select! {
-        _ = async { tokio::join!(questions, network.answers(from_server, to_client)) } => {}
-        _ = cuts.changed() => {}
+        _ = async { tokio::join!(questions, responses) } => return,
+        _ = cuts.changed() => return,
+        _ = silences.changed() => {}
     }
+    // Both sockets stay open.
+    let _ = cuts.changed().await;
 }
 
 impl Network {
     async fn answers(
         &self,
-        mut from: tcp::OwnedReadHalf,
-        mut to: tcp::OwnedWriteHalf,
+        from: &mut tcp::OwnedReadHalf,
+        to: &mut tcp::OwnedWriteHalf,
     ) -> std::io::Result<()> {
         let mut piece = vec![0; 64 * 1024];
         loop {

@@ -9,6 +9,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
+use rustix::process::{Pid, Signal, kill_process};
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader, Lines};
 use tokio::process::{Child, ChildStdin, ChildStdout, Command};
 use tokio::sync::oneshot;
@@ -50,14 +51,21 @@ pub struct Pending {
 }
 
 impl Performer {
-    /// Starts it and waits for its hello.
+    /// Starts it with additional environment variables, and waits for its hello.
     ///
     /// # Errors
     /// When it does not say hello; with what it printed.
-    pub async fn start(language: &Language, stderr: &Path) -> Result<Self> {
+    pub async fn start(
+        language: &Language,
+        env: &[(String, String)],
+        stderr: &Path,
+    ) -> Result<Self> {
         let (program, arguments) = language.command.split_first().context("no command")?;
         let mut child = Command::new(program)
             .args(arguments)
+            .env_remove("QUORATE_ENDPOINTS")
+            .env_remove("QUORATE_NAMESPACE")
+            .envs(env.iter().cloned())
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
             .stderr(File::create(stderr)?)
@@ -147,6 +155,16 @@ impl Performer {
     /// When it cannot be reaped.
     pub async fn kill(&mut self) -> Result<()> {
         Ok(self.child.kill().await?)
+    }
+
+    /// Sends it a signal, such as STOP or CONT.
+    ///
+    /// # Errors
+    /// When it has exited.
+    pub fn signal(&self, signal: Signal) -> Result<()> {
+        let id = self.child.id().context("the driver has exited")?;
+        let pid = Pid::from_raw(id.try_into()?).context("invalid process id")?;
+        Ok(kill_process(pid, signal)?)
     }
 
     /// The end of what it wrote to stderr.

@@ -116,6 +116,10 @@ impl Player<'_> {
                 let done = tokio::time::timeout(within, done).await;
                 done.context("timed out")?
             }
+            Action::Route { proxy, server } => {
+                self.transcript.note(&format!("Route {proxy} to {server}"));
+                self.world.route(proxy, server)
+            }
             Action::Control(control, name) => {
                 self.transcript.note(&format!("{control:?} {name}"));
                 let done = self.world.control(*control, name, within);

@@ -26,14 +26,25 @@ pub struct Scenario {
     pub alone: bool,
     /// Servers of its own, by name, with their flags; without any it shares one.
     pub servers: BTreeMap<String, Vec<String>>,
+    /// The names of the members of a cluster of its own. The first is the initial leader.
+    pub cluster: Vec<String>,
     /// Networks in front of servers: name and server.
     pub proxies: BTreeMap<String, String>,
-    /// Programs beside the main one; of the same language if they name none.
-    pub programs: BTreeMap<String, Option<String>>,
+    /// Programs beside the main one.
+    pub programs: BTreeMap<String, Program>,
     /// Languages that cannot play it, and why.
     pub except: BTreeMap<String, String>,
     /// What happens.
     pub steps: Vec<Step>,
+}
+
+/// A driver process.
+#[derive(Clone, Debug, Default)]
+pub struct Program {
+    /// Its language, if that is not the one under test.
+    pub language: Option<String>,
+    /// Additional environment variables. Their values may contain `$variables`.
+    pub env: BTreeMap<String, String>,
 }
 
 /// One step, and how long it may take.
@@ -60,6 +71,13 @@ pub enum Action {
     Repeat(u64, Vec<Step>),
     /// Something is done to a server, a proxy or a program.
     Control(Control, String),
+    /// A proxy sends new connections to another server.
+    Route {
+        /// The proxy's name.
+        proxy: String,
+        /// The server's name.
+        server: String,
+    },
     /// Something is done by a client without the SDK.
     Simple(SimpleCall),
 }
@@ -73,28 +91,34 @@ pub enum Control {
     Terminate,
     /// A server starts again, on the same data and ports.
     Restart,
-    /// A server gets SIGSTOP.
+    /// A server is killed, and starts again with an empty data directory and the same cluster id.
+    Wipe,
+    /// A server or program gets SIGSTOP.
     Pause,
-    /// A server gets SIGCONT.
+    /// A server or program gets SIGCONT.
     Resume,
     /// A proxy closes its connections and takes no more.
     Cut,
     /// A proxy closes its connections; new ones are taken.
     Break,
+    /// A proxy's open connections stay open and carry nothing; new ones work.
+    Silence,
     /// A proxy takes connections again.
     Heal,
     /// A program's stdin is closed, and it must end with 0.
     Exit,
 }
 
-const CONTROLS: [(&str, Control); 9] = [
+const CONTROLS: [(&str, Control); 11] = [
     ("kill", Control::Kill),
     ("terminate", Control::Terminate),
     ("restart", Control::Restart),
+    ("wipe", Control::Wipe),
     ("pause", Control::Pause),
     ("resume", Control::Resume),
     ("cut", Control::Cut),
     ("break", Control::Break),
+    ("silence", Control::Silence),
     ("heal", Control::Heal),
     ("exit", Control::Exit),
 ];
@@ -201,10 +225,13 @@ fn read_scenario(stem: &str, value: Value) -> Result<Scenario> {
     let programs = programs.map(|(name, program)| {
         let mut program = object(program)?;
         let language = text(&mut program, "language")?;
+        let env = strings(&mut program, "env")?;
         nothing_left(&program)?;
-        Ok((name, language))
+        Ok((name, Program { language, env }))
     });
     let programs = programs.collect::<Result<_>>()?;
+    let cluster = map.remove("cluster").map(serde_json::from_value);
+    let cluster = cluster.transpose().context("cluster")?.unwrap_or_default();
     let mut steps = Vec::new();
     for (name, options) in optional_object(&mut map, "clients")? {
         steps.push(opened(name, object(options)?)?);
@@ -217,6 +244,7 @@ fn read_scenario(stem: &str, value: Value) -> Result<Scenario> {
         says,
         alone: map.remove("alone") == Some(Value::Bool(true)),
         servers,
+        cluster,
         proxies: strings(&mut map, "proxies")?,
         programs,
         except: strings(&mut map, "except")?,
@@ -265,12 +293,17 @@ fn read_step(value: Value) -> Result<Step> {
         Action::Await(name, expected(&mut map)?)
     } else if let Some(name) = text(&mut map, "cancel")? {
         Action::Cancel(name)
+    } else if let Some(proxy) = text(&mut map, "route")? {
+        let server = text(&mut map, "to")?.context("'route' needs 'to'")?;
+        Action::Route { proxy, server }
     } else if let Some(value) = map.remove("check") {
         Action::Check(value, map.remove("is").context("no 'is' to check")?)
     } else if let Some(keys) = map.remove("simple_register") {
         Action::Simple(SimpleCall::Register(object(keys)?))
     } else if let Some(keys) = map.remove("simple_deregister") {
         Action::Simple(SimpleCall::Deregister(object(keys)?))
+    } else if let Some(keys) = map.remove("simple_compact") {
+        Action::Simple(SimpleCall::Compact(object(keys)?))
     } else if let Some(times) = map.remove("repeat") {
         let steps = array(&mut map, "steps")?.into_iter().map(read_step);
         let times = times.as_u64().context("repeat")?;
@@ -316,10 +349,13 @@ impl Scenario {
             match &step.action {
                 Action::Call(call) => {
                     let other = self.programs.get(&call.program);
-                    if other.is_some_and(Option::is_some) {
+                    if other.is_some_and(|other| other.language.is_some()) {
                         continue;
                     }
                     needs.insert(call.op.clone());
+                    if call.arguments.contains_key("cancelled") {
+                        needs.insert("cancel".to_owned());
+                    }
                     for key in call.arguments.keys() {
                         let first = key.split('.').next().unwrap_or(key);
                         needs.insert(format!("{}.{first}", call.op));
@@ -337,11 +373,15 @@ impl Scenario {
     /// Names that are used are there.
     fn check(&self) -> Result<()> {
         for server in self.proxies.values() {
-            if server != "server" && !self.servers.contains_key(server) {
+            if server != "server" && !self.has_server(server) {
                 bail!("a proxy in front of {server:?}, which is not a server");
             }
         }
         self.check_steps(&self.steps)
+    }
+
+    fn has_server(&self, name: &str) -> bool {
+        self.servers.contains_key(name) || self.cluster.iter().any(|member| member == name)
     }
 
     fn check_steps(&self, steps: &[Step]) -> Result<()> {
@@ -362,14 +402,21 @@ impl Scenario {
                 bail!("a background call cannot have 'until'")
             }
             Action::Repeat(_, steps) => self.check_steps(steps),
+            Action::Route { proxy, server }
+                if !self.proxies.contains_key(proxy) || !self.has_server(server) =>
+            {
+                bail!("route: {proxy:?} or {server:?} is not defined by this scenario")
+            }
             Action::Control(control, name) => {
                 let known = match control {
-                    Control::Cut | Control::Break | Control::Heal => {
+                    Control::Cut | Control::Break | Control::Silence | Control::Heal => {
                         self.proxies.contains_key(name)
                     }
                     Control::Exit => program(name),
-                    Control::Kill => self.servers.contains_key(name) || program(name),
-                    _ => self.servers.contains_key(name),
+                    Control::Kill | Control::Pause | Control::Resume => {
+                        self.has_server(name) || program(name)
+                    }
+                    _ => self.has_server(name),
                 };
                 if !known {
                     bail!("{control:?}: {name:?} is not defined by this scenario");

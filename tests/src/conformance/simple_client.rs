@@ -2,6 +2,8 @@
 //! what operators' tools do to instances that are not theirs.
 
 use anyhow::{Context, Result, bail};
+use quorate_proto::etcdserverpb::CompactionRequest;
+use quorate_proto::etcdserverpb::kv_client::KvClient;
 use quorate_proto::v1::registry_client::RegistryClient;
 use quorate_proto::v1::{DeregisterRequest, Instance, RegisterRequest, ServiceKey};
 use serde_json::{Map, Value};
@@ -15,6 +17,8 @@ pub enum SimpleCall {
     Register(Map<String, Value>),
     /// Takes an instance out, whoever registered it.
     Deregister(Map<String, Value>),
+    /// Compacts, and waits until the server has deleted the history.
+    Compact(Map<String, Value>),
 }
 
 impl SimpleCall {
@@ -23,17 +27,18 @@ impl SimpleCall {
     /// # Errors
     /// When a key is missing, or the server refuses.
     pub async fn perform(&self, variables: &Variables) -> Result<()> {
-        let (Self::Register(keys) | Self::Deregister(keys)) = self;
+        let (Self::Register(keys) | Self::Deregister(keys) | Self::Compact(keys)) = self;
         let text = |key: &str| -> Result<String> {
             let value = keys.get(key).with_context(|| format!("no {key:?}"))?;
             Ok(String::from_utf8(variables.bytes(value)?)?)
         };
-        let service = Some(ServiceKey {
-            namespace: String::new(),
-            name: text("service")?,
-        });
+        let service = || -> Result<ServiceKey> {
+            Ok(ServiceKey {
+                namespace: String::new(),
+                name: text("service")?,
+            })
+        };
         let url = format!("http://{}", text("endpoint")?);
-        let mut registry = RegistryClient::connect(url).await?;
         match self {
             Self::Register(_) => {
                 let instance = Instance {
@@ -44,18 +49,29 @@ impl SimpleCall {
                 };
                 let instance = Some(instance);
                 let request = RegisterRequest {
-                    service,
+                    service: Some(service()?),
                     instance,
                     ..Default::default()
                 };
-                registry.register(request).await?;
+                RegistryClient::connect(url)
+                    .await?
+                    .register(request)
+                    .await?;
             }
             Self::Deregister(_) => {
-                let id = text("id")?;
+                let (service, id) = (Some(service()?), text("id")?);
+                let mut registry = RegistryClient::connect(url).await?;
                 let answer = registry.deregister(DeregisterRequest { service, id });
                 if !answer.await?.into_inner().removed {
                     bail!("there was no such instance");
                 }
+            }
+            Self::Compact(_) => {
+                let request = CompactionRequest {
+                    revision: text("revision")?.parse()?,
+                    physical: true,
+                };
+                KvClient::connect(url).await?.compact(request).await?;
             }
         }
         Ok(())

@@ -13,8 +13,10 @@ use tokio::task::block_in_place;
 
 use super::language::Language;
 use super::performer::Performer;
-use super::scenario::{Control, MAIN, Scenario};
+use super::scenario::{Control, MAIN, Program, Scenario};
 use super::values::Variables;
+use crate::accidents::wipe;
+use crate::cluster::Cluster;
 use crate::proxy::Proxy;
 use crate::server::Server;
 
@@ -26,6 +28,9 @@ pub struct World {
     programs: BTreeMap<String, Performer>,
     proxies: BTreeMap<String, Proxy>,
     servers: BTreeMap<String, Server>,
+    cluster: Option<Cluster>,
+    /// The number of each member of the cluster, by name.
+    members: BTreeMap<String, usize>,
     /// The server of those that have none of their own.
     shared: Option<Arc<Server>>,
     /// Bound and not listening: nobody answers there.
@@ -64,7 +69,19 @@ impl World {
             variables.set(name, server.address());
             servers.insert(name.clone(), server);
         }
-        let shared = servers.is_empty().then(|| Arc::clone(shared));
+        let mut cluster = None;
+        let mut members = BTreeMap::new();
+        if !scenario.cluster.is_empty() {
+            let size = scenario.cluster.len();
+            let cluster = cluster.insert(block_in_place(|| Cluster::start(size))?);
+            let leader = cluster.leader().await?;
+            for (place, name) in scenario.cluster.iter().enumerate() {
+                let number = (leader + place) % size;
+                variables.set(name, cluster.members()[number].address());
+                members.insert(name.clone(), number);
+            }
+        }
+        let shared = (servers.is_empty() && members.is_empty()).then(|| Arc::clone(shared));
         if let Some(shared) = &shared {
             variables.set("server", shared.address());
         }
@@ -76,15 +93,19 @@ impl World {
             proxies.insert(name.clone(), proxy);
         }
         let mut programs = BTreeMap::new();
+        let main = Program::default();
         let all = scenario.programs.iter();
-        let all = all.map(|(name, language)| (name.as_str(), language.as_deref()));
-        for (name, other) in all.chain([(MAIN, None)]) {
-            let language = other.unwrap_or(language);
+        let all = all.map(|(name, program)| (name.as_str(), program));
+        for (name, program) in all.chain([(MAIN, &main)]) {
+            let env = program.env.iter();
+            let env = env.map(|(key, value)| Ok((key.clone(), variables.key(value)?)));
+            let env = env.collect::<Result<Vec<_>>>()?;
+            let language = program.language.as_deref().unwrap_or(language);
             let language = languages
                 .get(language)
                 .with_context(|| format!("program {name:?} needs {language}"))?;
             let stderr = directory.path().join(format!("{name}.stderr"));
-            let performer = Performer::start(language, &stderr).await?;
+            let performer = Performer::start(language, &env, &stderr).await?;
             programs.insert(name.to_owned(), performer);
         }
         Ok(Self {
@@ -92,6 +113,8 @@ impl World {
             programs,
             proxies,
             servers,
+            cluster,
+            members,
             shared,
             _nowhere: nowhere,
             directory,
@@ -115,9 +138,15 @@ impl World {
         match control {
             Control::Cut => self.proxy(name)?.sever(),
             Control::Break => self.proxy(name)?.cut(),
+            Control::Silence => self.proxy(name)?.silence(),
             Control::Heal => self.proxy(name)?.heal(),
-            Control::Pause => self.server(name)?.signal(Signal::STOP)?,
-            Control::Resume => self.server(name)?.signal(Signal::CONT)?,
+            Control::Pause => self.signal(name, Signal::STOP)?,
+            Control::Resume => self.signal(name, Signal::CONT)?,
+            Control::Wipe => block_in_place(|| {
+                let server = self.server(name)?;
+                wipe(server)?;
+                server.restart()
+            })?,
             Control::Restart => block_in_place(|| self.server(name)?.restart())?,
             Control::Terminate => {
                 let status = block_in_place(|| self.server(name)?.terminate())?;
@@ -139,7 +168,27 @@ impl World {
         Ok(())
     }
 
+    /// Has a proxy send new connections to a server.
+    ///
+    /// # Errors
+    /// When the scenario defines no such proxy or server.
+    pub fn route(&mut self, proxy: &str, server: &str) -> Result<()> {
+        let target = self.server(server)?.address().to_owned();
+        self.proxy(proxy)?.route_to(&target);
+        Ok(())
+    }
+
+    fn signal(&mut self, name: &str, signal: Signal) -> Result<()> {
+        match self.programs.get(name) {
+            Some(program) => program.signal(signal),
+            None => self.server(name)?.signal(signal),
+        }
+    }
+
     fn server(&mut self, name: &str) -> Result<&mut Server> {
+        if let (Some(cluster), Some(number)) = (&mut self.cluster, self.members.get(name)) {
+            return Ok(cluster.member(*number));
+        }
         let server = self.servers.get_mut(name);
         server.with_context(|| format!("the scenario defines no server {name:?}"))
     }
@@ -163,6 +212,14 @@ impl World {
         }
         for (name, server) in &self.servers {
             add(&format!("log of server {name}"), &server.log());
+        }
+        if let Some(cluster) = &self.cluster {
+            for (name, number) in &self.members {
+                add(
+                    &format!("log of member {name}"),
+                    &cluster.members()[*number].log(),
+                );
+            }
         }
         if let Some(shared) = &self.shared {
             add("log of the shared server", &shared.log());

@@ -26,6 +26,7 @@ static operation find(const char *op) {
 static void *run(void *argument) {
   struct command *command = argument;
   operation operation = find(command->op);
+  if (get_bool(command, false, "cancelled")) quorate_cancel_fire(command->cancel);
   if (operation != NULL) {
     operation(command);
   } else {

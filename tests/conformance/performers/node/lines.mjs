@@ -116,6 +116,11 @@ export class Arguments {
     return text === undefined ? undefined : Number(text);
   }
 
+  /** The duration `NAME_ms` as a number, or the text of `NAME`. */
+  duration(name) {
+    return this.number(`${name}_ms`) ?? this.text(name);
+  }
+
   flag(key) {
     const text = this.text(key);
     return text === undefined ? undefined : text === 'true';

@@ -36,8 +36,8 @@ export async function open(args) {
   const options = given({
     namespace: args.text('namespace'),
     cacheDir: args.text('cache_dir'),
-    requestTimeoutMs: args.number('request_timeout_ms'),
-    connectTimeoutMs: args.number('connect_timeout_ms'),
+    requestTimeoutMs: args.duration('request_timeout'),
+    connectTimeoutMs: args.duration('connect_timeout'),
     algorithm: args.text('algorithm'),
     balancer: settings && Object.fromEntries(settings),
     clientName: args.text('client_name'),
@@ -94,7 +94,7 @@ export async function register(args, signal) {
     version: args.text('version'),
     metadata: args.chosen('metadata.'),
     status: args.text('status'),
-    ttlMs: args.number('ttl_ms'),
+    ttlMs: args.duration('ttl'),
   });
   args.end();
   const registration = await client.register(service, address, { ...options, signal });
@@ -132,7 +132,7 @@ export async function deregister(args, signal) {
 export async function discover(args, signal) {
   const client = named(args, 'client');
   const service = args.neededText('service');
-  const options = given({ timeoutMs: args.number('timeout_ms') });
+  const options = given({ timeoutMs: args.duration('timeout') });
   args.end();
   return values.view(await client.discover(service, { ...options, signal }));
 }
@@ -293,7 +293,7 @@ export async function lock(args, signal) {
   const client = named(args, 'client');
   const name = args.neededText('as');
   const lock = args.neededText('name');
-  const options = given({ ttlMs: args.number('ttl_ms'), timeoutMs: args.number('timeout_ms') });
+  const options = given({ ttlMs: args.duration('ttl'), timeoutMs: args.duration('timeout') });
   args.end();
   return hold(name, await client.lock(lock, { ...options, signal }));
 }
@@ -302,7 +302,7 @@ export async function try_lock(args, signal) {
   const client = named(args, 'client');
   const name = args.neededText('as');
   const lock = args.neededText('name');
-  const options = given({ ttlMs: args.number('ttl_ms') });
+  const options = given({ ttlMs: args.duration('ttl') });
   args.end();
   return hold(name, await client.tryLock(lock, { ...options, signal }));
 }
@@ -319,8 +319,8 @@ export async function campaign(args, signal) {
   const name = args.neededText('as');
   const election = args.neededText('name');
   const value = args.needed('value');
-  const ttl = given({ ttlMs: args.number('ttl_ms') });
-  const options = given({ timeoutMs: args.number('timeout_ms') });
+  const ttl = given({ ttlMs: args.duration('ttl') });
+  const options = given({ timeoutMs: args.duration('timeout') });
   args.end();
   return hold(name, await client.election(election, ttl).campaign(value, { ...options, signal }));
 }
@@ -351,7 +351,7 @@ export async function leader(args, signal) {
 export async function lease(args, signal) {
   const client = named(args, 'client');
   const name = args.neededText('as');
-  const ttl = args.number('ttl_ms');
+  const ttl = args.duration('ttl');
   args.end();
   const lease = await client.lease(ttl, { signal });
   things.set(name, lease);
@@ -383,7 +383,7 @@ export async function held(args) {
 
 export async function wait_lost(args, signal) {
   const holding = named(args, 'holding');
-  const options = given({ timeoutMs: args.number('timeout_ms') });
+  const options = given({ timeoutMs: args.duration('timeout') });
   args.end();
   return new Fields({ value: await holding.waitLost({ ...options, signal }) });
 }

@@ -12,7 +12,7 @@ function say(line) {
   process.stdout.write(`${line}\n`);
 }
 
-async function perform(op, fields, signal) {
+async function perform(op, fields, abort) {
   if (op === 'cancel') {
     const args = Arguments.read(fields);
     const id = args.neededText('id');
@@ -22,7 +22,11 @@ async function perform(op, fields, signal) {
   }
   const operation = Object.hasOwn(operations, op) ? operations[op] : undefined;
   if (operation === undefined) throw new Refused('performer:unknown_op', op);
-  return operation(Arguments.read(fields), signal);
+  const args = Arguments.read(fields);
+  const cancelled = args.flag('cancelled');
+  const result = operation(args, abort.signal);
+  if (cancelled) abort.abort();
+  return result;
 }
 
 function failure(error) {
@@ -38,7 +42,7 @@ async function command(line) {
   const abort = new AbortController();
   running.set(id, abort);
   try {
-    say(`${id} ok${await perform(op, fields, abort.signal)}`);
+    say(`${id} ok${await perform(op, fields, abort)}`);
   } catch (error) {
     say(`${id} error${new Fields(failure(error))}`);
   } finally {

@@ -85,9 +85,10 @@ class Arguments:
         text = self.text(key)
         return None if text is None else int(text)
 
-    def seconds(self, key: str) -> float | None:
+    def seconds(self, key: str) -> float | str | None:
+        """The duration ``NAME_ms`` in seconds, or the text of ``NAME``."""
         millis = self.number(key)
-        return None if millis is None else millis / 1000
+        return self.text(key.removesuffix("_ms")) if millis is None else millis / 1000
 
     def flag(self, key: str) -> bool | None:
         text = self.text(key)

@@ -31,7 +31,11 @@ async def answer(operations: Operations, op: str, fields: str) -> str:
         operation = None if op.startswith("_") else getattr(operations, op, None)
         if operation is None or op == "lacks":
             raise PerformerError("unknown_op", op)
-        return f"ok{await operation(Arguments.read(fields))}"
+        arguments = Arguments.read(fields)
+        if arguments.flag("cancelled") and (task := asyncio.current_task()) is not None:
+            # Takes effect when the call first waits.
+            task.cancel()
+        return f"ok{await operation(arguments)}"
     except PerformerError as error:
         return _error(error.code, False, error)
     except quorate.QuorateError as error:

@@ -5,6 +5,7 @@ use std::collections::HashMap;
 use std::io::Write;
 use std::sync::Mutex;
 
+use futures::FutureExt;
 use futures::future::{AbortHandle, Abortable};
 use quorate_tests::conformance::line::{Answer, Fields};
 use tokio::io::{AsyncBufReadExt, BufReader};
@@ -67,8 +68,15 @@ async fn main() -> std::io::Result<()> {
 
 async fn perform(op: String, fields: Fields) -> Done {
     let mut arguments = Arguments::new(fields);
-    let arguments = &mut arguments;
-    match op.as_str() {
+    if !arguments.flag("cancelled")? {
+        return dispatch(&op, &mut arguments).await;
+    }
+    let polled_once = dispatch(&op, &mut arguments).now_or_never();
+    polled_once.unwrap_or_else(|| Err(Answer::refused("cancelled", "the future was dropped")))
+}
+
+async fn dispatch(op: &str, arguments: &mut Arguments) -> Done {
+    match op {
         "open" => clients::open(arguments),
         "connected" => clients::connected(arguments).await,
         "close" => clients::close(arguments).await,

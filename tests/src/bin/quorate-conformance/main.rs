@@ -209,7 +209,7 @@ async fn greet(
             continue;
         }
         let stderr = directory.path().join("stderr");
-        let mut performer = Performer::start(language, &stderr).await?;
+        let mut performer = Performer::start(language, &[], &stderr).await?;
         lacks.insert(
             language.name.clone(),
             performer.lacks().iter().cloned().collect(),
@@ -242,7 +242,8 @@ fn why_not(
         let reason = reason.map(|reason| format!(": {reason}"));
         return Some(format!("no {lack}{}", reason.unwrap_or_default()));
     }
-    let others = scenario.programs.values().flatten();
+    let others = scenario.programs.values();
+    let others = others.filter_map(|program| program.language.as_ref());
     let mut others = others.filter(|other| !all.contains_key(*other));
     others
         .next()
