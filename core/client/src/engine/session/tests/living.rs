@@ -318,7 +318,7 @@ fn much_goes_in_few_messages_of_bounded_size() {
     let mut messages = 0;
     while let Some(message) = bench.session.next_message(bench.now) {
         messages += 1;
-        assert!(message.encoded_len() < 1100 * 1024);
+        assert!(message.encoded_len() < 270 * 1024);
     }
-    assert_eq!(messages, 3);
+    assert_eq!(messages, 10);
 }
