@@ -4,6 +4,7 @@
 
 mod client;
 mod etcd;
+mod line;
 #[cfg(test)]
 mod reference;
 mod usage;
@@ -11,10 +12,11 @@ mod usage;
 use std::ffi::OsString;
 use std::process::ExitCode;
 
-use clap::{Parser, Subcommand};
+use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 
 use self::client::ClientCommand;
-use crate::config::{Config, ServeArguments};
+use self::line::Line;
+use crate::config::{Config, ServeArguments, misspelt_variables};
 use crate::{logging, serve};
 
 /// A service registry and coordination server, compatible with the etcd v3 gRPC API
@@ -64,6 +66,9 @@ Exit codes of client commands:
 Once 'quorate lock', 'quorate elect' or 'quorate register' has started a command, it exits with that command's \
 exit code, or with 128 plus the number of the signal that killed it.
 
+The connection and output flags of a client command may also come before the command. A DURATION is a number of \
+seconds, or has units, such as 500ms or 1m30s.
+
 Run 'quorate COMMAND --help' for a command's options and examples.";
 
 const SERVE_EXAMPLES: &str = "\
@@ -83,9 +88,9 @@ Examples:
   QUORATE_LOG_FORMAT=json quorate serve --config /etc/quorate.toml
       Read settings from a file, and override one with an environment variable
 
-Flags take precedence over environment variables, and environment variables over the configuration file. A \
-DURATION is a whole number followed by ms, s, m or h. A SIZE is a whole number of bytes, optionally followed \
-by KiB, MiB or GiB.
+Flags take precedence over environment variables, and environment variables over the configuration file. An \
+empty variable is unset. A DURATION needs a unit, such as 500ms, 1.5s, 1m30s or 7d. A SIZE is a number of bytes, or \
+has a unit, such as 512MiB, 8Gi or 1.5GB.
 
 On SIGTERM or SIGINT, or when the member is removed from its cluster, the server finishes in-flight requests \
 and exits. A second signal makes it exit immediately, with 128 plus the signal's number.
@@ -105,15 +110,27 @@ pub(crate) fn run(line: impl IntoIterator<Item = OsString>) -> ExitCode {
     if line.peek().is_some_and(|program| etcd::is_name(program)) {
         return etcd::run(line.skip(1));
     }
-    let command = match CommandLine::try_parse_from(line) {
-        Ok(line) => line.command,
-        Err(error) => return usage::report(&error),
+    let (line, command) = parse(line);
+    let command = match command {
+        Ok(command) => command,
+        Err(error) => return usage::report(&error, &line),
     };
     match command {
-        Command::Serve(arguments) => run_server(*arguments, &[]),
+        Command::Serve(arguments) => {
+            let names = std::env::vars_os().filter_map(|(name, _)| name.into_string().ok());
+            run_server(*arguments, &misspelt_variables(names))
+        }
         Command::Etcd { line } => etcd::run(line),
         Command::Client(command) => client::run(*command),
     }
+}
+
+fn parse(line: impl IntoIterator<Item = OsString>) -> (Line, Result<Command, clap::Error>) {
+    let root = CommandLine::command();
+    let line = Line::normalize(&root, line);
+    let matches = line::relax(root).try_get_matches_from(&line.arguments);
+    let parsed = matches.and_then(|matches| CommandLine::from_arg_matches(&matches));
+    (line, parsed.map(|parsed| parsed.command))
 }
 
 /// Runs a server to its end; `warnings` are the first it logs.

@@ -4,10 +4,11 @@ use std::process::ExitCode;
 
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 
+use super::line::Line;
 use crate::failure::{Exit, Failure};
 
 /// Prints what clap has to say: help and version on stdout, a mistake as one line on stderr.
-pub(super) fn report(error: &clap::Error) -> ExitCode {
+pub(super) fn report(error: &clap::Error, line: &Line) -> ExitCode {
     match error.kind() {
         ErrorKind::DisplayHelp | ErrorKind::DisplayVersion => {
             // A closed pipe is the reader's choice.
@@ -18,11 +19,11 @@ pub(super) fn report(error: &clap::Error) -> ExitCode {
             drop(error.print());
             ExitCode::from(Exit::Usage as u8)
         }
-        _ => Failure::new(Exit::Usage, one_line(error)).report(),
+        _ => Failure::new(Exit::Usage, one_line(error, line)).report(),
     }
 }
 
-fn one_line(error: &clap::Error) -> String {
+fn one_line(error: &clap::Error, given: &Line) -> String {
     let rendered = error.render().to_string();
     // The first paragraph says what is wrong; usage and tips follow.
     let paragraph: Vec<&str> = rendered
@@ -32,6 +33,9 @@ fn one_line(error: &clap::Error) -> String {
     let mut line = paragraph.join(" ");
     if let Some(bare) = line.strip_prefix("error: ") {
         line = bare.to_owned();
+    }
+    if let Some(variable) = variable_of(error, given) {
+        line = format!("{variable}: {line}");
     }
     let suggested = [
         ContextKind::SuggestedArg,
@@ -43,8 +47,16 @@ fn one_line(error: &clap::Error) -> String {
     if let Some(name) = suggested {
         line.push_str(&format!("; did you mean '{name}'?"));
     }
-    line.push_str(" (see 'quorate --help')");
-    line
+    format!("{line} (see '{} --help')", given.command)
+}
+
+/// The environment variable that an invalid value comes from.
+fn variable_of<'a>(error: &clap::Error, line: &'a Line) -> Option<&'a str> {
+    error.get(ContextKind::InvalidValue)?;
+    let usage = error.get(ContextKind::InvalidArg)?.to_string();
+    let flag = usage.split([' ', '[']).next()?;
+    let (_, variable) = line.variables.iter().find(|(other, _)| other == flag)?;
+    Some(variable.as_str())
 }
 
 fn suggestion(value: &ContextValue) -> Option<&str> {
@@ -58,13 +70,11 @@ fn suggestion(value: &ContextValue) -> Option<&str> {
 
 #[cfg(test)]
 mod tests {
-    use clap::Parser;
-
-    use super::super::CommandLine;
     use super::*;
 
     fn told(line: &[&str]) -> String {
-        one_line(&CommandLine::try_parse_from(line).unwrap_err())
+        let (line, command) = super::super::parse(line.iter().map(Into::into));
+        one_line(&command.unwrap_err(), &line)
     }
 
     #[test]
@@ -80,6 +90,15 @@ mod tests {
         let line = told(&["quorate", "serve", "--listen-client", "2379"]);
         assert!(line.contains("--listen-client"), "{line}");
         assert!(line.contains("HOST:PORT"), "{line}");
+    }
+
+    #[test]
+    fn an_error_points_to_the_help_of_its_command() {
+        let line = told(&["quorate", "--output", "json", "member", "add", "--bogus"]);
+        assert!(
+            line.ends_with("(see 'quorate member add --help')"),
+            "{line}"
+        );
     }
 
     #[test]

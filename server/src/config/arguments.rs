@@ -4,32 +4,31 @@
 //! Nothing here has a default: absence is how the layers know what to take from the next.
 
 use std::net::SocketAddr;
-use std::num::NonZeroU16;
+use std::num::{NonZeroU16, NonZeroU32};
 use std::path::PathBuf;
 
 use clap::{Args, Command};
-use serde::Deserialize;
+use quorate_types::input;
 
 use super::cluster::{Duty, InitialClusterState, InitialMember, PeerUrl, Role};
 use super::discovery::Fallback;
 use super::retention::CompactionMode;
-use super::values::{ByteSize, Count, ListenAddress, LogFormat, LogLevel, Origin, Percent, Period};
+use super::values::{
+    ByteSize, Count, ListenAddress, LogFormat, LogLevel, Origin, Percent, Period, positive,
+};
 
 macro_rules! settings {
     ($($(#[$meta:meta])* $name:ident: $kind:ty,)*) => {
         /// Run a server
-        #[derive(Args, Clone, Debug, Default, PartialEq, Eq, Deserialize)]
-        #[serde(rename_all = "kebab-case", deny_unknown_fields)]
+        #[derive(Args, Clone, Debug, Default, PartialEq, Eq)]
         pub(crate) struct ServeArguments {
             /// TOML configuration file. Its keys are the names of these flags, without the leading dashes
             #[arg(long, env = "QUORATE_CONFIG", value_name = "FILE", hide_env_values = true)]
-            #[serde(skip)]
             pub(crate) config: Option<PathBuf>,
             /// Disaster recovery: turn this member's data into a new single-member cluster after the other members
             /// are permanently lost. Use it for one start only
             // Neither in the environment nor in a file, where it would be forgotten.
             #[arg(long, help_heading = "Cluster")]
-            #[serde(skip)]
             pub(crate) force_new_cluster: bool,
             $($(#[$meta])* pub(crate) $name: Option<$kind>,)*
         }
@@ -101,7 +100,7 @@ settings! {
           help_heading = "Cluster", hide_env_values = true)]
     role: Role,
 
-    /// Comma-separated functions that this member performs [default: all three, or session for a proxy]
+    /// Comma-separated functions that this member performs [default: all, or session for a proxy]
     #[arg(long, env = "QUORATE_ROLES", value_name = "ROLE", value_enum, value_delimiter = ',',
           help_heading = "Cluster", hide_env_values = true)]
     roles: Vec<Duty>,
@@ -113,13 +112,13 @@ settings! {
     zone: String,
 
     /// Relative weight of this data node when registry slots are assigned, from 1 to 1000 [default: 100]
-    #[arg(long, env = "QUORATE_CAPACITY", value_name = "N",
+    #[arg(long, env = "QUORATE_CAPACITY", value_name = "N", value_parser = input::count::<u32>,
           help_heading = "Cluster", hide_env_values = true)]
     capacity: u32,
 
     /// Maximum number of the 1024 registry slots that move between data nodes at once. Only the leader's value is
     /// used, so set it on every member [default: 128]
-    #[arg(long, env = "QUORATE_SLOT_MOVES", value_name = "N",
+    #[arg(long, env = "QUORATE_SLOT_MOVES", value_name = "N", value_parser = positive::<NonZeroU16>,
           help_heading = "Limits", hide_env_values = true)]
     slot_moves: NonZeroU16,
 
@@ -138,9 +137,9 @@ settings! {
     /// Hold the cluster version at this number during a rolling upgrade, so that members can go back to the previous
     /// release. One member with this setting holds the whole cluster. It cannot lower a version that has risen
     /// [default: the newest that all members support]
-    #[arg(long, env = "QUORATE_MAX_CLUSTER_VERSION", value_name = "N",
+    #[arg(long, env = "QUORATE_MAX_CLUSTER_VERSION", value_name = "N", value_parser = positive::<NonZeroU32>,
           help_heading = "Cluster", hide_env_values = true)]
-    max_cluster_version: std::num::NonZeroU32,
+    max_cluster_version: NonZeroU32,
 
     /// While this member is the leader, serve linearizable reads under a leader lease instead of confirming each
     /// with a quorum. Faster, but a read can be stale if the machine is suspended or its clock runs 30% slower than
@@ -230,7 +229,7 @@ settings! {
     watch_progress_interval: Period,
 
     /// Interval at which the leader compares the key-value hashes of all members. It also compares them after a
-    /// member reconnects. 0s disables both [default: 12h]
+    /// member reconnects. 0 disables both [default: 12h]
     #[arg(long, env = "QUORATE_CORRUPTION_CHECK_INTERVAL", value_name = "DURATION",
           help_heading = "Timing", hide_env_values = true)]
     corruption_check_interval: Period,
@@ -243,7 +242,7 @@ settings! {
     registry_warm_up: Period,
 
     /// Minimum interval between updates pushed to a service's subscribers, at most 10s. The first change is sent
-    /// immediately and later ones are batched; under continuous change the interval doubles, up to 1s. 0s disables
+    /// immediately and later ones are batched; under continuous change the interval doubles, up to 1s. 0 disables
     /// batching [default: 50ms]
     #[arg(long, env = "QUORATE_PUSH_INTERVAL", value_name = "DURATION",
           help_heading = "Timing", hide_env_values = true)]
@@ -284,64 +283,64 @@ settings! {
     max_answer_size: ByteSize,
 
     /// Maximum number of client connections. Further connections are closed immediately [default: 10000]
-    #[arg(long, env = "QUORATE_MAX_CONNECTIONS", value_name = "N",
+    #[arg(long, env = "QUORATE_MAX_CONNECTIONS", value_name = "N", value_parser = input::count::<usize>,
           help_heading = "Limits", hide_env_values = true)]
     max_connections: usize,
 
     /// Maximum number of concurrent requests and streams on one client connection. The client queues any others
     /// [default: 10000]
-    #[arg(long, env = "QUORATE_MAX_STREAMS_PER_CONNECTION", value_name = "N",
+    #[arg(long, env = "QUORATE_MAX_STREAMS_PER_CONNECTION", value_name = "N", value_parser = input::count::<u32>,
           help_heading = "Limits", hide_env_values = true)]
     max_streams_per_connection: u32,
 
     /// Maximum number of namespaces that have a service on this node. In a cluster
     /// upgraded from a release without this limit, the default only logs a warning [default: 100000]
-    #[arg(long, env = "QUORATE_MAX_NAMESPACES", value_name = "N", allow_negative_numbers = true,
+    #[arg(long, env = "QUORATE_MAX_NAMESPACES", value_name = "N",
           help_heading = "Limits", hide_env_values = true)]
     max_namespaces: Count,
 
     /// Maximum number of services of one namespace on this node [default: 100000]
-    #[arg(long, env = "QUORATE_MAX_SERVICES_PER_NAMESPACE", value_name = "N", allow_negative_numbers = true,
+    #[arg(long, env = "QUORATE_MAX_SERVICES_PER_NAMESPACE", value_name = "N",
           help_heading = "Limits", hide_env_values = true)]
     max_services_per_namespace: Count,
 
     /// Maximum number of service instances on this node, including replicas and mirrors. In a cluster
     /// upgraded from a release without this limit, the default only logs a warning [default: 5000000]
-    #[arg(long, env = "QUORATE_MAX_INSTANCES", value_name = "N", allow_negative_numbers = true,
+    #[arg(long, env = "QUORATE_MAX_INSTANCES", value_name = "N",
           help_heading = "Limits", hide_env_values = true)]
     max_instances: Count,
 
     /// Maximum number of instances of one service. Their names, addresses and metadata must also fit in 16MiB
     /// [default: 100000]
-    #[arg(long, env = "QUORATE_MAX_INSTANCES_PER_SERVICE", value_name = "N", allow_negative_numbers = true,
+    #[arg(long, env = "QUORATE_MAX_INSTANCES_PER_SERVICE", value_name = "N",
           help_heading = "Limits", hide_env_values = true)]
     max_instances_per_service: Count,
 
     /// Maximum number of persistent instances in the cluster. Their definitions must also fit in 32MiB
     /// [default: 100000]
-    #[arg(long, env = "QUORATE_MAX_PERSISTENT_INSTANCES", value_name = "N", allow_negative_numbers = true,
+    #[arg(long, env = "QUORATE_MAX_PERSISTENT_INSTANCES", value_name = "N",
           help_heading = "Limits", hide_env_values = true)]
     max_persistent_instances: Count,
 
     /// Maximum number of registry sessions on this node [default: 100000]
-    #[arg(long, env = "QUORATE_MAX_SESSIONS", value_name = "N", allow_negative_numbers = true,
+    #[arg(long, env = "QUORATE_MAX_SESSIONS", value_name = "N",
           help_heading = "Limits", hide_env_values = true)]
     max_sessions: Count,
 
     /// Maximum number of leases in the cluster. In a cluster
     /// upgraded from a release without this limit, the default only logs a warning [default: 5000000]
-    #[arg(long, env = "QUORATE_MAX_LEASES", value_name = "N", allow_negative_numbers = true,
+    #[arg(long, env = "QUORATE_MAX_LEASES", value_name = "N",
           help_heading = "Limits", hide_env_values = true)]
     max_leases: Count,
 
     /// Maximum number of clients that hold or wait for one lock or election. In a cluster
     /// upgraded from a release without this limit, the default only logs a warning [default: 100000]
-    #[arg(long, env = "QUORATE_MAX_WAITERS", value_name = "N", allow_negative_numbers = true,
+    #[arg(long, env = "QUORATE_MAX_WAITERS", value_name = "N",
           help_heading = "Limits", hide_env_values = true)]
     max_waiters: Count,
 
     /// Number of threads that serve client connections, from 1 to 1024 [default: one per CPU core]
-    #[arg(long, env = "QUORATE_CLIENT_THREADS", value_name = "N",
+    #[arg(long, env = "QUORATE_CLIENT_THREADS", value_name = "N", value_parser = input::count::<usize>,
           help_heading = "Limits", hide_env_values = true)]
     client_threads: usize,
 

@@ -3,26 +3,23 @@
 use std::fmt;
 use std::str::FromStr;
 
-use serde::Deserialize;
+use quorate_types::input;
 
-use super::values::{ListenAddress, read_from_string};
+use super::values::ListenAddress;
 
 /// Where the other members reach a member: `http://HOST:PORT`; the scheme may be left out.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize)]
-#[serde(try_from = "String")]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct PeerUrl(String);
 
 /// One pair of `--initial-cluster`. A member with several URLs appears several times.
-#[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
-#[serde(try_from = "String")]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct InitialMember {
     pub(crate) name: String,
     pub(crate) url: PeerUrl,
 }
 
 /// Whether the initial cluster is there already.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, clap::ValueEnum, Deserialize)]
-#[serde(rename_all = "lowercase")]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, clap::ValueEnum)]
 pub(crate) enum InitialClusterState {
     /// Bootstrap a new cluster
     #[default]
@@ -32,8 +29,7 @@ pub(crate) enum InitialClusterState {
 }
 
 /// What a member is in its cluster.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, clap::ValueEnum, Deserialize)]
-#[serde(rename_all = "kebab-case")]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, clap::ValueEnum)]
 pub(crate) enum Role {
     /// Becomes a voter as soon as it has caught up
     #[default]
@@ -47,8 +43,7 @@ pub(crate) enum Role {
 }
 
 /// One of `--roles`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum, Deserialize)]
-#[serde(rename_all = "kebab-case")]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
 pub(crate) enum Duty {
     /// Votes in Raft, or can be promoted to vote
     Voter,
@@ -56,6 +51,15 @@ pub(crate) enum Duty {
     Data,
     /// Accepts client sessions for registration and discovery
     Session,
+    /// All three
+    All,
+}
+
+impl Duty {
+    /// Whether this item of `--roles` gives a member that function.
+    pub(super) fn includes(self, duty: Self) -> bool {
+        self == duty || self == Self::All
+    }
 }
 
 impl Role {
@@ -85,14 +89,13 @@ impl FromStr for PeerUrl {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        if text.starts_with("https://") {
+        if input::trim(text).starts_with("https://") {
             return Err("TLS is not supported; use an http:// URL".to_owned());
         }
-        let address = text.strip_prefix("http://").unwrap_or(text);
-        let address = address.strip_suffix('/').unwrap_or(address);
-        let valid = address.parse::<ListenAddress>().is_ok() && !address.ends_with(":0");
-        valid
-            .then(|| Self(format!("http://{address}")))
+        let address = text.parse::<ListenAddress>().ok();
+        address
+            .filter(|address| !address.as_str().ends_with(":0"))
+            .map(|address| Self(format!("http://{}", address.as_str())))
             .ok_or_else(|| {
                 "expected HOST:PORT or http://HOST:PORT, such as 10.0.0.1:2380".to_owned()
             })
@@ -105,16 +108,14 @@ impl FromStr for InitialMember {
     fn from_str(text: &str) -> Result<Self, String> {
         let wanted = "expected NAME=HOST:PORT, such as one=10.0.0.1:2380";
         match text.split_once('=') {
-            Some((name, url)) if !name.is_empty() => Ok(Self {
-                name: name.to_owned(),
+            Some((name, url)) if !name.trim().is_empty() => Ok(Self {
+                name: name.trim().to_owned(),
                 url: url.parse()?,
             }),
             _ => Err(wanted.to_owned()),
         }
     }
 }
-
-read_from_string!(PeerUrl, InitialMember);
 
 #[cfg(test)]
 mod tests {

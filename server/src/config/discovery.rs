@@ -2,8 +2,6 @@
 
 use std::net::SocketAddr;
 
-use serde::Deserialize;
-
 use super::cluster::{PeerUrl, Role};
 
 /// The members that found a cluster, by a list in another one.
@@ -18,8 +16,7 @@ pub(crate) struct TokenDiscovery {
 }
 
 /// What becomes of a member when the cluster has all its founders.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, clap::ValueEnum, Deserialize)]
-#[serde(rename_all = "lowercase")]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, clap::ValueEnum)]
 pub(crate) enum Fallback {
     /// Exit with an error
     #[default]

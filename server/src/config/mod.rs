@@ -8,6 +8,7 @@ mod file;
 mod limits;
 mod retention;
 mod values;
+mod variables;
 
 use std::num::{NonZeroU16, NonZeroUsize};
 use std::path::PathBuf;
@@ -22,8 +23,12 @@ pub(crate) use discovery::{SrvDiscovery, TokenDiscovery};
 pub(crate) use etcd::{EtcdRequest, help as etcd_help};
 #[cfg(test)]
 pub(crate) use etcd::{FLAGS as ETCD_FLAGS, Meaning as EtcdMeaning};
+pub(crate) use file::decode;
+#[cfg(test)]
+pub(crate) use file::parse as parse_file;
 pub(crate) use retention::Retention;
-pub(crate) use values::{ListenAddress, LogFormat, LogLevel, Origin, Period};
+pub(crate) use values::{ListenAddress, LogFormat, LogLevel, Origin, canonical};
+pub(crate) use variables::misspelt_variables;
 
 use self::limits::CountLimits;
 use crate::failure::{Exit, Failure};
@@ -139,7 +144,7 @@ impl Config {
                 .unwrap_or_else(|| "quorate-cluster".to_owned()),
             join: settings.join.unwrap_or_default(),
             role: settings.role.unwrap_or(match &settings.roles {
-                Some(duties) if !duties.contains(&Duty::Voter) => Role::Proxy,
+                Some(duties) if !duties.iter().any(|one| one.includes(Duty::Voter)) => Role::Proxy,
                 _ => Role::Voter,
             }),
             duties: settings.roles,
@@ -206,7 +211,7 @@ impl Config {
 
     pub(crate) fn has_duty(&self, duty: Duty) -> bool {
         match &self.duties {
-            Some(duties) => duties.contains(&duty),
+            Some(duties) => duties.iter().any(|one| one.includes(duty)),
             None => duty == Duty::Session || self.role.may_vote(),
         }
     }

@@ -2,11 +2,12 @@
 
 use std::time::Duration;
 
-use serde::Deserialize;
+use quorate_types::input;
+
+use super::values::Period;
 
 /// What `--auto-compaction-retention` counts.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, clap::ValueEnum, Deserialize)]
-#[serde(rename_all = "lowercase")]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, clap::ValueEnum)]
 pub(crate) enum CompactionMode {
     /// Keep the history of a period of time
     #[default]
@@ -32,17 +33,17 @@ impl Retention {
     pub(crate) fn parse(mode: CompactionMode, text: &str) -> Result<Option<Self>, String> {
         match mode {
             CompactionMode::Periodic => {
-                let period = period(text).ok_or_else(|| {
+                // A plain number is hours, as in etcd.
+                let Period(period) = Period::parse(text, Some(Duration::from_secs(3600))).map_err(|cause| {
                     format!(
-                        "invalid 'auto-compaction-retention' '{text}': expected hours, or a duration such as 30m \
-                         or 1h30m; 0 disables automatic compaction"
+                        "invalid 'auto-compaction-retention' '{text}': {cause}. Periodic mode expects hours or a \
+                         duration; 0 disables automatic compaction"
                     )
                 })?;
                 Ok((!period.is_zero()).then_some(Self::Period(period)))
             }
             CompactionMode::Revision => {
-                let revisions = text.parse().ok().filter(|&number: &i64| number >= 0);
-                let revisions = revisions.ok_or_else(|| {
+                let revisions: i64 = input::count(text).map_err(|_| {
                     format!(
                         "invalid 'auto-compaction-retention' '{text}': revision mode expects a number of \
                          revisions; 0 disables automatic compaction"
@@ -52,31 +53,6 @@ impl Retention {
             }
         }
     }
-}
-
-/// A plain number is hours, as in etcd; else numbers with units, largest first.
-pub(super) fn period(text: &str) -> Option<Duration> {
-    if let Ok(hours) = text.parse::<u64>() {
-        return hours.checked_mul(3600).map(Duration::from_secs);
-    }
-    let mut rest = text;
-    let mut period = Duration::ZERO;
-    while !rest.is_empty() {
-        let digits = rest.bytes().take_while(u8::is_ascii_digit).count();
-        let number: u64 = rest[..digits].parse().ok()?;
-        rest = &rest[digits..];
-        let letters = rest.bytes().take_while(u8::is_ascii_alphabetic).count();
-        let (unit, behind) = rest.split_at(letters);
-        period = period.checked_add(match unit {
-            "ms" => Duration::from_millis(number),
-            "s" => Duration::from_secs(number),
-            "m" => Duration::from_secs(number.checked_mul(60)?),
-            "h" => Duration::from_secs(number.checked_mul(3600)?),
-            _ => return None,
-        })?;
-        rest = behind;
-    }
-    (!text.is_empty()).then_some(period)
 }
 
 #[cfg(test)]
@@ -90,6 +66,7 @@ mod tests {
         assert_eq!(read("1"), seconds(3600));
         assert_eq!(read("10m"), seconds(600));
         assert_eq!(read("1h30m"), seconds(5400));
+        assert_eq!(read("7d"), seconds(7 * 86_400));
         for off in ["0", "0s"] {
             assert_eq!(read(off), Ok(None));
         }
@@ -99,12 +76,11 @@ mod tests {
             "-1",
             "1x",
             "1h30",
-            "1.5h",
             "99999999999999999999",
             "9999999999999999h",
         ] {
             let error = read(bad).unwrap_err();
-            assert!(error.contains("expected hours"), "{bad}: {error}");
+            assert!(error.contains("expects hours"), "{bad}: {error}");
         }
     }
 

@@ -85,6 +85,13 @@ fn there_is_one_way_to_a_cluster() {
 }
 
 #[test]
+fn the_role_all_is_every_function() {
+    let config = Config::resolve(arguments(&["--roles", "all"])).unwrap();
+    assert_eq!(config.role, Role::Voter);
+    assert!(config.has_duty(Duty::Data) && config.has_duty(Duty::Session));
+}
+
+#[test]
 fn a_budget_of_all_is_none() {
     let config = Config::resolve(arguments(&["--eviction-budget", "100%"])).unwrap();
     assert_eq!(config.eviction_budget, None);

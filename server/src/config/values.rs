@@ -1,16 +1,47 @@
 //! The kinds of values settings have, each read from one string the same way everywhere.
 
 use std::fmt;
+use std::num::NonZeroU64;
 use std::str::FromStr;
 use std::time::Duration;
 
+use clap::Arg;
 use http::HeaderValue;
-use serde::Deserialize;
+use quorate_types::input;
 use tracing_subscriber::EnvFilter;
 
-/// Where to listen: `HOST:PORT`; port 0 lets the system choose.
-#[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
-#[serde(try_from = "String")]
+/// The spelling of a flag's value that clap accepts: a list without spaces and empty items, and the exact name of a
+/// boolean or an enum value. Any other text is returned as it is, for the flag's own parser.
+pub(crate) fn canonical(flag: &Arg, text: &str) -> String {
+    let choices = flag.get_possible_values();
+    let item = |text: &str| {
+        let boolean = input::boolean(text).ok().map(|value| value.to_string());
+        let mut names = choices.iter().map(|choice| choice.get_name());
+        let name =
+            names.find(|name| input::is_name(text, name) || boolean.as_deref() == Some(name));
+        name.unwrap_or(text).to_owned()
+    };
+    if flag.get_value_delimiter().is_some() && input::list(text).next().is_some() {
+        input::list(text).map(item).collect::<Vec<_>>().join(",")
+    } else {
+        item(text)
+    }
+}
+
+/// Parses a whole number that must not be 0.
+pub(super) fn positive<T: TryFrom<NonZeroU64>>(text: &str) -> Result<T, String> {
+    let number = NonZeroU64::new(input::count(text).map_err(cause)?);
+    T::try_from(number.ok_or("the value must be at least 1")?)
+        .map_err(|_| "the value is too large".to_owned())
+}
+
+/// The message of a parser's error.
+pub(super) fn cause(error: quorate_types::Error) -> String {
+    error.to_string()
+}
+
+/// Where to listen: `HOST:PORT`, with or without `http://`; port 0 lets the system choose.
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct ListenAddress(String);
 
 impl ListenAddress {
@@ -23,6 +54,10 @@ impl FromStr for ListenAddress {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
+        let text = input::address(text);
+        if text.starts_with("https://") {
+            return Err("TLS is not supported; use an http:// URL".to_owned());
+        }
         let wanted = "expected HOST:PORT, such as 127.0.0.1:2379 or [::1]:2379";
         let (host, port) = text.rsplit_once(':').ok_or(wanted)?;
         let bare_v6 = host.contains(':') && !host.starts_with('[');
@@ -34,8 +69,7 @@ impl FromStr for ListenAddress {
 }
 
 /// Where a web page is from, as browsers say it: `SCHEME://HOST[:PORT]`; or `*`, for anywhere.
-#[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
-#[serde(try_from = "String")]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Origin(HeaderValue);
 
 impl Origin {
@@ -48,6 +82,8 @@ impl FromStr for Origin {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
+        let text = input::trim(text);
+        let text = text.strip_suffix('/').unwrap_or(text);
         let host = text.split_once("://").map(|(_, host)| host);
         let valid = text == "*" || host.is_some_and(|host| !host.is_empty() && !host.contains('/'));
         // Browsers say it in lower case.
@@ -59,121 +95,77 @@ impl FromStr for Origin {
     }
 }
 
-/// A length of time: a whole number and `ms`, `s`, `m` or `h`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
-#[serde(try_from = "String")]
+/// A length of time: 0, or at least a millisecond. It needs a unit, because etcd counts the same settings in
+/// milliseconds and the client commands count in seconds.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Period(pub(crate) Duration);
+
+impl Period {
+    /// Parses a period in which a number alone counts in `default_unit`.
+    pub(super) fn parse(text: &str, default_unit: Option<Duration>) -> Result<Self, String> {
+        let duration = input::duration(text, default_unit).map_err(cause)?;
+        if !duration.is_zero() && duration < Duration::from_millis(1) {
+            return Err("the duration is shorter than 1ms".to_owned());
+        }
+        Ok(Self(duration))
+    }
+}
 
 impl FromStr for Period {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let (number, unit) = number_and_unit(text);
-        let duration = match (number, unit) {
-            (Some(n), "ms") => Some(Duration::from_millis(n)),
-            (Some(n), "s") => Some(Duration::from_secs(n)),
-            (Some(n), "m") => n.checked_mul(60).map(Duration::from_secs),
-            (Some(n), "h") => n.checked_mul(3600).map(Duration::from_secs),
-            _ => None,
-        };
-        duration.map(Self).ok_or_else(|| {
-            "expected a whole number followed by ms, s, m or h, such as 15s".to_owned()
-        })
+        Self::parse(text, None)
     }
 }
 
-impl fmt::Display for Period {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{:?}", self.0)
-    }
-}
-
-/// A size: a whole number of bytes, or with `KiB`, `MiB` or `GiB`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
-#[serde(try_from = "String")]
+/// A size in bytes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct ByteSize(pub(crate) usize);
 
 impl FromStr for ByteSize {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let (number, unit) = number_and_unit(text);
-        let shift = match unit {
-            "" => Some(0),
-            "KiB" => Some(10),
-            "MiB" => Some(20),
-            "GiB" => Some(30),
-            _ => None,
-        };
-        number
-            .zip(shift)
-            .and_then(|(n, shift)| n.checked_mul(1 << shift))
-            .and_then(|n| usize::try_from(n).ok())
+        let bytes = usize::try_from(input::size(text).map_err(cause)?);
+        bytes
             .map(Self)
-            .ok_or_else(|| {
-                "expected a whole number of bytes, optionally followed by KiB, MiB or GiB, such as 1536KiB"
-                    .to_owned()
-            })
+            .map_err(|_| "the value is too large".to_owned())
     }
 }
 
-/// A limit on a number of things: at least 1. Groups of three digits may be separated by `_` or `,`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
-#[serde(try_from = "toml::Value")]
+/// A limit on a number of things: at least 1.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Count(pub(crate) usize);
 
 impl FromStr for Count {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let groups: Vec<&str> = text.trim().split(['_', ',']).collect();
-        let is_grouped = groups[1..].iter().all(|group| group.len() == 3);
-        match groups.concat().parse() {
-            Ok(0) => Err("the limit must be at least 1; to lift it, set a large number".to_owned()),
-            Ok(count) if is_grouped && !groups[0].is_empty() => Ok(Self(count)),
-            _ => Err("expected a positive whole number without a unit, such as 1000000".to_owned()),
+        match input::count(text).map_err(cause)? {
+            0 => Err("the limit must be at least 1; to lift it, set a large number".to_owned()),
+            count => Ok(Self(count)),
         }
     }
 }
 
-impl TryFrom<toml::Value> for Count {
-    type Error = String;
-
-    fn try_from(value: toml::Value) -> Result<Self, String> {
-        let text = value
-            .as_str()
-            .map_or_else(|| value.to_string(), str::to_owned);
-        text.parse()
-            .map_err(|expected| format!("invalid value '{text}': {expected}"))
-    }
-}
-
-/// A share of something: a whole number from 1 to 100 and `%`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
-#[serde(try_from = "String")]
+/// A whole percentage from 1 to 100.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Percent(pub(crate) u8);
 
 impl FromStr for Percent {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let (number, unit) = number_and_unit(text);
-        number
-            .filter(|number| unit == "%" && (1..=100).contains(number))
-            .and_then(|number| u8::try_from(number).ok())
-            .map(Self)
-            .ok_or_else(|| "expected a percentage from 1% to 100%, such as 15%".to_owned())
+        match input::percent(text).map_err(cause)? {
+            0 => Err("expected a percentage from 1% to 100%, such as 15%".to_owned()),
+            percent => Ok(Self(percent)),
+        }
     }
 }
 
-fn number_and_unit(text: &str) -> (Option<u64>, &str) {
-    let digits = text.bytes().take_while(u8::is_ascii_digit).count();
-    (text[..digits].parse().ok(), text[digits..].trim_start())
-}
-
 /// How log lines look.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum, Deserialize)]
-#[serde(rename_all = "lowercase")]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
 pub(crate) enum LogFormat {
     /// Human-readable lines
     Text,
@@ -182,8 +174,7 @@ pub(crate) enum LogFormat {
 }
 
 /// How much is logged: a level, or `target=level` directives as `tracing` has them.
-#[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
-#[serde(try_from = "String")]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct LogLevel(String);
 
 impl LogLevel {
@@ -202,10 +193,13 @@ impl FromStr for LogLevel {
 
     fn from_str(text: &str) -> Result<Self, String> {
         let plain = ["error", "warn", "info", "debug", "trace", "off"];
-        let known = plain.contains(&text)
-            || (text.contains('=') && EnvFilter::builder().parse(text).is_ok());
-        known
-            .then(|| Self(text.to_owned()))
+        let text = input::list(text).collect::<Vec<_>>().join(",");
+        let level = text.to_ascii_lowercase().replace("warning", "warn");
+        if plain.contains(&level.as_str()) {
+            return Ok(Self(level));
+        }
+        (text.contains('=') && EnvFilter::builder().parse(&text).is_ok())
+            .then_some(Self(text))
             .ok_or_else(|| format!("expected one of {}", plain.join(", ")))
     }
 }
@@ -215,21 +209,6 @@ impl fmt::Display for LogLevel {
         f.write_str(&self.0)
     }
 }
-
-macro_rules! read_from_string {
-    ($($kind:ty),*) => {$(
-        impl TryFrom<String> for $kind {
-            type Error = String;
-
-            fn try_from(text: String) -> Result<Self, String> {
-                text.parse()
-                    .map_err(|expected| format!("invalid value '{text}': {expected}"))
-            }
-        }
-    )*};
-}
-read_from_string!(ListenAddress, Origin, Period, ByteSize, Percent, LogLevel);
-pub(super) use read_from_string;
 
 #[cfg(test)]
 mod tests {
@@ -251,7 +230,7 @@ mod tests {
             "host:",
             "host:65536",
             "::1:2379",
-            "http://host:2379",
+            "https://host:2379",
             "",
         ] {
             assert!(bad.parse::<ListenAddress>().is_err(), "{bad}");
@@ -263,14 +242,14 @@ mod tests {
         let read = |text: &str| text.parse().map(|origin: Origin| origin.header());
         assert_eq!(read("*").unwrap(), "*");
         assert_eq!(
-            read("https://UI.example.com:8443").unwrap(),
+            read("https://UI.example.com:8443/").unwrap(),
             "https://ui.example.com:8443"
         );
         for bad in [
             "",
             "ui.example.com",
             "https://",
-            "https://ui/",
+            "https://ui/page",
             "https://u\ni",
         ] {
             assert!(read(bad).is_err(), "{bad}");
@@ -288,8 +267,7 @@ mod tests {
             "15",
             "s",
             "-1s",
-            "1.5s",
-            "1d",
+            "0.5ms",
             "99999999999999999999s",
             "99999999999999999h",
         ] {
@@ -303,7 +281,7 @@ mod tests {
         assert_eq!(read("1000"), Ok(1000));
         assert_eq!(read("1536KiB"), Ok(1536 * 1024));
         assert_eq!(read("2 GiB"), Ok(2 << 30));
-        for bad in ["KiB", "1KB", "1.5MiB", "99999999999GiB"] {
+        for bad in ["KiB", "1K", "99999999999GiB"] {
             assert!(read(bad).is_err(), "{bad}");
         }
     }
@@ -320,7 +298,6 @@ mod tests {
             "1,5",
             ",100",
             "1.000",
-            "1e6",
             "1M",
             "99999999999999999999",
         ] {
@@ -333,7 +310,7 @@ mod tests {
         let read = |text: &str| text.parse::<Percent>().map(|share| share.0);
         assert_eq!(read("15%"), Ok(15));
         assert_eq!(read("100%"), Ok(100));
-        for bad in ["15", "%", "0%", "101%", "1.5%", "-1%"] {
+        for bad in ["0.15", "%", "0%", "101%", "1.5%", "-1%"] {
             assert!(read(bad).is_err(), "{bad}");
         }
     }

@@ -58,8 +58,9 @@ impl<T: DeserializeOwned, S: Send + Sync> FromRequest<S> for Given<T> {
             }
             other => HttpError::invalid(other.body_text()),
         })?;
-        let text: &[u8] = if body.is_empty() { b"{}" } else { &body };
-        serde_json::from_slice(text)
+        let text = crate::config::decode(&body)
+            .map_err(|error| HttpError::invalid(format!("invalid request body: {error}")))?;
+        serde_json::from_str(if text.trim().is_empty() { "{}" } else { &text })
             .map(Self)
             .map_err(|error| HttpError::invalid(format!("invalid request body: {error}")))
     }

@@ -8,11 +8,12 @@ use quorate_proto::v1;
 use quorate_types::ErrorCode;
 use serde::{Deserialize, Serialize};
 
-use super::Api;
 use super::error::HttpError;
 use super::extract::{Asked, Given, Names};
-use super::json::{GivenInstance, Instance, Removal};
+use super::fields::{self, Fields};
+use super::json::{Instance, Removal};
 use super::services::{key, snapshot};
+use super::{Api, registration};
 use crate::service::Caller;
 
 /// Where the service is.
@@ -27,6 +28,7 @@ pub(super) struct Place {
 #[serde(default, deny_unknown_fields)]
 pub(super) struct Registering {
     namespace: String,
+    #[serde(deserialize_with = "fields::boolean")]
     majority: bool,
 }
 
@@ -55,7 +57,7 @@ pub(super) async fn register(
     caller: Caller,
     Names((service, id)): ServiceAndInstance,
     Asked(place): Asked<Registering>,
-    Given(instance): Given<GivenInstance>,
+    Given(body): Given<Fields>,
 ) -> Result<Json<Registered>, HttpError> {
     let registered = api
         .registry
@@ -63,7 +65,7 @@ pub(super) async fn register(
             &caller,
             v1::RegisterRequest {
                 service: Some(key(&place.namespace, &service)),
-                instance: Some(instance.named(id)?),
+                instance: Some(registration::instance(id, &body)?),
                 majority: place.majority,
             },
         )

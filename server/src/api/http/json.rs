@@ -4,28 +4,10 @@ use std::collections::BTreeMap;
 
 use quorate_proto::{convert, v1};
 use quorate_types::InstanceStatus;
-use quorate_types::instance::DEFAULT_WEIGHT;
-use serde::de::IgnoredAny;
-use serde::{Deserialize, Serialize};
+use serde::Serialize;
 
-use super::error::{HttpError, Told};
+use super::error::Told;
 use super::index;
-
-/// An instance as it is registered. All but `id` and `revision`, which are there so that what was read can be written.
-#[derive(Debug, Default, Deserialize)]
-#[serde(default, deny_unknown_fields)]
-pub(super) struct GivenInstance {
-    id: Option<String>,
-    address: Option<String>,
-    weight: Option<u32>,
-    zone: String,
-    version: String,
-    metadata: BTreeMap<String, String>,
-    status: Option<String>,
-    ttl_ms: u32,
-    #[serde(rename = "revision")]
-    _revision: IgnoredAny,
-}
 
 #[derive(Debug, Serialize)]
 pub(super) struct Instance {
@@ -92,32 +74,6 @@ pub(super) struct Summary {
     instances: u32,
     up: u32,
     subscribers: u32,
-}
-
-impl GivenInstance {
-    /// As gRPC clients would say it. The address is the id, unless there is one.
-    pub(super) fn named(self, id: String) -> Result<v1::Instance, HttpError> {
-        if let Some(other) = self.id.filter(|other| *other != id) {
-            return Err(HttpError::invalid(format!(
-                "the instance id is {id:?} in the path but {other:?} in the body"
-            )));
-        }
-        let status = match self.status {
-            None => InstanceStatus::Up,
-            Some(name) => name.parse()?,
-        };
-        Ok(v1::Instance {
-            address: self.address.unwrap_or_else(|| id.clone()),
-            id,
-            weight: self.weight.unwrap_or_else(|| DEFAULT_WEIGHT.into()),
-            zone: self.zone,
-            version: self.version,
-            metadata: self.metadata,
-            status: v1::InstanceStatus::from(status) as i32,
-            ttl_ms: self.ttl_ms,
-            revision: 0,
-        })
-    }
 }
 
 impl From<v1::Instance> for Instance {

@@ -3,6 +3,7 @@
 //! `openapi.json` is the reference. From the outside in:
 //! - `cors`: which web pages may use it;
 //! - `extract`: what comes in, read strictly, so that a misspelt name is told and not ignored;
+//! - `fields`, `registration`: the values in a query or a body, in the spellings of every language;
 //! - `services`, `instances`, `events`, `websocket`: a module per subject, each a thin adapter over `RegistryService`;
 //! - `json`: the documents; `index`: where a reader stands; `error`: how refusals look.
 
@@ -10,9 +11,11 @@ mod cors;
 mod error;
 mod events;
 mod extract;
+mod fields;
 mod index;
 mod instances;
 mod json;
+mod registration;
 mod services;
 #[cfg(test)]
 mod tests;
@@ -48,21 +51,28 @@ pub(super) fn add(registry: &RegistryService, origins: &Origins, routes: Routes)
         registry: registry.clone(),
         origins: origins.clone(),
     };
-    let router = Router::new()
-        .route("/v1/openapi.json", get(reference))
-        .route("/v1/services", get(services::list))
-        .route("/v1/services/{service}", get(services::get))
-        .route("/v1/services/{service}/events", get(events::follow))
-        .route(
-            "/v1/services/{service}/instances/{instance}",
-            put(instances::register)
-                .get(instances::get)
-                .delete(instances::deregister),
-        )
-        .route(
+    let instance = put(instances::register)
+        .get(instances::get)
+        .delete(instances::deregister);
+    let paths = [
+        ("/v1/services", get(services::list)),
+        ("/v1/services/{service}", get(services::get)),
+        ("/v1/services/{service}/events", get(events::follow)),
+        ("/v1/services/{service}/instances/{instance}", instance),
+        (
             "/v1/services/{service}/instances/{instance}/heartbeat",
             post(instances::heartbeat),
-        )
+        ),
+    ];
+    // Each path also with a trailing slash.
+    let router = paths
+        .into_iter()
+        .fold(Router::new(), |router, (path, handlers)| {
+            router
+                .route(&format!("{path}/"), handlers.clone())
+                .route(path, handlers)
+        })
+        .route("/v1/openapi.json", get(reference))
         .method_not_allowed_fallback(wrong_method)
         .layer(DefaultBodyLimit::max(LARGEST_BODY))
         .with_state(api);

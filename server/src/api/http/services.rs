@@ -10,9 +10,8 @@ use serde::{Deserialize, Serialize};
 use super::error::HttpError;
 use super::extract::{Asked, Names};
 use super::json::{Service, Summary};
-use super::{Api, index};
+use super::{Api, fields, index};
 use crate::api::budget;
-use crate::config::Period;
 use crate::service::Caller;
 
 /// How long a reader waits for news who does not say.
@@ -26,6 +25,7 @@ const LONGEST_WAIT: Duration = Duration::from_secs(600);
 pub(super) struct Listing {
     /// `*` for all.
     namespace: String,
+    #[serde(deserialize_with = "fields::count")]
     limit: u32,
     after: Option<String>,
 }
@@ -75,7 +75,8 @@ pub(super) struct Reading {
     namespace: String,
     select: String,
     index: Option<String>,
-    wait: Option<Period>,
+    #[serde(deserialize_with = "fields::duration")]
+    wait: Option<Duration>,
 }
 
 /// A service as it is; with an index, as soon as it is no longer what the reader knows, or after some time.
@@ -86,7 +87,7 @@ pub(super) async fn get(
     Asked(reading): Asked<Reading>,
 ) -> Result<Json<Service>, HttpError> {
     let service = key(&reading.namespace, &name);
-    let wait = reading.wait.map_or(WAIT, |wait| wait.0);
+    let wait = reading.wait.unwrap_or(WAIT);
     if wait > LONGEST_WAIT {
         return Err(HttpError::invalid(format!(
             "'wait' is {wait:?}; the maximum is {LONGEST_WAIT:?}"

@@ -1,5 +1,6 @@
 //! The door in front of a registry, without sockets.
 
+mod forms;
 mod reference;
 
 use std::sync::Arc;
@@ -352,6 +353,6 @@ fn nothing_of_an_instance_is_lost() {
         revision: 0,
     };
     let document = serde_json::to_string(&json::Instance::from(wire.clone())).unwrap();
-    let given: json::GivenInstance = serde_json::from_str(&document).unwrap();
-    assert_eq!(given.named("a".to_owned()).unwrap(), wire);
+    let body = serde_json::from_str(&document).unwrap();
+    assert_eq!(registration::instance("a".to_owned(), &body), Ok(wire));
 }

@@ -29,6 +29,7 @@ use std::time::Duration;
 use clap::{Args, Subcommand};
 use quorate::{Client, Error, ErrorCode};
 use quorate_store::EtcdError;
+use quorate_types::input;
 
 use self::output::{Format, Printer};
 use crate::failure::{Exit, Failure};
@@ -53,15 +54,16 @@ pub(crate) struct Connection {
         global = true,
         env = "QUORATE_NAMESPACE",
         value_name = "NAME",
-        default_value = "default"
+        default_value = "default",
+        value_parser = |text: &str| Ok::<_, Error>(input::trim(text).to_owned())
     )]
     namespace: String,
-    /// Timeout for each request, in seconds
+    /// Timeout for each request, in seconds or with a unit
     #[arg(
         long,
         global = true,
         env = "QUORATE_REQUEST_TIMEOUT",
-        value_name = "SECONDS",
+        value_name = "DURATION",
         default_value = "5",
         value_parser = seconds
     )]
@@ -78,13 +80,12 @@ pub(crate) struct Connection {
     output: Format,
 }
 
-/// Reads a positive number of seconds, with decimals if need be.
+/// Parses a duration that is not 0. A number alone is seconds.
 fn seconds(text: &str) -> Result<Duration, String> {
-    text.parse::<f64>()
-        .ok()
-        .and_then(|seconds| Duration::try_from_secs_f64(seconds).ok())
-        .filter(|duration| !duration.is_zero())
-        .ok_or_else(|| "expected a positive number of seconds, such as 5 or 0.5".to_owned())
+    match input::duration(text, Some(Duration::from_secs(1))) {
+        Ok(Duration::ZERO) => Err("expected a positive duration, such as 5s or 0.5".to_owned()),
+        other => other.map_err(|error| error.to_string()),
+    }
 }
 
 /// A command's own arguments, and how to reach a server.

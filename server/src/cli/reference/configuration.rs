@@ -24,15 +24,11 @@ Each setting is taken from the first of these that sets it:
 Settings are read once, at startup. `--join`, `--initial-cluster`, `--discovery-srv` and `--discovery-token` are
 mutually exclusive.
 
-| Value | Flag or variable | TOML |
-|---|---|---|
-| `DURATION` | A whole number and `ms`, `s`, `m` or `h`: `500ms` | A string: `\"500ms\"` |
-| `SIZE` | A whole number of bytes, optionally with `KiB`, `MiB` or `GiB`: `2GiB` | A string: `\"2GiB\"` |
-| `N` | A whole number | An integer |
-| `BOOL` | `true` or `false`; the flag alone means `true` | A boolean |
-| A list | Comma-separated | An array of strings |
-| Anything else | Text | A string |
+[Input forms](input-forms.md) describes how to write a `DURATION`, a `SIZE` and the other values. A `BOOL` flag alone
+means `true`. An empty variable is unset, and a variable whose name is close to a setting's, such as `QUORATE_DATADIR`,
+logs a warning.
 
+In the file, a value is a string with the same syntax as the flag's, or a TOML number, boolean or array of strings.
 An unknown key in the file is an error. An example file:
 
 ";
@@ -59,9 +55,9 @@ variables. See also [Migrating from etcd](../guides/migrating-from-etcd.md).
   variable logs a warning.
 - `--config-file` names a YAML file in etcd's format. With it, all other flags and variables are ignored. An unknown key
   logs a warning.
-- Values have etcd's units: `--heartbeat-interval` and `--election-timeout` are in milliseconds, and sizes are in bytes.
-  A `--quota-backend-bytes` of 0 selects the default of `--quota`, and a negative value disables the quota.
-- Listen and peer URLs must start with `http://`. Advertised URLs that are not set are derived as for `quorate serve`.
+- Numbers without a unit have etcd's units: `--heartbeat-interval` and `--election-timeout` are in milliseconds, and sizes
+  are in bytes. A `--quota-backend-bytes` of 0 selects the default of `--quota`, and a negative value disables the quota.
+- Advertised URLs that are not set are derived as for `quorate serve`.
 
 ";
 
@@ -79,7 +75,7 @@ fn reference_page_is_current() {
 
 #[test]
 fn the_example_file_is_valid() {
-    Config::resolve(toml::from_str(EXAMPLE_FILE).unwrap()).unwrap();
+    Config::resolve(crate::config::parse_file(EXAMPLE_FILE).unwrap()).unwrap();
 }
 
 /// One table for each heading of `quorate serve --help`.

@@ -1,7 +1,6 @@
 //! etcd's configuration file: YAML, its keys the names of the flags.
 
 use std::collections::HashMap;
-use std::fs;
 use std::path::Path;
 
 use yaml_rust2::parser::Parser;
@@ -10,6 +9,7 @@ use yaml_rust2::{Event, Yaml, YamlLoader};
 use super::Given;
 use super::flags::Flag;
 use super::line::{normal, unknown};
+use crate::config::file::read_text;
 
 /// Keys whose flags have another name than the file's: within these, what comes in front.
 const SECTIONS: [(&str, &str); 2] = [
@@ -36,8 +36,7 @@ pub(super) struct File {
 /// One sentence with the file's name in it.
 pub(super) fn read(path: &Path) -> Result<File, String> {
     let shown = path.display();
-    let text = fs::read_to_string(path)
-        .map_err(|error| format!("cannot read the configuration file {shown}: {error}"))?;
+    let text = read_text(path)?;
     parse(&text).map_err(|error| format!("configuration file {shown}: {error}"))
 }
 

@@ -4,11 +4,11 @@ use std::str::FromStr;
 use std::time::Duration;
 
 use clap::ValueEnum;
+use quorate_types::input;
 
 use crate::config::ServeArguments;
 use crate::config::cluster::{InitialMember, PeerUrl};
-use crate::config::retention::period;
-use crate::config::values::{ByteSize, ListenAddress, LogFormat, LogLevel, Period};
+use crate::config::values::{ByteSize, ListenAddress, LogFormat, LogLevel, Period, cause};
 
 /// One flag.
 #[derive(Debug)]
@@ -145,13 +145,16 @@ pub(crate) const FLAGS: &[Flag] = &[
     Flag::value(
         "max-concurrent-streams",
         "10000",
-        sets!(|text| max_streams_per_connection = number(text)?),
+        sets!(|text| max_streams_per_connection = input::count(text).map_err(cause)?),
     ),
     Flag::value(
         "log-level",
         "info",
         Sets("log_level", |to, text| {
-            let level = if matches!(text, "panic" | "fatal" | "dpanic") {
+            let level = if ["panic", "fatal", "dpanic"]
+                .iter()
+                .any(|name| input::is_name(text, name))
+            {
                 "error"
             } else {
                 text
@@ -163,11 +166,13 @@ pub(crate) const FLAGS: &[Flag] = &[
     Flag::value(
         "log-format",
         "json",
-        sets!(|text| log_format = match text {
-            "json" => LogFormat::Json,
-            "console" => LogFormat::Text,
-            _ => return Err("expected json or console".to_owned()),
-        }),
+        sets!(
+            |text| log_format = match input::trim(text).to_lowercase().as_str() {
+                "json" => LogFormat::Json,
+                "console" => LogFormat::Text,
+                _ => return Err("expected json or console".to_owned()),
+            }
+        ),
     ),
     // Storage.
     Flag::value(
@@ -179,11 +184,12 @@ pub(crate) const FLAGS: &[Flag] = &[
         "quota-backend-bytes",
         "0",
         Sets("quota", |to, text| {
-            let bytes: i64 = text.parse().map_err(|_| "expected a number of bytes")?;
             // As in etcd, 0 stands for the default, and less for none.
-            if bytes != 0 {
-                to.quota = Some(ByteSize::from_str(&bytes.max(0).to_string())?);
-            }
+            to.quota = match input::trim(text).parse::<i64>() {
+                Ok(0) => to.quota,
+                Ok(..0) => Some(ByteSize(0)),
+                _ => Some(ByteSize::from_str(text)?),
+            };
             Ok(())
         }),
     ),
@@ -410,58 +416,36 @@ pub(crate) const FLAGS: &[Flag] = &[
 
 /// The parts of a list with commas.
 fn listed<T>(text: &str, read: fn(&str) -> Result<T, String>) -> Result<Vec<T>, String> {
-    let parts = text
-        .split(',')
-        .map(str::trim)
-        .filter(|part| !part.is_empty());
-    parts.map(read).collect()
+    input::list(text).map(read).collect()
 }
 
 /// One of the names that a setting can have.
 fn choice<T: ValueEnum>(text: &str) -> Result<T, String> {
-    T::from_str(text, false).map_err(|_| {
+    T::from_str(input::trim(text), true).map_err(|_| {
         let names = T::value_variants().iter().filter_map(T::to_possible_value);
         let names: Vec<_> = names.map(|name| name.get_name().to_owned()).collect();
         format!("expected {}", names.join(" or "))
     })
 }
 
-fn number(text: &str) -> Result<u32, String> {
-    text.parse()
-        .map_err(|_| "expected a number from 0 to 4294967295".to_owned())
-}
-
 fn milliseconds(text: &str) -> Result<Period, String> {
-    Ok(Period(Duration::from_millis(number(text)?.into())))
+    Period::parse(text, Some(Duration::from_millis(1)))
 }
 
 /// A time such as `1m30s`, or the nanoseconds that etcd's files have; 0 stands for the default.
 fn time_or_default(text: &str) -> Result<Option<Period>, String> {
-    let time = text
-        .parse()
-        .map(Duration::from_nanos)
-        .ok()
-        .or_else(|| period(text));
-    let time = time.ok_or("expected a duration such as 5s or 1m30s")?;
-    Ok((!time.is_zero()).then_some(Period(time)))
+    let time = match input::count(text) {
+        Ok(nanos) => Period(Duration::from_nanos(nanos)),
+        Err(_) => text.parse()?,
+    };
+    Ok((!time.0.is_zero()).then_some(time))
 }
 
 /// Where a URL asks to listen.
 fn address(url: &str) -> Result<ListenAddress, String> {
-    let address = url.strip_prefix("http://").ok_or_else(|| {
-        let encrypted = url.starts_with("https://");
-        let why = if encrypted {
-            "TLS is not supported; "
-        } else {
-            ""
-        };
-        format!("{why}expected http://HOST:PORT")
-    })?;
-    let address = address.strip_suffix('/').unwrap_or(address);
     // As Go does it: the address of version 4, if there are two.
-    let address = match address.strip_prefix("localhost:") {
-        Some(port) => format!("127.0.0.1:{port}"),
-        None => address.to_owned(),
-    };
-    ListenAddress::from_str(&address)
+    match input::address(url).strip_prefix("localhost:") {
+        Some(port) => format!("127.0.0.1:{port}").parse(),
+        None => url.parse(),
+    }
 }

@@ -1,8 +1,10 @@
 //! A command line as Go's `flag` package reads it.
 
+use quorate_types::input;
+
 use super::Given;
 use super::flags::Flag;
-use crate::config::file::near_misses;
+use crate::config::file::suggestion;
 
 /// What a command line says.
 #[derive(Debug)]
@@ -41,7 +43,9 @@ pub(super) fn parse(line: impl IntoIterator<Item = String>) -> Result<Line, Stri
             return Ok(Line::Help);
         }
         if name == "version" {
-            version = value.as_deref().is_none_or(is_true);
+            version = value
+                .as_deref()
+                .is_none_or(|value| input::boolean(value) == Ok(true));
             continue;
         }
         let flag = Flag::find(name).ok_or_else(|| unknown(name))?;
@@ -62,35 +66,18 @@ pub(super) fn parse(line: impl IntoIterator<Item = String>) -> Result<Line, Stri
     })
 }
 
-/// A switch as `true` or `false`, whatever way Go takes it.
+/// A switch as `true` or `false`, in whichever way it is spelled.
 pub(super) fn normal(flag: &Flag, value: String) -> Result<String, String> {
     if !flag.is_switch {
         return Ok(value);
     }
-    let is_false = matches!(
-        value.as_str(),
-        "0" | "f" | "F" | "false" | "False" | "FALSE"
-    );
-    if !is_true(&value) && !is_false {
-        return Err(format!(
-            "invalid value '{value}' for --{}: expected true or false",
-            flag.name
-        ));
-    }
-    Ok((!is_false).to_string())
-}
-
-fn is_true(value: &str) -> bool {
-    matches!(value, "1" | "t" | "T" | "true" | "True" | "TRUE")
+    input::boolean(&value)
+        .map(|value| value.to_string())
+        .map_err(|cause| format!("invalid value '{value}' for --{}: {cause}", flag.name))
 }
 
 pub(super) fn unknown(name: &str) -> String {
     let known: Vec<String> = Flag::names().map(str::to_owned).collect();
-    let near = near_misses(name, &known);
-    let advice = if near.is_empty() {
-        "see 'etcd --help'".to_owned()
-    } else {
-        format!("did you mean {}?", near.join(" or "))
-    };
+    let advice = suggestion(name, &known).unwrap_or_else(|| "see 'etcd --help'".to_owned());
     format!("unknown etcd flag '{name}': {advice}")
 }

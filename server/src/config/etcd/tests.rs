@@ -115,7 +115,7 @@ fn mistakes_are_told() {
             "--listen-client-urls https://localhost:1",
             "TLS is not supported",
         ),
-        ("--listen-client-urls localhost:1", "http://HOST:PORT"),
+        ("--listen-client-urls localhost", "HOST:PORT"),
         ("--initial-cluster-state old", "new or existing"),
         ("--config-file /nowhere/etcd.yml", "/nowhere/etcd.yml"),
         ("---name x", "not a valid flag"),
@@ -219,4 +219,13 @@ fn times_are_read_as_etcd_has_them() {
     assert_eq!(config.watch_progress_interval.as_secs(), 600);
     assert!(resolve("--heartbeat-interval 250").is_err());
     assert!(resolve("--heartbeat-interval 0").is_err());
+}
+
+#[test]
+fn values_may_be_spelled_as_for_serve() {
+    let plain = "--election-timeout 1500 --quota-backend-bytes 8589934592 --listen-client-urls http://localhost:1 \
+                 --initial-cluster-state existing --log-level warn --force-new-cluster";
+    let typed = "--election-timeout 1.5s --quota-backend-bytes 8Gi --listen-client-urls localhost:1, \
+                 --initial-cluster-state Existing --log-level WARNING --force-new-cluster=yes";
+    assert_eq!(config(typed, &[]), config(plain, &[]));
 }
