@@ -21,7 +21,8 @@ import { Leadership, Lease, LockGuard } from './held.js';
 import type { Keeper } from './held.js';
 import { call, native, run } from './native.js';
 import type { Waiting } from './native.js';
-import { known } from './options.js';
+import { known, milliseconds } from './options.js';
+import type { Duration } from './options.js';
 import { Picks, Service, wishes } from './pick.js';
 import type { Pick, PickOptions } from './pick.js';
 import { Registration } from './registration.js';
@@ -31,19 +32,19 @@ import type { Bytes, LeaseLike, PutOptions, RangeOptions, Txn } from './txn.js';
 
 /** The options of a client. */
 export interface ClientOptions {
-  /** That of services; `default` by default. */
+  /** That of services; by default `QUORATE_NAMESPACE` if no servers are given, or else `default`. */
   namespace?: string | undefined;
   /** Where discovered services survive a restart of this program; in memory only by default. */
   cacheDir?: string | undefined;
   /** Milliseconds a call may take, failover included; 5,000 by default. */
-  requestTimeoutMs?: number | undefined;
+  requestTimeoutMs?: Duration | undefined;
   /** Milliseconds one attempt to connect may take; 2,000 by default. */
-  connectTimeoutMs?: number | undefined;
+  connectTimeoutMs?: Duration | undefined;
   /** How instances are picked; `p2c` by default. */
   algorithm?: Algorithm | undefined;
   /** Settings of breakers, ejection, slow start and the retry budget, by name, such as
-   * `{ panic_threshold: 0.3 }`. */
-  balancer?: Record<string, number> | undefined;
+   * `{ panic_threshold: 0.3, slow_start_window_ms: '30s' }`. */
+  balancer?: Record<string, number | string> | undefined;
   /** For people who read the servers' logs. */
   clientName?: string | undefined;
   /** What a service falls back on while neither a server nor the cache knows it. */
@@ -68,20 +69,23 @@ const OPTIONS = [
 ] as const;
 
 /** What callers of an instance should know. */
-export interface RegisterOptions extends Omit<InstanceDescription, 'address'>, Waiting {}
+export interface RegisterOptions extends Omit<InstanceDescription, 'address' | 'ttlMs'>, Waiting {
+  /** How long it stays when the program vanishes, 1 s to 1 h; 10,000 ms by default. */
+  ttlMs?: Duration | undefined;
+}
 
 const REGISTER = ['id', 'weight', 'zone', 'version', 'metadata', 'status', 'ttlMs', 'signal'] as const;
 
 /** Waits at most so long. */
 export interface Timeout extends Waiting {
   /** Milliseconds. */
-  timeoutMs?: number | undefined;
+  timeoutMs?: Duration | undefined;
 }
 
 /** What is held outlives a program that vanishes by `ttlMs`. */
 export interface Ttl extends Waiting {
   /** Milliseconds, rounded up to whole seconds; 10,000 by default. */
-  ttlMs?: number | undefined;
+  ttlMs?: Duration | undefined;
 }
 
 /** How to read a key. */
@@ -118,7 +122,7 @@ export class Client implements AsyncDisposable {
   };
 
   /** Does not connect yet: see `connected`. `servers`: `host:port` of each server of one cluster, in
-   * any order; `127.0.0.1:2379` by default. */
+   * any order, as an array or separated by commas; by default `QUORATE_ENDPOINTS`, or else `127.0.0.1:2379`. */
   constructor(servers: string | readonly string[] = [], options?: ClientOptions) {
     const endpoints = typeof servers === 'string' ? [servers] : [...servers];
     const given = known(options, OPTIONS) as Partial<native.CoreOptions>;
@@ -138,6 +142,8 @@ export class Client implements AsyncDisposable {
    * background. */
   async close(options?: Waiting): Promise<void> {
     const { signal } = known(options, ['signal']);
+    // An aborted signal cancels only the wait.
+    if (signal?.aborted) this.#core.close(undefined).catch(() => {});
     await run((cancel) => this.#core.close(cancel), signal);
     this.#held.clear();
     closed(this);
@@ -160,11 +166,13 @@ export class Client implements AsyncDisposable {
 
   // Discovery
 
-  /** Registers an instance at `host:port`; ready when a server has it. */
-  async register(service: string, address: string, options?: RegisterOptions): Promise<Registration> {
+  /** Registers an instance at `host:port`, or at a port alone; ready when a server has it. A missing or
+   * wildcard host becomes the local address of the connection to the server. */
+  async register(service: string, address: string | number, options?: RegisterOptions): Promise<Registration> {
     const { signal, ...instance } = known(options, REGISTER);
+    const text = typeof address === 'number' ? String(address) : address;
     const registration = await run(
-      (cancel) => this.#core.register(service, { ...instance, address }, cancel),
+      (cancel) => this.#core.register(service, { ...instance, address: text }, cancel),
       signal,
     );
     return new Registration(registration, this.#keeper);
@@ -231,15 +239,15 @@ export class Client implements AsyncDisposable {
   }
 
   /** An election, in which leadership outlives a program that vanishes by `ttlMs`. */
-  election(name: string, options?: { ttlMs?: number | undefined }): Election {
+  election(name: string, options?: { ttlMs?: Duration | undefined }): Election {
     const { ttlMs } = known(options, ['ttlMs']);
     return new Election(this.#core, this.#keeper, name, ttlMs);
   }
 
   /** Takes a lease of so many milliseconds, and renews it. */
-  async lease(ttlMs: number, options?: Waiting): Promise<Lease> {
+  async lease(ttlMs: Duration, options?: Waiting): Promise<Lease> {
     const { signal } = known(options, ['signal']);
-    const lease = await run((cancel) => this.#core.lease(ttlMs, cancel), signal);
+    const lease = await run((cancel) => this.#core.lease(milliseconds('ttlMs', ttlMs), cancel), signal);
     return new Lease(this.#core, lease, this.#keeper);
   }
 

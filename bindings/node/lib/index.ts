@@ -1,9 +1,9 @@
 /**
  * Quorate: service discovery, load balancing, locks, elections and key-values.
  *
- * One `Client` serves a whole program. Times are in milliseconds. Revisions, tokens and versions are
- * numbers: they count up from 1 and stay exact to 2^53; ids of leases, members and clusters are 64
- * random bits and therefore `bigint`.
+ * One `Client` serves a whole program. Times are in milliseconds, or text such as `'1m30s'`.
+ * Revisions, tokens and versions are numbers: they count up from 1 and stay exact to 2^53; ids of
+ * leases, members and clusters are 64 random bits and therefore `bigint`.
  */
 
 export { Client, Election } from './client.js';
@@ -42,6 +42,7 @@ export { Leadership, Lease, LockGuard } from './held.js';
 export type { HeldEvents, WaitingLost } from './held.js';
 export { setLogger } from './logs.js';
 export type { Waiting } from './native.js';
+export type { Duration } from './options.js';
 export { Pick, Service } from './pick.js';
 export type { PickOptions, ReportOptions } from './pick.js';
 export { Registration } from './registration.js';

@@ -247,7 +247,7 @@ export interface CoreOptions {
   /** How instances are picked. */
   algorithm?: Algorithm
   /** Settings of breakers, ejection, slow start and the retry budget, by name. */
-  balancer?: Record<string, number>
+  balancer?: Record<string, number | string>
   /** For people who read the servers' logs. */
   clientName?: string
   /** What a service falls back on while neither a server nor the cache knows it. */
@@ -425,6 +425,9 @@ export interface Operation {
   /** A transaction within the transaction. */
   txn?: Transaction
 }
+
+/** Parses a duration such as `1m30s` into milliseconds. `name` is the option's, for the error. */
+export declare function parseMilliseconds(name: string, text: string): number
 
 /** The names behind the numbers. */
 export declare function pickNames(): PickNames

@@ -4,9 +4,11 @@ use std::time::Duration;
 
 use napi::bindgen_prelude::{BigInt, FromNapiValue, Uint8ArraySlice, Utf16String};
 use napi::{Status, ValueType, sys};
+use napi_derive::napi;
 use quorate::PickOptions;
+use quorate_types::input;
 
-use crate::errors::{Result, invalid};
+use crate::errors::{Result, invalid, raise};
 
 /// The greatest number up to which all are exact: `Number.MAX_SAFE_INTEGER`.
 const MAX_SAFE: f64 = 9_007_199_254_740_991.0;
@@ -95,6 +97,14 @@ pub(crate) fn milliseconds(milliseconds: f64) -> Result<Duration> {
             "expected a non-negative number of milliseconds, got {milliseconds}"
         ))
     })
+}
+
+/// Parses a duration such as `1m30s` into milliseconds. `name` is the option's, for the error.
+#[napi]
+pub fn parse_milliseconds(name: String, text: String) -> Result<f64> {
+    let parse = |text: &str| input::duration(text, Some(Duration::from_millis(1)));
+    let time = input::named(&name, &text, parse).map_err(|error| raise(&error))?;
+    Ok(time.as_nanos() as f64 / 1e6)
 }
 
 /// A whole number from 0 on: a revision, a version, a limit.

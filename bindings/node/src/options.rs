@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, HashMap};
 
+use napi::Either;
 use napi_derive::napi;
 use quorate::{Builder, Client};
 use quorate_types::Ttl;
@@ -26,7 +27,7 @@ pub struct CoreOptions {
     #[napi(ts_type = "Algorithm")]
     pub algorithm: Option<String>,
     /// Settings of breakers, ejection, slow start and the retry budget, by name.
-    pub balancer: Option<HashMap<String, f64>>,
+    pub balancer: Option<HashMap<String, Either<f64, String>>>,
     /// For people who read the servers' logs.
     pub client_name: Option<String>,
     /// What a service falls back on while neither a server nor the cache knows it.
@@ -61,8 +62,11 @@ impl CoreOptions {
             let algorithm = name.parse::<quorate::Algorithm>();
             builder = builder.algorithm(algorithm.map_err(|error| invalid(error.to_string()))?);
         }
-        for (name, number) in self.balancer.unwrap_or_default() {
-            builder = builder.balancer_setting(name, number);
+        for (name, value) in self.balancer.unwrap_or_default() {
+            builder = match value {
+                Either::A(number) => builder.balancer_setting(name, number),
+                Either::B(text) => builder.balancer_setting_text(name, &text),
+            };
         }
         if let Some(name) = self.client_name {
             builder = builder.client_name(name);

@@ -7,6 +7,7 @@ use pyo3::prelude::*;
 use pyo3::pybacked::PyBackedStr;
 use pyo3::types::{PyByteArray, PyBytes, PyString};
 use quorate::{Algorithm, ErrorCode, InstanceStatus, PickOptions};
+use quorate_types::input;
 
 use crate::errors::{raise, raised};
 
@@ -78,8 +79,42 @@ pub(crate) fn ids(object: Option<&Bound<'_, PyAny>>) -> PyResult<Vec<PyBackedStr
     object.try_iter()?.map(|id| id?.extract()).collect()
 }
 
+/// A time in seconds: a number, text such as `"1m30s"`, or a `timedelta`. [`duration`] checks its range.
+#[derive(Clone, Copy)]
+pub(crate) struct Seconds(f64);
+
+impl<'a, 'py> FromPyObject<'a, 'py> for Seconds {
+    type Error = PyErr;
+
+    fn extract(object: Borrowed<'a, 'py, PyAny>) -> PyResult<Self> {
+        if let Ok(text) = object.cast::<PyString>() {
+            let parse = |text: &str| input::duration(text, Some(Duration::from_secs(1)));
+            let time = input::named("duration", text.to_str()?, parse);
+            return Ok(Self(time.map_err(|error| raise(&error))?.as_secs_f64()));
+        }
+        object.extract().map(Self).or_else(|error: PyErr| {
+            if !error.is_instance_of::<PyTypeError>(object.py()) {
+                return Err(error);
+            }
+            let seconds = object.call_method0("total_seconds").map_err(|_| {
+                PyTypeError::new_err(
+                    "expected a number of seconds, a string such as '1m30s', or a timedelta",
+                )
+            })?;
+            seconds.extract().map(Self)
+        })
+    }
+}
+
+impl From<Seconds> for f64 {
+    fn from(seconds: Seconds) -> Self {
+        seconds.0
+    }
+}
+
 /// Seconds as Python has them.
-pub(crate) fn duration(seconds: f64) -> PyResult<Duration> {
+pub(crate) fn duration(seconds: impl Into<f64>) -> PyResult<Duration> {
+    let seconds = seconds.into();
     Duration::try_from_secs_f64(seconds).map_err(|_| {
         invalid(format!(
             "expected a non-negative number of seconds, got {seconds}"

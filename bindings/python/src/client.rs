@@ -8,14 +8,14 @@ use std::sync::Arc;
 
 use futures::StreamExt;
 use pyo3::prelude::*;
-use pyo3::types::PyDict;
+use pyo3::types::{PyDict, PyString};
 use quorate::kv::RangeOptions;
 use quorate::watch::WatchOptions;
 use quorate::{Client, Error, Instance};
 use quorate_bridge::Inherited;
 use quorate_types::Ttl;
 
-use crate::arguments::{self, Bytes, Hash, LeaseId, duration, invalid};
+use crate::arguments::{self, Bytes, Hash, LeaseId, Seconds, duration, invalid};
 use crate::errors::raise;
 use crate::locks::{Guard, Leadership, Lease};
 use crate::operation::Operation;
@@ -60,12 +60,12 @@ impl Core {
     #[new]
     fn new(
         endpoints: Vec<String>,
-        namespace: String,
+        namespace: Option<String>,
         cache_dir: Option<PathBuf>,
-        request_timeout: f64,
-        connect_timeout: f64,
+        request_timeout: Seconds,
+        connect_timeout: Seconds,
         algorithm: &str,
-        balancer: HashMap<String, f64>,
+        balancer: HashMap<String, Bound<'_, PyAny>>,
         client_name: Option<String>,
         static_instances: HashMap<String, Vec<StaticInstance>>,
         selectors: HashMap<String, String>,
@@ -73,11 +73,13 @@ impl Core {
     ) -> PyResult<Self> {
         let mut builder = Client::builder()
             .endpoints(endpoints)
-            .namespace(namespace)
             .majority(majority)
             .request_timeout(duration(request_timeout)?)
             .connect_timeout(duration(connect_timeout)?)
             .algorithm(arguments::algorithm(algorithm)?);
+        if let Some(namespace) = namespace {
+            builder = builder.namespace(namespace);
+        }
         if let Some(directory) = cache_dir {
             builder = builder.cache_dir(directory);
         }
@@ -87,8 +89,11 @@ impl Core {
         for (service, selector) in selectors {
             builder = builder.selector(service, selector);
         }
-        for (name, number) in balancer {
-            builder = builder.balancer_setting(name, number);
+        for (name, value) in balancer {
+            builder = match value.cast::<PyString>() {
+                Ok(text) => builder.balancer_setting_text(name, text.to_str()?),
+                Err(_) => builder.balancer_setting(name, value.extract()?),
+            };
         }
         for (service, instances) in static_instances {
             let instances = instances.into_iter().map(|instance| instance.0).collect();
@@ -115,8 +120,10 @@ impl Core {
 
     fn close(&self) -> PyResult<Operation> {
         let client = self.client()?.clone();
+        // A task of its own, so that cancelling the operation does not stop it.
+        let closing = runtime::handle()?.spawn(async move { client.close().await });
         Ok(Operation::unit(async move {
-            client.close().await;
+            let _ = closing.await;
             Ok(())
         }))
     }
@@ -144,7 +151,7 @@ impl Core {
         version: String,
         metadata: BTreeMap<String, String>,
         status: &str,
-        ttl: f64,
+        ttl: Seconds,
     ) -> PyResult<Operation> {
         let mut registration = quorate::Registration::new(service, &address)
             .weight(arguments::weight(weight)?)
@@ -164,7 +171,7 @@ impl Core {
         )
     }
 
-    fn discover(&self, service: String, timeout: Option<f64>) -> PyResult<Operation> {
+    fn discover(&self, service: String, timeout: Option<Seconds>) -> PyResult<Operation> {
         let timeout = timeout.map(duration).transpose()?;
         self.run(
             |client| async move {
@@ -216,7 +223,7 @@ impl Core {
 
     // Locks, elections, leases
 
-    fn lock(&self, name: String, ttl: f64, timeout: Option<f64>) -> PyResult<Operation> {
+    fn lock(&self, name: String, ttl: Seconds, timeout: Option<Seconds>) -> PyResult<Operation> {
         let mut request = self.client()?.lock(name).ttl(duration(ttl)?);
         if let Some(timeout) = timeout {
             request = request.timeout(duration(timeout)?);
@@ -227,7 +234,7 @@ impl Core {
         }))
     }
 
-    fn try_lock(&self, name: String, ttl: f64) -> PyResult<Operation> {
+    fn try_lock(&self, name: String, ttl: Seconds) -> PyResult<Operation> {
         let acquire = self.client()?.lock(name).ttl(duration(ttl)?).try_acquire();
         Ok(Operation::new(acquire, |py, guard| {
             object(py, Guard::new(guard))
@@ -238,8 +245,8 @@ impl Core {
         &self,
         name: String,
         value: Bytes,
-        ttl: f64,
-        timeout: Option<f64>,
+        ttl: Seconds,
+        timeout: Option<Seconds>,
     ) -> PyResult<Operation> {
         let mut election = self.client()?.election(name).ttl(duration(ttl)?);
         if let Some(timeout) = timeout {
@@ -264,7 +271,7 @@ impl Core {
         Ok(Stream::new(leaders, values::leader))
     }
 
-    fn lease(&self, ttl: f64) -> PyResult<Operation> {
+    fn lease(&self, ttl: Seconds) -> PyResult<Operation> {
         let ttl = duration(ttl)?;
         self.run(
             move |client| async move { client.lease(ttl).await },
@@ -383,7 +390,7 @@ impl<'a, 'py> FromPyObject<'a, 'py> for StaticInstance {
         let metadata = object.getattr("metadata")?;
         instance.metadata = metadata.cast::<PyDict>()?.extract()?;
         instance.status = arguments::status(&object.getattr("status")?.extract::<String>()?)?;
-        let ttl = duration(object.getattr("ttl")?.extract()?)?;
+        let ttl = duration(object.getattr("ttl")?.extract::<Seconds>()?)?;
         let millis = u32::try_from(ttl.as_millis()).unwrap_or(u32::MAX).max(1);
         instance.ttl = Ttl::from_millis(millis).map_err(|error| invalid(error.message()))?;
         instance.revision = object.getattr("revision")?.extract()?;

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use quorate_balance::{Algorithm, BalancerConfig};
-use quorate_types::{DEFAULT_NAMESPACE, Error, ErrorCode, Instance, Selector, ServiceKey};
+use quorate_types::{DEFAULT_NAMESPACE, Error, ErrorCode, Instance, Selector, ServiceKey, input};
 
 use crate::Client;
 
@@ -19,8 +19,10 @@ const MAX_ENDPOINTS: usize = 64;
 #[must_use = "a builder does nothing until build()"]
 pub struct Builder {
     options: Options,
+    /// Whether the program has set the namespace.
+    has_namespace: bool,
     /// Changes to the balancer by name, checked when the client is made.
-    balancer_settings: Vec<(String, f64)>,
+    balancer_settings: Vec<(String, Result<f64, Error>)>,
 }
 
 /// Checked options.
@@ -60,6 +62,7 @@ impl Default for Builder {
                 balancer: BalancerConfig::default(),
                 client_name: concat!("quorate/", env!("CARGO_PKG_VERSION")).to_owned(),
             },
+            has_namespace: false,
             balancer_settings: Vec::new(),
         }
     }
@@ -72,9 +75,10 @@ impl Builder {
     /// says otherwise.
     pub const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 
-    /// The servers, as `host:port` or `http://host:port`; all of one cluster, in any order.
-    /// Without any: `127.0.0.1:2379`. A client that registers or discovers learns of the other session nodes, if
-    /// the address it was given is one that the server advertises.
+    /// The servers, as `host:port` or `http://host:port`; all of one cluster, in any order. An entry may be a
+    /// comma-separated list. Without any, the client reads the environment variable `QUORATE_ENDPOINTS`, and defaults to
+    /// `127.0.0.1:2379`. A client that registers or discovers learns of the other session nodes, if the address it was
+    /// given is one that the server advertises.
     pub fn endpoints<I, S>(mut self, endpoints: I) -> Self
     where
         I: IntoIterator<Item = S>,
@@ -84,9 +88,11 @@ impl Builder {
         self
     }
 
-    /// The namespace of services named without one. Default: `default`.
+    /// The namespace of services named without one. Default: `QUORATE_NAMESPACE` if the client is given no
+    /// [`endpoints`](Self::endpoints), or else `default`.
     pub fn namespace(mut self, namespace: impl Into<String>) -> Self {
         self.options.namespace = namespace.into();
+        self.has_namespace = true;
         self
     }
 
@@ -154,7 +160,24 @@ impl Builder {
     /// configuration files, and for other languages. [`Setting::ALL`](crate::Setting::ALL) lists
     /// them, each a number; times are in milliseconds, switches are 0 or 1.
     pub fn balancer_setting(mut self, name: impl Into<String>, number: f64) -> Self {
-        self.balancer_settings.push((name.into(), number));
+        self.balancer_settings.push((name.into(), Ok(number)));
+        self
+    }
+
+    /// As [`balancer_setting`](Self::balancer_setting), with a value from a file or an environment variable: a number, a
+    /// duration such as `10s` for a time, a percentage such as `50%`, or `true` or `false`.
+    pub fn balancer_setting_text(mut self, name: impl Into<String>, text: &str) -> Self {
+        let name = name.into();
+        let number = input::named(&format!("balancer setting {name}"), text, |text| {
+            if name.to_ascii_lowercase().ends_with("ms") {
+                let time = input::duration(text, Some(Duration::from_millis(1)))?;
+                return Ok(time.as_nanos() as f64 / 1e6);
+            }
+            input::boolean(text)
+                .map(f64::from)
+                .or_else(|_| input::fraction(text))
+        });
+        self.balancer_settings.push((name, number));
         self
     }
 
@@ -169,22 +192,50 @@ impl Builder {
     /// # Errors
     /// [`ErrorCode::InvalidArgument`] naming the option that is wrong;
     /// [`ErrorCode::FailedPrecondition`] outside a tokio runtime.
-    pub fn build(mut self) -> Result<Client, Error> {
-        if self.options.endpoints.is_empty() {
-            self.options.endpoints.push("127.0.0.1:2379".to_owned());
+    pub fn build(self) -> Result<Client, Error> {
+        Client::start(self.resolve(|name| std::env::var(name).ok())?)
+    }
+
+    /// The checked options, given a function that reads an environment variable.
+    fn resolve(self, variable: impl Fn(&str) -> Option<String>) -> Result<Options, Error> {
+        let mut options = self.options;
+        let variable = |name| {
+            let value = input::trim(&variable(name)?).to_owned();
+            (!value.is_empty()).then_some(value)
+        };
+        // A program that names its servers is not redirected by the environment, not even to another namespace.
+        if options.endpoints.is_empty() {
+            let endpoints = variable("QUORATE_ENDPOINTS");
+            options.endpoints = vec![endpoints.unwrap_or_else(|| "127.0.0.1:2379".to_owned())];
+            if !self.has_namespace
+                && let Some(namespace) = variable("QUORATE_NAMESPACE")
+            {
+                input::named("QUORATE_NAMESPACE", &namespace, |name| {
+                    ServiceKey::new(name, "service")
+                })?;
+                options.namespace = namespace;
+            }
         }
-        for (name, number) in self.balancer_settings.drain(..) {
-            let set = self.options.balancer.set(&name, number);
+        let entries = options.endpoints.iter();
+        options.endpoints = entries
+            .flat_map(|entry| input::list(entry))
+            .map(str::to_owned)
+            .collect();
+        for (name, number) in self.balancer_settings {
+            let set = options.balancer.set(&name, number?);
             set.map_err(|error| Error::new(ErrorCode::InvalidArgument, error.to_string()))?;
         }
-        self.options.check()?;
-        Client::start(self.options)
+        options.check()?;
+        Ok(options)
     }
 }
 
 impl Options {
     fn check(&self) -> Result<(), Error> {
         let invalid = |message: String| Err(Error::new(ErrorCode::InvalidArgument, message));
+        if self.endpoints.is_empty() {
+            return invalid("the server address is empty; expected host:port".to_owned());
+        }
         if self.endpoints.len() > MAX_ENDPOINTS {
             return invalid(format!(
                 "{} server addresses given; the maximum is {MAX_ENDPOINTS}",
@@ -248,6 +299,51 @@ mod tests {
         assert!(refused(builder().endpoints(many)).contains("65"));
         let bad = Instance::new("no-port");
         assert!(refused(builder().static_instances("web", vec![bad])).contains("no-port"));
+    }
+
+    #[test]
+    fn the_environment_counts_only_without_endpoints() {
+        let resolve = |builder: Builder, endpoints: &str, namespace: &str| {
+            let options = builder.resolve(|name| match name {
+                "QUORATE_ENDPOINTS" => Some(endpoints.to_owned()),
+                "QUORATE_NAMESPACE" => Some(namespace.to_owned()),
+                _ => None,
+            });
+            options.map(|options| format!("{} {}", options.endpoints.join("|"), options.namespace))
+        };
+        let builder = Client::builder;
+        assert_eq!(resolve(builder(), "a:1, b:2,", "eu").unwrap(), "a:1|b:2 eu");
+        assert_eq!(
+            resolve(builder(), "", " ").unwrap(),
+            "127.0.0.1:2379 default"
+        );
+        assert_eq!(
+            resolve(builder().namespace("default"), "a:1", "eu").unwrap(),
+            "a:1 default"
+        );
+        let given = builder().endpoints(["c:3,d:4", "e:5"]);
+        assert_eq!(resolve(given, "a:1", "eu").unwrap(), "c:3|d:4|e:5 default");
+        assert!(resolve(builder().endpoints([""]), "a:1", "eu").is_err());
+        let error = resolve(builder(), "", "a b").unwrap_err();
+        assert!(error.message().contains("QUORATE_NAMESPACE"), "{error}");
+    }
+
+    #[test]
+    fn balancer_settings_may_be_text() {
+        let builder = Client::builder()
+            .balancer_setting_text("slow_start_window_ms", "1m30s")
+            .balancer_setting_text("breaker_backoff_ms", "250")
+            .balancer_setting_text("panic_threshold", "25%")
+            .balancer_setting_text("outlier_enabled", "Off");
+        let balancer = builder.resolve(|_| None).unwrap().balancer;
+        assert_eq!(balancer.slow_start.window, Duration::from_secs(90));
+        assert_eq!(balancer.breaker.backoff, Duration::from_millis(250));
+        assert_eq!(
+            (balancer.panic_threshold, balancer.outlier.enabled),
+            (0.25, false)
+        );
+        let wrong = Client::builder().balancer_setting_text("panic_threshold", "10s");
+        assert!(refused(wrong).contains("panic_threshold \"10s\""));
     }
 
     #[test]

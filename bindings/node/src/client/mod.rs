@@ -89,10 +89,14 @@ impl Core {
         env: &'env Env,
         cancel: Option<&Cancel>,
     ) -> Result<PromiseRaw<'env, ()>> {
-        let id = self.id;
-        self.run(env, cancel, move |client| async move {
+        let (id, client) = (self.id, self.client.clone());
+        // A task of its own, so that cancelling the call does not stop it.
+        let closing = crate::runtime::handle()?.spawn(async move {
             client.close().await;
             RUNTIMES.forget(id);
+        });
+        self.run(env, cancel, move |_| async move {
+            let _ = closing.await;
             Ok(())
         })
     }

@@ -4,10 +4,11 @@ from __future__ import annotations
 
 import os
 from collections.abc import Iterable, Mapping
+from datetime import timedelta
 from typing import Literal
 
 from quorate import _logging, _quorate
-from quorate._values import Instance
+from quorate._values import Duration, Instance
 
 Algorithm = Literal["p2c", "weighted_random", "weighted_round_robin", "maglev"]
 SortBy = Literal["key", "version", "create_revision", "mod_revision", "value"]
@@ -18,14 +19,14 @@ class BaseClient:
 
     def __init__(
         self,
-        servers: str | Iterable[str] = "127.0.0.1:2379",
+        servers: str | Iterable[str] | None = None,
         *,
-        namespace: str = "default",
+        namespace: str | None = None,
         cache_dir: str | os.PathLike[str] | None = None,
-        request_timeout: float = 5.0,
-        connect_timeout: float = 2.0,
+        request_timeout: Duration = 5.0,
+        connect_timeout: Duration = 2.0,
         algorithm: Algorithm = "p2c",
-        balancer: Mapping[str, float] | None = None,
+        balancer: Mapping[str, float | str | timedelta] | None = None,
         client_name: str | None = None,
         static_instances: Mapping[str, Iterable[Instance]] | None = None,
         selectors: Mapping[str, str] | None = None,
@@ -33,13 +34,17 @@ class BaseClient:
     ) -> None:
         """Does not connect yet: see ``connected``.
 
-        ``servers``: ``host:port`` of each server of one cluster, in any order.
-        ``namespace``: that of services.
+        ``servers``: ``host:port`` of each server of one cluster, in any order, as a list or
+        separated by commas. Default: ``QUORATE_ENDPOINTS``, or else ``127.0.0.1:2379``.
+        ``namespace``: that of services. Default: ``QUORATE_NAMESPACE`` if no ``servers`` are
+        given, or else ``default``.
         ``cache_dir``: where discovered services survive a restart of this program.
-        ``request_timeout``: seconds a call may take, failover included.
+        ``request_timeout``: seconds a call may take, failover included. Like every time, it may
+        also be text such as ``"1m30s"``, or a ``timedelta``.
         ``algorithm``: how instances are picked.
         ``balancer``: settings of breakers, ejection, slow start and the retry budget, by name,
-        such as ``{"panic_threshold": 0.3}``; docs/reference/balancer-settings.md lists them.
+        such as ``{"panic_threshold": 0.3, "slow_start_window_ms": "30s"}``;
+        docs/reference/balancer-settings.md lists them.
         ``client_name``: for people who read the servers' logs.
         ``static_instances``: what a service falls back on while neither a server nor the cache
         knows it.
@@ -49,13 +54,16 @@ class BaseClient:
         """
         static = static_instances or {}
         self._core = _quorate.Core(
-            [servers] if isinstance(servers, str) else list(servers),
+            [servers] if isinstance(servers, str) else list(servers or ()),
             namespace,
             cache_dir,
             request_timeout,
             connect_timeout,
             algorithm,
-            dict(balancer or {}),
+            {
+                name: value / timedelta(milliseconds=1) if isinstance(value, timedelta) else value
+                for name, value in dict(balancer or {}).items()
+            },
             client_name,
             {service: list(instances) for service, instances in static.items()},
             dict(selectors or {}),
@@ -76,7 +84,7 @@ class BaseClient:
     ) -> _quorate.Pick:
         """Chooses an instance for one call, from memory: no network, no waiting.
 
-        ``hash``: what must stick to one instance (algorithm ``maglev``).
+        ``hash``: a key that maps to the same instance on every client, under every algorithm.
         ``exclude``: ids of instances this call was at already.
 
         Raises ``NoEndpointsError``; also for a service that was not followed before: it is from

@@ -2,10 +2,13 @@
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field
+from datetime import timedelta
 from enum import IntEnum
 from typing import Literal, Protocol
 
 CacheState = Literal["live", "stale", "snapshot", "static"]
+#: A time that a program passes: seconds, text such as ``"1m30s"``, or a ``timedelta``.
+Duration = float | str | timedelta
 InstanceStatus = Literal["up", "starting", "draining", "down"]
 RemovalReason = Literal[
     "deregistered", "lease_expired", "session_lost", "operator", "moved", "replaced", "unselected"
