@@ -83,7 +83,9 @@ impl Failure {
             None => {
                 let code = code_of(status.code(), status.message());
                 let reach = match code {
-                    ErrorCode::Unavailable if has_done_nothing(status) => Reach::NotTaken,
+                    ErrorCode::Unavailable | ErrorCode::Timeout if has_done_nothing(status) => {
+                        Reach::NotTaken
+                    }
                     ErrorCode::Unavailable | ErrorCode::Timeout => Reach::Unknown,
                     _ => Reach::Answered,
                 };

@@ -38,6 +38,9 @@ const CALL_OVERHEAD: usize = 48;
 const MOST_AT_ONCE: usize = 128;
 /// A stream without calls for this long is closed; after twice as long at the latest.
 const IDLE: Duration = Duration::from_secs(10);
+/// A stream gets half of its first call's time to open, within these bounds. Its calls then move to another connection.
+const MIN_OPEN_TIMEOUT: Duration = Duration::from_secs(2);
+const MAX_OPEN_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long a server that has no such stream, as etcd, is not asked for one again.
 const REFUSED_FOR: Duration = Duration::from_secs(60);
 
@@ -155,11 +158,13 @@ impl Multiplex {
         {
             return None;
         }
+        let time = queued.deadline.saturating_duration_since(now());
+        let open_timeout = (time / 2).clamp(MIN_OPEN_TIMEOUT, MAX_OPEN_TIMEOUT);
         let (calls, receiver) = mpsc::unbounded_channel();
         calls.send(queued).ok()?;
         let somebody_left = Arc::new(Notify::new());
         let (refused, left) = (Arc::clone(&self.refused), Arc::clone(&somebody_left));
-        tokio::spawn(run(channel.clone(), receiver, refused, left));
+        tokio::spawn(run(channel.clone(), open_timeout, receiver, refused, left));
         *queue = Some(Queue {
             calls,
             bytes_left: STREAM_BYTES - bytes,
@@ -172,6 +177,7 @@ impl Multiplex {
 /// One stream, from opening it until everybody who wanted it is told.
 async fn run(
     channel: Channel,
+    open_timeout: Duration,
     mut queue: mpsc::UnboundedReceiver<Queued>,
     refused: Refused,
     somebody_left: Arc<Notify>,
@@ -179,11 +185,13 @@ async fn run(
     let (messages, outbound) = mpsc::unbounded_channel();
     let mut client = CallsClient::new(channel).max_decoding_message_size(MAX_ANSWER);
     let mut unsent = None;
-    match client
-        .exchange(UnboundedReceiverStream::new(outbound))
-        .await
-    {
-        Ok(answers) => {
+    let opening = client.exchange(UnboundedReceiverStream::new(outbound));
+    match tokio::time::timeout(open_timeout, opening).await {
+        Err(_) => {
+            let cause = format!("no response within {} ms", open_timeout.as_millis());
+            unsent = Some(Err(nothing_done(Status::deadline_exceeded(cause))));
+        }
+        Ok(Ok(answers)) => {
             let mut open = Open {
                 messages,
                 sent: HashMap::new(),
@@ -197,12 +205,12 @@ async fn run(
                 open.fail(&status);
             }
         }
-        Err(status) if status.source().is_some() => {
+        Ok(Err(status)) if status.source().is_some() => {
             unsent = Some(Err(nothing_done(Status::unavailable(root_cause(&status)))));
         }
         // Each call hears for itself what there is to say.
-        Err(status) if status.code() == Code::Unavailable => {}
-        Err(_) => *refused.lock() = Some(now()),
+        Ok(Err(status)) if status.code() == Code::Unavailable => {}
+        Ok(Err(_)) => *refused.lock() = Some(now()),
     }
     queue.close();
     while let Some(queued) = queue.recv().await {

@@ -6,6 +6,7 @@ use std::time::Duration;
 use futures::{FutureExt, StreamExt, stream};
 use quorate::Client;
 use quorate_proto::etcdserverpb::{PutResponse, RangeResponse};
+use tokio::net::TcpListener;
 use tokio::sync::Notify;
 use tonic::{Code, Status};
 
@@ -73,6 +74,17 @@ async fn a_read_leaves_a_silent_connection_within_its_timeout() {
     .await;
     let working = working().await;
     client(&silent, &working, 8).await.get("k").await.unwrap();
+}
+
+#[tokio::test]
+async fn a_write_that_was_not_sent_leaves_a_silent_connection() {
+    // The kernel accepts the connection, and nobody reads it.
+    let silent = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let working = working().await;
+    let address = balancer(silent.local_addr().unwrap(), working.address).await;
+    let builder = builder(&[address]).request_timeout(Duration::from_secs(8));
+    builder.build().unwrap().put("k", "v").await.unwrap();
+    assert_eq!(Counts::of(&working.counts.put), 1);
 }
 
 #[tokio::test]
