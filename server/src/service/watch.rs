@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use futures::future::BoxFuture;
-use futures::stream::{self, StreamExt, TryStreamExt};
+use futures::stream::{self, FuturesUnordered, StreamExt, TryStreamExt};
 use quorate_proto::etcdserverpb::{WatchRequest, WatchResponse};
 use quorate_store::{WatchLimits, WatchStream};
 use tokio::time::{Instant, Interval, MissedTickBehavior};
@@ -35,6 +35,11 @@ impl Service {
                 ..WatchLimits::default()
             }),
             progress: progress_interval(member.options().watch_progress_interval),
+            compaction: FuturesUnordered::from_iter(
+                caller
+                    .wants_compaction_progress
+                    .then(|| next_compaction(member)),
+            ),
             end,
             member: member.clone(),
         };
@@ -59,6 +64,8 @@ struct Relay<R> {
     burst: usize,
     watches: WatchStream,
     progress: Interval,
+    /// Empty unless the caller wants progress after a compaction. In this set it is polled only when it is woken.
+    compaction: FuturesUnordered<BoxFuture<'static, ()>>,
     end: BoxFuture<'static, Status>,
     member: Member,
 }
@@ -99,10 +106,22 @@ impl<R: Requests<WatchRequest>> Relay<R> {
                     None => self.asks_on = false,
                 },
                 _ = self.progress.tick() => self.watches.progress_tick(),
+                Some(()) = self.compaction.next(), if !self.compaction.is_empty() => {
+                    self.compaction.push(next_compaction(&self.member));
+                    // The first tick marks every watcher as quiet, and the second notifies it.
+                    self.watches.progress_tick();
+                    self.watches.progress_tick();
+                }
                 response = self.watches.next() => return Ok(response),
             }
         }
     }
+}
+
+/// Resolves after the next compaction. A watch that resumes from an earlier revision would fail from then on.
+fn next_compaction(member: &Member) -> BoxFuture<'static, ()> {
+    let (member, next) = (member.clone(), member.store().compacted_revision() + 1);
+    Box::pin(async move { member.store().compaction_finished(next).await })
 }
 
 /// Up to a tenth longer, so that streams opened together are not told together.

@@ -1,8 +1,11 @@
 //! Three server processes as one: what is written on one is read on all, and what happens to it when processes are
 //! killed, paused and restarted.
 
+#[path = "../../../core/client/tests/failures/balancer.rs"]
+mod balancer;
 mod disaster;
 mod discovery;
+mod failover;
 mod faults;
 mod histories;
 mod leases;
