@@ -81,7 +81,8 @@ impl<P: Send + Sync> Balancer<P> {
         self.rebuild(&writer, members.into(), now);
     }
 
-    /// Picks an endpoint. No lock, and no allocation but the first time.
+    /// Picks an endpoint. No lock, and no allocation but the first time. The first pick with a hash builds the
+    /// Maglev table if the algorithm has none, and concurrent picks with a hash wait for it.
     ///
     /// # Errors
     /// [`PickError::NoEndpoints`] if there are none, or all have weight 0. Never because of bad health: if nobody is

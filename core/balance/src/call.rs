@@ -14,7 +14,7 @@ pub const MAX_REPICKS: u32 = 5;
 pub struct PickContext<'a> {
     /// The time.
     pub now: Moment,
-    /// What must stick to one endpoint, hashed; only `maglev` looks at it. Without it, maglev draws at random.
+    /// What must stick to one endpoint, hashed; every algorithm then picks as `maglev` does.
     pub hash: Option<u64>,
     /// Ids of endpoints to avoid, because this request was there already. Each costs a comparison per draw; there
     /// are at most [`MAX_REPICKS`] in good practice. A pick with exclusions is a re-pick: it earns no retry budget.

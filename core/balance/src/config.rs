@@ -1,10 +1,12 @@
 //! What a balancer can be told. The defaults are meant to be kept.
 
+use quorate_types::input::is_name;
 use std::fmt;
 use std::str::FromStr;
 use std::time::Duration;
 
 /// How endpoints are drawn. All of them give each endpoint its weight's share; they differ in what else they look at.
+/// A pick with a hash is always drawn as by `Maglev`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub enum Algorithm {
     /// `weighted_random`: one draw from an alias table (Walker 1977, Vose 1991).
@@ -57,7 +59,7 @@ impl FromStr for Algorithm {
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         Self::ALL
             .into_iter()
-            .find(|a| a.name() == text)
+            .find(|a| is_name(text, a.name()))
             .ok_or_else(|| UnknownAlgorithm(text.to_owned()))
     }
 }

@@ -227,7 +227,7 @@ impl BalancerConfig {
     pub fn set(&mut self, name: &str, number: f64) -> Result<(), SettingError> {
         let setting = Setting::ALL
             .iter()
-            .find(|setting| setting.name == name)
+            .find(|setting| quorate_types::input::is_name(name, setting.name))
             .ok_or_else(|| SettingError::Unknown(name.to_owned()))?;
         if !setting.accepts(number) {
             return Err(SettingError::Invalid {

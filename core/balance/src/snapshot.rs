@@ -1,4 +1,4 @@
-//! What a pick reads, and the pick itself. A snapshot never changes, but for one count; a change makes a new one.
+//! What a pick reads, and the pick itself. A snapshot never changes, but for one count and a lazily built table; a change makes a new one.
 
 use crate::alias::AliasTable;
 use crate::call::{PickContext, PickError, Why};
@@ -13,8 +13,8 @@ use crate::stats::EndpointStats;
 use crate::stride::StrideTable;
 use crate::ticket::Tickets;
 use fastrand::Rng;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicIsize, AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 /// Draws before all endpoints are looked at. With half of them shut, 1 pick in 256 gets that far.
@@ -67,6 +67,9 @@ pub(crate) struct Snapshot<P> {
     pub(crate) shares: Box<[Share]>,
     /// `None` if there is nothing to draw.
     table: Option<Table>,
+    /// The Maglev table for picks with a hash, if `table` is another. The first such pick builds it, and later
+    /// snapshots are built with it, so a service that is never picked by hash does not pay for it.
+    sticky: OnceLock<Table>,
     /// Members that can be drawn.
     eligible: usize,
     /// Members with a weight.
@@ -137,6 +140,11 @@ impl<P> Snapshot<P> {
             Algorithm::P2c => Table::P2c(AliasTable::new(&drawn)),
             Algorithm::Maglev => Table::Maglev(maglev(&members, previous)),
         });
+        let sticky = if table.is_some() && previous.is_some_and(|p| p.sticky.get().is_some()) {
+            OnceLock::from(Table::Maglev(maglev(&members, previous)))
+        } else {
+            OnceLock::new()
+        };
         let restless = shut > 0 || warming(config, &members, now) > 0;
         let eligible = drawn.len();
         Self {
@@ -144,6 +152,7 @@ impl<P> Snapshot<P> {
             slots,
             shares,
             table,
+            sticky,
             eligible,
             weighted,
             shut: AtomicIsize::new(shut),
@@ -157,6 +166,12 @@ impl<P> Snapshot<P> {
         self.shut.fetch_add(change, Ordering::Relaxed);
     }
 
+    #[inline(never)]
+    fn sticky(&self) -> &Table {
+        self.sticky
+            .get_or_init(|| Table::Maglev(maglev(&self.members, None)))
+    }
+
     /// Picks a member.
     #[inline]
     pub(crate) fn choose(
@@ -168,6 +183,10 @@ impl<P> Snapshot<P> {
         let table = self.table.as_ref().ok_or(PickError::NoEndpoints {
             known: self.members.len(),
         })?;
+        let table = match (table, ctx.hash) {
+            (Table::Maglev(_), _) | (_, None) => table,
+            (_, Some(_)) => self.sticky(),
+        };
         let chooser = Chooser {
             snapshot: self,
             shared,
@@ -246,7 +265,7 @@ impl<P> Chooser<'_, P> {
     fn reason(&self, index: usize) -> Why {
         if self.panic {
             Why::Panic
-        } else if self.snapshot.shares[index].warmth < 1.0 {
+        } else if self.snapshot.shares[index].warmth < 1.0 && self.ctx.hash.is_none() {
             Why::SlowStart
         } else {
             Why::Normal
@@ -334,8 +353,13 @@ impl<P> Chooser<'_, P> {
             .enumerate()
         {
             if share.weight > 0.0 && accept(member) {
-                sum += share.weight;
-                if winner.is_none() || rng.f32() * sum < share.weight {
+                // Slow start would move a key as time passes.
+                let weight = match self.ctx.hash {
+                    Some(_) => f32::from(member.endpoint.weight),
+                    None => share.weight,
+                };
+                sum += weight;
+                if winner.is_none() || rng.f32() * sum < weight {
                     winner = Some(index);
                 }
             }
@@ -379,12 +403,9 @@ fn warmth<P>(config: &BalancerConfig, members: &[Member<P>], now: Moment) -> Vec
 /// It covers shut members, too: a key comes back to its endpoint when that does.
 fn maglev<P>(members: &[Member<P>], previous: Option<&Snapshot<P>>) -> Arc<MaglevTable> {
     let key = |m: &Member<P>| (m.endpoint.id.clone(), m.endpoint.weight);
-    if let Some(Snapshot {
-        members: before,
-        table: Some(Table::Maglev(table)),
-        ..
-    }) = previous
-        && before.iter().map(key).eq(members.iter().map(key))
+    if let Some(previous) = previous
+        && let Some(Table::Maglev(table)) = previous.sticky.get().or(previous.table.as_ref())
+        && previous.members.iter().map(key).eq(members.iter().map(key))
     {
         return table.clone();
     }

@@ -206,6 +206,27 @@ fn maglev_sticks_on_every_client() {
 }
 
 #[test]
+fn a_hash_picks_as_maglev_does_under_every_algorithm() {
+    let weights = [3, 1, 0, 1, 2, 1];
+    for algorithm in Algorithm::ALL {
+        let mut both = [algorithm, Algorithm::Maglev].map(|a| Fixture::new(config(a), &weights));
+        let compare = |[f, maglev]: &mut [Fixture; 2]| {
+            for hash in 0..300 {
+                assert_eq!(sticky(f, hash), sticky(maglev, hash), "{algorithm}");
+            }
+        };
+        compare(&mut both);
+        for f in &mut both {
+            // One leaves, and one joins with slow start.
+            let mut changed = endpoints(&weights);
+            changed[1] = EndpointSpec::new("new", "10.0.1.1:80", 2, 9);
+            f.balancer.update(changed, f.now);
+        }
+        compare(&mut both);
+    }
+}
+
+#[test]
 fn maglev_moves_only_the_keys_of_the_one_that_left() {
     let mut f = Fixture::new(config(Algorithm::Maglev), &[1; 20]);
     let before: HashMap<u64, u32> = (0..2000).map(|hash| (hash, sticky(&mut f, hash))).collect();
