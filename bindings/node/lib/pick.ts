@@ -2,12 +2,12 @@
 
 import type { CacheState, Instance, Outcome, ServiceView, Why } from '../native/index.js';
 import { fromNative } from './errors.js';
-import { call, native } from './native.js';
+import { call, native, run } from './native.js';
 import { known } from './options.js';
 
 /** What one call wants of its instance. */
 export interface PickOptions {
-  /** What must stick to one instance (algorithm `maglev`): text or bytes to be hashed, or a hash. */
+  /** What must stick to one instance, under every algorithm: text or bytes to be hashed, or a hash. */
   hash?: string | Uint8Array | bigint | undefined;
   /** Ids of instances this call was at already. */
   exclude?: readonly string[] | undefined;
@@ -103,7 +103,9 @@ export function outcomeOf(error: unknown): Outcome {
   if (chain.some((at) => at.name === 'TimeoutError') || has(TIMEOUT)) return 'timeout';
   // The caller's own doing.
   if (chain.some((at) => at.name === 'AbortError')) return 'cancelled';
-  return has(CONNECT) ? 'connect_fail' : 'fail';
+  // An established connection also fails with EHOSTUNREACH.
+  const connected = chain.some((at) => ['read', 'write'].includes(String((at as NodeJS.ErrnoException).syscall)));
+  return has(CONNECT) && !connected ? 'connect_fail' : 'fail';
 }
 
 /** What it says of the instance that a signal ended the call: whose time was up waited in vain. */
@@ -172,6 +174,16 @@ export class Service {
   /** Whether the service can afford one more retry; takes it out of the budget if so. */
   mayRetry(): boolean {
     return call(() => this.#native.mayRetry());
+  }
+
+  /** @internal The service that this name means as a URL host, from memory; on `null`, `findHost`. */
+  matchHost(): string | null {
+    return call(() => this.#native.matchHost());
+  }
+
+  /** @internal Searches for the service that this name means as a URL host. */
+  findHost(signal: AbortSignal | undefined): Promise<string> {
+    return run((cancel) => this.#native.findHost(cancel), signal);
   }
 }
 

@@ -47,6 +47,7 @@ export class Registration extends Kept<RegistrationEvents> implements AsyncDispo
     super(registration, keeper, 'evicted');
     this.#native = registration;
     ({ id: this.id, namespace: this.namespace, service: this.service, address: this.address } = registration);
+    if (registration.warning !== null) process.emitWarning(registration.warning, { type: 'QuorateWarning' });
   }
 
   /** Of the record, as the server last said; 0 once deregistered. */

@@ -174,6 +174,8 @@ export declare class Registration {
   get service(): string
   /** Where it is called. */
   get address(): string
+  /** Why consumers may be unable to call the address, and the fix. */
+  get warning(): string | null
   /** The record's revision; 0 once it was deregistered. */
   revision(): number
   /** Why somebody else removed it, if so. */
@@ -192,6 +194,10 @@ export declare class Service {
   pick(hash?: string | Uint8Array | bigint | undefined, exclude?: string[] | undefined): number
   /** Whether the service can afford one more retry; takes it out of the budget if so. */
   mayRetry(): boolean
+  /** The service that this name means as a URL host, from memory; `null` if it must be searched. */
+  matchHost(): string | null
+  /** Searches for the service that this name means as a URL host. */
+  findHost(cancel?: Cancel | undefined | null): Promise<string>
 }
 
 /** A stream that ends when it is closed or its client is. */

@@ -9,10 +9,13 @@ use std::collections::{BTreeMap, HashMap};
 use std::rc::Rc;
 use std::sync::Arc;
 
+use napi::bindgen_prelude::PromiseRaw;
+use napi::{Env, sys};
 use napi_derive::napi;
 use quorate::{CacheState, Error, Outcome, Pick, PickOptions, ServiceHandle, Why};
 
 use crate::arguments::{Hash, Text, milliseconds};
+use crate::delivery::{Cancel, Deliveries, IntoJs, Pending, give};
 use crate::errors::{Result, invalid, raise};
 use crate::values::{self, Instance, ServiceView};
 
@@ -243,5 +246,29 @@ impl Service {
     #[napi]
     pub fn may_retry(&self) -> bool {
         self.handle.may_retry()
+    }
+
+    /// The service that this name means as a URL host, from memory; `null` if it must be searched.
+    #[napi]
+    pub fn match_host(&self) -> Result<Option<String>> {
+        self.handle.match_host().map_err(|error| raise(&error))
+    }
+
+    /// Searches for the service that this name means as a URL host.
+    #[napi]
+    pub fn find_host<'env>(
+        &self,
+        env: &'env Env,
+        cancel: Option<&Cancel>,
+    ) -> Result<PromiseRaw<'env, String>> {
+        let handle = self.handle.clone();
+        let search = async move { handle.find_host(None).await };
+        Deliveries::of(env)?.start(env, Pending::KeepsAlive, cancel, search)
+    }
+}
+
+impl IntoJs for String {
+    fn into_js(self, env: &Env) -> Result<sys::napi_value> {
+        give(env, self)
     }
 }

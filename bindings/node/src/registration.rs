@@ -37,26 +37,22 @@ pub struct Registration {
     namespace: String,
     service: String,
     address: String,
+    warning: Option<String>,
     holding: Holding<Registered>,
     deliveries: Rc<Deliveries>,
 }
 held!(Registration, deregister: Registered::deregister);
 
-/// What was registered, and where it is called.
-pub(crate) struct NewRegistration {
-    pub(crate) registered: Registered,
-    pub(crate) address: String,
-}
-
-impl IntoJs for NewRegistration {
+impl IntoJs for Registered {
     fn into_js(self, env: &Env) -> Result<sys::napi_value> {
-        let registered = self.registered;
+        let registered = self;
         let evicted = registered.eviction().map(drop);
         let registration = Registration {
             id: registered.id().to_owned(),
             namespace: registered.service().namespace().to_owned(),
             service: registered.service().name().to_owned(),
-            address: self.address,
+            address: registered.address().to_owned(),
+            warning: registered.warning().map(str::to_owned),
             holding: Holding::new(registered, evicted),
             deliveries: Deliveries::of(env)?,
         };
@@ -88,6 +84,12 @@ impl Registration {
     #[napi(getter)]
     pub fn address(&self) -> &str {
         &self.address
+    }
+
+    /// Why consumers may be unable to call the address, and the fix.
+    #[napi(getter)]
+    pub fn warning(&self) -> Option<String> {
+        self.warning.clone()
     }
 
     /// The record's revision; 0 once it was deregistered.

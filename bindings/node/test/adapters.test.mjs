@@ -12,7 +12,7 @@ import { quorate } from 'quorate/fastify';
 import { createFetch } from 'quorate/fetch';
 import { registerResolver } from 'quorate/grpc';
 import { interceptor } from 'quorate/undici';
-import { Agent, request } from 'undici';
+import { Agent, interceptors, request } from 'undici';
 import { name, Program, server, within } from './server.mjs';
 
 const { address } = await server();
@@ -130,11 +130,125 @@ for (const [way, call] of Object.entries(ways)) {
     assert.ok(one.seen.length + other.seen.length <= 2);
   });
 
+  test(`${way}: a host matches one service in any letter case`, async () => {
+    const [single, twin] = [`Order-${name()}`, `Twin-${name()}`];
+    for (const service of [single, twin, twin.toLowerCase()]) await provider(service);
+    assert.equal((await call(`http://${single}/`)).text, 'fine');
+    await assert.rejects(call(`http://${twin}/`), { code: 'invalid_argument', message: /ambiguous/ });
+  });
+
   test(`${way}: a service without instances is an error that says so`, async () => {
     const service = name();
     await assert.rejects(call(`http://${service}/`), { code: 'no_endpoints' });
   });
 }
+
+test('a POST that is redirected to a dead address runs once', async () => {
+  const service = name();
+  const location = `http://${await nobody()}/`;
+  let runs = 0;
+  const redirect = ({ url }, response) => {
+    runs += 1;
+    response.writeHead(Number(url.slice(1)), { location }).end();
+  };
+  for (let count = 0; count < 3; count++) await provider(service, redirect);
+  const dispatcher = new Agent().compose(interceptors.redirect({ maxRedirections: 3 }), interceptor(client));
+  after(() => dispatcher.close());
+  for (const call of [createFetch(client), (url, init) => request(url, { ...init, dispatcher })]) {
+    for (const status of [303, 307]) {
+      runs = 0;
+      await assert.rejects(call(`http://${service}/${status}`, { method: 'POST', body: 'order' }));
+      assert.equal(runs, 1);
+    }
+  }
+});
+
+test('fetch: the redirect of a POST is followed as without the adapter', async () => {
+  const service = name();
+  const answer = async (incoming, response) => {
+    const { method, headers } = incoming;
+    const query = new URL(incoming.url, 'http://any').searchParams;
+    if (query.has('to')) return response.writeHead(Number(query.get('status')), { location: query.get('to') }).end();
+    const body = Buffer.concat(await incoming.toArray()).toString();
+    response.end(JSON.stringify([method, body, headers.authorization, headers['content-type']]));
+  };
+  const { registration } = await provider(service, answer);
+  const other = await provider(name(), answer);
+  const result = async (fetch, url, init) => {
+    const response = await fetch(url, { ...init, body: 'order', headers: { authorization: 'secret', 'content-type': 'a/b' } });
+    return [response.status, response.url, response.redirected, await response.text()];
+  };
+  for (const init of [{ method: 'POST' }, { method: 'PATCH' }, { method: 'POST', redirect: 'manual' }]) {
+    for (const to of ['/done', `http://${other.registration.address}/done`]) {
+      for (const status of [301, 302, 303, 307, 308]) {
+        const path = `/?${new URLSearchParams({ status, to })}`;
+        assert.deepEqual(
+          await result(createFetch(client), `http://${service}${path}`, init),
+          await result(fetch, `http://${registration.address}${path}`, init),
+        );
+      }
+    }
+  }
+});
+
+test('a timeout ends the request, also while the service is being discovered', async () => {
+  const service = name();
+  const hanging = [await provider(service, () => {}), await provider(service, () => {})];
+  const picks = client.metrics().picks;
+  await assert.rejects(ways.undici(`http://${service}/`, { headersTimeout: 50 }), { code: 'UND_ERR_HEADERS_TIMEOUT' });
+  assert.equal(client.metrics().picks, picks + 1);
+
+  const offline = new Client(hanging[0].registration.address, { requestTimeoutMs: 600_000 });
+  const dispatcher = new Agent().compose(interceptor(offline));
+  for (const call of [createFetch(offline), (url, init) => request(url, { ...init, dispatcher })]) {
+    const calling = call(`http://${service}/`, { signal: AbortSignal.timeout(20) });
+    await assert.rejects(within(calling), { name: 'TimeoutError' });
+  }
+  await offline.close();
+});
+
+test('port 0 is registered with a warning', async () => {
+  const warned = once(process, 'warning');
+  const registration = await client.register(name(), '127.0.0.1:0');
+  assert.match((await within(warned))[0].message, /port 0/);
+  await registration.deregister();
+});
+
+test('express: the port it listens at completes the address', async () => {
+  for (const [host, address, expected] of [
+    [undefined, undefined, '127.0.0.1:PORT'],
+    ['127.0.0.1', '0.0.0.0', '127.0.0.1:PORT'],
+    ['127.0.0.1', 'shop.internal:0', 'shop.internal:PORT'],
+    ['127.0.0.1', 'fd00::7', '[fd00::7]:PORT'],
+    ['127.0.0.1', '[fd00::7]:80', '[fd00::7]:80'],
+    ['127.0.0.1', '80', '127.0.0.1:80'],
+  ]) {
+    const http = createServer().listen(0, host).unref();
+    const { registered } = await serve(http, client, name(), { address });
+    assert.equal((await registered).address, expected.replace('PORT', http.address().port));
+    http.close();
+  }
+});
+
+test('express: close() deregisters before it closes the port', async () => {
+  const service = name();
+  const http = createServer().listen(0, '127.0.0.1');
+  const { registered } = await serve(http, client, service);
+  await registered;
+  const arrived = once(http, 'request');
+  const slow = fetch(`http://127.0.0.1:${http.address().port}/`);
+  const [, response] = await arrived;
+  try {
+    const closed = new Promise((resolve) => http.close(resolve));
+    assert.ok(http.listening);
+    await within(has(service, 0), 'it is deregistered while a request is in flight');
+    response.writeHead(200, { connection: 'close' }).end('done');
+    assert.equal(await (await slow).text(), 'done');
+    assert.equal(await closed, undefined);
+  } finally {
+    http.closeAllConnections();
+  }
+});
 
 test('express: it is registered where it listens, and deregistered before it is closed', async () => {
   const service = name();
@@ -206,7 +320,7 @@ test('grpc: calls follow the instances', async () => {
       stub.who('anybody', { deadline: Date.now() + 20_000 }, (error, answer) => (error ? reject(error) : resolve(answer)));
     });
   assert.equal(await who(), 'first');
-  await start('second');
+  const second = await start('second');
   const until = async (answer) => {
     while ((await who()) !== answer);
   };
@@ -217,4 +331,9 @@ test('grpc: calls follow the instances', async () => {
     // In turn: two of the second in a row mean that the first is not called any more.
     while (!((await who()) === 'second' && (await who()) === 'second'));
   })(), 'only the second is called');
+  await second.update({ weight: 0 });
+  const calls = async () => {
+    for (const end = Date.now() + 20_000; Date.now() < end; ) await who();
+  };
+  await assert.rejects(calls, { code: grpc.status.UNAVAILABLE });
 });

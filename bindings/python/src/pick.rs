@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use pyo3::IntoPyObjectExt;
 use pyo3::exceptions::{PyConnectionError, PyException, PyTimeoutError};
 use pyo3::prelude::*;
 use pyo3::pybacked::PyBackedStr;
@@ -12,6 +13,7 @@ use quorate_bridge::Inherited;
 
 use crate::arguments::{Hash, duration, ids, invalid};
 use crate::errors::raise;
+use crate::operation::Operation;
 use crate::values;
 
 /// What an HTTP status says of the instance: the number of an outcome, and for how many seconds it
@@ -66,6 +68,23 @@ impl Service {
     /// Whether the service can afford one more retry; takes it out of the budget if so.
     fn may_retry(&self) -> PyResult<bool> {
         Ok(self.handle()?.may_retry())
+    }
+
+    /// The service that this name means as a URL host, from memory; `None` if it must be searched.
+    #[pyo3(name = "_match_host")]
+    fn match_host(&self) -> PyResult<Option<String>> {
+        self.handle()?.match_host().map_err(|error| raise(&error))
+    }
+
+    /// Searches for the service that this name means as a URL host.
+    #[pyo3(name = "_find_host")]
+    fn find_host(&self, timeout: Option<f64>) -> PyResult<Operation> {
+        let timeout = timeout.map(duration).transpose()?;
+        let handle = self.handle()?.clone();
+        Ok(Operation::new(
+            async move { handle.find_host(timeout).await },
+            |py, name: String| name.into_py_any(py),
+        ))
     }
 }
 

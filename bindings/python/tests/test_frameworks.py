@@ -167,6 +167,62 @@ def test_gunicorn_with_preload(
     assert gunicorn.wait(20) == 0
 
 
+#: Requests for /slow send a byte, and end when their connection does.
+SLOW_ASGI = """
+from fastapi.responses import StreamingResponse
+
+@app.get("/slow")
+async def slow():
+    async def body():
+        yield b"started"
+        await asyncio.Event().wait()
+    return StreamingResponse(body())
+"""
+
+SLOW_WSGI = """
+@app.get("/slow")
+def slow():
+    def body():
+        yield b"started"
+        while True:
+            time.sleep(0.02)
+            yield b"."
+    return body()
+"""
+
+
+@pytest.mark.parametrize("how", ["uvicorn", "sync", "gthread", "werkzeug"])
+def test_a_provider_deregisters_on_sigterm_before_its_requests_end(
+    run: Run, client: Client, name: str, address: str, tmp_path: Path, how: str
+) -> None:
+    port = address.rpartition(":")[2]
+    wsgi = "import time" + WSGI.replace("ttl=60", "ttl=3600") + SLOW_WSGI
+    if how == "uvicorn":
+        asgi = "import asyncio" + ASGI + SLOW_ASGI
+        provider = run(asgi, "uvicorn", "app:app", "--port", port, ADDRESS=port)
+    elif how == "werkzeug":
+        serve = (
+            "from werkzeug.serving import make_server\n"
+            f"server = make_server('127.0.0.1', {port}, app, threaded=True)\n"
+            "registration.start()\nserver.serve_forever()\n"
+        )
+        provider = run(wsgi + serve, "app", ADDRESS=port)
+    else:
+        (tmp_path / "gunicorn.conf.py").write_text(
+            "from quorate.flask import post_worker_init, worker_exit\n"
+            "timeout = graceful_timeout = 600\n"
+        )
+        arguments = ("gunicorn", "-k", how, "--bind", address, "app:app")
+        provider = run(wsgi, *arguments, ADDRESS=f"0.0.0.0:{port}")
+    (instance,) = wait_for(client, name, 1)
+    assert (instance.address, instance.id.rpartition("#")[0]) == (address, address)
+    with urllib.request.urlopen(f"http://{address}/slow", timeout=40) as response:
+        assert response.read(7) == b"started"
+        provider.send_signal(signal.SIGTERM)
+        wait_for(client, name, 0)
+    assert provider.wait(40) in (0, -signal.SIGTERM)
+
+
 def test_importing_an_application_does_nothing(run: Run, name: str, client: Client) -> None:
     imported = run(WSGI, "app")
     assert imported.wait(30) == 0

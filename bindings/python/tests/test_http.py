@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import shutil
+import socket
 import ssl
 import subprocess
 import threading
@@ -45,6 +46,12 @@ class Backend:
                 if self.path == "/redirect":
                     self.send_response(302)
                     self.send_header("Location", "/")
+                    self.send_header("Content-Length", "0")
+                    self.end_headers()
+                    return
+                if self.path == "/dead":
+                    self.send_response(307)
+                    self.send_header("Location", body.decode())
                     self.send_header("Content-Length", "0")
                     self.end_headers()
                     return
@@ -118,12 +125,16 @@ class Caller:
             self.session = requests.Session()
             self.session.mount("http://", quorate.requests.Adapter(client, **options))
 
-    def call(self, method: str, url: str, content: Any = None) -> Answer:
-        if self.how == "httpx":
-            return self.http.request(method, url, content=content)
+    def call(self, method: str, url: str, content: Any = None, timeout: Any = (30, 30)) -> Answer:
+        """``timeout``: seconds to connect, and to read."""
         if self.how == "requests":
-            return self.session.request(method, url, data=content, timeout=10)
-        return self.loop.run_until_complete(self.async_http.request(method, url, content=content))
+            return self.session.request(method, url, data=content, timeout=timeout)
+        limits = httpx.Timeout(timeout[1], connect=timeout[0])
+        if self.how == "httpx":
+            return self.http.request(method, url, content=content, timeout=limits)
+        return self.loop.run_until_complete(
+            self.async_http.request(method, url, content=content, timeout=limits)
+        )
 
     def close(self) -> None:
         if self.how == "httpx async":
@@ -206,6 +217,75 @@ def test_only_what_is_idempotent_and_can_be_sent_again_is_repeated(
         if caller.how != "httpx async":
             assert caller.call("PUT", f"http://{name}/", iter([b"x"])).status_code == 502
             assert seen() == 4
+
+
+def test_a_post_that_is_redirected_to_a_dead_address_runs_once(
+    caller: Caller, client: Client, name: str, backends: Callable[[], Backend], nowhere: str
+) -> None:
+    some = [backends(), backends()]
+    with client.register(name, some[0].address), client.register(name, some[1].address):
+        with pytest.raises(caller.failed):
+            caller.call("POST", f"http://{name}/dead", f"http://{nowhere}/".encode())
+        assert sum(len(backend.seen) for backend in some) == 1
+
+
+def test_a_host_matches_a_service_in_any_letter_case(
+    caller: Caller, client: Client, name: str, backends: Callable[[], Backend]
+) -> None:
+    backend = backends()
+    with client.register(f"Order-{name}", backend.address):
+        assert caller.call("GET", f"http://Order-{name}/").text == backend.address
+    with (
+        client.register(f"Twin-{name}", backend.address),
+        client.register(f"twin-{name}", backend.address),
+        pytest.raises(caller.failed, match=f"ambiguous.*Twin-{name} and twin-{name}"),
+    ):
+        caller.call("GET", f"http://Twin-{name}/")
+    assert len(backend.seen) == 1
+
+
+def test_a_read_timeout_ends_the_request(caller: Caller, client: Client, name: str) -> None:
+    with (
+        socket.create_server(("127.0.0.1", 0)) as silent,
+        client.register(name, f"127.0.0.1:{silent.getsockname()[1]}", id="a"),
+        client.register(name, f"127.0.0.1:{silent.getsockname()[1]}", id="b"),
+        pytest.raises((httpx.ReadTimeout, requests.ReadTimeout)),
+    ):
+        caller.call("GET", f"http://{name}/", timeout=(30, 0.05))
+    assert caller.quorate.metrics()["picks"] == 1
+
+
+@pytest.mark.parametrize("how", ["httpx", "httpx async", "requests"])
+def test_the_connect_timeout_covers_discovery(how: str, name: str) -> None:
+    with socket.create_server(("127.0.0.1", 0)) as silent:
+        server = SimpleNamespace(address=f"127.0.0.1:{silent.getsockname()[1]}")
+        caller = Caller(how, cast(Server, server))
+        with pytest.raises((httpx.ConnectTimeout, requests.ConnectTimeout)):
+            caller.call("GET", f"http://{name}/", timeout=(0.05, 30))
+    caller.close()
+
+
+@pytest.mark.parametrize("how", ["httpx", "httpx async", "requests"])
+@pytest.mark.parametrize("exempt", ["nothing", "service", "instance"])
+def test_the_proxy_variables_apply(
+    how: str,
+    exempt: str,
+    server: Server,
+    client: Client,
+    name: str,
+    backends: Callable[[], Backend],
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    backend, proxy = backends(), backends()
+    monkeypatch.setenv("http_proxy", f"http://{proxy.address}")
+    monkeypatch.setenv("no_proxy", {"service": name, "instance": "127.0.0.1"}.get(exempt, "other"))
+    caller = Caller(how, server)
+    with client.register(name, backend.address):
+        expected = proxy if exempt == "nothing" else backend
+        assert caller.call("GET", f"http://{name}/").text == expected.address
+        expected = backend if exempt == "instance" else proxy
+        assert caller.call("GET", f"http://{backend.address}/").text == expected.address
+    caller.close()
 
 
 def test_what_is_no_service_goes_where_it_says(

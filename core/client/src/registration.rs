@@ -1,16 +1,23 @@
 //! Registering an instance: what is registered, and the handle that keeps it so.
 
 use std::fmt;
+use std::net::Ipv4Addr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use antidote::Mutex;
-use quorate_types::{Error, Instance, InstanceStatus, RemovalReason, ServiceKey, Ttl};
+use quorate_types::{
+    Error, ErrorCode, Instance, InstanceStatus, RemovalReason, ServiceKey, Ttl, input,
+};
 use tokio::sync::{oneshot, watch};
 
+use self::address::Wildcard;
 use crate::client::{Client, Inner};
+use crate::driver::connector::Route;
 use crate::engine::session::registrations::{InstanceUpdate, Name, Owner};
+
+mod address;
 
 /// What to register: a service, an address, and what callers should know.
 ///
@@ -28,16 +35,22 @@ pub struct Registration {
     service: String,
     instance: Instance,
     ttl: Option<Duration>,
+    quiet: bool,
 }
 
 impl Registration {
     /// An instance at `host:port` of a service in the client's namespace. Its id is the address,
     /// its weight 100, its status up.
+    ///
+    /// With a port alone (`"8080"`) or a wildcard host (`0.0.0.0`, `[::]`), the published host is
+    /// the local address of the connection to the server. An id that is the given address, alone or
+    /// followed by `#` and a suffix, changes with it.
     pub fn new(service: impl Into<String>, address: impl Into<String>) -> Self {
         Self {
             service: service.into(),
-            instance: Instance::new(address),
+            instance: Instance::new(input::address(&address.into())),
             ttl: None,
+            quiet: false,
         }
     }
 
@@ -83,6 +96,13 @@ impl Registration {
         self
     }
 
+    /// Does not log the [warning](Registered::warning) about the address, because the caller
+    /// displays or expects it.
+    pub fn quiet(mut self) -> Self {
+        self.quiet = true;
+        self
+    }
+
     fn check(mut self, namespace: &str) -> Result<(ServiceKey, Instance), Error> {
         let service = ServiceKey::new(namespace, &self.service)?;
         if let Some(ttl) = self.ttl {
@@ -90,7 +110,11 @@ impl Registration {
             let millis = u32::try_from(ttl.as_millis()).unwrap_or(u32::MAX).max(1);
             self.instance.ttl = Ttl::from_millis(millis)?;
         }
-        self.instance.validate()?;
+        let mut published = self.instance.clone();
+        if let Some(wildcard) = Wildcard::parse(&published.address) {
+            address::replace(&mut published, wildcard.at(Ipv4Addr::LOCALHOST.into()));
+        }
+        published.validate()?;
         Ok((service, self.instance))
     }
 }
@@ -124,6 +148,8 @@ impl Standing {
 pub struct Registered {
     pub(crate) standing: Arc<Standing>,
     pub(crate) client: Arc<Inner>,
+    address: String,
+    warning: Option<String>,
     /// Whether dropping it still has something to do.
     armed: bool,
 }
@@ -140,12 +166,47 @@ impl Client {
     /// [`InvalidArgument`](crate::ErrorCode::InvalidArgument); [`Unavailable`](crate::ErrorCode::Unavailable) or [`Timeout`](crate::ErrorCode::Timeout) if no
     /// server has it within the request timeout; what the server says; [`Closed`](crate::ErrorCode::Closed).
     pub async fn register(&self, registration: Registration) -> Result<Registered, Error> {
-        let (service, instance) = registration.check(&self.inner.options.namespace)?;
+        let quiet = registration.quiet;
+        let (service, mut instance) = registration.check(&self.inner.options.namespace)?;
+        let wildcard = Wildcard::parse(&instance.address);
+        if let Some(wildcard) = wildcard {
+            let local = self.route().await?.local.ip();
+            address::replace(&mut instance, wildcard.at(local));
+        }
+        let address = instance.address.clone();
         let (standing, _) = self.inner.session.register(service, instance).await?;
+        let route = self.inner.calls.servers().route();
+        let problem = route.and_then(|route| address::problem(&address, wildcard, route));
+        let service = &standing.name.0;
+        let warning =
+            problem.map(|problem| format!("{service} is registered at {address}, but {problem}"));
+        if let Some(warning) = warning.as_deref().filter(|_| !quiet) {
+            address::log(warning);
+        }
         Ok(Registered {
             standing,
             client: Arc::clone(&self.inner),
+            address,
+            warning,
             armed: true,
+        })
+    }
+
+    /// Both ends of the latest connection to a server. Connects if there has been none.
+    async fn route(&self) -> Result<Route, Error> {
+        let servers = self.inner.calls.servers();
+        if let Some(route) = servers.route() {
+            return Ok(route);
+        }
+        // Any connection will do, even if its server then rejects the request.
+        let connected = self.connected().await;
+        let route = servers.route();
+        if route.is_none() {
+            connected?;
+        }
+        route.ok_or_else(|| {
+            let message = "cannot determine this host's address; register an explicit host:port";
+            Error::new(ErrorCode::Unavailable, message)
         })
     }
 }
@@ -155,6 +216,21 @@ impl Registered {
     #[must_use]
     pub fn id(&self) -> &str {
         &self.standing.name.1
+    }
+
+    /// The published `host:port`.
+    #[must_use]
+    pub fn address(&self) -> &str {
+        &self.address
+    }
+
+    /// Why consumers may be unable to call the address, and the fix: it has port 0, or is a
+    /// loopback address while the server is not. Unless the registration was
+    /// [quiet](Registration::quiet), this was logged, or written to standard error if the program
+    /// has no `tracing` subscriber.
+    #[must_use]
+    pub fn warning(&self) -> Option<&str> {
+        self.warning.as_deref()
     }
 
     /// The service.
@@ -175,6 +251,13 @@ impl Registered {
     #[must_use]
     pub fn evicted(&self) -> Option<RemovalReason> {
         *self.standing.evicted.borrow()
+    }
+
+    /// Whether this handle still keeps the instance registered: it was not evicted, and the client
+    /// is open.
+    #[must_use]
+    pub fn is_active(&self) -> bool {
+        self.evicted().is_none() && !self.client.closing.is_cancelled()
     }
 
     /// Resolves when somebody else takes it away for good; see [`Registered::evicted`]. It never
@@ -244,8 +327,6 @@ impl fmt::Debug for Registered {
 
 #[cfg(test)]
 mod tests {
-    use quorate_types::ErrorCode;
-
     use super::*;
 
     #[test]

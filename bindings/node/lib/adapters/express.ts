@@ -24,8 +24,8 @@ const OPTIONS = ['address', 'id', 'weight', 'zone', 'version', 'metadata', 'stat
  *     await serve(app.listen(0), client, 'shop');
  *
  * Rejects if it cannot listen. While no server of Quorate answers, the application works all the same,
- * and is registered later. It is deregistered by `end()`, when the server is closed, and at a signal,
- * which then closes the server: answers under way are finished.
+ * and is registered later. It is deregistered by `end()`, by `server.close()`, which closes the port
+ * only afterwards, and at a signal, which then closes the server: requests in flight complete.
  */
 export async function serve(server: Server, client: Client, service: string, options?: ExpressOptions): Promise<Registering> {
   const { signals = ['SIGTERM'], ...register } = known(options, OPTIONS);
@@ -40,13 +40,26 @@ export async function serve(server: Server, client: Client, service: string, opt
     }
   }
   const registering = new Registering(client, service, server.address(), register);
+  // No event precedes the closing of the port, and `close` is emitted only after the last connection.
+  const close = server.close;
+  let deregistered = false;
+  const deregister = (): Promise<void> =>
+    registering.end().finally(() => {
+      deregistered = true;
+    });
+  server.close = (callback) => {
+    if (deregistered) return close.call(server, callback);
+    void deregister().finally(() => close.call(server, callback));
+    return server;
+  };
   const end = (): void => {
-    registering.end().finally(() => server.close());
+    // The application's own signal handler closes the server first, so that its callback gets no error.
+    void deregister().finally(() => setImmediate(() => server.listening && server.close()));
   };
   for (const signal of signals) process.once(signal, end);
   server.once('close', () => {
     for (const signal of signals) process.off(signal, end);
-    void registering.end();
+    void deregister();
   });
   return registering;
 }

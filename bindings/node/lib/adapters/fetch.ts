@@ -6,6 +6,7 @@ import type { Pick } from '../pick.js';
 import { known } from '../options.js';
 import { hostAndPort, Rules, verdict } from './http.js';
 import type { HttpOptions } from './http.js';
+import { follow, isRedirect } from './redirect.js';
 
 export type { HttpOptions } from './http.js';
 
@@ -19,7 +20,7 @@ export interface FetchOptions extends HttpOptions {
  * A `fetch` that sends `http://shop/items` to an instance of the service `shop`, and reports how it
  * went when the head of the answer is there. Idempotent requests that fail go to another instance, as
  * often as `retries` says and the service's retry budget allows; so does any request that could not
- * even connect. A body that is a stream is sent once.
+ * even connect. A body that is a stream is sent once, and a timeout ends the request.
  *
  * A URL with a port, or whose host is `localhost`, an IP address or has a dot, goes where it says.
  * Redirects are followed by their URL. `fetch` allows no other `Host` header, nor another name in a
@@ -40,21 +41,24 @@ export function createFetch(client: Client, options?: FetchOptions): typeof glob
     const repeatable = !(body instanceof ReadableStream) && !(body && Symbol.asyncIterator in Object(body));
     const attempts = rules.attempts(service, method, repeatable);
     const signal = init?.signal ?? request?.signal;
+    // `fetch` fails alike whether the instance or the target of its redirect is unreachable, and only
+    // the former allows such a request to be repeated. So its first redirect is followed here.
+    const follows = !attempts.idempotent && repeatable && (init?.redirect ?? request?.redirect ?? 'follow') === 'follow';
     let pick = attempts.first();
     while (pick === null) {
-      await client.discover(service, { signal: signal ?? undefined });
+      await attempts.find(signal ?? undefined);
       pick = attempts.first();
     }
     for (;;) {
-      const sent = directed(url, pick, request, init);
+      const [target, sent] = directed(url, pick, request, init);
       const began = performance.now();
       let response: Response;
       try {
-        response = await fetch(...sent);
+        response = await fetch(target, follows ? { ...sent, redirect: 'manual' } : sent);
       } catch (error) {
         const outcome = signal?.aborted ? outcomeOfAbort(signal.reason) : outcomeOf(error);
         // Whoever gave up has no use for another answer.
-        const another = signal?.aborted ? null : attempts.another(outcome);
+        const another = signal?.aborted ? null : attempts.afterError(outcome);
         pick.report(outcome);
         if (another === null) throw error;
         pick = another;
@@ -63,7 +67,7 @@ export function createFetch(client: Client, options?: FetchOptions): typeof glob
       const { outcome, retryAfterMs } = verdict(response.status, response.headers.get('retry-after'));
       const another = attempts.another(outcome);
       pick.report(outcome, { latencyMs: performance.now() - began, retryAfterMs });
-      if (another === null) return response;
+      if (another === null) return follows && isRedirect(response) ? follow(fetch, target, sent, response) : response;
       // Its connection is given up: an instance in trouble may take long to say more.
       response.body?.cancel().catch(() => {});
       pick = another;

@@ -16,10 +16,10 @@ const ROUND_ROBIN = { loadBalancingConfig: [{ round_robin: {} }], methodConfig: 
 
 /**
  * Makes `quorate:///shop` a target for clients of `grpc`, the module `@grpc/grpc-js`: their calls go in
- * turn to the instances of the service `shop` that are up, from the moment they are. `scheme`: another
+ * turn to the instances of the service `shop` that are up with a weight above 0. `scheme`: another
  * name than `quorate`, for a second client.
  *
- * grpc-js chooses the connection of each call itself, so weights and what other calls met do not
+ * grpc-js chooses the connection of each call itself, so other weights and what other calls met do not
  * count. Whoever wants that makes a channel to `client.pick(…).address`, and reports.
  */
 export function registerResolver(client: Client, grpc: Grpc, scheme = 'quorate'): void {
@@ -56,7 +56,7 @@ export function registerResolver(client: Client, grpc: Grpc, scheme = 'quorate')
     }
 
     #tell(view: ServiceView): void {
-      const up = view.instances.filter(({ status }) => status === 'up');
+      const up = view.instances.filter(({ status, weight }) => status === 'up' && weight > 0);
       const endpoints = up.map(({ address }) => ({ addresses: [hostAndPort(address)] }));
       const { statusOrFromValue } = grpc.experimental;
       this.#listener(statusOrFromValue(endpoints), {}, statusOrFromValue(ROUND_ROBIN), `quorate: ${this.#service}`);

@@ -1,7 +1,7 @@
 /** What HTTP means to the balancer: for the adapters of HTTP libraries, without any of them. */
 
 import type { Client } from '../client.js';
-import { InvalidArgumentError, NoEndpointsError, QuorateError } from '../errors.js';
+import { InvalidArgumentError, QuorateError } from '../errors.js';
 import { native } from '../native.js';
 import { known } from '../options.js';
 import type { Pick } from '../pick.js';
@@ -60,52 +60,62 @@ export class Rules {
   }
 
   /** The instances for one request. `repeatable`: its body can be sent again. */
-  attempts(service: string, method: string, repeatable: boolean): Attempts {
-    return new Attempts(this.#client, service, this.#retries, IDEMPOTENT.has(method.toUpperCase()), repeatable);
+  attempts(host: string, method: string, repeatable: boolean): Attempts {
+    return new Attempts(this.#client, host, this.#retries, IDEMPOTENT.has(method.toUpperCase()), repeatable);
   }
 }
 
 /** The instances one request is sent to: each another one, within the retry budget. */
 export class Attempts {
   readonly #tried: string[] = [];
-  #asked = false;
+  /** The name of the service, which may differ from the host in letter case. */
+  #service: string | null = null;
 
   constructor(
     readonly client: Client,
-    readonly service: string,
+    readonly host: string,
     private left: number,
     readonly idempotent: boolean,
     readonly repeatable: boolean,
   ) {}
 
-  /** The first of them; once `null` if there is none: `discover` the service, which may have been
-   * followed only now, and ask again. Throws `NoEndpointsError`. */
+  /** The first of them; `null` until the service is known: `find` it, and ask again. Throws
+   * `NoEndpointsError`, or `InvalidArgumentError` for an ambiguous host. */
   first(): Pick | null {
-    let pick: Pick;
-    try {
-      pick = this.client.pick(this.service);
-    } catch (error) {
-      // Not only if nothing is known: that may have come since.
-      if (this.#asked || !(error instanceof NoEndpointsError)) throw error;
-      this.#asked = true;
-      return null;
-    }
+    this.#service ??= this.client.service(this.host).matchHost();
+    if (this.#service === null) return null;
+    const pick = this.client.pick(this.#service);
     this.#tried.push(pick.id);
     return pick;
   }
 
+  /** Waits until the service is known. Rejects with the signal's reason, as HTTP libraries do. */
+  async find(signal: AbortSignal | undefined): Promise<void> {
+    try {
+      this.#service = await this.client.service(this.host).findHost(signal);
+    } catch (error) {
+      throw signal?.aborted ? signal.reason : error;
+    }
+  }
+
+  /** As `another`, after an error. A timeout is the caller's limit, so it ends the request. */
+  afterError(outcome: Outcome): Pick | null {
+    return outcome === 'timeout' ? null : this.another(outcome);
+  }
+
   /** Another instance to try, if that is worth it, harmless, and can be afforded. */
   another(outcome: Outcome): Pick | null {
-    if (this.left <= 0 || !this.#repeats(outcome)) return null;
+    const service = this.#service;
+    if (service === null || this.left <= 0 || !this.#repeats(outcome)) return null;
     let pick: Pick;
     try {
-      pick = this.client.pick(this.service, { exclude: this.#tried });
+      pick = this.client.pick(service, { exclude: this.#tried });
     } catch (error) {
       if (error instanceof QuorateError) return null;
       throw error;
     }
     // The budget is looked at last, because that takes from it.
-    if (this.#tried.includes(pick.id) || !this.client.mayRetry(this.service)) {
+    if (this.#tried.includes(pick.id) || !this.client.mayRetry(service)) {
       pick.report('cancelled');
       return null;
     }

@@ -1,5 +1,6 @@
 /** What the adapters of web frameworks share: registering the address a server listens at. */
 
+import { isIPv6 } from 'node:net';
 import type { AddressInfo } from 'node:net';
 import type { Client, RegisterOptions } from '../client.js';
 import { InvalidArgumentError, QuorateError } from '../errors.js';
@@ -7,8 +8,8 @@ import type { Registration } from '../registration.js';
 
 /** How a server is registered: what `Client.register` takes, and where it is reached. */
 export interface ServeOptions extends Omit<RegisterOptions, 'signal'> {
-  /** `host` or `host:port`, where others reach it. By default what it listens at; a must for one that
-   * listens at all addresses, unless it is for programs on the same machine. */
+  /** `host` or `host:port`, where others reach it. By default what it listens at; for a server that
+   * listens on all interfaces, the local address of the connection to Quorate. */
   address?: string | undefined;
 }
 
@@ -20,6 +21,7 @@ const LONGEST_PAUSE = 10_000;
 export class Registering implements AsyncDisposable {
   readonly #ended = new AbortController();
   readonly #registered: Promise<Registration | null>;
+  #ending: Promise<void> | undefined;
 
   constructor(client: Client, service: string, listening: AddressInfo | string | null, options: ServeOptions) {
     const { address, ...register } = options;
@@ -35,8 +37,13 @@ export class Registering implements AsyncDisposable {
     return this.#registered;
   }
 
-  /** Deregisters it; does nothing the second time. */
-  async end(): Promise<void> {
+  /** Deregisters it; a second call waits for the first. */
+  end(): Promise<void> {
+    this.#ending ??= this.#end();
+    return this.#ending;
+  }
+
+  async #end(): Promise<void> {
     this.#ended.abort();
     const registration = await this.#registered;
     try {
@@ -85,12 +92,9 @@ function reachedAt(address: string | undefined, listening: AddressInfo | string 
   if (listening === null || typeof listening === 'string') {
     throw new InvalidArgumentError('only a server that listens on a TCP port can be registered');
   }
-  if (address === undefined) {
-    const everywhere = listening.address === '::' || listening.address === '0.0.0.0';
-    const host = everywhere ? '127.0.0.1' : listening.address;
-    return `${host.includes(':') ? `[${host}]` : host}:${listening.port}`;
-  }
-  return /:\d+$/.test(address) && (!address.includes('::') || address.startsWith('['))
-    ? address
-    : `${address.includes(':') && !address.startsWith('[') ? `[${address}]` : address}:${listening.port}`;
+  // Node's default, `::`, also accepts IPv4, so it is registered as a port alone.
+  const given = address ?? (listening.address === '::' ? '' : listening.address);
+  if (/^\d+$/.test(given) && Number(given) > 0) return given;
+  const [, host = isIPv6(given) ? `[${given}]` : given, port] = /^(\[.*\]|[^:]*):(\d+)$/.exec(given) ?? [];
+  return `${host}:${Number(port) || listening.port}`;
 }

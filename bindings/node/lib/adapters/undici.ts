@@ -18,7 +18,7 @@ type Headers = Parameters<NonNullable<Dispatcher.DispatchHandler['onResponseStar
  * instances of the service `shop`, and reports how they went when their answers have been read.
  * Idempotent requests that fail go to another instance, as often as `retries` says and the service's
  * retry budget allows; so does any request that could not even connect. A body that is a stream is
- * sent once.
+ * sent once, and a timeout ends the request.
  *
  * An origin with a port, or whose host is `localhost`, an IP address or has a dot, is left as it is.
  * The `Host` header, and the name a certificate is checked for, stay the service's.
@@ -41,6 +41,8 @@ export function interceptor(client: Client, options?: HttpOptions): Dispatcher.D
 class Call implements Dispatcher.DispatchHandler {
   #pick!: Pick;
   #began = 0;
+  /** Whether the request reached this instance. An inner interceptor may then redirect it. */
+  #sent = false;
   #verdict: Verdict | undefined;
   /** The instance to try next, once the answer of this one is out of the way. */
   #next: Pick | null = null;
@@ -65,7 +67,8 @@ class Call implements Dispatcher.DispatchHandler {
       this.#send(pick);
       return;
     }
-    this.attempts.client.discover(this.attempts.service).then(
+    const { signal } = this.request as { signal?: unknown };
+    this.attempts.find(signal instanceof AbortSignal ? signal : undefined).then(
       () => this.begin(),
       (error: Error) => this.#fail(error),
     );
@@ -74,6 +77,7 @@ class Call implements Dispatcher.DispatchHandler {
   #send(pick: Pick): void {
     this.#pick = pick;
     this.#next = null;
+    this.#sent = false;
     this.#verdict = undefined;
     this.#began = performance.now();
     const { host, port } = hostAndPort(pick.address);
@@ -100,6 +104,7 @@ class Call implements Dispatcher.DispatchHandler {
   }
 
   onRequestStart(controller: Controller, context: unknown): void {
+    this.#sent = true;
     this.handler.onRequestStart?.(controller, context);
   }
 
@@ -152,9 +157,10 @@ class Call implements Dispatcher.DispatchHandler {
     }
     // Only the caller aborts: `next` is set when this does.
     const aborted = controller?.aborted === true;
-    const outcome = aborted ? outcomeOfAbort(error) : outcomeOf(error);
+    const reason = aborted ? outcomeOfAbort(error) : outcomeOf(error);
+    const outcome = reason === 'connect_fail' && this.#sent ? 'fail' : reason;
     // After its head an answer has been passed on, and cannot be asked for again.
-    const another = aborted || this.#verdict !== undefined ? null : this.attempts.another(outcome);
+    const another = aborted || this.#verdict !== undefined ? null : this.attempts.afterError(outcome);
     this.#pick.report(outcome);
     if (another !== null) {
       this.#send(another);

@@ -11,7 +11,7 @@ use crate::delivery::Cancel;
 use crate::errors::{Result, raise};
 use crate::options::InstanceDescription;
 use crate::pick::{Picker, Service};
-use crate::registration::{NewRegistration, Registration};
+use crate::registration::Registration;
 use crate::runtime;
 use crate::stream::Stream;
 use crate::values::{ServiceSummary, ServiceView};
@@ -27,14 +27,10 @@ impl Core {
         instance: InstanceDescription,
         cancel: Option<&Cancel>,
     ) -> Result<PromiseRaw<'env, Registration>> {
-        let address = instance.address.0.clone();
-        let registration = instance.registration(service.0)?;
+        // JavaScript emits the warning about the address.
+        let registration = instance.registration(service.0)?.quiet();
         self.run(env, cancel, |client| async move {
-            let registered = client.register(registration).await?;
-            Ok(NewRegistration {
-                registered,
-                address,
-            })
+            client.register(registration).await
         })
     }
 

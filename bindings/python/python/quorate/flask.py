@@ -1,7 +1,7 @@
 """Flask applications that register themselves: ``pip install './bindings/python[flask]'``.
 
     registration = quorate.flask.Registration(
-        app, lambda: quorate.Client("127.0.0.1:2379"), "shop", "127.0.0.1:8080"
+        app, lambda: quorate.Client("127.0.0.1:2379"), "shop", 8080
     )
 
 and in ``gunicorn.conf.py``
@@ -9,24 +9,28 @@ and in ``gunicorn.conf.py``
     from quorate.flask import post_worker_init, worker_exit
 
 Nothing happens when the application is imported: with ``--preload`` that is not in a worker yet.
-Each worker registers itself once, when it starts, and deregisters when it ends. Under another
-server call ``registration.start()`` in the process that serves. In views the worker's client is
-``registration.client``, or ``current_app.extensions["quorate"].client``.
+Each worker registers itself once, when it starts, and deregisters on SIGTERM, before it stops
+accepting connections. Under another server call ``registration.start()`` in the main thread of the
+process that serves. In views the worker's client is ``registration.client``, or
+``current_app.extensions["quorate"].client``.
 """
 
 from __future__ import annotations
 
+import _thread
 import os
+import signal
 import threading
 import weakref
 from collections.abc import Callable
+from contextlib import suppress
 from typing import Any
 
 import flask
 
 from quorate._errors import QuorateError
 from quorate._logging import logger
-from quorate._registering import check, pauses, worker_id
+from quorate._registering import DeferredSignal, check, pauses, worker_id
 from quorate._sync import Client
 from quorate._sync_handles import Registration as Registered
 
@@ -41,18 +45,19 @@ class Registration:
         app: flask.Flask | None,
         connect: Callable[[], Client],
         service: str,
-        address: str,
+        address: str | int,
         **options: Any,
     ) -> None:
-        """``connect``: opens the worker's client. ``options``: those of ``Client.register``;
+        """``connect``: opens the worker's client. ``address`` and ``options``: those of
+        ``Client.register``, so a port alone will do;
         ``id`` is by default different for each worker, because they share an address."""
         check(Client.register, options)
         self.service = service
-        self.address = address
+        self.address = str(address)
         self._connect = connect
         self._options = options
         self._worker: _Worker | None = None
-        self._opening = threading.Lock()
+        self._opening: dict[int, threading.Lock] = {}
         if app is not None:
             app.extensions["quorate"] = self
         _declared.add(self)
@@ -74,7 +79,8 @@ class Registration:
             self._worker = None
 
     def _here(self) -> _Worker:
-        with self._opening:
+        # Created in the worker, so that it is a gevent lock if the worker was patched after the fork.
+        with self._opening.setdefault(os.getpid(), threading.Lock()):
             worker = self._worker
             if worker is None or worker.pid != os.getpid():
                 worker = self._worker = _Worker(self._connect())
@@ -94,6 +100,7 @@ class _Worker:
         self._thread: threading.Thread | None = None
         #: Kept, because losing the last reference deregisters.
         self._registered: Registered | None = None
+        self._sigterm: DeferredSignal | None = None
 
     def start(self, service: str, address: str, options: dict[str, Any]) -> None:
         if self._thread is None:
@@ -105,11 +112,31 @@ class _Worker:
                 daemon=True,
             )
             self._thread.start()
+            # Not a `Thread`, whose start blocks: gevent forbids that in a signal handler.
+            self._sigterm = DeferredSignal(
+                signal.SIGTERM, lambda deferred: _thread.start_new_thread(self._leave, (deferred,))
+            )
+
+    def _leave(self, deferred: DeferredSignal) -> None:
+        """Deregisters, but keeps the client open for the requests in flight."""
+        try:
+            self._stopping.set()
+            self._deregister()
+        finally:
+            deferred.resend()
+
+    def _deregister(self) -> None:
+        if self._registered is not None:
+            # The client completes it in the background, or the TTL does.
+            with suppress(QuorateError):
+                self._registered.deregister()
 
     def _register(self, service: str, address: str, options: dict[str, Any]) -> None:
         for pause in pauses():
             try:
                 self._registered = self.client.register(service, address, **options)
+                if self._stopping.is_set():
+                    self._deregister()
                 return
             except QuorateError as error:
                 if self._stopping.is_set():
@@ -125,6 +152,8 @@ class _Worker:
         self._stopping.set()
         # Deregisters.
         self.client.close()
+        if self._sigterm is not None:
+            self._sigterm.restore()
         if self._thread is not None:
             self._thread.join(1.0)
 
@@ -133,6 +162,8 @@ def post_worker_init(worker: object) -> None:
     """Hook of gunicorn: registers what was declared in this worker."""
     for registration in _declared:
         registration.start()
+    # gunicorn keeps SIGTERM from interrupting system calls, which a new handler undoes.
+    signal.siginterrupt(signal.SIGTERM, False)
 
 
 def worker_exit(server: object, worker: object) -> None:

@@ -5,22 +5,25 @@
 
 Each request goes to an instance of the service ``shop``, and how it went is reported when its
 answer has been read. Idempotent ones that fail go to another instance, as often as ``retries`` says
-and the service's retry budget allows; so does any request that could not even connect.
+and the service's retry budget allows; so does any request that could not even connect. A read or
+write timeout ends the request.
 
 A host without a port is a service, unless it is ``localhost``, an IP address or has a dot; other
-requests go where they say. The ``Host`` header stays the service's name.
+requests go where they say. The ``Host`` header stays the service's name. The host matches a
+service's name in any letter case; it is an error if several services match.
 """
 
 from __future__ import annotations
 
 import time
 from collections.abc import AsyncIterator, Iterator
+from typing import Any
 
 import httpx
 
-from quorate import _http, _quorate
+from quorate import _http, _loop, _quorate
 from quorate._async import AsyncClient
-from quorate._errors import QuorateError
+from quorate._errors import QuorateError, QuorateTimeoutError
 from quorate._http import Attempts, IsService, Verdict
 from quorate._sync import Client
 from quorate._values import Outcome
@@ -38,33 +41,40 @@ class Transport(httpx.BaseTransport):
         *,
         retries: int = _http.RETRIES,
         is_service: IsService = _http.is_service,
+        trust_env: bool = True,
     ) -> None:
         """``wrapped``: what sends the requests, closed with this; by default a
-        ``httpx.HTTPTransport``. ``is_service``: which hosts are services."""
+        ``httpx.HTTPTransport``. ``is_service``: which hosts are services. ``trust_env``: whether
+        the default transport uses the proxy and certificate variables, as in ``httpx.Client``."""
         self._client = client
-        self._wrapped = wrapped if wrapped is not None else httpx.HTTPTransport()
+        self._http = httpx.Client(transport=wrapped, trust_env=trust_env)
         self._retries = retries
         self._is_service = is_service
 
     def handle_request(self, request: httpx.Request) -> httpx.Response:
-        service = _service(request, self._is_service)
-        if service is None:
-            return self._wrapped.handle_request(request)
-        attempts = _attempts(self._client, service, self._retries, request)
+        host = _service(request, self._is_service)
+        if host is None:
+            return self._http._transport_for_url(request.url).handle_request(request)
+        timeout = _connect_timeout(request)
         try:
+            handle = self._client.service(host)
+            service = handle._match_host() or handle._find_host(timeout).wait()
+            attempts = _attempts(self._client, service, self._retries, request)
             pick = attempts.first()
             while pick is None:
-                self._client.discover(service, timeout=_connect_timeout(request))
+                self._client.discover(service, timeout=timeout)
                 pick = attempts.first()
         except QuorateError as error:
-            raise httpx.ConnectError(str(error), request=request) from error
+            raise _not_connected(error, request) from error
         while True:
             began = time.monotonic()
             try:
-                response = self._wrapped.handle_request(_directed(request, service, pick))
+                directed = _directed(request, host, pick)
+                transport: httpx.BaseTransport = _route(self._http, request, directed)
+                response = transport.handle_request(directed)
             except BaseException as error:
                 outcome = _of_error(error)
-                another = attempts.another(outcome)
+                another = None if outcome == Outcome.TIMEOUT else attempts.another(outcome)
                 pick.report(outcome)
                 if another is None:
                     raise
@@ -83,7 +93,7 @@ class Transport(httpx.BaseTransport):
 
     def close(self) -> None:
         """Closes what it wraps; the Quorate client stays open."""
-        self._wrapped.close()
+        self._http.close()
 
 
 class AsyncTransport(httpx.AsyncBaseTransport):
@@ -96,34 +106,38 @@ class AsyncTransport(httpx.AsyncBaseTransport):
         *,
         retries: int = _http.RETRIES,
         is_service: IsService = _http.is_service,
+        trust_env: bool = True,
     ) -> None:
         """As ``Transport``, with a ``httpx.AsyncHTTPTransport``."""
         self._client = client
-        self._wrapped = wrapped if wrapped is not None else httpx.AsyncHTTPTransport()
+        self._http = httpx.AsyncClient(transport=wrapped, trust_env=trust_env)
         self._retries = retries
         self._is_service = is_service
 
     async def handle_async_request(self, request: httpx.Request) -> httpx.Response:
-        service = _service(request, self._is_service)
-        if service is None:
-            return await self._wrapped.handle_async_request(request)
-        attempts = _attempts(self._client, service, self._retries, request)
+        host = _service(request, self._is_service)
+        if host is None:
+            return await self._http._transport_for_url(request.url).handle_async_request(request)
+        timeout = _connect_timeout(request)
         try:
+            handle = self._client.service(host)
+            service = handle._match_host() or await _loop.run(handle._find_host(timeout))
+            attempts = _attempts(self._client, service, self._retries, request)
             pick = attempts.first()
             while pick is None:
-                await self._client.discover(service, timeout=_connect_timeout(request))
+                await self._client.discover(service, timeout=timeout)
                 pick = attempts.first()
         except QuorateError as error:
-            raise httpx.ConnectError(str(error), request=request) from error
+            raise _not_connected(error, request) from error
         while True:
             began = time.monotonic()
             try:
-                response = await self._wrapped.handle_async_request(
-                    _directed(request, service, pick)
-                )
+                directed = _directed(request, host, pick)
+                transport: httpx.AsyncBaseTransport = _route(self._http, request, directed)
+                response = await transport.handle_async_request(directed)
             except BaseException as error:
                 outcome = _of_error(error)
-                another = attempts.another(outcome)
+                another = None if outcome == Outcome.TIMEOUT else attempts.another(outcome)
                 pick.report(outcome)
                 if another is None:
                     raise
@@ -142,7 +156,7 @@ class AsyncTransport(httpx.AsyncBaseTransport):
 
     async def aclose(self) -> None:
         """Closes what it wraps; the Quorate client stays open."""
-        await self._wrapped.aclose()
+        await self._http.aclose()
 
 
 class _Report:
@@ -220,6 +234,24 @@ def _attempts(
 def _connect_timeout(request: httpx.Request) -> float | None:
     timeouts: dict[str, float | None] = request.extensions.get("timeout", {})
     return timeouts.get("connect")
+
+
+def _not_connected(error: QuorateError, request: httpx.Request) -> httpx.TransportError:
+    kind = httpx.ConnectTimeout if isinstance(error, QuorateTimeoutError) else httpx.ConnectError
+    return kind(str(error), request=request)
+
+
+def _route(
+    http: httpx.Client | httpx.AsyncClient, request: httpx.Request, directed: httpx.Request
+) -> Any:
+    """The transport for a request to an instance: the proxy's, unless ``NO_PROXY`` lists the
+    service or the instance.
+
+    httpx ignores the proxy variables once it is given a transport, and has no public way to apply
+    its rules to a URL, so an inner client does that."""
+    if http._transport_for_url(request.url) is http._transport:
+        return http._transport
+    return http._transport_for_url(directed.url)
 
 
 def _directed(request: httpx.Request, service: str, pick: _quorate.Pick) -> httpx.Request:

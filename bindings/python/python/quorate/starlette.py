@@ -1,17 +1,18 @@
 """Starlette and FastAPI applications that register themselves: ``pip install './bindings/python[starlette]'``.
 
     app = FastAPI(lifespan=quorate.starlette.lifespan(
-        lambda: quorate.AsyncClient("127.0.0.1:2379"), "shop", "127.0.0.1:8080"
+        lambda: quorate.AsyncClient("127.0.0.1:2379"), "shop", 8080
     ))
 
 Each worker process opens a client of its own when it starts, never when the application is
-imported, registers when its address accepts connections, and deregisters when it ends. In handlers
-the client is ``request.state.quorate``.
+imported, registers when its address accepts connections, and deregisters on SIGTERM or SIGINT,
+before the server closes its port. In handlers the client is ``request.state.quorate``.
 """
 
 from __future__ import annotations
 
 import asyncio
+import signal
 from collections.abc import AsyncIterator, Callable, Mapping
 from contextlib import AbstractAsyncContextManager, asynccontextmanager, nullcontext, suppress
 from typing import Any
@@ -19,9 +20,8 @@ from typing import Any
 from quorate._async import AsyncClient
 from quorate._async_handles import AsyncRegistration
 from quorate._errors import QuorateError
-from quorate._http import host_and_port
 from quorate._logging import logger
-from quorate._registering import LISTENING_WITHIN, check, pauses, worker_id
+from quorate._registering import LISTENING_WITHIN, DeferredSignal, check, pauses, worker_id
 
 __all__ = ["lifespan"]
 
@@ -31,14 +31,15 @@ Lifespan = Callable[[Any], AbstractAsyncContextManager[Any]]
 def lifespan(
     connect: Callable[[], AsyncClient],
     service: str,
-    address: str,
+    address: str | int,
     *,
     inner: Lifespan | None = None,
     **options: Any,
 ) -> Callable[[Any], AbstractAsyncContextManager[Mapping[str, Any]]]:
     """A lifespan for ``Starlette(lifespan=…)`` or ``FastAPI(lifespan=…)``.
 
-    ``connect``: opens the worker's client. ``inner``: the application's own lifespan, around
+    ``connect``: opens the worker's client. ``address``: as for ``AsyncClient.register``, so a port
+    alone will do. ``inner``: the application's own lifespan, around
     which the instance is not registered. ``options``: those of ``AsyncClient.register``; ``id``
     is by default different for each worker, because several may share an address.
 
@@ -53,13 +54,41 @@ def lifespan(
         async with connect() as client:
             around = inner(app) if inner is not None else nullcontext()
             async with around as state:
-                registering = asyncio.create_task(_register(client, service, address, options))
+                provider = _Provider(
+                    asyncio.create_task(_register(client, service, str(address), options))
+                )
                 try:
                     yield {"quorate": client, **(state or {})}
                 finally:
-                    await _end(registering)
+                    await provider.end()
 
     return registered
+
+
+class _Provider:
+    """Deregisters once: on a termination signal, or at the end of the lifespan."""
+
+    def __init__(self, registering: asyncio.Task[AsyncRegistration | None]) -> None:
+        self._registering = registering
+        self._ending: asyncio.Task[None] | None = None
+        self._signals = [
+            DeferredSignal(number, self._signalled) for number in (signal.SIGTERM, signal.SIGINT)
+        ]
+
+    async def end(self) -> None:
+        for deferred in self._signals:
+            deferred.restore()
+        await self._deregister()
+
+    def _signalled(self, deferred: DeferredSignal) -> None:
+        self._registering.get_loop().call_soon_threadsafe(
+            lambda: self._deregister().add_done_callback(lambda _: deferred.forward())
+        )
+
+    def _deregister(self) -> asyncio.Task[None]:
+        if self._ending is None:
+            self._ending = asyncio.create_task(_end(self._registering))
+        return self._ending
 
 
 async def _register(
@@ -83,8 +112,12 @@ async def _register(
 async def _listening(address: str) -> None:
     """Waits until somebody accepts connections there; the server does so after the lifespan has
     begun. Not for ever: the address may be one that cannot be reached from here."""
-    with suppress(asyncio.TimeoutError, ValueError):
-        await asyncio.wait_for(_connected(*host_and_port(address)), LISTENING_WITHIN)
+    host, _, port = address.rpartition(":")
+    host = host.strip("[]")
+    if host in ("", "*"):
+        host = "localhost"
+    with suppress(asyncio.TimeoutError, ValueError, OverflowError):
+        await asyncio.wait_for(_connected(host, int(port)), LISTENING_WITHIN)
 
 
 async def _connected(host: str, port: int) -> None:

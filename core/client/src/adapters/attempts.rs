@@ -58,8 +58,11 @@ impl<'a> Attempts<'a> {
 mod exchange {
     use std::error::Error as StdError;
 
+    use quorate_balance::Outcome;
+
     use super::{Attempts, Error, Pick, ServiceHandle};
     use crate::adapters::policy::Policy;
+    use crate::adapters::redirect;
 
     /// Why there is no answer.
     pub(in crate::adapters) enum Unanswered<E> {
@@ -70,13 +73,14 @@ mod exchange {
     }
 
     /// Sends a request until it is answered well, or it must not or cannot be sent again. The
-    /// outcome counts when the answer's head is there.
+    /// outcome counts when the answer's head is there. An error that `is_final` is never retried.
     pub(in crate::adapters) async fn exchange<Q, A, E, P, F>(
         service: &ServiceHandle,
         policy: &P,
         mut request: Q,
         mut send: impl FnMut(&Pick, Q) -> F,
         as_error: impl Fn(&E) -> &(dyn StdError + 'static),
+        is_final: impl Fn(&E) -> bool,
     ) -> Result<A, Unanswered<E>>
     where
         P: Policy<Q, A>,
@@ -86,9 +90,14 @@ mod exchange {
         let mut pick = attempts.first().await.map_err(Unanswered::NoInstance)?;
         loop {
             let copy = policy.copy(&request);
-            let result = send(&pick, request).await;
-            let outcome = policy.outcome(result.as_ref().map_err(&as_error));
+            let (result, redirected) = redirect::observe(send(&pick, request)).await;
+            let outcome = match policy.outcome(result.as_ref().map_err(&as_error)) {
+                // The instance has the request: the connection that failed was a later one.
+                Outcome::ConnectFail if redirected => Outcome::Fail,
+                outcome => outcome,
+            };
             pick.report(outcome, None);
+            let copy = copy.filter(|_| !result.as_ref().is_err_and(&is_final));
             let copy = copy.filter(|copy| policy.repeats(copy, outcome));
             match copy.and_then(|copy| Some((copy, attempts.elsewhere()?))) {
                 Some((copy, next)) => (request, pick) = (copy, next),

@@ -8,9 +8,13 @@ use quorate_balance::Outcome;
 /// Reads the error and what caused it. `ConnectFail` only if the request cannot have been sent.
 pub(super) fn outcome_of(error: &(dyn StdError + 'static)) -> Outcome {
     let mut next = Some(error);
+    let mut connected = false;
     while let Some(error) = next {
-        if let Some(outcome) = told_by(error) {
-            return outcome;
+        match told_by(error) {
+            // An established connection also fails with "host unreachable".
+            Some(Outcome::ConnectFail) if connected => return Outcome::Fail,
+            Some(outcome) => return outcome,
+            None => connected |= error.is::<hyper::Error>(),
         }
         next = error.source();
         // An I/O error made of another error does not give that for its source, but that one's source.

@@ -20,6 +20,8 @@ mod endpoints;
 mod failure;
 #[cfg(any(feature = "tower", feature = "reqwest"))]
 mod policy;
+#[cfg(any(feature = "tower", feature = "reqwest"))]
+mod redirect;
 #[cfg(feature = "reqwest")]
 pub mod reqwest;
 #[cfg(feature = "tonic")]

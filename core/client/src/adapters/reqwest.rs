@@ -18,6 +18,7 @@
 
 use std::fmt;
 use std::net::SocketAddr;
+use std::time::{Duration, Instant};
 
 use futures::FutureExt;
 use quorate_types::{Error, ErrorCode};
@@ -27,13 +28,16 @@ use reqwest::{Request, Response};
 use super::attempts::{Unanswered, exchange};
 use super::policy::HttpPolicy;
 use crate::Client;
-use crate::discovery::PickOptions;
+use crate::discovery::{PickOptions, ServiceHandle};
 
 /// Sends requests to services by name. Cheap to clone.
 ///
 /// The host of the URL is the service; a URL with a port is an address and is sent as it is. The
 /// `Host` header, and with `https` the name in the certificate, are those of the instance's address.
-/// Names in URLs are lower case; services must be, too.
+/// The host matches a service's name in any letter case; it is an error if several services match.
+///
+/// A request's own timeout covers discovery and all attempts. The timeouts of the
+/// [`reqwest::Client`] apply to each attempt, and only a connect timeout leads to another.
 #[derive(Clone)]
 pub struct Caller {
     client: Client,
@@ -72,7 +76,8 @@ impl Caller {
             (Some(host), None) => host.to_owned(),
             _ => return Ok(self.http.execute(request).await?),
         };
-        let service = self.client.service(&name)?;
+        let (began, timeout) = (Instant::now(), request.timeout().copied());
+        let service = service_of(&self.client, &name, timeout).await?;
         let http = &self.http;
         let answer = exchange(
             &service,
@@ -80,14 +85,29 @@ impl Caller {
             request,
             |pick, mut request| {
                 redirect(&mut request, pick.address());
+                *request.timeout_mut() = timeout.map(|all| all.saturating_sub(began.elapsed()));
                 http.execute(request)
             },
             |error: &reqwest::Error| error,
+            |error: &reqwest::Error| error.is_timeout() && !error.is_connect(),
         );
         answer.await.map_err(|unanswered| match unanswered {
             Unanswered::NoInstance(error) => CallError::NoInstance(error),
             Unanswered::Failed(error) => CallError::Http(error),
         })
+    }
+}
+
+/// The service that a URL's host names.
+async fn service_of(
+    client: &Client,
+    host: &str,
+    timeout: Option<Duration>,
+) -> Result<ServiceHandle, Error> {
+    let host = client.service(host)?;
+    match host.match_host()? {
+        Some(name) => client.service(&name),
+        None => client.service(&host.find_host(timeout).await?),
     }
 }
 
@@ -145,13 +165,13 @@ impl Resolver {
     }
 
     async fn addresses(&self, name: &str) -> Result<Vec<SocketAddr>, Error> {
-        self.client.discover(name).await?;
+        let service = service_of(&self.client, name, None).await?;
         let mut picks: Vec<String> = Vec::new();
         let mut addresses = Vec::new();
         for _ in 0..MOST_ADDRESSES {
             let been: Vec<&str> = picks.iter().map(String::as_str).collect();
             let options = PickOptions::default().excluding(&been);
-            let pick = match self.client.pick(name, &options) {
+            let pick = match service.pick(&options) {
                 Err(error) if picks.is_empty() => return Err(error),
                 Ok(pick) if !been.contains(&pick.id()) => pick,
                 _ => break,

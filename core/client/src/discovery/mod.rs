@@ -16,6 +16,7 @@ use crate::driver::connection::Connection;
 use crate::engine::view::CacheState;
 use crate::error::Operation;
 
+mod host;
 mod pick;
 pub(crate) mod service;
 mod view;

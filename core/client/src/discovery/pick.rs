@@ -16,15 +16,14 @@ use crate::engine::view::CacheState;
 /// What one call wants of its instance.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct PickOptions<'a> {
-    /// What must stick to one instance, hashed (see [`PickOptions::sticky`]); only `maglev` looks
-    /// at it.
+    /// What must stick to one instance, hashed (see [`PickOptions::sticky`]).
     pub hash: Option<u64>,
     /// Ids to avoid, because this call was there already.
     pub exclude_ids: &'a [&'a str],
 }
 
 impl<'a> PickOptions<'a> {
-    /// The same key gives the same instance, as far as the algorithm can (`maglev`).
+    /// The same key gives the same instance, on every client and under every algorithm.
     #[must_use]
     pub fn sticky(key: impl AsRef<[u8]>) -> Self {
         Self {
@@ -46,9 +45,9 @@ impl<'a> PickOptions<'a> {
 /// A followed service, without the look-up by name: for those who pick often. Cheap to clone.
 #[derive(Clone)]
 pub struct ServiceHandle {
-    service: Arc<Service>,
+    pub(super) service: Arc<Service>,
     /// Also keeps the client's background work alive.
-    client: Arc<Inner>,
+    pub(super) client: Arc<Inner>,
 }
 
 impl ServiceHandle {

@@ -11,6 +11,7 @@ use quorate_types::{Error, Instance, InstanceStatus, ServiceKey};
 use rustix::time::{ClockId, clock_gettime};
 use tokio::sync::watch;
 
+use super::host::Spellings;
 use super::view::{Freshness, ServiceView};
 use crate::engine::view::{CacheState, Departed, Version};
 
@@ -137,6 +138,7 @@ pub(crate) struct Service {
     /// Minutes of the clock when it was last used.
     used: AtomicU64,
     timed: AtomicU8,
+    pub(super) spellings: Spellings,
 }
 
 impl Service {
@@ -150,6 +152,7 @@ impl Service {
             state: AtomicU8::new(UNKNOWN),
             used: AtomicU64::new(0),
             timed: AtomicU8::new(0),
+            spellings: Spellings::default(),
         };
         service.note_use(service.clock.moment());
         service

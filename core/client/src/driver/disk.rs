@@ -159,6 +159,21 @@ impl Disk {
     }
 }
 
+/// The names of the cached services that differ from `service` in letter case at most. Misses a name
+/// that is shortened or escaped in its file name.
+pub(crate) fn spellings(directory: &Path, service: &ServiceKey) -> Vec<String> {
+    let start = service.namespace().len() + 1;
+    let spelling = |entry: io::Result<fs::DirEntry>| {
+        let file = entry.ok()?.file_name().into_string().ok()?;
+        let name = file.get(start..start + service.name().len())?;
+        let key = ServiceKey::new(service.namespace(), name).ok()?;
+        (name.eq_ignore_ascii_case(service.name()) && cache_file::file_name(&key) == file)
+            .then(|| name.to_owned())
+    };
+    let entries = fs::read_dir(directory).into_iter().flatten();
+    entries.filter_map(spelling).collect()
+}
+
 fn read_bounded(path: &Path) -> io::Result<Vec<u8>> {
     let file = File::open(path)?;
     let metadata = file.metadata()?;

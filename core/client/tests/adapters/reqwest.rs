@@ -1,14 +1,17 @@
 //! reqwest: by name, with a pick for each request, or by its resolver.
 
 use std::collections::BTreeSet;
-use std::sync::atomic::Ordering;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
-use quorate::ErrorCode;
+use axum::http::StatusCode;
 use quorate::adapters::reqwest::{CallError, Caller, Resolver};
+use quorate::{ErrorCode, Instance, Registration};
+use tokio::net::{TcpListener, TcpSocket};
 
 use crate::provider::{Provider, Speaks};
-use crate::server::{Server, soon};
+use crate::server::{Server, soon, until};
 
 fn http() -> reqwest::ClientBuilder {
     reqwest::Client::builder()
@@ -98,4 +101,127 @@ async fn the_resolver_knows_ports_and_passes_over_a_killed_provider() {
     }
     let error = soon(http.get("http://nobody/").send()).await.unwrap_err();
     assert!(format!("{error:?}").contains("nobody"), "{error:?}");
+}
+
+/// A socket that is bound but does not listen, and its address.
+fn dead_address() -> (TcpSocket, String) {
+    let socket = TcpSocket::new_v4().unwrap();
+    socket.bind(([127, 0, 0, 1], 0).into()).unwrap();
+    let address = socket.local_addr().unwrap().to_string();
+    (socket, address)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_post_that_was_redirected_to_a_dead_address_runs_once() {
+    let server = Server::start().await;
+    let client = server.client();
+    let (_bound, dead) = dead_address();
+    let hits = Arc::new(AtomicUsize::new(0));
+    let mut kept = Vec::new();
+    for _ in 0..3 {
+        let (hits, location) = (Arc::clone(&hits), format!("http://{dead}/"));
+        let redirect = move |uri: axum::http::Uri| async move {
+            hits.fetch_add(1, Ordering::SeqCst);
+            let status: StatusCode = uri.path()[1..].parse().unwrap();
+            (status, [("location", location)])
+        };
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let registration = Registration::new("web", listener.local_addr().unwrap().to_string());
+        tokio::spawn(axum::serve(listener, axum::Router::new().fallback(redirect)).into_future());
+        kept.push(soon(client.register(registration)).await.unwrap());
+    }
+    let http = http().build().unwrap();
+    let caller = Caller::new(client, http.clone());
+    for status in [302, 303, 307] {
+        let request = http.post(format!("http://web/{status}")).body("order");
+        let result = soon(caller.send(request.build().unwrap())).await;
+        assert!(matches!(result, Err(CallError::Http(error)) if error.is_connect()));
+        assert_eq!(hits.swap(0, Ordering::SeqCst), 1, "{status}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_post_that_found_no_connection_is_retried() {
+    let server = Server::start().await;
+    let client = server.client();
+    let (_bound, dead) = dead_address();
+    let dead = Registration::new("web", dead).weight(u16::MAX);
+    let _dead = soon(client.register(dead)).await.unwrap();
+    let alive = Provider::start(&client, "web", Speaks::Http).await;
+    let http = http().build().unwrap();
+    let caller = Caller::new(client, http.clone());
+    for _ in 0..5 {
+        let request = http.post("http://web/").body("order").build().unwrap();
+        soon(caller.send(request)).await.unwrap();
+    }
+    assert_eq!(alive.hits(), 5);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_request_that_timed_out_is_not_retried() {
+    let server = Server::start().await;
+    let client = server.client();
+    let mut web = Vec::new();
+    for _ in 0..3 {
+        let provider = Provider::start(&client, "web", Speaks::Http).await;
+        provider.behaviour.hangs.store(true, Ordering::SeqCst);
+        web.push(provider);
+    }
+    let http = http().timeout(Duration::from_millis(200)).build().unwrap();
+    let caller = Caller::new(client.clone(), http.clone());
+    let result = soon(caller.send(http.get("http://web/").build().unwrap())).await;
+    assert!(matches!(result, Err(CallError::Http(error)) if error.is_timeout()));
+    assert_eq!(client.metrics().picks, 1);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_host_matches_one_service_in_any_letter_case() {
+    let mut server = Server::start().await;
+    let provider = server.client();
+    let orders = Provider::start(&provider, "OrderService", Speaks::Http).await;
+    let http = http().build().unwrap();
+    let get = async |client: &quorate::Client| {
+        let request = http.get("http://OrderService/").build().unwrap();
+        let response = soon(Caller::new(client.clone(), http.clone()).send(request)).await?;
+        Ok::<_, CallError>(response.text().await?)
+    };
+    let cache = tempfile::tempdir().unwrap();
+    let consumer = server.builder().cache_dir(cache.path()).build().unwrap();
+    assert_eq!(get(&consumer).await.unwrap(), orders.address);
+    until("the view is cached", || {
+        let mut files = std::fs::read_dir(cache.path()).unwrap().flatten();
+        files.any(|file| {
+            let name = file.file_name().into_string().unwrap();
+            name.contains("OrderService") && name.ends_with(".view")
+        })
+    })
+    .await;
+    let resolver = Resolver::new(server.client());
+    let resolving = self::http().dns_resolver(resolver).build().unwrap();
+    let response = soon(resolving.get("http://OrderService/").send()).await;
+    assert_eq!(response.unwrap().text().await.unwrap(), orders.address);
+
+    let _twin = Provider::start(&provider, "orderservice", Speaks::Http).await;
+    let error = get(&server.client()).await.unwrap_err().to_string();
+    assert!(error.contains("OrderService and orderservice"), "{error}");
+
+    // Without a server, the cache directory and the static instances provide the name.
+    let offline = tempfile::tempdir().unwrap();
+    for file in std::fs::read_dir(cache.path()).unwrap().flatten() {
+        let name = file.file_name().into_string().unwrap();
+        if name.contains("OrderService") && name.ends_with(".view") {
+            std::fs::copy(file.path(), offline.path().join(name)).unwrap();
+        }
+    }
+    server.kill();
+    let (_bound, dead) = dead_address();
+    let builder = || quorate::Client::builder().endpoints([&*dead]);
+    let fallback = vec![Instance::new(&*orders.address)];
+    for builder in [
+        builder().cache_dir(offline.path()),
+        builder().static_instances("OrderService", fallback),
+    ] {
+        let client = builder.request_timeout(Duration::from_secs(600)).build();
+        assert_eq!(get(&client.unwrap()).await.unwrap(), orders.address);
+    }
 }

@@ -170,3 +170,31 @@ async fn a_status_at_the_end_of_a_stream_counts() {
     assert_eq!(bad.hits(), hits);
     assert!(good.hits() >= 30);
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_timeout_of_a_call_covers_discovery() {
+    let silent = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let consumer = quorate::Client::builder()
+        .endpoints([silent.local_addr().unwrap().to_string()])
+        .request_timeout(std::time::Duration::from_secs(600));
+    let mut client = HealthClient::new(channel(&consumer.build().unwrap(), "web").unwrap());
+    let mut request = tonic::Request::new(HealthCheckRequest::default());
+    request.set_timeout(std::time::Duration::from_millis(20));
+    let status = soon(client.check(request)).await.unwrap_err();
+    assert_eq!(status.code(), Code::Cancelled, "{status}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_instance_of_weight_0_gets_no_call() {
+    let server = Server::start().await;
+    let provider = server.client();
+    let idle = Provider::start(&provider, "web", Speaks::Grpc).await;
+    let update = quorate::InstanceUpdate {
+        weight: Some(0),
+        ..Default::default()
+    };
+    idle.update(update).await;
+    let mut client = HealthClient::new(channel(&server.client(), "web").unwrap());
+    let status = check(&mut client).await.unwrap_err();
+    assert_eq!((status.code(), idle.hits()), (Code::Unavailable, 0));
+}

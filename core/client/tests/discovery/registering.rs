@@ -285,3 +285,27 @@ async fn services_are_listed_by_namespace() {
     );
     drop((web, api, team));
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_wildcard_host_is_published_as_the_address_that_reaches_the_server() {
+    let server = Server::start().await;
+    let client = server.client();
+    let mut kept = Vec::new();
+    for (port, given) in (1..).zip(["1", ":2", "0.0.0.0:3", "[::]:4"]) {
+        let registered = soon(client.register(Registration::new("web", given))).await;
+        let registered = registered.unwrap();
+        let expected = format!("127.0.0.1:{port}");
+        assert_eq!(
+            (registered.address(), registered.id()),
+            (&*expected, &*expected)
+        );
+        assert_eq!(registered.warning(), None);
+        kept.push(registered);
+    }
+    let view = soon(client.discover("web")).await.unwrap();
+    let listed: Vec<&str> = view.instances.iter().map(|i| &*i.address).collect();
+    assert_eq!(listed, kept.iter().map(|r| r.address()).collect::<Vec<_>>());
+
+    let unbound = soon(client.register(Registration::new("web", "h:0").quiet())).await;
+    assert!(unbound.unwrap().warning().unwrap().contains("port 0"));
+}

@@ -16,6 +16,7 @@ use tonic::transport::{Channel, Endpoint};
 use tonic::{Code, Status};
 
 use super::body::{Replayed, Reported};
+use super::deadline;
 use crate::Client;
 use crate::adapters::attempts::Attempts;
 use crate::adapters::endpoints::Endpoints;
@@ -30,7 +31,7 @@ type Connect = dyn Fn(&Instance) -> Result<Endpoint, tonic::transport::Error> + 
 ///
 /// A call that never left, because its instance could not be reached, is tried elsewhere; any other
 /// failure only if the channel is [`idempotent`](Self::idempotent). Without an instance, calls fail
-/// with `UNAVAILABLE`.
+/// with `UNAVAILABLE`. A request's timeout covers discovery and all attempts.
 #[derive(Clone)]
 pub struct ServiceChannel {
     service: ServiceHandle,
@@ -93,9 +94,15 @@ impl ServiceChannel {
 
     async fn call(self, request: http::Request<Body>) -> Result<http::Response<Body>, StdError> {
         let mut attempts = Attempts::new(&self.service);
-        let first = attempts.first().await;
+        let deadline = deadline::of(request.headers());
+        let first = match deadline {
+            Some(deadline) => tokio::time::timeout_at(deadline.into(), attempts.first())
+                .await
+                .map_err(|_| tonic::TimeoutExpired(()))?,
+            None => attempts.first().await,
+        };
         let mut pick = first.map_err(|error| Status::unavailable(error.to_string()))?;
-        let (head, body) = request.into_parts();
+        let (mut head, body) = request.into_parts();
         let body = Replayed::new(body, self.idempotent);
         loop {
             let began = Instant::now();
@@ -104,6 +111,9 @@ impl ServiceChannel {
                 .of(&self.service, pick.instance(), |instance| {
                     Ok::<_, tonic::transport::Error>((self.connect)(instance)?.connect_lazy())
                 });
+            if let Some(deadline) = deadline {
+                deadline::set(&mut head.headers, deadline);
+            }
             let request = http::Request::from_parts(head.clone(), body.to_send());
             let result = match made {
                 Ok(mut channel) => answer(&mut channel, request).await,

@@ -21,5 +21,6 @@
 
 mod body;
 mod channel;
+mod deadline;
 
 pub use channel::{ServiceChannel, channel, channel_with};

@@ -107,6 +107,7 @@ where
                     }
                 },
                 |error: &BoxError| &**error,
+                |_| false,
             );
             answer.await.map_err(|unanswered| match unanswered {
                 Unanswered::NoInstance(error) => error.into(),
