@@ -7,6 +7,7 @@ import type { Keeper } from './held.js';
 import { call, native, run } from './native.js';
 import type { Waiting } from './native.js';
 import { known } from './options.js';
+import type { Duration } from './options.js';
 import { Stream } from './stream.js';
 
 /** The events of a registration. */
@@ -26,7 +27,7 @@ export interface UpdateOptions extends Waiting {
 /** How health is checked. */
 export interface CheckOptions {
   /** Milliseconds from an answer to the next call; 3,000 by default. */
-  intervalMs?: number | undefined;
+  intervalMs?: Duration | undefined;
 }
 
 /**

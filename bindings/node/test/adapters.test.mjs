@@ -331,9 +331,10 @@ test('grpc: calls follow the instances', async () => {
     // In turn: two of the second in a row mean that the first is not called any more.
     while (!((await who()) === 'second' && (await who()) === 'second'));
   })(), 'only the second is called');
+  await start('third');
   await second.update({ weight: 0 });
-  const calls = async () => {
-    for (const end = Date.now() + 20_000; Date.now() < end; ) await who();
-  };
-  await assert.rejects(calls, { code: grpc.status.UNAVAILABLE });
+  const end = Date.now() + 20_000;
+  for (let inARow = 0; inARow < 20; inARow = (await who()) === 'third' ? inARow + 1 : 0) {
+    assert.ok(Date.now() < end, 'an instance of weight 0 is still called');
+  }
 });

@@ -153,7 +153,7 @@ impl Core {
         status: &str,
         ttl: Seconds,
     ) -> PyResult<Operation> {
-        let mut registration = quorate::Registration::new(service, &address)
+        let mut registration = quorate::Registration::new(service, address)
             .weight(arguments::weight(weight)?)
             .zone(zone)
             .version(version)
@@ -167,7 +167,10 @@ impl Core {
         }
         self.run(
             |client| async move { client.register(registration).await },
-            |py, registered| object(py, Registration::new(registered, address)),
+            |py, registered| {
+                let address = registered.address().to_owned();
+                object(py, Registration::new(registered, address))
+            },
         )
     }
 
