@@ -8,6 +8,7 @@ use std::sync::Arc;
 use futures::future::BoxFuture;
 use quorate_proto::calls::nothing_done;
 use quorate_registry::Registry;
+use tokio::sync::watch;
 use tonic::Status;
 
 use super::Caller;
@@ -25,6 +26,7 @@ struct Parts {
     registry: RegistryService,
     admin: Admin,
     maintenance: Maintenance,
+    compaction_requests: watch::Sender<()>,
 }
 
 impl Service {
@@ -33,6 +35,7 @@ impl Service {
             admin: Admin::new(member.clone(), registry.clone()),
             registry: RegistryService::new(registry),
             maintenance: Maintenance::default(),
+            compaction_requests: watch::Sender::default(),
             member,
         }))
     }
@@ -76,6 +79,11 @@ impl Service {
 
     pub(crate) fn registry(&self) -> &RegistryService {
         &self.0.registry
+    }
+
+    /// Signals each compaction that a client requests from this member, before it is proposed.
+    pub(super) fn compaction_requests(&self) -> &watch::Sender<()> {
+        &self.0.compaction_requests
     }
 
     pub(super) fn maintenance(&self) -> &Maintenance {

@@ -92,6 +92,7 @@ impl Service {
         request: CompactionRequest,
     ) -> Result<CompactionResponse, Status> {
         let member = self.admit(caller)?;
+        self.compaction_requests().send_replace(());
         let compacted = member.compact(request).await?;
         if request.physical {
             let stopping = member.stopping();

@@ -6,6 +6,7 @@ use futures::future::BoxFuture;
 use futures::stream::{self, FuturesUnordered, StreamExt, TryStreamExt};
 use quorate_proto::etcdserverpb::{WatchRequest, WatchResponse};
 use quorate_store::{WatchLimits, WatchStream};
+use tokio::sync::watch::Receiver;
 use tokio::time::{Instant, Interval, MissedTickBehavior};
 use tonic::Status;
 
@@ -38,7 +39,7 @@ impl Service {
             compaction: FuturesUnordered::from_iter(
                 caller
                     .wants_compaction_progress
-                    .then(|| next_compaction(member)),
+                    .then(|| next_compaction(member, self.compaction_requests().subscribe())),
             ),
             end,
             member: member.clone(),
@@ -65,7 +66,7 @@ struct Relay<R> {
     watches: WatchStream,
     progress: Interval,
     /// Empty unless the caller wants progress after a compaction. In this set it is polled only when it is woken.
-    compaction: FuturesUnordered<BoxFuture<'static, ()>>,
+    compaction: FuturesUnordered<BoxFuture<'static, Receiver<()>>>,
     end: BoxFuture<'static, Status>,
     member: Member,
 }
@@ -106,8 +107,8 @@ impl<R: Requests<WatchRequest>> Relay<R> {
                     None => self.asks_on = false,
                 },
                 _ = self.progress.tick() => self.watches.progress_tick(),
-                Some(()) = self.compaction.next(), if !self.compaction.is_empty() => {
-                    self.compaction.push(next_compaction(&self.member));
+                Some(requests) = self.compaction.next(), if !self.compaction.is_empty() => {
+                    self.compaction.push(next_compaction(&self.member, requests));
                     // The first tick marks every watcher as quiet, and the second notifies it.
                     self.watches.progress_tick();
                     self.watches.progress_tick();
@@ -118,10 +119,20 @@ impl<R: Requests<WatchRequest>> Relay<R> {
     }
 }
 
-/// Resolves after the next compaction. A watch that resumes from an earlier revision would fail from then on.
-fn next_compaction(member: &Member) -> BoxFuture<'static, ()> {
+/// Resolves when watchers need their progress, so that they do not resume from a compacted revision: when this member
+/// receives a compaction request, which is ahead of the response, and when any compaction has finished.
+fn next_compaction(
+    member: &Member,
+    mut requests: Receiver<()>,
+) -> BoxFuture<'static, Receiver<()>> {
     let (member, next) = (member.clone(), member.store().compacted_revision() + 1);
-    Box::pin(async move { member.store().compaction_finished(next).await })
+    Box::pin(async move {
+        tokio::select! {
+            Ok(()) = requests.changed() => {}
+            () = member.store().compaction_finished(next) => {}
+        }
+        requests
+    })
 }
 
 /// Up to a tenth longer, so that streams opened together are not told together.

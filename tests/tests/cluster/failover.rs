@@ -102,7 +102,9 @@ async fn watches_end_and_observers_resync_when_the_data_goes_back() -> Result<()
 
 #[tokio::test]
 async fn an_idle_watcher_of_the_sdk_is_moved_past_each_compaction() -> Result<()> {
-    let server = Server::start()?;
+    let cluster = Cluster::start(2)?;
+    cluster.leader().await?;
+    let server = &cluster.members()[0];
     let create = WatchRequest {
         request_union: Some(RequestUnion::CreateRequest(WatchCreateRequest {
             key: "idle".into(),
@@ -113,21 +115,21 @@ async fn an_idle_watcher_of_the_sdk_is_moved_past_each_compaction() -> Result<()
     let mut request = tonic::Request::new(futures::stream::iter([create]));
     let metadata = request.metadata_mut();
     metadata.insert("quorate-progress", "compaction".parse()?);
-    let mut watches = WatchClient::new(connect(&server).await?);
+    let mut watches = WatchClient::new(connect(server).await?);
     let mut responses = watches.watch(request).await?.into_inner();
     ensure!(responses.message().await?.context("ended")?.created);
-    let client = client(server.address())?;
-    for _ in 0..2 {
+    for member in cluster.members() {
+        let client = client(member.address())?;
         let revision = client.put("other", "v").await?.revision;
         client.compact(revision).await?;
-        let progress = timeout(PATIENCE, responses.message()).await??;
-        ensure!(
-            progress
+        let mut reached = 0;
+        while reached < revision {
+            let progress = timeout(PATIENCE, responses.message()).await??;
+            reached = progress
                 .and_then(|progress| progress.header)
                 .context("ended")?
-                .revision
-                == revision
-        );
+                .revision;
+        }
     }
     Ok(())
 }
