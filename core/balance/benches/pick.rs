@@ -60,6 +60,11 @@ fn balancer(algorithm: Algorithm, endpoints: usize) -> Balancer<()> {
     balancer
 }
 
+/// A hash would make every algorithm pick as Maglev does.
+fn hash(balancer: &Balancer<()>, i: usize) -> Option<u64> {
+    (balancer.config().algorithm == Algorithm::Maglev).then_some(i as u64)
+}
+
 fn pick_and_report(balancer: &Balancer<()>) -> (f64, f64) {
     let (mut rng, mut handles) = (Rng::with_seed(1), Vec::with_capacity(BATCH));
     let (mut picks, mut reports) = (Vec::new(), Vec::new());
@@ -68,7 +73,7 @@ fn pick_and_report(balancer: &Balancer<()>) -> (f64, f64) {
         let start = Instant::now();
         for i in 0..BATCH {
             let ctx = PickContext {
-                hash: Some(i as u64),
+                hash: hash(balancer, i),
                 ..PickContext::at(now)
             };
             let picked = balancer
@@ -103,7 +108,7 @@ fn contended(balancer: &Balancer<()>) -> f64 {
             let start = Instant::now();
             for i in 0..BATCH {
                 let ctx = PickContext {
-                    hash: Some(i as u64),
+                    hash: hash(balancer, i),
                     ..PickContext::at(now)
                 };
                 handles.push(

@@ -30,7 +30,11 @@ fn main() {
         while web.view().is_none() {
             std::thread::sleep(Duration::from_millis(1));
         }
-        let options = PickOptions::sticky("somebody");
+        // A hash would make every algorithm pick as Maglev does.
+        let options = match algorithm {
+            Algorithm::Maglev => PickOptions::sticky("somebody"),
+            _ => PickOptions::default(),
+        };
         let mut picks = Vec::with_capacity(BATCH);
         let mut pick = f64::MAX;
         let mut report = f64::MAX;

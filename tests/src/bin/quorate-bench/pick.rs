@@ -45,7 +45,9 @@ pub(crate) async fn rust() -> Result<Vec<(&'static str, f64)>> {
             let begin = Instant::now();
             for count in 0..PICKS {
                 let options = PickOptions {
-                    hash: Some(u64::from(count).wrapping_mul(0x9E37_79B9_7F4A_7C15)),
+                    // A hash would make every algorithm pick as Maglev does.
+                    hash: (algorithm == Algorithm::Maglev)
+                        .then_some(u64::from(count).wrapping_mul(0x9E37_79B9_7F4A_7C15)),
                     ..PickOptions::default()
                 };
                 let pick = service.pick(&options)?;
@@ -99,7 +101,7 @@ pub(crate) async fn under_updates(binary: &Path) -> Result<()> {
             let begin = Instant::now();
             for _ in 0..BATCH {
                 picks.push(service.pick(&PickOptions {
-                    hash: Some(random.u64(..)),
+                    hash: (algorithm == Algorithm::Maglev).then_some(random.u64(..)),
                     ..PickOptions::default()
                 })?);
             }
