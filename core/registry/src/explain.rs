@@ -14,7 +14,7 @@ const MOST: usize = 100;
 // === impl Plane ===
 
 impl Plane {
-    /// What happened to an instance in one service, or in each of a namespace that knows it.
+    /// What happened to an instance, given by id or address, in one service, or in each of a namespace that knows it.
     pub(crate) async fn explain(
         &self,
         request: &v1::ExplainRequest,
@@ -67,10 +67,11 @@ impl Plane {
         })
     }
 
-    fn story(&self, key: &ServiceKey, id: &str) -> Option<v1::InstanceStory> {
+    fn story(&self, key: &ServiceKey, name: &str) -> Option<v1::InstanceStory> {
         let now = self.lease.now();
         let slot = self.slots.lock(key);
         let service = slot.get(key).filter(|_| slot.is_kept())?;
+        let id = service.resolve(name);
         let instance = service.get(id.as_bytes());
         let events = service.events_of(id);
         if instance.is_none() && events.is_empty() {

@@ -25,7 +25,7 @@ pub(crate) struct Overrides {
 #[derive(Default)]
 struct Matches {
     budgets: Vec<usize>,
-    /// The others, by the first of instance id, host and zone that the target names.
+    /// The others, by the first of instance (id or address), host and zone that the target names.
     by_instance: HashMap<Vec<u8>, Vec<usize>>,
 }
 
@@ -104,13 +104,15 @@ impl<'a> Rules<'a> {
 
     /// Those for one instance, the oldest first.
     pub(crate) fn about(&self, record: &Record) -> impl Iterator<Item = &'a Override> + use<'a> {
-        let (id, (host, zone)) = (record.id(), record.place());
+        let (id, address, (host, zone)) = (record.id(), record.address(), record.place());
         let applies = |target: &OverrideTarget| {
-            fits(&target.id, id) && fits(&target.host, host) && fits(&target.zone, zone)
+            (fits(&target.id, id) || fits(&target.id, address))
+                && fits(&target.host, host)
+                && fits(&target.zone, zone)
         };
         let mut found: Vec<usize> = Vec::new();
         for matches in self.matches() {
-            for name in [id, host, zone, &[]] {
+            for name in [id, address, host, zone, &[]] {
                 let candidates = matches.by_instance.get(name).into_iter().flatten();
                 found.extend(candidates.filter(|index| self.target(**index).is_some_and(applies)));
             }
@@ -188,7 +190,7 @@ mod tests {
 
     /// All fields draw from the same names, so that an id can equal a host or a zone.
     fn any_override() -> impl Strategy<Value = Override> {
-        let name = prop::sample::select(vec!["", "", "a", "b"]).prop_map(str::to_owned);
+        let name = prop::sample::select(vec!["", "", "", "a", "b", "a:1"]).prop_map(str::to_owned);
         let effect = prop_oneof![
             (0..100u32).prop_map(Effect::Weight),
             (0..100u32).prop_map(Effect::EvictionPercent)
@@ -225,7 +227,9 @@ mod tests {
                 if !fits(&target.namespace, b"a") || !fits(&target.service, b"b") {
                     continue;
                 }
-                let names = [(&target.id, &id), (&target.host, &host), (&target.zone, &zone)];
+                let address = format!("{host}:1");
+                let name = if target.id == address { &address } else { &id };
+                let names = [(&target.id, name), (&target.host, &host), (&target.zone, &zone)];
                 if let Some(Effect::EvictionPercent(percent)) = one.effect {
                     budget = Some(percent as u8);
                 } else if names.iter().all(|(wanted, found)| fits(wanted, found.as_bytes())) {

@@ -62,13 +62,19 @@ impl Record {
         self.is_up() && self.weight > 0
     }
 
+    pub(crate) fn address(&self) -> &[u8] {
+        let mut fields = Fields(&self.packed);
+        let (id, address) = (fields.text(), fields.text());
+        if address.is_empty() { id } else { address }
+    }
+
     /// Its address's host, and its zone.
     pub(crate) fn place(&self) -> (&[u8], &[u8]) {
         let mut fields = Fields(&self.packed);
-        let (id, address) = (fields.text(), fields.text());
-        let address = if address.is_empty() { id } else { address };
+        let [_id, _address, zone] = [(); 3].map(|()| fields.text());
+        let address = self.address();
         let port = address.iter().rposition(|byte| *byte == b':');
-        (&address[..port.unwrap_or(0)], fields.text())
+        (&address[..port.unwrap_or(0)], zone)
     }
 
     pub(crate) fn passes(&self, selector: &Selector) -> bool {

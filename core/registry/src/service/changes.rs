@@ -130,7 +130,7 @@ impl Service {
             made: context.moment.lease,
             at: context.moment.unix,
         };
-        self.bury(tombstone.clone(), context);
+        self.bury(tombstone.clone(), Some(record.address()), context);
         Some((tombstone, entry.owner))
     }
 
@@ -154,7 +154,7 @@ impl Service {
             made: context.moment.lease,
             at: context.moment.unix,
         };
-        self.bury(tombstone.clone(), context);
+        self.bury(tombstone.clone(), Some(record.address()), context);
         Some((tombstone, entry.owner))
     }
 
@@ -299,11 +299,16 @@ impl Service {
         Some((record, entry))
     }
 
-    pub(super) fn bury(&mut self, tombstone: Tombstone, context: Context<'_>) {
+    pub(super) fn bury(
+        &mut self,
+        tombstone: Tombstone,
+        address: Option<&[u8]>,
+        context: Context<'_>,
+    ) {
         let what = What::Removed(tombstone.reason);
         self.timeline.add(tombstone.at, &tombstone.id, what);
         let order = self.next_order(context.moment);
-        self.removed.insert(order, tombstone);
+        self.removed.insert(order, tombstone, address);
         while self.removed.len() > context.limits.tombstones_per_service {
             self.forget_oldest();
         }

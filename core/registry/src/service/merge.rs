@@ -151,8 +151,11 @@ impl Service {
             } => self.accept_instance(record, claim, keeper, context),
             Fact::Removal(tombstone) => {
                 let taken = self.take(tombstone.id.as_bytes(), context);
+                // A presumed removal may be followed by the real one.
+                let earlier = self.removed.take_address(&tombstone.id);
                 self.removed.take(&tombstone.id);
-                self.bury(tombstone, context);
+                let address = taken.as_ref().map(|(record, _)| record.address());
+                self.bury(tombstone, address.or(earlier.as_deref()), context);
                 Merged::Taken {
                     changed: taken.is_some(),
                     former: taken.map(|(_, entry)| entry.owner),

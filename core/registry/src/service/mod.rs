@@ -207,6 +207,26 @@ impl Service {
         suspects.count()
     }
 
+    /// The id of the instance that has `name` as its id or address. A registered instance comes before a removed one.
+    pub(crate) fn resolve<'a>(&'a self, name: &'a str) -> &'a str {
+        if self.live.contains_key(name.as_bytes()) {
+            return name;
+        }
+        let mut live = self.by_order.values();
+        if let Some(record) = live.rfind(|record| record.address() == name.as_bytes()) {
+            return str::from_utf8(record.id()).unwrap_or(name);
+        }
+        let removed = [
+            self.removed.get(name),
+            self.removed.at_address(name.as_bytes()),
+        ];
+        let newest = removed
+            .into_iter()
+            .flatten()
+            .max_by_key(|removal| removal.at);
+        newest.map_or(name, |removal| &removal.id)
+    }
+
     /// What happened to an instance lately, if anything; the oldest first.
     pub(crate) fn events_of(&self, id: &str) -> Vec<Event> {
         let mut events = self.timeline.of(id);

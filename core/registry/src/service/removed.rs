@@ -11,6 +11,8 @@ use crate::view::Tombstone;
 pub(super) struct Removed {
     by_order: BTreeMap<u64, Tombstone>,
     orders: HashMap<Arc<str>, u64>,
+    /// By order, the addresses that differ from the id, as far as this node saw them. They are not replicated.
+    addresses: BTreeMap<u64, Box<[u8]>>,
 }
 
 impl Removed {
@@ -18,7 +20,10 @@ impl Removed {
         self.by_order.len()
     }
 
-    pub(super) fn insert(&mut self, order: u64, tombstone: Tombstone) {
+    pub(super) fn insert(&mut self, order: u64, tombstone: Tombstone, address: Option<&[u8]>) {
+        if let Some(address) = address.filter(|address| *address != tombstone.id.as_bytes()) {
+            self.addresses.insert(order, address.into());
+        }
         self.orders.insert(tombstone.id.clone(), order);
         self.by_order.insert(order, tombstone);
     }
@@ -27,9 +32,20 @@ impl Removed {
         self.by_order.get(self.orders.get(id)?)
     }
 
+    /// The newest tombstone of an instance that had this address and another id.
+    pub(super) fn at_address(&self, address: &[u8]) -> Option<&Tombstone> {
+        let (order, _) = self.addresses.iter().rfind(|(_, had)| ***had == *address)?;
+        self.by_order.get(order)
+    }
+
+    pub(super) fn take_address(&mut self, id: &str) -> Option<Box<[u8]>> {
+        self.addresses.remove(self.orders.get(id)?)
+    }
+
     /// Takes out the tombstone of an instance.
     pub(super) fn take(&mut self, id: &str) -> Option<Tombstone> {
         let order = self.orders.remove(id)?;
+        self.addresses.remove(&order);
         self.by_order.remove(&order)
     }
 
@@ -42,6 +58,7 @@ impl Removed {
     pub(super) fn forget_oldest(&mut self) -> Option<u64> {
         let (order, oldest) = self.by_order.pop_first()?;
         self.orders.remove(&oldest.id);
+        self.addresses.remove(&order);
         Some(order)
     }
 
