@@ -1,7 +1,13 @@
 //! Why the process ends without success: one line for a person, one code for a program.
 
 use std::fmt;
+use std::io::Write;
 use std::process::ExitCode;
+
+use crate::printable::printable;
+
+/// The longest message on stderr, in characters.
+pub(crate) const MAX_MESSAGE: usize = 4096;
 
 /// The exit codes; 0 is success. `quorate --help` and `quorate serve --help` list them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -46,7 +52,7 @@ impl Failure {
 
     /// Tells it on stderr and gives the code to exit with.
     pub(crate) fn report(&self) -> ExitCode {
-        eprintln!("quorate: {}", self.message);
+        warn(&self.message);
         ExitCode::from(self.exit as u8)
     }
 
@@ -60,6 +66,12 @@ impl fmt::Display for Failure {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.message)
     }
+}
+
+/// Prints one line on stderr. A closed stderr is no reason to stop.
+pub(crate) fn warn(message: impl fmt::Display) {
+    let message = printable(&message.to_string(), MAX_MESSAGE);
+    drop(writeln!(std::io::stderr(), "quorate: {message}"));
 }
 
 /// A failure to start a thread or a runtime, or to register a socket.

@@ -12,11 +12,14 @@
 //! - `serve`: startup and shutdown; `tasks`: background loops; `monitoring`: metrics and health;
 //! - `peers`: member-to-member traffic; `dial`: outgoing connections; `probe`: health checks of persistent instances;
 //! - `cli`, `config`: the command line, and the server's settings (flag over environment over file over default);
+//! - `job`: runs a command for `quorate lock`, `elect` and `register`, and ends all its processes;
 //! - `bootstrap`, `voters`: creating or joining a cluster; `data_dir`: the data directory's identity and lock;
 //! - `version`: the cluster version, which gates new commands and formats;
 //! - `executor`: proposes requests that arrive together as one batch;
-//! - `status`, `failure`, `logging`: gRPC errors, exit codes and logs.
+//! - `status`, `failure`, `logging`: gRPC errors, exit codes and logs; `printable`: escapes the text in them;
+//! - `address`: recognizes addresses that other machines cannot reach.
 
+mod address;
 mod api;
 mod bootstrap;
 mod cli;
@@ -25,11 +28,13 @@ mod data_dir;
 mod dial;
 mod executor;
 mod failure;
+mod job;
 mod listener;
 mod logging;
 mod member;
 mod monitoring;
 mod peers;
+mod printable;
 mod probe;
 mod serve;
 mod service;
@@ -47,5 +52,9 @@ use std::process::ExitCode;
 /// Exit codes are listed in `quorate help`; every failure is one line on stderr.
 #[must_use]
 pub fn run() -> ExitCode {
-    cli::run(std::env::args_os())
+    let line: Vec<_> = std::env::args_os().collect();
+    match &line[..] {
+        [_, flag, rest @ ..] if flag == job::supervisor::FLAG => job::supervisor::run(rest),
+        _ => cli::run(line),
+    }
 }

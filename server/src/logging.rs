@@ -1,10 +1,17 @@
 //! Structured logs on stderr, for people (`text`) or programs (`json`).
 
+use std::fmt;
 use std::io::IsTerminal;
 
 use tracing_subscriber::EnvFilter;
+use tracing_subscriber::field::RecordFields;
+use tracing_subscriber::fmt::format::{DefaultFields, FormatFields, Writer};
 
 use crate::config::{LogFormat, LogLevel};
+use crate::printable::printable;
+
+/// Of one event's message and fields in the text format, in characters.
+const MAX_EVENT: usize = 16 << 10;
 
 /// Sends the process's events to stderr from here on.
 ///
@@ -19,11 +26,28 @@ pub(crate) fn start(format: LogFormat, level: &LogLevel) {
         LogFormat::Text => builder
             .with_ansi(std::io::stderr().is_terminal())
             .with_target(false)
+            .fmt_fields(EscapedFields)
             .try_init(),
         LogFormat::Json => builder.json().flatten_event(true).try_init(),
     };
     // Only tests start it twice in one process.
     drop(outcome);
+}
+
+/// Keeps text from clients and peers from forging log lines. The default formatter escapes only some control
+/// characters, and only in the message.
+struct EscapedFields;
+
+impl<'writer> FormatFields<'writer> for EscapedFields {
+    fn format_fields<R: RecordFields>(
+        &self,
+        mut writer: Writer<'writer>,
+        fields: R,
+    ) -> fmt::Result {
+        let mut text = String::new();
+        DefaultFields::new().format_fields(Writer::new(&mut text), fields)?;
+        writer.write_str(&printable(&text, MAX_EVENT))
+    }
 }
 
 /// The level for our own events; the libraries below stay quiet unless they are named.

@@ -1,11 +1,13 @@
-//! Builds the [`Caller`] of a request from its headers, for gRPC and HTTP alike.
+//! Builds the [`Caller`] of a request from its headers and its connection, for gRPC and HTTP alike.
 
 use std::convert::Infallible;
 
 use axum::extract::FromRequestParts;
 use http::HeaderMap;
+use http::header::FORWARDED;
 use http::request::Parts;
 
+use super::Scope;
 use crate::service::Caller;
 
 /// Splits a gRPC request into its caller and its message.
@@ -25,7 +27,9 @@ impl<S: Sync> FromRequestParts<S> for Caller {
 }
 
 fn from_headers(headers: &HeaderMap) -> Caller {
+    let is_forwarded = headers.contains_key(FORWARDED) || headers.contains_key("x-forwarded-for");
     Caller {
+        source: Scope::source().filter(|_| !is_forwarded),
         requires_leader: headers
             .get("hasleader")
             .is_some_and(|value| value == "true"),

@@ -5,7 +5,6 @@
 //! writes it down, and then asks to be added with it; so whenever it is interrupted, the next start goes on as the same
 //! member.
 
-use std::net::IpAddr;
 use std::time::Duration;
 
 use futures::future::join_all;
@@ -15,6 +14,7 @@ use tokio::time::Instant;
 use tonic::Code;
 
 use super::InitialCluster;
+use crate::address::is_local;
 use crate::config::PeerUrl;
 use crate::data_dir::Identity;
 use crate::{peers, version};
@@ -184,15 +184,6 @@ pub(crate) fn refuse_local<'a>(
              routable address with --advertise-peer or --listen-peer"
         )),
     }
-}
-
-/// Whether an address is that of whoever asks: loopback, or any.
-fn is_local(url: &str) -> bool {
-    let address = url.strip_prefix("http://").unwrap_or(url);
-    let host = address.rsplit_once(':').map_or(address, |(host, _)| host);
-    let host = host.trim_start_matches('[').trim_end_matches(']');
-    let ip = host.parse::<IpAddr>();
-    host == "localhost" || ip.is_ok_and(|ip| ip.is_loopback() || ip.is_unspecified())
 }
 
 #[cfg(test)]

@@ -61,12 +61,16 @@ impl HttpServer {
 
     /// Serves a connection from now on.
     pub(super) fn serve(&self, accepted: Accepted) {
+        let source = accepted.socket.peer_addr();
         let socket = match accepted.enter() {
             Ok(socket) => TokioIo::new(socket.tracked_by(&self.sockets)),
             Err(error) => return tracing::debug!(%error, "cannot set up a new connection"),
         };
         let routes = Arc::clone(&self.routes);
         let account = self.routes.budget().open();
+        if let Ok(source) = source {
+            account.source.get_or_init(|| source.ip().to_canonical());
+        }
         let service = service_fn({
             let account = Arc::clone(&account);
             move |request| {

@@ -5,6 +5,7 @@
 //! file. The end goes the other way round. In a cluster, ready means that it serves; whether there is a leader is
 //! for the others to say too.
 
+mod advertised;
 mod banner;
 mod history_check;
 mod ready_file;
@@ -27,6 +28,7 @@ use tonic_health::server::HealthReporter;
 
 use self::ready_file::{Ready, ReadyFile};
 use self::signals::StopSignals;
+use crate::address;
 use crate::api::{self, Origins};
 use crate::bootstrap::{self, InitialCluster, joining, restart};
 use crate::config::{self, Config, Duty, InitialClusterState, Role};
@@ -60,6 +62,7 @@ pub(crate) fn run(mut config: Config) -> Result<(), Failure> {
     let initial = InitialCluster::of(&config)
         .map_err(|contradiction| Failure::new(Exit::Usage, contradiction))?;
     let listeners = Listeners::bind(&config)?;
+    advertised::derive_peer_urls(&mut config, &listeners.addresses);
     // Everything that serves neither clients nor members runs here, on this thread.
     let background = tokio::runtime::Builder::new_current_thread()
         .enable_all()
@@ -70,7 +73,7 @@ pub(crate) fn run(mut config: Config) -> Result<(), Failure> {
             return Err("--force-new-cluster requires existing data, but the directory is new; check --data-dir, or \
                         remove the flag".to_owned());
         }
-        let own = peer_urls(&config, &listeners.addresses);
+        let own = advertised::peer_urls(&config, &listeners.addresses);
         joining::refuse_local(&config.join, &own)?;
         background.block_on(bootstrap::identity(&config, initial.as_ref(), &own))
     };
@@ -239,6 +242,7 @@ impl Server {
             let joined = bootstrap::join(self.member.node(), config, identity).await;
             joined.map_err(|why| Failure::new(Exit::Failed, why))?;
         }
+        check_advertised(&self.member);
         ready_file.write(&Ready {
             pid: std::process::id(),
             client: &addresses.clients,
@@ -343,18 +347,12 @@ async fn check_cluster_flags(
 }
 
 fn member_options(config: &Config, addresses: &Addresses, data_dir: &DataDir) -> MemberOptions {
-    let url = |address: &std::net::SocketAddr| format!("http://{address}");
-    let client_urls = if config.advertise_client.is_empty() {
-        addresses.clients.iter().map(url).collect()
-    } else {
-        config.advertise_client.clone()
-    };
     MemberOptions {
         cluster_id: data_dir.identity().cluster_id.0,
         member_id: data_dir.identity().member_id.0,
         name: config.name.clone(),
-        client_urls,
-        peer_urls: peer_urls(config, addresses),
+        client_urls: advertised::client_urls(config, addresses),
+        peer_urls: advertised::peer_urls(config, addresses),
         data_dir: data_dir.path().to_owned(),
         quota_bytes: config.quota_bytes as u64,
         suffrage: match config.role {
@@ -376,14 +374,23 @@ fn member_options(config: &Config, addresses: &Addresses, data_dir: &DataDir) ->
     }
 }
 
-/// Where the other members reach this one.
-fn peer_urls(config: &Config, addresses: &Addresses) -> Vec<String> {
-    if config.advertise_peer.is_empty() {
-        let urls = addresses.peers.iter();
-        return urls.map(|address| format!("http://{address}")).collect();
+/// Warns about this member's published addresses, if others cannot connect to them.
+fn check_advertised(member: &Member) {
+    let status = member.node().status();
+    let options = member.options();
+    // The others dial what the membership records, whatever the flags say now.
+    let own = status
+        .members
+        .iter()
+        .find(|known| known.id == status.member_id);
+    let own = own.map_or(&options.peer_urls, |own| &own.member.peer_urls);
+    let all = status
+        .members
+        .iter()
+        .flat_map(|known| known.member.peer_urls.clone());
+    for warning in advertised::warnings(&options.client_urls, own, &all.collect::<Vec<_>>()) {
+        tracing::warn!("{warning}");
     }
-    let urls = config.advertise_peer.iter();
-    urls.map(ToString::to_string).collect()
 }
 
 fn registry_options(
@@ -405,11 +412,7 @@ fn registry_options(
     // Clients that are sent here write keys here, too.
     let urls = member.client_urls.iter().filter(|_| !member.read_only);
     let addresses = urls.map(|url| url.trim_start_matches("http://").trim_end_matches('/'));
-    let is_reachable = |address: &&str| {
-        !address
-            .parse()
-            .is_ok_and(|address: std::net::SocketAddr| address.ip().is_unspecified())
-    };
+    let is_reachable = |url: &&str| address::defect(url, false).is_none();
     options.node = NodeOptions {
         zone: config.zone.clone(),
         capacity: if config.has_duty(Duty::Data) {

@@ -1,5 +1,6 @@
 //! The sender of a request, and how long its streams are served.
 
+use std::net::IpAddr;
 use std::task::Poll;
 
 use futures::future::BoxFuture;
@@ -17,6 +18,8 @@ pub(crate) struct Caller {
     /// The SDK's `quorate-progress: compaction`: idle watches get a progress notification after each compaction. etcd
     /// sends none then, so other clients get none.
     pub(crate) wants_compaction_progress: bool,
+    /// The address that the request came from, unless it names a proxy on its way.
+    pub(crate) source: Option<IpAddr>,
 }
 
 impl Caller {

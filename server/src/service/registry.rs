@@ -1,5 +1,7 @@
 //! The registry's single requests. They never wait for a quorum; their rules live in `quorate_registry`.
 
+mod reachable;
+
 use quorate_proto::v1;
 use quorate_registry::ServiceWatch;
 use quorate_types::Error;
@@ -10,9 +12,13 @@ impl RegistryService {
     pub(crate) async fn register(
         &self,
         caller: &Caller,
-        request: v1::RegisterRequest,
+        mut request: v1::RegisterRequest,
     ) -> Result<v1::RegisterResponse, Error> {
-        self.admit(caller).register(request).await
+        let registry = self.admit(caller);
+        if let Some(instance) = &mut request.instance {
+            reachable::correct(instance, caller.source);
+        }
+        registry.register(request).await
     }
 
     pub(crate) async fn deregister(

@@ -1,8 +1,9 @@
 //! One connection's share of the budget.
 
-use std::sync::Arc;
+use std::net::IpAddr;
 use std::sync::atomic::Ordering::{Relaxed, SeqCst};
 use std::sync::atomic::{AtomicU64, AtomicUsize};
+use std::sync::{Arc, OnceLock};
 
 use parking_lot::Mutex;
 use tokio::sync::Semaphore;
@@ -26,6 +27,8 @@ pub(crate) struct Account {
     pub(super) queued: AtomicU64,
     pub(super) sent: AtomicU64,
     task: Mutex<Option<AbortHandle>>,
+    /// The client's address. Handlers find it here, because a request extension would allocate for each call.
+    pub(crate) source: OnceLock<IpAddr>,
 }
 
 impl Account {
@@ -39,6 +42,7 @@ impl Account {
             queued: AtomicU64::new(0),
             sent: AtomicU64::new(0),
             task: Mutex::default(),
+            source: OnceLock::new(),
         }
     }
 

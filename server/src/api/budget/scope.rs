@@ -56,6 +56,11 @@ impl Scope {
         CURRENT.with_borrow(|scope| scope.account.clone())
     }
 
+    /// The client address of the request that is being polled.
+    pub(in crate::api) fn source() -> Option<std::net::IpAddr> {
+        CURRENT.with_borrow(|scope| scope.account.as_ref()?.source.get().copied())
+    }
+
     /// Keeps room taken until the next bytes of the current response are sent.
     pub(super) fn attach(hold: Hold) {
         if hold.bytes() > 0 {

@@ -69,17 +69,23 @@ pub(super) async fn decide(
     signing: Signing,
 ) -> Result<DecisionsResponse, Failure> {
     let (mut admin, _) = reach(connection).await?;
-    if what.is_some() {
-        answer(
-            admin
-                .decide(Decision {
-                    what,
-                    signature: Some(signing.into()),
-                })
-                .await,
-        )?;
+    if let Some(what) = what {
+        submit(&mut admin, what, signing).await?;
     }
     answer(admin.decisions(DecisionsRequest {}).await)
+}
+
+/// Makes one change.
+pub(super) async fn submit(
+    admin: &mut RegistryAdminClient<Channel>,
+    what: What,
+    signing: Signing,
+) -> Result<(), Failure> {
+    let decision = Decision {
+        what: Some(what),
+        signature: Some(signing.into()),
+    };
+    answer(admin.decide(decision).await).map(drop)
 }
 
 /// `quorate audit`.

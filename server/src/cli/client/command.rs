@@ -1,163 +1,175 @@
-//! Running a person's command while something is held: a registration, a lock, a leadership.
+//! Runs a user's command while a lock, a leadership or a registration is held, and decides when its job must end.
 
-use std::future::Future;
-use std::process::{ExitCode, ExitStatus};
+use std::fs::File;
+use std::future::{Future, pending};
+use std::process::ExitCode;
 use std::time::Duration;
 
-use std::os::unix::process::ExitStatusExt;
-use tokio::process::{Child, Command};
-use tokio::signal::unix::{Signal, SignalKind, signal};
+use futures::FutureExt;
+use futures::future::BoxFuture;
+use rustix::process::{Signal, getpgrp};
+use rustix::termios::tcgetpgrp;
+use tokio::time::{MissedTickBehavior, interval};
 
-use crate::failure::{Exit, Failure};
-
-/// How long a command has to end by itself before it is killed.
-const GRACE: Duration = Duration::from_secs(5);
-
-/// SIGTERM and SIGINT, caught from when this was made.
-pub(crate) struct Signals {
-    terminate: Signal,
-    interrupt: Signal,
-}
-
-impl Signals {
-    pub(crate) fn catch() -> Result<Self, Failure> {
-        let catch = |kind| {
-            signal(kind).map_err(|error| {
-                Failure::new(Exit::Failed, format!("cannot catch signals: {error}"))
-            })
-        };
-        Ok(Self {
-            terminate: catch(SignalKind::terminate())?,
-            interrupt: catch(SignalKind::interrupt())?,
-        })
-    }
-
-    /// Waits for either.
-    pub(crate) async fn next(&mut self) {
-        tokio::select! {
-            _ = self.terminate.recv() => {}
-            _ = self.interrupt.recv() => {}
-        }
-    }
-}
+use crate::failure::{Exit, Failure, warn};
+pub(super) use crate::job::Signals;
+use crate::job::{GRACE, Job, Order, Report};
 
 /// How a command ended.
-pub(crate) enum Ended {
+pub(super) enum Ended {
     /// By itself, or by a signal that was meant for us.
     Itself(ExitCode),
-    /// It was ended because what was held is lost.
+    /// It was stopped because the lease was lost or about to expire.
     Lost,
 }
 
-/// Runs a command to its end, with these variables in its environment. A signal to us is passed
-/// on; when `lost` is done first, the command is asked to end, and killed if it does not.
-pub(crate) async fn run(
-    line: &[String],
-    environment: &[(&str, String)],
-    signals: &mut Signals,
-    lost: impl Future<Output = ()>,
-) -> Result<Ended, Failure> {
-    let (program, arguments) = line
-        .split_first()
-        .ok_or_else(|| Failure::new(Exit::Usage, "no command given"))?;
-    let mut child = Command::new(program)
-        .args(arguments)
-        .envs(environment.iter().map(|(name, value)| (*name, value)))
-        .kill_on_drop(true)
-        .spawn()
-        .map_err(|error| {
-            Failure::new(Exit::CannotRun, format!("cannot run {program:?}: {error}"))
-        })?;
-    tokio::pin!(lost);
-    loop {
-        tokio::select! {
-            status = child.wait() => return Ok(Ended::Itself(exit_code(wait_result(status)?))),
-            () = &mut lost => {
-                end(&mut child).await?;
-                return Ok(Ended::Lost);
-            }
-            _ = signals.terminate.recv() => ask_to_end(&child),
-            // The terminal sends it to the command as well: it decides whether to go on.
-            _ = signals.interrupt.recv() => {}
+/// The lease that a job must not outlive.
+pub(super) struct Lease<'a> {
+    pub(super) ttl: Duration,
+    /// The time until it can expire on the server.
+    pub(super) remaining: &'a dyn Fn() -> Duration,
+    pub(super) lost: BoxFuture<'static, ()>,
+}
+
+impl Lease<'_> {
+    /// How long before the expiry the job gets SIGTERM. Until then a renewal can still save it.
+    fn notice(&self) -> Duration {
+        // The server's shortest lease.
+        let ttl = self.ttl.max(Duration::from_secs(1));
+        (ttl / 5).min(GRACE)
+    }
+
+    fn deadline(&self) -> Order {
+        let (remaining, notice) = ((self.remaining)(), self.notice());
+        Order::Deadline {
+            terminate_in: remaining.saturating_sub(notice),
+            // Killing takes a moment, too.
+            kill_in: remaining.saturating_sub(notice / 10),
         }
     }
 }
 
-async fn end(child: &mut Child) -> Result<(), Failure> {
-    ask_to_end(child);
-    if let Ok(status) = tokio::time::timeout(GRACE, child.wait()).await {
-        return wait_result(status).map(|_| ());
+/// Runs a command with these variables in its environment, and returns when its job has ended.
+///
+/// `withdraw` is awaited before the job gets a signal from us, or else when the command has exited. Background processes
+/// outlive only a command that exits without any signal being involved.
+pub(super) async fn run(
+    line: &[String],
+    environment: &[(&str, String)],
+    signals: &mut Signals,
+    mut lease: Option<Lease<'_>>,
+    withdraw: impl Future<Output = ()>,
+) -> Result<Ended, Failure> {
+    let program = line
+        .first()
+        .ok_or_else(|| Failure::new(Exit::Usage, "no command given"))?;
+    let cannot_run = |why| Failure::new(Exit::CannotRun, format!("cannot run {program:?}: {why}"));
+    signals.catch_fatal()?;
+    let mut job = Job::prepare(line, environment)
+        .await
+        .map_err(|error| cannot_run(format!("cannot start its supervisor: {error}")))?;
+    if let Some(lease) = &lease {
+        job.send(lease.deadline()).await;
     }
-    wait_result(child.kill().await)
-}
+    job.send(Order::Start).await;
 
-fn ask_to_end(child: &Child) {
-    let pid = child
-        .id()
-        .and_then(|id| i32::try_from(id).ok())
-        .and_then(rustix::process::Pid::from_raw);
-    if let Some(pid) = pid {
-        // It may have ended this moment, which is what is wanted.
-        let _ = rustix::process::kill_process(pid, rustix::process::Signal::TERM);
+    let withdraw = withdraw.shared();
+    let mut ticks = interval(lease.as_ref().map_or(GRACE, Lease::notice) / 8);
+    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    // The first reason to end decides the exit code.
+    let mut outcome = None;
+    let mut was_signalled = false;
+    loop {
+        let event = tokio::select! {
+            biased;
+            signal = signals.next() => Report::Signal(signal.as_raw()),
+            report = job.next() => match report {
+                Some(report) => report,
+                None => break,
+            },
+            () = lost(&mut lease) => {
+                lease = None;
+                Report::Expired
+            }
+            _ = ticks.tick(), if lease.is_some() => {
+                if let Some(lease) = &lease {
+                    job.send(lease.deadline()).await;
+                }
+                continue;
+            }
+        };
+        withdraw.clone().await;
+        was_signalled |= matches!(event, Report::Signal(_));
+        let (ended, order) = match event {
+            Report::Signal(signal) if signal == Signal::TERM.as_raw() => (None, Order::Terminate),
+            Report::Signal(signal) if signal == Signal::INT.as_raw() => {
+                if is_in_foreground() {
+                    // The terminal has sent Ctrl-C to the command as well.
+                    continue;
+                }
+                (None, Order::Interrupt)
+            }
+            Report::Signal(signal) => (Some(Ok(exited(128 + signal as u8))), Order::Stop),
+            // Above 128, a signal has killed the command, or the last command of a script.
+            Report::Exited(code) if was_signalled || code > 128 || outcome.is_some() => {
+                (Some(Ok(exited(code))), Order::Stop)
+            }
+            Report::Exited(code) => (Some(Ok(exited(code))), Order::Detach),
+            Report::Expired => (Some(Ok(Ended::Lost)), Order::Stop),
+            Report::CannotRun(why) => (Some(Err(cannot_run(why))), Order::Stop),
+        };
+        outcome = outcome.or(ended);
+        job.send(order).await;
     }
-}
-
-fn wait_result<T>(result: std::io::Result<T>) -> Result<T, Failure> {
-    result.map_err(|error| {
-        Failure::new(
-            Exit::Failed,
-            format!("cannot wait for the command: {error}"),
-        )
+    let code = job.finish().await;
+    outcome.unwrap_or_else(|| {
+        warn("the command was killed because its supervisor process died");
+        Ok(exited(code))
     })
 }
 
-/// The command's own exit code; 128 and the signal if one ended it, as shells have it.
-fn exit_code(status: ExitStatus) -> ExitCode {
-    let code = status
-        .code()
-        .or_else(|| status.signal().map(|signal| 128 + signal))
-        .and_then(|code| u8::try_from(code).ok())
-        .unwrap_or(1);
-    ExitCode::from(code)
+fn exited(code: u8) -> Ended {
+    Ended::Itself(code.into())
+}
+
+async fn lost(lease: &mut Option<Lease<'_>>) {
+    match lease {
+        Some(lease) => (&mut lease.lost).await,
+        None => pending().await,
+    }
+}
+
+fn is_in_foreground() -> bool {
+    File::open("/dev/tty").is_ok_and(|terminal| tcgetpgrp(terminal) == Ok(getpgrp()))
 }
 
 #[cfg(test)]
 mod tests {
-    use std::future::{pending, ready};
-
     use super::*;
 
-    fn line(words: &[&str]) -> Vec<String> {
-        words.iter().map(|word| (*word).to_owned()).collect()
-    }
-
-    async fn ended(words: &[&str], lost: impl Future<Output = ()>) -> Result<Ended, Failure> {
-        let mut signals = Signals::catch()?;
-        let environment = [("QUORATE_TEST", "seven".to_owned())];
-        run(&line(words), &environment, &mut signals, lost).await
-    }
-
-    #[tokio::test]
-    async fn its_exit_code_is_ours_and_it_sees_the_variables() {
-        let script = "test \"$QUORATE_TEST\" = seven && exit 7";
-        match ended(&["sh", "-c", script], pending()).await {
-            Ok(Ended::Itself(code)) => assert_eq!(code, ExitCode::from(7)),
-            _ => panic!("it did not end by itself"),
+    #[test]
+    fn a_job_is_killed_before_its_lease_expires() {
+        for (ttl, left, terminate, kill) in [
+            (10_000, 7_000, 5_000, 6_800),
+            (60_000, 60_000, 55_000, 59_500),
+            (10_000, 100, 0, 0),
+        ] {
+            let lease = Lease {
+                ttl: Duration::from_millis(ttl),
+                remaining: &|| Duration::from_millis(left),
+                lost: Box::pin(pending()),
+            };
+            let Order::Deadline {
+                terminate_in,
+                kill_in,
+            } = lease.deadline()
+            else {
+                panic!("not a deadline");
+            };
+            assert_eq!(
+                (terminate_in.as_millis(), kill_in.as_millis()),
+                (terminate, kill)
+            );
         }
-    }
-
-    #[tokio::test]
-    async fn it_is_ended_when_what_was_held_is_lost() {
-        assert!(matches!(
-            ended(&["sleep", "600"], ready(())).await,
-            Ok(Ended::Lost)
-        ));
-    }
-
-    #[tokio::test]
-    async fn a_program_that_is_not_there_is_named() {
-        let failure = ended(&["/no/such/program"], pending()).await.err().unwrap();
-        assert_eq!(failure.exit(), Exit::CannotRun);
-        assert!(failure.to_string().contains("/no/such/program"));
     }
 }

@@ -6,7 +6,7 @@ use quorate_store::EtcdError;
 use serde_json::json;
 
 use super::{Context, Ending, failure};
-use crate::failure::{Exit, Failure};
+use crate::failure::{Exit, Failure, warn};
 
 pub(super) const EXAMPLES: &str = "\
 Examples:
@@ -65,6 +65,21 @@ pub(super) async fn run(context: &Context, arguments: CompactArguments) -> Endin
     };
     let result =
         json!({ "revision": revision, "current_revision": current, "compacted": compacted });
-    context.printer.step(&text, &result)?;
+    context.printer.step(&[&text], &result)?;
+    if revision < current && is_out_of_space(context).await {
+        warn(
+            "the NOSPACE alarm is active; if it does not clear shortly, the history that was kept is too large: run \
+             'quorate compact --all'",
+        );
+    }
     Ok(0.into())
+}
+
+async fn is_out_of_space(context: &Context) -> bool {
+    let servers = context.client.server_status().await;
+    let mut errors = servers
+        .iter()
+        .flat_map(|server| &server.result)
+        .flat_map(|status| &status.errors);
+    errors.any(|error| error.contains("NOSPACE"))
 }

@@ -7,10 +7,11 @@ use futures::StreamExt;
 use quorate::election::Leader;
 use serde_json::json;
 
-use super::command::{Ended, Signals, run as run_command};
+use super::command::{Ended, Lease, Signals, run as run_command};
+use super::lock::seconds_or_zero;
 use super::output::bytes;
 use super::{Context, Ending, failure, seconds};
-use crate::failure::{Exit, Failure};
+use crate::failure::{Exit, Failure, warn};
 
 pub(crate) const EXAMPLES: &str = "\
 Examples:
@@ -24,9 +25,10 @@ Examples:
 The command receives the election's name in QUORATE_ELECTION_NAME and a fencing token, which increases with \
 each leader, in QUORATE_ELECTION_TOKEN.
 
-If leadership is lost, the command receives SIGTERM, then SIGKILL after 5 seconds, and the exit code is 9. \
-Otherwise the exit code is the command's. The command's child processes are not signalled, so a shell script \
-should start its work with exec.";
+The job is the command and every process that it starts. If leadership is lost, the job receives SIGTERM, then \
+SIGKILL after at most 5 seconds, and the exit code is 9. If the lease cannot be renewed, SIGTERM comes a fifth of \
+the TTL (at most 5 seconds) before it expires, and SIGKILL just before it expires. A signal that ends this process \
+ends the job first. Otherwise the exit code is the command's.";
 
 #[derive(Args, Debug)]
 pub(crate) struct ElectArguments {
@@ -35,11 +37,11 @@ pub(crate) struct ElectArguments {
     /// Value to publish as the leader [default: HOSTNAME:PID]
     #[arg(long)]
     value: Option<String>,
-    /// How long to wait to become the leader, in seconds [default: no limit]
-    #[arg(long, value_name = "SECONDS", value_parser = seconds)]
+    /// How long to wait to become the leader; 0 tries once [default: no limit]
+    #[arg(long, value_name = "DURATION", value_parser = seconds_or_zero)]
     timeout: Option<Duration>,
-    /// TTL of the leader's lease, in seconds: how long leadership lasts if this process dies
-    #[arg(long, value_name = "SECONDS", default_value = "10", value_parser = seconds)]
+    /// TTL of the leader's lease: how long leadership lasts if this process dies
+    #[arg(long, value_name = "DURATION", default_value = "10", value_parser = seconds)]
     ttl: Duration,
     /// Print the current leader instead of campaigning
     #[arg(long, conflicts_with_all = ["observe", "command"])]
@@ -87,18 +89,17 @@ async fn observe(context: &Context, arguments: &ElectArguments) -> Ending {
                 Some(Err(error)) => return Err(failure(&error)),
                 None => return Ok(0.into()),
             },
-            () = signals.next() => return Ok(0.into()),
+            _ = signals.next() => return Ok(0.into()),
         }
     }
 }
 
 fn show(context: &Context, leader: &Leader) -> Result<(), Failure> {
     context.printer.step(
-        &format!(
-            "{}\ttoken {}",
-            String::from_utf8_lossy(&leader.value),
-            leader.token
-        ),
+        &[
+            &String::from_utf8_lossy(&leader.value),
+            &format!("token {}", leader.token),
+        ],
         &json!({
             "value": bytes(&leader.value),
             "key": bytes(&leader.key),
@@ -116,25 +117,31 @@ async fn campaign(context: &Context, arguments: ElectArguments) -> Ending {
     }
     let leadership = tokio::select! {
         won = election.campaign(value) => won.map_err(|error| failure(&error))?,
-        () = signals.next() => return Err(Failure::new(Exit::Failed, "interrupted while waiting for leadership")),
+        _ = signals.next() => return Err(Failure::new(Exit::Failed, "interrupted while waiting for leadership")),
     };
     let environment = [
         ("QUORATE_ELECTION_NAME", arguments.name.clone()),
         ("QUORATE_ELECTION_TOKEN", leadership.token().to_string()),
     ];
+    let lease = Lease {
+        ttl: arguments.ttl,
+        remaining: &|| leadership.remaining(),
+        lost: Box::pin(leadership.lost()),
+    };
     let ended = run_command(
         &arguments.command,
         &environment,
         &mut signals,
-        leadership.lost(),
+        Some(lease),
+        async {},
     )
     .await?;
     match ended {
         Ended::Itself(code) => {
             if let Err(error) = leadership.resign().await {
-                eprintln!(
-                    "quorate: cannot resign, so leadership will expire after its TTL: {error}"
-                );
+                warn(format!(
+                    "cannot resign, so leadership will expire after its TTL: {error}"
+                ));
             }
             Ok(code)
         }

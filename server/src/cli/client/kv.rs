@@ -5,6 +5,7 @@ use std::io::Read;
 use clap::Args;
 use quorate::kv::{KeyValue, RangeOptions};
 use quorate::watch::{EventKind, WatchOptions};
+use quorate_types::input;
 use serde_json::{Value, json};
 
 use super::command::Signals;
@@ -23,7 +24,7 @@ pub(crate) struct GetArguments {
     #[arg(long, value_name = "REVISION")]
     revision: Option<i64>,
     /// Maximum number of keys to return; requires --prefix [default: no limit]
-    #[arg(long, value_name = "COUNT", requires = "prefix")]
+    #[arg(long, value_name = "COUNT", value_parser = input::count::<u32>, requires = "prefix")]
     limit: Option<u32>,
     /// Use a serializable read, which needs no quorum but can return stale data
     #[arg(long)]
@@ -123,7 +124,7 @@ pub(super) async fn put(context: &Context, arguments: PutArguments) -> Ending {
         .call(context.client.put(arguments.key.as_str(), value))
         .await?;
     context.printer.step(
-        &format!("revision {}", put.revision),
+        &[&format!("revision {}", put.revision)],
         &json!({ "revision": put.revision }),
     )?;
     Ok(0.into())
@@ -159,7 +160,7 @@ pub(super) async fn del(context: &Context, arguments: DelArguments) -> Ending {
         context.call(context.client.delete(key)).await?
     };
     context.printer.step(
-        &format!("{deleted} deleted"),
+        &[&format!("{deleted} deleted")],
         &json!({ "deleted": deleted }),
     )?;
     if deleted == 0 {
@@ -194,7 +195,7 @@ pub(super) async fn watch(context: &Context, arguments: WatchArguments) -> Endin
     loop {
         let batch = tokio::select! {
             batch = batches.next() => batch,
-            () = signals.next() => return Ok(0.into()),
+            _ = signals.next() => return Ok(0.into()),
         };
         let batch = match batch {
             Some(Ok(batch)) => batch,
@@ -204,15 +205,13 @@ pub(super) async fn watch(context: &Context, arguments: WatchArguments) -> Endin
         for event in &batch.events {
             let kv = &event.kv;
             let key = String::from_utf8_lossy(&kv.key);
-            let (kind, text) = match event.kind {
-                EventKind::Put => (
-                    "put",
-                    format!("PUT\t{key}\t{}", String::from_utf8_lossy(&kv.value)),
-                ),
-                EventKind::Delete => ("delete", format!("DELETE\t{key}")),
+            let value = String::from_utf8_lossy(&kv.value);
+            let (kind, fields): (_, &[&str]) = match event.kind {
+                EventKind::Put => ("put", &["PUT", &key, &value]),
+                EventKind::Delete => ("delete", &["DELETE", &key]),
             };
             context.printer.step(
-                &text,
+                fields,
                 &json!({
                     "kind": kind,
                     "key": bytes(&kv.key),

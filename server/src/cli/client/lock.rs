@@ -4,10 +4,11 @@ use std::time::Duration;
 
 use clap::Args;
 use quorate::ErrorCode;
+use quorate_types::input;
 
-use super::command::{Ended, Signals, run as run_command};
+use super::command::{Ended, Lease, Signals, run as run_command};
 use super::{Context, Ending, failure, seconds};
-use crate::failure::{Exit, Failure};
+use crate::failure::{Exit, Failure, warn};
 
 pub(crate) const EXAMPLES: &str = "\
 Examples:
@@ -19,30 +20,28 @@ Examples:
 The command receives the lock's name in QUORATE_LOCK_NAME and a fencing token, which increases with each \
 holder, in QUORATE_LOCK_TOKEN.
 
-If the lock is lost, the command receives SIGTERM, then SIGKILL after 5 seconds, and the exit code is 9. \
-Otherwise the exit code is the command's. The command's child processes are not signalled, so a shell script \
-should start its work with exec.";
+The job is the command and every process that it starts. If the lock is lost, the job receives SIGTERM, then \
+SIGKILL after at most 5 seconds, and the exit code is 9. If the lease cannot be renewed, SIGTERM comes a fifth of \
+the TTL (at most 5 seconds) before it expires, and SIGKILL just before it expires. A signal that ends this process \
+ends the job first. Otherwise the exit code is the command's.";
 
 #[derive(Args, Debug)]
 pub(crate) struct LockArguments {
     /// Lock name
     name: String,
-    /// How long to wait for the lock, in seconds; 0 tries once [default: no limit]
-    #[arg(long, value_name = "SECONDS", value_parser = seconds_or_zero)]
+    /// How long to wait for the lock; 0 tries once [default: no limit]
+    #[arg(long, value_name = "DURATION", value_parser = seconds_or_zero)]
     timeout: Option<Duration>,
-    /// TTL of the lock's lease, in seconds: how long the lock stays held if this process dies
-    #[arg(long, value_name = "SECONDS", default_value = "10", value_parser = seconds)]
+    /// TTL of the lock's lease: how long the lock stays held if this process dies
+    #[arg(long, value_name = "DURATION", default_value = "10", value_parser = seconds)]
     ttl: Duration,
     /// Command to run, with its arguments
     #[arg(last = true, required = true, value_name = "COMMAND")]
     command: Vec<String>,
 }
 
-fn seconds_or_zero(text: &str) -> Result<Duration, String> {
-    match text {
-        "0" => Ok(Duration::ZERO),
-        _ => seconds(text),
-    }
+pub(super) fn seconds_or_zero(text: &str) -> Result<Duration, quorate::Error> {
+    input::duration(text, Some(Duration::from_secs(1)))
 }
 
 pub(super) async fn run(context: &Context, arguments: LockArguments) -> Ending {
@@ -61,22 +60,35 @@ pub(super) async fn run(context: &Context, arguments: LockArguments) -> Ending {
     };
     let guard = tokio::select! {
         guard = acquire => guard.map_err(|error| failure(&error))?,
-        () = signals.next() => return Err(Failure::new(Exit::Failed, "interrupted while waiting for the lock")),
+        _ = signals.next() => return Err(Failure::new(Exit::Failed, "interrupted while waiting for the lock")),
     };
     let environment = [
         ("QUORATE_LOCK_NAME", arguments.name.clone()),
         ("QUORATE_LOCK_TOKEN", guard.token().to_string()),
     ];
-    match run_command(&arguments.command, &environment, &mut signals, guard.lost()).await? {
+    let lease = Lease {
+        ttl: arguments.ttl,
+        remaining: &|| guard.remaining(),
+        lost: Box::pin(guard.lost()),
+    };
+    let ended = run_command(
+        &arguments.command,
+        &environment,
+        &mut signals,
+        Some(lease),
+        async {},
+    )
+    .await?;
+    match ended {
         Ended::Itself(code) => {
             match guard.unlock().await {
                 Ok(()) => Ok(code),
                 // The command has had the lock; that it is gone by now changes nothing.
                 Err(error) if error.code() == ErrorCode::LockLost => Ok(code),
                 Err(error) => {
-                    eprintln!(
-                        "quorate: cannot release the lock, which will expire after its TTL: {error}"
-                    );
+                    warn(format!(
+                        "cannot release the lock, which will expire after its TTL: {error}"
+                    ));
                     Ok(code)
                 }
             }

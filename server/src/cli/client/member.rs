@@ -14,8 +14,10 @@ use tonic::{Code, Status};
 
 use super::output::{Format, Printer};
 use super::{Connection, Ending, reach};
+use crate::address;
 use crate::config::PeerUrl;
-use crate::failure::{Exit, Failure};
+use crate::failure::{Exit, Failure, MAX_MESSAGE};
+use crate::printable::printable;
 use crate::voters;
 
 pub(super) const EXAMPLES: &str = "\
@@ -255,10 +257,13 @@ impl Cluster {
             "It becomes a voter once it has caught up.".to_owned()
         };
         self.tell(&format!(
-            "Added {id:x}. Start it with this command, adding its --name and --listen-client:\n  \
-             quorate serve --join {known} --listen-peer {}\n{vote}",
+            "Added {id:x}. Start it with this command, adding its --name and --listen-client:"
+        ));
+        self.tell(&format!(
+            "  quorate serve --join {known} --listen-peer {}",
             own.join(",")
         ));
+        self.tell(&vote);
         Ok(())
     }
 
@@ -272,6 +277,7 @@ impl Cluster {
         let rows = self.members.iter().map(|member| row(member, leader));
         let columns = ["id", "name", "role", "started", "peer_urls", "client_urls"];
         self.printer.rows(&columns, rows.collect())?;
+        self.warn_of_unreachable_peers();
         let voters = self.members.iter().filter(|member| !member.is_learner);
         if let Some(advice) = voters::advice(voters.count()) {
             self.tell(&format!("Note: {advice}."));
@@ -279,10 +285,25 @@ impl Cluster {
         Ok(())
     }
 
+    fn warn_of_unreachable_peers(&self) {
+        let is_local = |member: &Member| member.peer_ur_ls.iter().all(|url| address::is_local(url));
+        let spans_machines = !self.members.iter().all(is_local);
+        for member in &self.members {
+            for url in &member.peer_ur_ls {
+                if let Some(defect) = address::defect(url, spans_machines && is_local(member)) {
+                    self.tell(&format!(
+                        "Note: the peer URL {url} {defect}; correct it with 'quorate member update {:x} HOST:PORT'.",
+                        member.id
+                    ));
+                }
+            }
+        }
+    }
+
     /// Says something to a person, beside the output.
     fn tell(&self, text: &str) {
         if self.printer.format() == Format::Table {
-            eprintln!("{text}");
+            eprintln!("{}", printable(text, MAX_MESSAGE));
         }
     }
 }

@@ -2,11 +2,18 @@
 
 use std::io::Write;
 
+use chrono::{DateTime, SecondsFormat};
 use clap::ValueEnum;
 use comfy_table::{Table, presets};
 use serde_json::{Map, Value};
 
 use crate::failure::{Exit, Failure};
+use crate::printable::printable;
+
+/// The characters that are shown of a table's cell or a line's field.
+const MAX_CELL: usize = 1024;
+/// The column of Unix time in milliseconds, which a table shows as a date.
+const TIME_COLUMN: &str = "at_ms";
 
 /// The shape of the output.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -43,10 +50,16 @@ impl Printer {
         }
     }
 
-    /// One step of something that goes on: a line of text, or an object on a line.
-    pub(crate) fn step(&self, text: &str, value: &Value) -> Result<(), Failure> {
+    /// One step of something that goes on: a line of tab-separated fields, or an object on a line.
+    pub(crate) fn step(&self, fields: &[&str], value: &Value) -> Result<(), Failure> {
         match self.format {
-            Format::Table => print(text),
+            Format::Table => {
+                let fields: Vec<_> = fields
+                    .iter()
+                    .map(|field| printable(field, MAX_CELL))
+                    .collect();
+                print(&fields.join("\t"))
+            }
             Format::Json => self.json(value),
         }
     }
@@ -79,13 +92,18 @@ fn cannot_print(error: &std::io::Error) -> Failure {
 fn table(columns: &[&str], rows: &[Vec<Value>]) -> String {
     let mut table = Table::new();
     table.load_style(presets::NOTHING);
-    table.set_header(
-        columns
-            .iter()
-            .map(|column| column.to_uppercase().replace('_', " ")),
-    );
+    table.set_header(columns.iter().map(|column| match *column {
+        TIME_COLUMN => "TIME".to_owned(),
+        column => column.to_uppercase().replace('_', " "),
+    }));
     for row in rows {
-        table.add_row(row.iter().map(cell));
+        table.add_row(columns.iter().zip(row).map(|(column, value)| {
+            let time = value.as_i64().filter(|_| *column == TIME_COLUMN);
+            match time.and_then(DateTime::from_timestamp_millis) {
+                Some(time) => time.to_rfc3339_opts(SecondsFormat::Millis, true),
+                None => printable(&cell(value), MAX_CELL),
+            }
+        }));
     }
     if let Some(first) = table.column_mut(0) {
         first.set_padding((0, 1));

@@ -4,11 +4,14 @@ use clap::builder::NonEmptyStringValueParser;
 use clap::{Args, Subcommand};
 use quorate_proto::v1::decision::What;
 use quorate_proto::v1::r#override::Effect;
-use quorate_proto::v1::{Override, OverrideTarget};
+use quorate_proto::v1::{ExplainRequest, Override, OverrideTarget};
+use quorate_types::input;
 
 use super::admin::{SIGNED, Signing, decide, signed};
 use super::output::Printer;
+use super::why::explain;
 use super::{Connection, Ending};
+use crate::failure::warn;
 use crate::member::catalog::{effect_text, target_text};
 
 pub(super) const EXAMPLES: &str = "\
@@ -43,6 +46,7 @@ enum OverrideCommand {
     /// Override the weight of matching instances
     Weight {
         /// Relative load-balancing weight, from 0 to 65535
+        #[arg(value_parser = input::count::<u16>)]
         weight: u16,
         #[command(flatten)]
         target: Target,
@@ -50,7 +54,8 @@ enum OverrideCommand {
     /// Override the percentage of a service's instances that can be evicted for missed heartbeats at once
     Budget {
         /// Percentage from 0 (evict none) to 100 (no limit)
-        percent: u32,
+        #[arg(value_parser = input::percent)]
+        percent: u8,
         /// Apply only to this service [default: all services]
         #[arg(long, value_name = "NAME", value_parser = NonEmptyStringValueParser::new())]
         service: Option<String>,
@@ -65,8 +70,8 @@ struct Target {
     /// Match instances of this service [default: all services]
     #[arg(long, value_name = "NAME", value_parser = NonEmptyStringValueParser::new())]
     service: Option<String>,
-    /// Match instances with this ID
-    #[arg(long, value_name = "ID", value_parser = NonEmptyStringValueParser::new())]
+    /// Match instances with this ID or address
+    #[arg(long, value_name = "INSTANCE", value_parser = NonEmptyStringValueParser::new())]
     instance: Option<String>,
     /// Match instances whose address has this host
     #[arg(long, value_parser = NonEmptyStringValueParser::new())]
@@ -103,11 +108,18 @@ pub(super) async fn run(arguments: OverrideArguments) -> Ending {
                 service,
                 ..Target::default()
             },
-            Effect::EvictionPercent(percent),
+            Effect::EvictionPercent(percent.into()),
         ),
         OverrideCommand::Clear(target) => What::ClearOverrides(read(target)),
     });
+    let new_target = match &what {
+        Some(What::SetOverride(new)) => new.target.clone(),
+        _ => None,
+    };
     let all = decide(connection, what, arguments.signing).await?.overrides;
+    if let Some(target) = new_target.filter(|target| !target.id.is_empty()) {
+        warn_if_unmatched(connection, target).await;
+    }
     let rows = all.into_iter().map(|one| {
         let target = target_text(&one.target.unwrap_or_default());
         signed(
@@ -120,4 +132,22 @@ pub(super) async fn run(arguments: OverrideArguments) -> Ending {
         rows.collect(),
     )?;
     Ok(0.into())
+}
+
+/// An override may precede its instance, but more often the name is mistyped.
+async fn warn_if_unmatched(connection: &Connection, target: OverrideTarget) {
+    let request = ExplainRequest {
+        namespace: connection.namespace.clone(),
+        service: target.service,
+        id: target.id,
+    };
+    if let Ok(found) = explain(connection, &request).await
+        && found.complete
+        && found.stories.iter().all(|story| story.instance.is_none())
+    {
+        warn(format!(
+            "no instance in namespace {:?} has the ID or address {:?}; the override applies once one registers",
+            request.namespace, request.id
+        ));
+    }
 }

@@ -1,17 +1,17 @@
 //! `quorate persistent`: instances without a client of their own.
 
-use std::time::Duration;
-
 use clap::{Args, Subcommand};
 use quorate_proto::v1;
 use quorate_proto::v1::decision::What;
 use quorate_proto::v1::probe::Kind;
 use serde_json::Value;
 
-use super::admin::{Signing, decide};
-use super::output::Printer;
-use super::register::InstanceArguments;
-use super::{Connection, Ending, seconds};
+use super::admin::{Signing, decide, reach, submit};
+use super::output::{Format, Printer};
+use super::register::instance::{InstanceArguments, ProbeArguments};
+use super::{Connection, Ending};
+use crate::address;
+use crate::failure::warn;
 
 pub(super) const EXAMPLES: &str = "\
 Examples:
@@ -21,7 +21,8 @@ Examples:
       Probe over HTTP every 2 seconds, and mark the instance down after 5 failures
   quorate persistent remove db 10.0.0.9:5432
 
-Without a subcommand, lists the persistent instances. 'quorate instances SERVICE' shows their health.";
+The servers run the probes. Without a subcommand, lists the persistent instances. 'quorate instances SERVICE' \
+shows their health.";
 
 #[derive(Args, Debug)]
 pub(crate) struct PersistentArguments {
@@ -50,87 +51,78 @@ enum PersistentCommand {
 struct Addition {
     #[command(flatten)]
     instance: InstanceArguments,
-    /// Health check that the servers run: tcp, http:/PATH, grpc or grpc:SERVICE [default: none, always up]
-    #[arg(long, value_name = "KIND", value_parser = kind)]
-    probe: Option<Kind>,
-    /// Interval between probes, in seconds, from 0.1 to 3600
-    #[arg(long, value_name = "SECONDS", default_value = "5", value_parser = seconds, requires = "probe")]
-    interval: Duration,
-    /// Timeout of a probe, in seconds, at most 60
-    #[arg(long, value_name = "SECONDS", default_value = "2", value_parser = seconds, requires = "probe")]
-    timeout: Duration,
-    /// Consecutive successes that mark the instance up, from 1 to 100
-    #[arg(long, value_name = "N", default_value_t = 2, requires = "probe")]
-    rise: u32,
-    /// Consecutive failures that mark the instance down, from 1 to 100
-    #[arg(long, value_name = "N", default_value_t = 3, requires = "probe")]
-    fall: u32,
+    #[command(flatten)]
+    probe: ProbeArguments,
 }
 
-fn kind(text: &str) -> Result<Kind, String> {
-    match text.split_once(':').unwrap_or((text, "")) {
-        ("tcp", "") => Ok(Kind::Tcp(true)),
-        ("http", path) if !path.starts_with("//") => Ok(Kind::HttpPath(path.to_owned())),
-        ("grpc", service) => Ok(Kind::GrpcService(service.to_owned())),
-        _ => Err("expected tcp, http:/PATH, grpc or grpc:SERVICE".to_owned()),
-    }
-}
+const COLUMNS: [&str; 6] = [
+    "namespace",
+    "service",
+    "id",
+    "address",
+    "probe",
+    "interval_ms",
+];
 
 pub(super) async fn run(arguments: PersistentArguments) -> Ending {
     let connection = &arguments.connection;
+    let printer = Printer::new(connection.output);
+    let what = arguments.command.map(|command| change(command, connection));
+    match what {
+        // Listing them all after each change would make adding many quadratic. The JSON output is the whole list.
+        Some(what) if printer.format() == Format::Table => {
+            let (mut admin, _) = reach(connection).await?;
+            submit(&mut admin, what.clone(), arguments.signing).await?;
+            match what {
+                What::PutInstance(added) => printer.rows(&COLUMNS, vec![row(added)])?,
+                _ => printer.step(&["1 removed"], &Value::Null)?,
+            }
+        }
+        what => {
+            let all = decide(connection, what, arguments.signing).await?.instances;
+            printer.rows(&COLUMNS, all.into_iter().map(row).collect())?;
+        }
+    }
+    Ok(0.into())
+}
+
+fn change(command: PersistentCommand, connection: &Connection) -> What {
     let key = |name| {
         Some(v1::ServiceKey {
             namespace: connection.namespace.clone(),
             name,
         })
     };
-    let millis = |time: Duration| u32::try_from(time.as_millis()).unwrap_or(u32::MAX);
-    let what = arguments.command.map(|command| match command {
-        PersistentCommand::Remove { service, id } => What::DeleteInstance(v1::DeregisterRequest {
-            service: key(service),
-            id,
-        }),
-        PersistentCommand::Add(addition) => {
-            let Addition {
-                instance,
-                probe,
-                interval,
-                timeout,
-                rise,
-                fall,
-            } = *addition;
-            What::PutInstance(v1::PersistentInstance {
-                service: key(instance.service),
-                instance: Some(v1::Instance {
-                    id: instance.id.unwrap_or_default(),
-                    address: instance.address,
-                    weight: instance.weight.into(),
-                    zone: instance.zone,
-                    version: instance.version,
-                    metadata: instance.metadata.into_iter().collect(),
-                    ..Default::default()
-                }),
-                probe: probe.map(|kind| v1::Probe {
-                    kind: Some(kind),
-                    interval_ms: millis(interval),
-                    timeout_ms: millis(timeout),
-                    rise,
-                    fall,
-                }),
-            })
+    let Addition { instance, probe } = match command {
+        PersistentCommand::Add(addition) => *addition,
+        PersistentCommand::Remove { service, id } => {
+            let service = key(service);
+            return What::DeleteInstance(v1::DeregisterRequest { service, id });
         }
-    });
-    let all = decide(connection, what, arguments.signing).await?.instances;
-    let columns = [
-        "namespace",
-        "service",
-        "id",
-        "address",
-        "probe",
-        "interval_ms",
-    ];
-    Printer::new(connection.output).rows(&columns, all.into_iter().map(row).collect())?;
-    Ok(0.into())
+    };
+    instance.warn_of_joined_labels();
+    // This machine need not be the instance's, so nothing can be derived.
+    let is_remote = !connection
+        .endpoints
+        .iter()
+        .any(|endpoint| address::is_local(endpoint));
+    if let Some(warning) = address::instance_warning(&instance.address, is_remote) {
+        warn(warning);
+    }
+    let id = instance.id.filter(|id| !id.is_empty());
+    What::PutInstance(v1::PersistentInstance {
+        service: key(instance.service),
+        instance: Some(v1::Instance {
+            id: id.unwrap_or_else(|| instance.address.clone()),
+            address: instance.address,
+            weight: instance.weight.into(),
+            zone: instance.zone,
+            version: instance.version,
+            metadata: instance.metadata.into_iter().collect(),
+            ..Default::default()
+        }),
+        probe: probe.probe(),
+    })
 }
 
 fn row(one: v1::PersistentInstance) -> Vec<Value> {

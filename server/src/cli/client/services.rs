@@ -98,7 +98,7 @@ async fn watch(context: &Context, service: &str) -> Ending {
     loop {
         let event = tokio::select! {
             event = events.next() => event,
-            () = signals.next() => return Ok(0.into()),
+            _ = signals.next() => return Ok(0.into()),
         };
         match event {
             None => return Ok(0.into()),
@@ -112,7 +112,7 @@ fn show(context: &Context, event: &ServiceEvent) -> Result<(), Failure> {
         ServiceEvent::Snapshot { view } => show_all(context, "present", view),
         ServiceEvent::Resync { view } => show_all(context, "resync", view),
         ServiceEvent::State { freshness } => context.printer.step(
-            &format!("STATE\t{}", freshness.state.name()),
+            &["STATE", freshness.state.name()],
             &json!({ "event": "state", "state": freshness.state.name() }),
         ),
         ServiceEvent::Changed {
@@ -151,18 +151,18 @@ fn show_one(
     instance: &Instance,
     reason: Option<&str>,
 ) -> Result<(), Failure> {
-    let mut text = format!(
-        "{}\t{}\t{}\tweight {}\t{}",
-        what.to_uppercase(),
-        instance.id,
-        instance.address,
-        instance.weight,
-        instance.status
-    );
+    let (event, weight) = (what.to_uppercase(), format!("weight {}", instance.weight));
+    let mut fields: Vec<&str> = vec![
+        &event,
+        &instance.id,
+        &instance.address,
+        &weight,
+        instance.status.name(),
+    ];
     let mut value = json!({ "event": what, "instance": instance });
     if let Some(reason) = reason {
-        text += &format!("\t{reason}");
+        fields.push(reason);
         value["reason"] = reason.into();
     }
-    context.printer.step(&text, &value)
+    context.printer.step(&fields, &value)
 }

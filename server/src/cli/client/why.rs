@@ -6,7 +6,7 @@ use clap::Args;
 use quorate_proto::convert;
 use quorate_proto::v1::registry_client::RegistryClient;
 use quorate_proto::v1::{
-    ExplainRequest, InstanceEvent, InstanceEventKind, InstanceStory, Signature,
+    ExplainRequest, ExplainResponse, InstanceEvent, InstanceEventKind, InstanceStory, Signature,
 };
 use serde_json::Value;
 use tonic::Response;
@@ -21,7 +21,7 @@ use crate::member::catalog::{effect_text, target_text};
 pub(super) const EXAMPLES: &str = "\
 Examples:
   quorate why 10.0.0.5:8080
-      Show the history of this instance ID in every service of the namespace
+      Show the history of the instance with this ID or address in every service of the namespace
   quorate why 10.0.0.5:8080 --service web --output json
 
 The history is kept in memory on the replicas. It covers the latest events of each service, and removals for \
@@ -29,7 +29,7 @@ ten minutes.";
 
 #[derive(Args, Debug)]
 pub(crate) struct WhyArguments {
-    /// Instance ID, which is its address unless it was registered with another ID
+    /// Instance ID or address
     #[arg(value_name = "INSTANCE")]
     id: String,
     /// Search only this service [default: all services in the namespace]
@@ -56,20 +56,11 @@ const COLUMNS: [&str; 6] = [
 pub(super) async fn run(arguments: WhyArguments) -> Ending {
     let connection = arguments.connection;
     let request = ExplainRequest {
-        namespace: connection.namespace,
+        namespace: connection.namespace.clone(),
         service: arguments.service,
         id: arguments.id,
     };
-    let ask = |channel: Channel| {
-        let request = request.clone();
-        async move {
-            let answer = RegistryClient::new(channel).explain(request).await;
-            answer
-                .map(Response::into_inner)
-                .map_err(|status| status.message().to_owned())
-        }
-    };
-    let answer = first(&connection.endpoints, connection.request_timeout, ask).await?;
+    let answer = explain(&connection, &request).await?;
     if answer.stories.is_empty() {
         let but = if answer.complete {
             "it was never registered, or its history has expired"
@@ -87,6 +78,19 @@ pub(super) async fn run(arguments: WhyArguments) -> Ending {
     let rows = answer.stories.iter().flat_map(|story| rows(story, now));
     Printer::new(connection.output).rows(&COLUMNS, rows.collect())?;
     Ok(0.into())
+}
+
+pub(super) async fn explain(
+    connection: &Connection,
+    request: &ExplainRequest,
+) -> Result<ExplainResponse, Failure> {
+    let ask = |channel: Channel| async {
+        let answer = RegistryClient::new(channel).explain(request.clone()).await;
+        answer
+            .map(Response::into_inner)
+            .map_err(|status| status.message().to_owned())
+    };
+    first(&connection.endpoints, connection.request_timeout, ask).await
 }
 
 /// What happened, and how it is now.

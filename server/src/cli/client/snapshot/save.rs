@@ -51,20 +51,7 @@ async fn receive(
             let why = format!("no data received for {STALLED:?}");
             Err(Status::deadline_exceeded(why))
         });
-        let piece = next.map_err(|status| {
-            let (exit, advice) = match status.code() {
-                Code::DataLoss => (
-                    Exit::Storage,
-                    "this member's store is damaged, so save from another member",
-                ),
-                _ => (Exit::Unavailable, "try again"),
-            };
-            let message = status.message();
-            Failure::new(
-                exit,
-                format!("snapshot transfer failed: {message}; {advice}"),
-            )
-        })?;
+        let piece = next.map_err(|status| interrupted(&status))?;
         let Some(piece) = piece else {
             return Ok(());
         };
@@ -75,6 +62,16 @@ async fn receive(
             total: done.saturating_add(piece.remaining_bytes),
         });
     }
+}
+
+/// Exit code 5 is for the file. Whatever the server's trouble, a script gets 7 and can try another one.
+fn interrupted(status: &Status) -> Failure {
+    let advice = match status.code() {
+        Code::DataLoss => "this member's store is damaged, so save from another member",
+        _ => "try again",
+    };
+    let message = format!("snapshot transfer failed: {}; {advice}", status.message());
+    Failure::new(Exit::Unavailable, message)
 }
 
 /// A file beside the one that is wanted; removed unless it is finished.
@@ -123,5 +120,17 @@ impl Drop for Unfinished {
     fn drop(&mut self) {
         // Gone already if it was finished; else there is nothing more to be done about it.
         let _ = fs::remove_file(&self.path);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_damaged_member_counts_as_unavailable() {
+        let failure = interrupted(&Status::data_loss("checksum mismatch"));
+        assert_eq!(failure.exit(), Exit::Unavailable);
+        assert!(failure.to_string().contains("save from another member"));
     }
 }

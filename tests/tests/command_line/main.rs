@@ -1,5 +1,10 @@
 //! The command line as scripts use it: output, exit codes, and commands that run under something.
 
+mod instances;
+mod jobs;
+mod output;
+mod running;
+
 use std::process::{Command, Output, Stdio};
 
 use anyhow::{Context, Result, ensure};
@@ -12,15 +17,26 @@ struct CommandLine {
 
 impl CommandLine {
     fn start() -> Result<Self> {
+        Self::start_with(&[])
+    }
+
+    fn start_with(flags: &[&str]) -> Result<Self> {
         Ok(Self {
-            server: Server::start()?,
+            server: Server::start_with(flags)?,
         })
     }
 
     fn command(&self, arguments: &[&str]) -> Result<Command> {
-        let mut command = Command::new(binary()?);
+        let mut command = self.program(binary()?)?;
+        command.args(arguments);
+        Ok(command)
+    }
+
+    /// Any program, with the variables that lead `$QUORATE` to this server.
+    fn program(&self, name: impl AsRef<std::ffi::OsStr>) -> Result<Command> {
+        let mut command = Command::new(name);
         command
-            .args(arguments)
+            .env("QUORATE_REQUEST_TIMEOUT", "60")
             .env("QUORATE_ENDPOINTS", self.server.address())
             .env("QUORATE", binary()?)
             .stdin(Stdio::null());

@@ -1,0 +1,46 @@
+//! Recognizes published addresses that other machines cannot connect to. Names are not resolved.
+
+use std::net::IpAddr;
+
+/// The host and port of `host:port` or of an HTTP URL. An IPv6 host keeps its brackets.
+pub(crate) fn split(address: &str) -> (&str, &str) {
+    let address = address.trim_start_matches("http://").trim_end_matches('/');
+    address.rsplit_once(':').unwrap_or((address, ""))
+}
+
+/// The host, if it is an IP address.
+pub(crate) fn ip(address: &str) -> Option<IpAddr> {
+    let host = split(address).0.trim_matches(['[', ']']);
+    host.parse().ok().map(|ip: IpAddr| ip.to_canonical())
+}
+
+/// Whether the host is `0.0.0.0` or `[::]`.
+pub(crate) fn is_wildcard(address: &str) -> bool {
+    ip(address).is_some_and(|ip| ip.is_unspecified())
+}
+
+/// Whether the address leads to the machine of whoever connects to it: it is a loopback or wildcard address.
+pub(crate) fn is_local(address: &str) -> bool {
+    split(address).0.eq_ignore_ascii_case("localhost")
+        || ip(address).is_some_and(|ip| ip.is_loopback() || ip.is_unspecified())
+}
+
+/// Why an address cannot be used, as a clause. A loopback address is fine unless other machines are involved.
+pub(crate) fn defect(address: &str, spans_machines: bool) -> Option<&'static str> {
+    if split(address).1.parse::<u16>() == Ok(0) {
+        Some("has port 0, to which nobody can connect")
+    } else if is_wildcard(address) {
+        Some("is a wildcard address, which other machines cannot reach")
+    } else if spans_machines && is_local(address) {
+        Some("is a loopback address, which other machines cannot reach")
+    } else {
+        None
+    }
+}
+
+/// The warning for an instance that consumers cannot call.
+pub(crate) fn instance_warning(address: &str, spans_machines: bool) -> Option<String> {
+    defect(address, spans_machines).map(|defect| {
+        format!("instance address {address} {defect}; register the host and port at which consumers reach it")
+    })
+}

@@ -1,0 +1,105 @@
+//! A job: a user's command and every process that it starts, run so that all of them can be ended.
+//!
+//! ```text
+//! wrapper  <-- socket -->  supervisor  -->  command  -->  its descendants
+//! ```
+//!
+//! The wrapper is `quorate lock`, `elect` or `register`. The supervisor is this binary again. It is a separate process
+//! so that it can end the job when the wrapper is killed or suspended, and on Linux it adopts the job's orphans.
+//!
+//! The command stays in the wrapper's process group, so the terminal and the shell treat it as if they had started it.
+//! The job's processes are therefore found by ancestry (`processes`), not by group.
+
+mod link;
+mod processes;
+mod signals;
+pub(crate) mod supervisor;
+
+use std::io;
+use std::os::unix::process::ExitStatusExt;
+use std::path::{Path, PathBuf};
+use std::process::ExitStatus;
+use std::time::Duration;
+
+use rustix::process::Signal;
+use tokio::process::{Child, Command};
+
+use self::link::{Link, Listener};
+pub(crate) use self::link::{Order, Report};
+use self::processes::Descendants;
+pub(crate) use self::signals::Signals;
+
+/// The longest time between SIGTERM and SIGKILL when a job is stopped.
+pub(crate) const GRACE: Duration = Duration::from_secs(5);
+/// How often a job that is ending is checked for remaining processes.
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
+
+/// The wrapper's handle on a job. If it is dropped, the supervisor stops the job.
+pub(crate) struct Job {
+    supervisor: Child,
+    link: Link,
+    /// Where the job's processes are found if the supervisor is killed.
+    orphans: Descendants,
+}
+
+impl Job {
+    /// Starts a supervisor, which runs the command at [`Order::Start`].
+    pub(crate) async fn prepare(
+        line: &[String],
+        environment: &[(&str, String)],
+    ) -> io::Result<Self> {
+        let orphans = Descendants::adopt().without_current();
+        let listener = Listener::bind()?;
+        let mut supervisor = Command::new(own_executable()?)
+            .arg0("quorate")
+            .args([supervisor::FLAG, listener.name()])
+            .args(line)
+            .envs(environment.iter().map(|(name, value)| (*name, value)))
+            .spawn()?;
+        let link = tokio::select! {
+            link = listener.accept(supervisor.id()) => link?,
+            status = supervisor.wait() => {
+                return Err(io::Error::other(format!("it ended with {}", status?)));
+            }
+        };
+        Ok(Self {
+            supervisor,
+            link,
+            orphans,
+        })
+    }
+
+    pub(crate) async fn send(&mut self, order: Order) {
+        self.link.send(&order).await;
+    }
+
+    /// The next report, or `None` once the supervisor has exited. Cancel-safe.
+    pub(crate) async fn next(&mut self) -> Option<Report> {
+        self.link.receive().await
+    }
+
+    /// Waits for the supervisor and returns its exit code. If it failed, kills what is left of the job first.
+    pub(crate) async fn finish(mut self) -> u8 {
+        let code = self.supervisor.wait().await.map_or(1, exit_code);
+        while code != 0 && self.orphans.signal(&[Signal::KILL]) {
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
+        code
+    }
+}
+
+fn own_executable() -> io::Result<PathBuf> {
+    // Unlike the file's name, this link survives an upgrade during a long wait for the lock.
+    let link = Path::new("/proc/self/exe");
+    if link.exists() {
+        return Ok(link.to_owned());
+    }
+    std::env::current_exe()
+        .or_else(|error| std::env::args_os().next().map(PathBuf::from).ok_or(error))
+}
+
+/// A process's own exit code, or 128 plus the signal that killed it, as in shells.
+fn exit_code(status: ExitStatus) -> u8 {
+    let code = status.code().or(status.signal().map(|signal| 128 + signal));
+    code.and_then(|code| u8::try_from(code).ok()).unwrap_or(1)
+}
