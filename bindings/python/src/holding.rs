@@ -23,6 +23,11 @@ impl<T: Send + Sync + 'static> Holding<T> {
         self.0.ask(question).map_err(|error| raise(&error))
     }
 
+    /// Whether this process has not released it, and `condition` holds for it.
+    pub(crate) fn is_held_and(&self, condition: impl FnOnce(&T) -> bool) -> bool {
+        self.0.ask(condition) == Ok(Some(true))
+    }
+
     /// Uses it, or fails with `gone` once it was given up.
     pub(crate) fn using<C>(
         &self,

@@ -42,12 +42,21 @@ impl Guard {
         PyBytes::new(py, &self.key)
     }
 
+    /// Neither released nor lost, nor inherited by a fork.
+    fn is_active(&self) -> bool {
+        self.holding.is_held_and(|held| !held.is_lost())
+    }
+
     fn is_lost(&self) -> PyResult<bool> {
         self.holding.is_lost()
     }
 
     fn wait_lost(&self, timeout: Option<f64>) -> PyResult<Operation> {
         self.holding.wait_lost(timeout)
+    }
+
+    fn is_released(&self) -> PyResult<bool> {
+        Ok(self.holding.ask(|_| ())?.is_none())
     }
 
     fn unlock(&self) -> PyResult<Operation> {
@@ -83,6 +92,11 @@ impl Leadership {
     #[getter]
     fn key<'py>(&self, py: Python<'py>) -> Bound<'py, PyBytes> {
         PyBytes::new(py, &self.key)
+    }
+
+    /// Neither released nor lost, nor inherited by a fork.
+    fn is_active(&self) -> bool {
+        self.holding.is_held_and(|held| !held.is_lost())
     }
 
     fn is_lost(&self) -> PyResult<bool> {
@@ -135,6 +149,11 @@ impl Lease {
 
 #[pymethods]
 impl Lease {
+    /// Neither released nor lost, nor inherited by a fork.
+    fn is_active(&self) -> bool {
+        self.holding.is_held_and(|held| !held.is_lost())
+    }
+
     fn is_lost(&self) -> PyResult<bool> {
         self.holding.is_lost()
     }

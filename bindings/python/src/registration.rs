@@ -46,6 +46,11 @@ impl Registration {
         Ok(self.holding.ask(Registered::revision)?.unwrap_or(0))
     }
 
+    /// Neither deregistered nor evicted, nor inherited by a fork, and its client is open.
+    fn is_active(&self) -> bool {
+        self.holding.is_held_and(Registered::is_active)
+    }
+
     /// Why somebody else removed it, if so.
     fn evicted(&self) -> PyResult<Option<&'static str>> {
         let reason = self.holding.ask(Registered::evicted)?.flatten();

@@ -2,6 +2,7 @@
 
 import asyncio
 import time
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import pytest
@@ -104,3 +105,25 @@ def test_leaving_a_block_while_the_server_is_down_does_not_fail(
             own_server.kill()
         assert not guard.is_lost
     assert "releasing it in the background" in caplog.text
+
+
+def test_a_standby_leads_after_an_outage(own_server: Server) -> None:
+    with Client(own_server.address, request_timeout=2) as client, ThreadPoolExecutor(1) as standby:
+        election = client.election("boss", ttl=2)
+        try:
+            leadership = election.campaign("first")
+            candidates = client.watch("boss/", prefix=True, start_revision=leadership.token + 1)
+            successor = standby.submit(election.campaign, "second")
+            next(candidates)
+            own_server.kill()
+            assert leadership.lost.wait()
+            with pytest.raises(quorate.LockLostError):
+                leadership.resign()
+            # Each call takes the request timeout, so the standby's own has failed after these.
+            for _ in range(2):
+                with pytest.raises((quorate.UnavailableError, quorate.QuorateTimeoutError)):
+                    client.get("a")
+            own_server.start()
+            assert successor.result().token > leadership.token
+        finally:
+            client.close()

@@ -43,6 +43,7 @@ from quorate._errors import (
     UnimplementedError,
 )
 from quorate._exit import close_on_sigterm
+from quorate._ownership import DroppedHandleWarning
 from quorate._quorate import Compare, Op, Pick, Service
 from quorate._sync import Client
 from quorate._sync_handles import (
@@ -94,6 +95,7 @@ __all__ = [
     "Compare",
     "ConflictError",
     "CorruptError",
+    "DroppedHandleWarning",
     "Election",
     "Entering",
     "FailedPreconditionError",

@@ -1,4 +1,5 @@
-"""The client for asyncio. Cancelling a task withdraws what it awaits."""
+"""The client for asyncio. Cancelling a task withdraws what it awaits, except that a release goes on
+in the background."""
 
 from __future__ import annotations
 
@@ -15,6 +16,7 @@ from quorate._async_handles import (
     Entering,
 )
 from quorate._base import BaseClient, SortBy
+from quorate._ownership import call_site, hand_over
 from quorate._values import (
     HasId,
     InstanceStatus,
@@ -68,6 +70,7 @@ class AsyncClient(BaseClient):
         metadata: Mapping[str, str] | None = None,
         status: InstanceStatus = "up",
         ttl: float = 10.0,
+        keep: bool = False,
     ) -> Entering[AsyncRegistration]:
         """Registers an instance; ready when a server has it. Await it, or enter it with
         ``async with``.
@@ -75,13 +78,15 @@ class AsyncClient(BaseClient):
         ``id``: unique in the service; the address by default.
         ``weight``: share of calls relative to others, 0 to 65535.
         ``ttl``: seconds it stays when this program vanishes, 1 to 3600.
+        ``keep``: stay registered without a variable, until ``deregister()`` or ``close()``.
         """
+        site = call_site()
 
         async def make() -> AsyncRegistration:
             operation = self._core.register(
                 service, address, id, weight, zone, version, dict(metadata or {}), status, ttl
             )
-            return AsyncRegistration(await _loop.run(operation))
+            return hand_over(AsyncRegistration(await _loop.run(operation)), self._core, site, keep)
 
         return Entering(make)
 
@@ -114,18 +119,20 @@ class AsyncClient(BaseClient):
         cancel_on_loss: bool = True,
     ) -> AsyncLock:
         """A lock, which outlives a program that vanishes by ``ttl`` seconds. ``timeout``: seconds
-        to stand in line. ``cancel_on_loss``: cancel the block's task when the lock is lost."""
+        to wait; 0 tries once. ``cancel_on_loss``: cancel the block's task when the lock is lost."""
         return AsyncLock(self._core, name, ttl, timeout, cancel_on_loss)
 
     def try_lock(
-        self, name: str, *, ttl: float = 10.0, cancel_on_loss: bool = True
+        self, name: str, *, ttl: float = 10.0, cancel_on_loss: bool = True, keep: bool = False
     ) -> Entering[AsyncLockGuard]:
         """Takes the lock if nobody holds it and nobody waits for it, or raises
-        ``ConflictError``. Await it, or enter it with ``async with``."""
+        ``ConflictError``. Await it, or enter it with ``async with``. ``keep``: hold it without a
+        variable, until ``unlock()`` or ``close()``."""
+        site = call_site()
 
         async def make() -> AsyncLockGuard:
             guard = await _loop.run(self._core.try_lock(name, ttl))
-            return AsyncLockGuard(guard, cancel_on_loss)
+            return hand_over(AsyncLockGuard(guard, cancel_on_loss), self._core, site, keep)
 
         return Entering(make)
 
@@ -133,12 +140,14 @@ class AsyncClient(BaseClient):
         """An election, in which leadership outlives a program that vanishes by ``ttl`` seconds."""
         return AsyncElection(self._core, name, ttl)
 
-    def lease(self, ttl: float) -> Entering[AsyncLease]:
+    def lease(self, ttl: float, *, keep: bool = False) -> Entering[AsyncLease]:
         """Takes a lease of so many seconds, and renews it. Await it, or enter it with
-        ``async with``."""
+        ``async with``. ``keep``: renew it without a variable, until ``revoke()`` or ``close()``."""
+        site = call_site()
 
         async def make() -> AsyncLease:
-            return AsyncLease(self._core, await _loop.run(self._core.lease(ttl)))
+            lease = AsyncLease(self._core, await _loop.run(self._core.lease(ttl)))
+            return hand_over(lease, self._core, site, keep)
 
         return Entering(make)
 

@@ -13,6 +13,7 @@ from quorate import _loop, _quorate
 from quorate._errors import ForkedClientError, LockLostError, QuorateError
 from quorate._handles import Fenced, Leased, Losable, Registered, Renewed, not_given_up
 from quorate._logging import logger
+from quorate._ownership import Acquisitions, call_site, hand_over
 from quorate._values import InstanceStatus, Leader, LeaseInfo, RemovalReason
 
 T = TypeVar("T")
@@ -62,15 +63,15 @@ class AsyncStream(Generic[T]):
 class AsyncLostSignal:
     """Tells of a loss, as an ``asyncio.Event`` would."""
 
-    def __init__(self, handle: Losable) -> None:
+    def __init__(self, handle: Renewed) -> None:
         self._handle = handle
 
     def is_set(self) -> bool:
-        return self._handle.is_lost()
+        return self._handle.is_lost
 
     async def wait(self, timeout: float | None = None) -> bool:
         """Waits until it is lost; ``False`` when the seconds are up or it was given up."""
-        return await _loop.run(self._handle.wait_lost(timeout))
+        return await _loop.run(self._handle._losable.wait_lost(timeout))
 
 
 class _LossWatch:
@@ -153,7 +154,7 @@ class _AsyncRenewed(Renewed, _AsyncHeld):
     @property
     def lost(self) -> AsyncLostSignal:
         """Set when it is lost."""
-        return AsyncLostSignal(self._losable)
+        return AsyncLostSignal(self)
 
 
 class Entering(Generic[Held]):
@@ -183,7 +184,10 @@ class Entering(Generic[Held]):
 
 
 class AsyncLockGuard(Fenced, _AsyncRenewed):
-    """A held lock, renewed in the background. Losing the last reference releases it."""
+    """A held lock, renewed in the background. Losing the last reference releases it, with a
+    ``DroppedHandleWarning``."""
+
+    _consequence = "the lock was released"
 
     def __init__(self, guard: _quorate.Guard, cancel_on_loss: bool) -> None:
         super().__init__(guard)
@@ -223,12 +227,24 @@ class AsyncLock:
         self._timeout = timeout
         self._cancel_on_loss = cancel_on_loss
         self._guards: dict[asyncio.Task[Any] | None, AsyncLockGuard] = {}
+        self._acquisitions: Acquisitions[AsyncLockGuard] = Acquisitions(name)
         self.name = name
 
-    async def acquire(self) -> AsyncLockGuard:
-        """Waits for the lock, first come, first served. Raises ``QuorateTimeoutError``."""
-        guard = await _loop.run(self._core.lock(self.name, self._ttl, self._timeout))
-        return AsyncLockGuard(guard, self._cancel_on_loss)
+    async def acquire(self, *, keep: bool = False) -> AsyncLockGuard:
+        """Waits for the lock, first come, first served. Raises ``QuorateTimeoutError``.
+
+        ``keep``: hold it without a variable, until ``release()`` or the client is closed.
+        Otherwise it is released when the returned guard is garbage-collected.
+        """
+        held = await _loop.run(self._core.lock(self.name, self._ttl, self._timeout))
+        guard = AsyncLockGuard(held, self._cancel_on_loss)
+        self._acquisitions.add(guard, id(asyncio.current_task()), keep)
+        return hand_over(guard, self._core, call_site(), keep)
+
+    async def release(self) -> None:
+        """Releases the lock that this object acquired. Raises ``LockLostError`` if it was lost
+        before, and ``FailedPreconditionError`` if it is not held."""
+        await self._acquisitions.to_release(id(asyncio.current_task())).unlock()
 
     async def __aenter__(self) -> AsyncLockGuard:
         guard = await self.acquire()
@@ -249,7 +265,10 @@ class AsyncLock:
 
 
 class AsyncLeadership(Fenced, _AsyncRenewed):
-    """Leadership, renewed in the background. Losing the last reference resigns."""
+    """Leadership, renewed in the background. Losing the last reference resigns, with a
+    ``DroppedHandleWarning``."""
+
+    _consequence = "the leadership was resigned"
 
     def __init__(self, leadership: _quorate.Leadership, cancel_on_loss: bool) -> None:
         super().__init__(leadership)
@@ -284,15 +303,26 @@ class AsyncElection:
         self.name = name
 
     def campaign(
-        self, value: str | bytes, *, timeout: float | None = None, cancel_on_loss: bool = True
+        self,
+        value: str | bytes,
+        *,
+        timeout: float | None = None,
+        cancel_on_loss: bool = True,
+        keep: bool = False,
     ) -> Entering[AsyncLeadership]:
         """Waits to become the leader, in the order of arrival; others then see ``value``. Await
         it, or enter it with ``async with``: if leadership is lost meanwhile, the block's task is
-        cancelled, and leaving it raises ``LockLostError``."""
+        cancelled, and leaving it raises ``LockLostError``.
+
+        ``timeout``: seconds to wait; 0 tries once.
+        ``keep``: lead without a variable, until ``resign()`` or the client is closed.
+        """
+        site = call_site()
 
         async def make() -> AsyncLeadership:
             operation = self._core.campaign(self.name, value, self._ttl, timeout)
-            return AsyncLeadership(await _loop.run(operation), cancel_on_loss)
+            leadership = AsyncLeadership(await _loop.run(operation), cancel_on_loss)
+            return hand_over(leadership, self._core, site, keep)
 
         return Entering(make)
 
@@ -307,7 +337,7 @@ class AsyncElection:
 
 class AsyncLease(Leased, _AsyncRenewed):
     """A lease, renewed in the background; keys put with it are deleted when it ends. Losing the
-    last reference revokes it."""
+    last reference revokes it, with a ``DroppedHandleWarning``."""
 
     async def revoke(self) -> None:
         """Ends it now. Does nothing the second time. Raises ``SessionExpiredError`` if it had
@@ -323,7 +353,7 @@ class AsyncLease(Leased, _AsyncRenewed):
 
 class AsyncRegistration(Registered, _AsyncHeld):
     """A registered instance. It stays registered, through broken connections and restarted
-    servers, until it is deregistered or the last reference is lost."""
+    servers, until it is deregistered or the last reference is lost (``DroppedHandleWarning``)."""
 
     async def wait_evicted(self, timeout: float | None = None) -> RemovalReason | None:
         """Waits until somebody else takes it away for good, and says why; ``None`` when the seconds

@@ -14,24 +14,26 @@ from quorate._errors import (
     UnavailableError,
 )
 from quorate._logging import logger
+from quorate._ownership import Handle
 from quorate._values import RemovalReason
 
 
 class Losable(Protocol):
+    def is_active(self) -> bool: ...
     def is_lost(self) -> bool: ...
     def wait_lost(self, timeout: float | None) -> _quorate.Operation[bool]: ...
 
 
-class Renewed:
+class Renewed(Handle):
     """Renewed in the background; lost if that fails."""
 
     def __init__(self, losable: Losable) -> None:
-        self._losable = losable
+        self._native = self._losable = losable
 
     @property
     def is_lost(self) -> bool:
-        """Whether it is lost, without having been given up here. ``False`` is a snapshot, not a
-        promise."""
+        """Whether it is lost, without having been given up here. It reads a clock that counts
+        suspend. ``False`` is a snapshot, not a promise."""
         return self._losable.is_lost()
 
 
@@ -51,6 +53,8 @@ class Fenced(Renewed):
 class Leased(Renewed):
     """A lease."""
 
+    _consequence = "the lease was revoked, and its keys deleted,"
+
     def __init__(self, core: _quorate.Core, lease: _quorate.Lease) -> None:
         super().__init__(lease)
         self._core = core
@@ -60,11 +64,13 @@ class Leased(Renewed):
         self.ttl = lease.ttl
 
 
-class Registered:
+class Registered(Handle):
     """A registered instance."""
 
+    _consequence = "the instance was deregistered"
+
     def __init__(self, registration: _quorate.Registration) -> None:
-        self._registration = registration
+        self._native = self._registration = registration
         self.id = registration.id
         self.namespace = registration.namespace
         self.service = registration.service

@@ -6,6 +6,7 @@ from collections.abc import Iterable, Mapping
 
 from quorate import _quorate
 from quorate._base import BaseClient, SortBy
+from quorate._ownership import call_site, hand_over
 from quorate._sync_handles import Election, Lease, Lock, LockGuard, Registration, Stream
 from quorate._values import (
     HasId,
@@ -60,17 +61,19 @@ class Client(BaseClient):
         metadata: Mapping[str, str] | None = None,
         status: InstanceStatus = "up",
         ttl: float = 10.0,
+        keep: bool = False,
     ) -> Registration:
         """Registers an instance; returns when a server has it.
 
         ``id``: unique in the service; the address by default.
         ``weight``: share of calls relative to others, 0 to 65535.
         ``ttl``: seconds it stays when this program vanishes, 1 to 3600.
+        ``keep``: stay registered without a variable, until ``deregister()`` or ``close()``.
         """
         operation = self._core.register(
             service, address, id, weight, zone, version, dict(metadata or {}), status, ttl
         )
-        return Registration(operation.wait())
+        return hand_over(Registration(operation.wait()), self._core, call_site(), keep)
 
     def discover(self, service: str, *, timeout: float | None = None) -> ServiceView:
         """The instances of a service, from memory if it is followed already.
@@ -94,21 +97,25 @@ class Client(BaseClient):
 
     def lock(self, name: str, *, ttl: float = 10.0, timeout: float | None = None) -> Lock:
         """A lock, which outlives a program that vanishes by ``ttl`` seconds. ``timeout``: seconds
-        to stand in line."""
+        to wait; 0 tries once."""
         return Lock(self._core, name, ttl, timeout)
 
-    def try_lock(self, name: str, *, ttl: float = 10.0) -> LockGuard:
+    def try_lock(self, name: str, *, ttl: float = 10.0, keep: bool = False) -> LockGuard:
         """Takes the lock if nobody holds it and nobody waits for it, or raises
-        ``ConflictError``."""
-        return LockGuard(self._core.try_lock(name, ttl).wait())
+        ``ConflictError``. ``keep``: hold it without a variable, until ``unlock()`` or
+        ``close()``."""
+        guard = LockGuard(self._core.try_lock(name, ttl).wait())
+        return hand_over(guard, self._core, call_site(), keep)
 
     def election(self, name: str, *, ttl: float = 10.0) -> Election:
         """An election, in which leadership outlives a program that vanishes by ``ttl`` seconds."""
         return Election(self._core, name, ttl)
 
-    def lease(self, ttl: float) -> Lease:
-        """Takes a lease of so many seconds, and renews it."""
-        return Lease(self._core, self._core.lease(ttl).wait())
+    def lease(self, ttl: float, *, keep: bool = False) -> Lease:
+        """Takes a lease of so many seconds, and renews it. ``keep``: renew it without a variable,
+        until ``revoke()`` or ``close()``."""
+        lease = Lease(self._core, self._core.lease(ttl).wait())
+        return hand_over(lease, self._core, call_site(), keep)
 
     def lease_time_to_live(self, lease: HasId | int) -> LeaseInfo | None:
         """What is left of a lease, also of another program's; ``None`` if there is none."""

@@ -11,8 +11,9 @@ from typing import Generic, TypeVar
 
 from quorate import _quorate
 from quorate._errors import ForkedClientError, QuorateError
-from quorate._handles import Fenced, Leased, Losable, Registered, Renewed, not_given_up
+from quorate._handles import Fenced, Leased, Registered, Renewed, not_given_up
 from quorate._logging import logger
+from quorate._ownership import Acquisitions, call_site, hand_over
 from quorate._values import InstanceStatus, Leader, LeaseInfo, RemovalReason
 
 T = TypeVar("T")
@@ -51,15 +52,15 @@ class Stream(Generic[T]):
 class LostSignal:
     """Tells of a loss, as a ``threading.Event`` would."""
 
-    def __init__(self, handle: Losable) -> None:
+    def __init__(self, handle: Renewed) -> None:
         self._handle = handle
 
     def is_set(self) -> bool:
-        return self._handle.is_lost()
+        return self._handle.is_lost
 
     def wait(self, timeout: float | None = None) -> bool:
         """Waits until it is lost; ``False`` when the seconds are up or it was given up."""
-        return self._handle.wait_lost(timeout).wait()
+        return self._handle._losable.wait_lost(timeout).wait()
 
 
 class _Held:
@@ -88,11 +89,14 @@ class _Renewed(Renewed, _Held):
     @property
     def lost(self) -> LostSignal:
         """Set when it is lost."""
-        return LostSignal(self._losable)
+        return LostSignal(self)
 
 
 class LockGuard(Fenced, _Renewed):
-    """A held lock, renewed in the background. Losing the last reference releases it."""
+    """A held lock, renewed in the background. Losing the last reference releases it, with a
+    ``DroppedHandleWarning``."""
+
+    _consequence = "the lock was released"
 
     def __init__(self, guard: _quorate.Guard) -> None:
         super().__init__(guard)
@@ -115,11 +119,23 @@ class Lock:
         self._ttl = ttl
         self._timeout = timeout
         self._guards: dict[int, LockGuard] = {}
+        self._acquisitions: Acquisitions[LockGuard] = Acquisitions(name)
         self.name = name
 
-    def acquire(self) -> LockGuard:
-        """Waits for the lock, first come, first served. Raises ``QuorateTimeoutError``."""
-        return LockGuard(self._core.lock(self.name, self._ttl, self._timeout).wait())
+    def acquire(self, *, keep: bool = False) -> LockGuard:
+        """Waits for the lock, first come, first served. Raises ``QuorateTimeoutError``.
+
+        ``keep``: hold it without a variable, until ``release()`` or the client is closed.
+        Otherwise it is released when the returned guard is garbage-collected.
+        """
+        guard = LockGuard(self._core.lock(self.name, self._ttl, self._timeout).wait())
+        self._acquisitions.add(guard, threading.get_ident(), keep)
+        return hand_over(guard, self._core, call_site(), keep)
+
+    def release(self) -> None:
+        """Releases the lock that this object acquired. Raises ``LockLostError`` if it was lost
+        before, and ``FailedPreconditionError`` if it is not held."""
+        self._acquisitions.to_release(threading.get_ident()).unlock()
 
     def __enter__(self) -> LockGuard:
         guard = self.acquire()
@@ -140,7 +156,10 @@ class Lock:
 
 
 class Leadership(Fenced, _Renewed):
-    """Leadership, renewed in the background. Losing the last reference resigns."""
+    """Leadership, renewed in the background. Losing the last reference resigns, with a
+    ``DroppedHandleWarning``."""
+
+    _consequence = "the leadership was resigned"
 
     def __init__(self, leadership: _quorate.Leadership) -> None:
         super().__init__(leadership)
@@ -166,9 +185,16 @@ class Election:
         self._ttl = ttl
         self.name = name
 
-    def campaign(self, value: str | bytes, *, timeout: float | None = None) -> Leadership:
-        """Waits to become the leader, in the order of arrival; others then see ``value``."""
-        return Leadership(self._core.campaign(self.name, value, self._ttl, timeout).wait())
+    def campaign(
+        self, value: str | bytes, *, timeout: float | None = None, keep: bool = False
+    ) -> Leadership:
+        """Waits to become the leader, in the order of arrival; others then see ``value``.
+
+        ``timeout``: seconds to wait; 0 tries once.
+        ``keep``: lead without a variable, until ``resign()`` or the client is closed.
+        """
+        leadership = Leadership(self._core.campaign(self.name, value, self._ttl, timeout).wait())
+        return hand_over(leadership, self._core, call_site(), keep)
 
     def leader(self) -> Leader | None:
         """Who leads now."""
@@ -181,7 +207,7 @@ class Election:
 
 class Lease(Leased, _Renewed):
     """A lease, renewed in the background; keys put with it are deleted when it ends. Losing the
-    last reference revokes it."""
+    last reference revokes it, with a ``DroppedHandleWarning``."""
 
     def revoke(self) -> None:
         """Ends it now. Does nothing the second time. Raises ``SessionExpiredError`` if it had
@@ -197,7 +223,7 @@ class Lease(Leased, _Renewed):
 
 class Registration(Registered, _Held):
     """A registered instance. It stays registered, through broken connections and restarted
-    servers, until it is deregistered or the last reference is lost."""
+    servers, until it is deregistered or the last reference is lost (``DroppedHandleWarning``)."""
 
     def wait_evicted(self, timeout: float | None = None) -> RemovalReason | None:
         """Waits until somebody else takes it away for good, and says why; ``None`` when the seconds

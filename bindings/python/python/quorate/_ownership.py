@@ -1,0 +1,147 @@
+"""Who keeps a handle alive: the program's variable, the package (``keep=True``), or nobody, which
+releases it with a warning."""
+
+from __future__ import annotations
+
+import sys
+import warnings
+import weakref
+from typing import Any, ClassVar, Generic, NamedTuple, Protocol, TypeVar
+
+from quorate import _quorate
+from quorate._errors import FailedPreconditionError
+
+
+class DroppedHandleWarning(RuntimeWarning):
+    """A lock, leadership, lease or registration was released because the program lost its last
+    reference to the handle."""
+
+
+class CallSite(NamedTuple):
+    """The program's line that created a handle."""
+
+    filename: str
+    line: int
+    module: str
+
+
+def call_site() -> CallSite:
+    """The innermost frame outside this package and the standard library's wrappers."""
+    frame = sys._getframe(1)
+    while True:
+        module = str(frame.f_globals.get("__name__"))
+        if module.partition(".")[0] not in _WRAPPERS or frame.f_back is None:
+            return CallSite(frame.f_code.co_filename, frame.f_lineno, module)
+        frame = frame.f_back
+
+
+_WRAPPERS = frozenset({"quorate", "asyncio", "contextlib"})
+#: The warnings already shown, by file: one entry for each line that caused one.
+_shown: dict[str, dict[Any, Any]] = {}
+
+
+class _Native(Protocol):
+    def is_active(self) -> bool: ...
+
+
+class Handle:
+    """Warns when it is garbage-collected while it still holds something."""
+
+    #: What the garbage collection did, for the warning.
+    _consequence: ClassVar[str]
+    _native: _Native
+    _site: CallSite | None = None
+
+    # The default argument survives interpreter shutdown, which clears the module's globals.
+    def __del__(self, is_finalizing: Any = sys.is_finalizing) -> None:
+        site = self._site
+        if site is None or is_finalizing() or not self._native.is_active():
+            return
+        warnings.warn_explicit(
+            f"{self._consequence} because the handle created here was garbage-collected; "
+            "use a 'with' block, keep the handle in a variable until you release it, "
+            "or pass keep=True",
+            DroppedHandleWarning,
+            site.filename,
+            site.line,
+            site.module,
+            _shown.setdefault(site.filename, {}),
+        )
+
+
+H = TypeVar("H", bound=Handle)
+
+
+class _Kept:
+    """The handles created with ``keep=True``. Those that have ended are removed whenever the
+    table has doubled, so it has at most twice the peak number of active handles, plus one."""
+
+    def __init__(self) -> None:
+        #: With the client, which must stay open to release the handle at exit.
+        self._handles: dict[Handle, _quorate.Core] = {}
+        self._prune_at = 0
+
+    def add(self, handle: Handle, core: _quorate.Core) -> None:
+        if len(self._handles) >= self._prune_at:
+            for other in self._handles.copy():
+                if not other._native.is_active():
+                    self._handles.pop(other, None)
+            self._prune_at = 2 * len(self._handles)
+        self._handles[handle] = core
+
+
+_kept = _Kept()
+
+
+def hand_over(handle: H, core: _quorate.Core, site: CallSite, keep: bool) -> H:
+    """Prepares a new handle for the program that asked for it at ``site``."""
+    if keep:
+        _kept.add(handle, core)
+    else:
+        handle._site = site
+    return handle
+
+
+class _Guard(Protocol):
+    token: int
+    _guard: _quorate.Guard
+
+
+G = TypeVar("G", bound=_Guard)
+
+
+class Acquisitions(Generic[G]):
+    """The guards that one lock object has returned and that are not released yet. There can be
+    several: a thread may have lost the lock, and another acquired it."""
+
+    def __init__(self, name: str) -> None:
+        self._name = name
+        #: The id of the thread or task; and a kept guard itself, so that its loss can be reported.
+        self._guards: weakref.WeakKeyDictionary[G, tuple[int, G | None]] = weakref.WeakKeyDictionary()
+
+    def add(self, guard: G, owner: int, keep: bool) -> None:
+        self._unreleased()
+        self._guards[guard] = (owner, guard if keep else None)
+
+    def to_release(self, owner: int) -> G:
+        """The owner's newest guard, or else the oldest of all: never the lock of a successor."""
+        guards = sorted(self._unreleased(), key=lambda entry: entry[0].token)
+        if not guards:
+            raise FailedPreconditionError(
+                f'lock "{self._name}" is not held through this object; call acquire(keep=True) before release()'
+            )
+        own = [guard for guard, acquirer in guards if acquirer == owner]
+        return own[-1] if own else guards[0][0]
+
+    def _unreleased(self) -> list[tuple[G, int]]:
+        found = []
+        # A copy: other threads may add guards meanwhile.
+        for reference in self._guards.keyrefs():
+            guard = reference()
+            if guard is None:
+                continue
+            if guard._guard.is_released():
+                self._guards.pop(guard, None)
+            elif entry := self._guards.get(guard):
+                found.append((guard, entry[0]))
+        return found

@@ -1,0 +1,181 @@
+"""Handles that are dropped, kept, or released by a call that is cancelled."""
+
+import asyncio
+import contextlib
+import linecache
+import warnings
+from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
+from typing import Any
+
+import pytest
+import quorate
+from conftest import Program, Server
+from quorate import AsyncClient, Client
+
+
+def keys(client: Client, name: str) -> int:
+    return client.range(f"{name}/", count_only=True).count
+
+
+def until_released(client: Client, name: str) -> None:
+    while keys(client, name):
+        pass
+    for event in client.watch_service(name):
+        if not event.view.instances:
+            return
+
+
+def assert_warned(caught: pytest.WarningsRecorder, *calls: str) -> None:
+    dropped = [one for one in caught if one.category is quorate.DroppedHandleWarning]
+    assert len(dropped) == len(calls)
+    for warning, call in zip(dropped, calls, strict=True):
+        assert warning.filename == __file__
+        assert call in linecache.getline(__file__, warning.lineno)
+        assert "keep=True" in str(warning.message)
+
+
+def test_a_dropped_handle_is_released_with_a_warning(client: Client, name: str) -> None:
+    with pytest.warns(RuntimeWarning) as caught:
+        client.lock(f"{name}/a").acquire()
+        client.try_lock(f"{name}/b")
+        client.election(f"{name}/c").campaign("x")
+        client.put(f"{name}/d", "", lease=client.lease(30))
+        client.register(name, "10.0.0.1:80")
+    assert_warned(caught, ".acquire(", ".try_lock(", ".campaign(", ".lease(", ".register(")
+    until_released(client, name)
+
+
+def test_asyncio_warns_too(server: Server, client: Client, name: str) -> None:
+    async def main() -> None:
+        async with AsyncClient(server.address) as other:
+            await other.lock(f"{name}/a").acquire()
+            await other.try_lock(f"{name}/b")
+            await other.election(f"{name}/c").campaign("x")
+            await other.put(f"{name}/d", "", lease=await other.lease(30))
+            await other.register(name, "10.0.0.1:80")
+            await asyncio.to_thread(until_released, client, name)
+
+    with pytest.warns(RuntimeWarning) as caught:
+        asyncio.run(main())
+    assert_warned(caught, ".acquire(", ".try_lock(", ".campaign(", ".lease(", ".register(")
+
+
+def test_the_warning_is_shown_by_default_once_per_line_and_not_at_exit(
+    program: Callable[..., Program], server: Server, client: Client, name: str
+) -> None:
+    code = """
+import sys, quorate
+address, name = sys.argv[1:]
+client = quorate.Client(address)
+for n in range(3):
+    client.lock(f"{name}/{n}").acquire()
+guard = client.lock(f"{name}/variable").acquire()
+quorate.Client(address).lock(f"{name}/kept").acquire(keep=True)
+"""
+    status, _, errors = program(code, server.address, name).end()
+    assert status == 0
+    assert errors.startswith("<string>:7: DroppedHandleWarning: the lock was released")
+    assert errors.count("Warning") == 1
+
+
+def test_a_handle_that_holds_nothing_is_dropped_silently(server: Server, name: str) -> None:
+    with warnings.catch_warnings(record=True) as caught:
+        warnings.simplefilter("always")
+        with Client(server.address) as client:
+            client.lock(name).acquire().unlock()
+            with client.lease(30), client.register(name, "10.0.0.1:80"):
+                pass
+            lost = client.lock(name).acquire().lost
+            client.delete(f"{name}/", prefix=True)
+            assert lost.wait()
+            del lost
+            handles = [client.lease(30), client.register(name, "10.0.0.1:80")]
+        handles.clear()
+    assert [one for one in caught if one.filename == __file__] == []
+
+
+def test_kept_handles_last_until_the_client_closes(server: Server, client: Client, name: str) -> None:
+    def assert_held() -> None:
+        assert keys(client, name) == 4
+        with Client(server.address) as fresh:
+            assert len(fresh.discover(name).instances) == 1
+
+    async def main() -> None:
+        async with AsyncClient(server.address) as other:
+            await other.register(name, "10.0.0.1:80", keep=True)
+            await other.lock(f"{name}/a").acquire(keep=True)
+            await other.try_lock(f"{name}/b", keep=True)
+            await other.election(f"{name}/c").campaign("x", keep=True)
+            await other.put(f"{name}/d", "", lease=await other.lease(30, keep=True))
+            assert_held()
+
+    with Client(server.address) as other:
+        other.register(name, "10.0.0.1:80", keep=True)
+        other.lock(f"{name}/a").acquire(keep=True)
+        other.try_lock(f"{name}/b", keep=True)
+        other.election(f"{name}/c").campaign("x", keep=True)
+        other.put(f"{name}/d", "", lease=other.lease(30, keep=True))
+        assert_held()
+    until_released(client, name)
+    asyncio.run(main())
+    until_released(client, name)
+
+
+def test_release(server: Server, client: Client, name: str) -> None:
+    lock = client.lock(name, timeout=0)
+    lock.acquire(keep=True)
+    with pytest.raises(quorate.QuorateTimeoutError):
+        lock.acquire()
+    lock.release()
+    assert keys(client, name) == 0
+    with pytest.raises(quorate.FailedPreconditionError, match="keep=True"):
+        lock.release()
+
+    async def main() -> None:
+        async with AsyncClient(server.address) as other:
+            lock = other.lock(name)
+            await asyncio.create_task(lock.acquire(keep=True))
+            await lock.release()
+            assert keys(client, name) == 0
+
+    asyncio.run(main())
+
+
+def test_release_after_a_loss_leaves_the_next_holder_alone(client: Client, name: str) -> None:
+    lock = client.lock(name)
+    lost = lock.acquire(keep=True).lost
+    client.delete(f"{name}/", prefix=True)
+    assert lost.wait()
+    with ThreadPoolExecutor(1) as successor:
+        successor.submit(lock.acquire, keep=True).result()
+        with pytest.raises(quorate.LockLostError):
+            lock.release()
+        assert keys(client, name) == 1
+        successor.submit(lock.release).result()
+    assert keys(client, name) == 0
+
+
+def test_a_cancelled_release_takes_effect(server: Server, client: Client, name: str) -> None:
+    async def main() -> None:
+        async with AsyncClient(server.address) as other:
+            # Bound methods keep their handles, so garbage collection cannot release them.
+            releases: list[Any] = []
+            for n in range(10):
+                lease = await other.lease(30)
+                await other.put(f"{name}/key-{n}", "", lease=lease)
+                releases += [
+                    lease.revoke,
+                    (await other.lock(f"{name}/lock-{n}").acquire()).unlock,
+                    (await other.election(f"{name}/election-{n}").campaign("x")).resign,
+                    (await other.register(name, f"10.0.0.1:{80 + n}")).deregister,
+                ]
+            for release in releases:
+                task = asyncio.create_task(release())
+                await asyncio.sleep(0)
+                task.cancel()
+                with contextlib.suppress(asyncio.CancelledError):
+                    await task
+            until_released(client, name)
+
+    asyncio.run(main())
