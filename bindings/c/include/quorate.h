@@ -881,15 +881,17 @@ typedef struct quorate_client_options_t {
    */
   size_t struct_size;
   /**
-   * The servers, as `host:port` or `http://host:port`, all of one cluster, in any order.
+   * The servers, as `host:port` or `http://host:port`, all of one cluster, in any order. An
+   * entry may be a comma-separated list.
    */
   const char *const *endpoints;
   /**
-   * How many servers there are. Without any: 127.0.0.1:2379.
+   * How many entries there are. Without any: QUORATE_ENDPOINTS, or else 127.0.0.1:2379.
    */
   size_t endpoint_count;
   /**
-   * The namespace of services. NULL, the default, is `default`.
+   * The namespace of services. NULL, the default, is `default`, or QUORATE_NAMESPACE if there
+   * are no endpoints either.
    */
   const char *default_namespace;
   /**

@@ -147,11 +147,13 @@ pub struct quorate_setting_t {
 pub struct quorate_client_options_t {
     /// The size of this struct, as the program knows it.
     pub struct_size: usize,
-    /// The servers, as `host:port` or `http://host:port`, all of one cluster, in any order.
+    /// The servers, as `host:port` or `http://host:port`, all of one cluster, in any order. An
+    /// entry may be a comma-separated list.
     pub endpoints: *const *const c_char,
-    /// How many servers there are. Without any: 127.0.0.1:2379.
+    /// How many entries there are. Without any: QUORATE_ENDPOINTS, or else 127.0.0.1:2379.
     pub endpoint_count: usize,
-    /// The namespace of services. NULL, the default, is `default`.
+    /// The namespace of services. NULL, the default, is `default`, or QUORATE_NAMESPACE if there
+    /// are no endpoints either.
     pub default_namespace: *const c_char,
     /// A directory in which discovered services survive a restart of this program. NULL, the
     /// default: they are kept in memory only.

@@ -6,11 +6,12 @@ import type { LeaseInfo } from '../native/index.js';
 import { call, native, run } from './native.js';
 import type { Waiting } from './native.js';
 import { known } from './options.js';
+import type { Duration } from './options.js';
 
 /** Waits until something happens or the time is up. */
 export interface WaitingLost extends Waiting {
   /** Milliseconds; without it, as long as it takes. */
-  timeoutMs?: number | undefined;
+  timeoutMs?: Duration | undefined;
 }
 
 /** The events of what can be lost. */

@@ -6,7 +6,7 @@ use futures::future::BoxFuture;
 use pyo3::prelude::*;
 use quorate::Error;
 
-use crate::arguments::duration;
+use crate::arguments::{Seconds, duration};
 use crate::errors::raise;
 use crate::operation::Operation;
 
@@ -46,7 +46,7 @@ impl<T: Send + Sync + 'static> Holding<T> {
     }
 
     /// `True` when it is lost; `False` when the seconds are up or it was given up.
-    pub(crate) fn wait_lost(&self, timeout: Option<f64>) -> PyResult<Operation> {
+    pub(crate) fn wait_lost(&self, timeout: Option<Seconds>) -> PyResult<Operation> {
         let timeout = timeout.map(duration).transpose()?;
         let lost = self.0.wait_lost(timeout).map_err(|error| raise(&error))?;
         Ok(Operation::new(

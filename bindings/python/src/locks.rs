@@ -8,7 +8,7 @@ use quorate::lease;
 use quorate::lock::LockGuard;
 use quorate::{Error, ErrorCode};
 
-use crate::arguments::Bytes;
+use crate::arguments::{Bytes, Seconds};
 use crate::holding::Holding;
 use crate::operation::Operation;
 
@@ -51,7 +51,7 @@ impl Guard {
         self.holding.is_lost()
     }
 
-    fn wait_lost(&self, timeout: Option<f64>) -> PyResult<Operation> {
+    fn wait_lost(&self, timeout: Option<Seconds>) -> PyResult<Operation> {
         self.holding.wait_lost(timeout)
     }
 
@@ -103,7 +103,7 @@ impl Leadership {
         self.holding.is_lost()
     }
 
-    fn wait_lost(&self, timeout: Option<f64>) -> PyResult<Operation> {
+    fn wait_lost(&self, timeout: Option<Seconds>) -> PyResult<Operation> {
         self.holding.wait_lost(timeout)
     }
 
@@ -158,7 +158,7 @@ impl Lease {
         self.holding.is_lost()
     }
 
-    fn wait_lost(&self, timeout: Option<f64>) -> PyResult<Operation> {
+    fn wait_lost(&self, timeout: Option<Seconds>) -> PyResult<Operation> {
         self.holding.wait_lost(timeout)
     }
 

@@ -7,7 +7,7 @@ use pyo3::prelude::*;
 use quorate::{Error, ErrorCode, InstanceUpdate, Registered};
 use quorate_bridge::Inherited;
 
-use crate::arguments;
+use crate::arguments::{self, Seconds};
 use crate::errors::raise;
 use crate::holding::Holding;
 use crate::operation::Operation;
@@ -59,7 +59,7 @@ impl Registration {
 
     /// `True` when somebody else takes it away; `False` when the seconds are up or it was
     /// deregistered.
-    fn wait_evicted(&self, timeout: Option<f64>) -> PyResult<Operation> {
+    fn wait_evicted(&self, timeout: Option<Seconds>) -> PyResult<Operation> {
         self.holding.wait_lost(timeout)
     }
 
@@ -87,7 +87,7 @@ impl Registration {
     }
 
     /// The questions whether it is healthy.
-    fn checks(&self, interval: f64) -> PyResult<Stream> {
+    fn checks(&self, interval: Seconds) -> PyResult<Stream> {
         let interval = arguments::duration(interval)?;
         let checks = self.holding.ask(|registered| registered.checks(interval))?;
         let checks = checks

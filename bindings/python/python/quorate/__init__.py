@@ -58,6 +58,7 @@ from quorate._sync_handles import (
 )
 from quorate._values import (
     CacheState,
+    Duration,
     Freshness,
     Instance,
     InstanceStatus,
@@ -96,6 +97,7 @@ __all__ = [
     "ConflictError",
     "CorruptError",
     "DroppedHandleWarning",
+    "Duration",
     "Election",
     "Entering",
     "FailedPreconditionError",

@@ -18,6 +18,7 @@ from quorate._async_handles import (
 from quorate._base import BaseClient, SortBy
 from quorate._ownership import call_site, hand_over
 from quorate._values import (
+    Duration,
     HasId,
     InstanceStatus,
     KeyValue,
@@ -69,7 +70,7 @@ class AsyncClient(BaseClient):
         version: str = "",
         metadata: Mapping[str, str] | None = None,
         status: InstanceStatus = "up",
-        ttl: float = 10.0,
+        ttl: Duration = 10.0,
         keep: bool = False,
     ) -> Entering[AsyncRegistration]:
         """Registers an instance; ready when a server has it. Await it, or enter it with
@@ -90,7 +91,7 @@ class AsyncClient(BaseClient):
 
         return Entering(make)
 
-    async def discover(self, service: str, *, timeout: float | None = None) -> ServiceView:
+    async def discover(self, service: str, *, timeout: Duration | None = None) -> ServiceView:
         """The instances of a service, from memory if it is followed already.
 
         The first call waits for a server, ``timeout`` seconds, and at most ``request_timeout``;
@@ -114,8 +115,8 @@ class AsyncClient(BaseClient):
         self,
         name: str,
         *,
-        ttl: float = 10.0,
-        timeout: float | None = None,
+        ttl: Duration = 10.0,
+        timeout: Duration | None = None,
         cancel_on_loss: bool = True,
     ) -> AsyncLock:
         """A lock, which outlives a program that vanishes by ``ttl`` seconds. ``timeout``: seconds
@@ -123,7 +124,7 @@ class AsyncClient(BaseClient):
         return AsyncLock(self._core, name, ttl, timeout, cancel_on_loss)
 
     def try_lock(
-        self, name: str, *, ttl: float = 10.0, cancel_on_loss: bool = True, keep: bool = False
+        self, name: str, *, ttl: Duration = 10.0, cancel_on_loss: bool = True, keep: bool = False
     ) -> Entering[AsyncLockGuard]:
         """Takes the lock if nobody holds it and nobody waits for it, or raises
         ``ConflictError``. Await it, or enter it with ``async with``. ``keep``: hold it without a
@@ -136,11 +137,11 @@ class AsyncClient(BaseClient):
 
         return Entering(make)
 
-    def election(self, name: str, *, ttl: float = 10.0) -> AsyncElection:
+    def election(self, name: str, *, ttl: Duration = 10.0) -> AsyncElection:
         """An election, in which leadership outlives a program that vanishes by ``ttl`` seconds."""
         return AsyncElection(self._core, name, ttl)
 
-    def lease(self, ttl: float, *, keep: bool = False) -> Entering[AsyncLease]:
+    def lease(self, ttl: Duration, *, keep: bool = False) -> Entering[AsyncLease]:
         """Takes a lease of so many seconds, and renews it. Await it, or enter it with
         ``async with``. ``keep``: renew it without a variable, until ``revoke()`` or ``close()``."""
         site = call_site()

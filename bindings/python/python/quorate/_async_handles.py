@@ -14,7 +14,7 @@ from quorate._errors import ForkedClientError, LockLostError, QuorateError
 from quorate._handles import Fenced, Leased, Losable, Registered, Renewed, not_given_up
 from quorate._logging import logger
 from quorate._ownership import Acquisitions, call_site, hand_over
-from quorate._values import InstanceStatus, Leader, LeaseInfo, RemovalReason
+from quorate._values import Duration, InstanceStatus, Leader, LeaseInfo, RemovalReason
 
 T = TypeVar("T")
 Self = TypeVar("Self", bound="_AsyncHeld")
@@ -69,7 +69,7 @@ class AsyncLostSignal:
     def is_set(self) -> bool:
         return self._handle.is_lost
 
-    async def wait(self, timeout: float | None = None) -> bool:
+    async def wait(self, timeout: Duration | None = None) -> bool:
         """Waits until it is lost; ``False`` when the seconds are up or it was given up."""
         return await _loop.run(self._handle._losable.wait_lost(timeout))
 
@@ -218,8 +218,8 @@ class AsyncLock:
         self,
         core: _quorate.Core,
         name: str,
-        ttl: float,
-        timeout: float | None,
+        ttl: Duration,
+        timeout: Duration | None,
         cancel_on_loss: bool,
     ) -> None:
         self._core = core
@@ -297,7 +297,7 @@ class AsyncLeadership(Fenced, _AsyncRenewed):
 class AsyncElection:
     """One leader at a time, known to all who ask."""
 
-    def __init__(self, core: _quorate.Core, name: str, ttl: float) -> None:
+    def __init__(self, core: _quorate.Core, name: str, ttl: Duration) -> None:
         self._core = core
         self._ttl = ttl
         self.name = name
@@ -306,7 +306,7 @@ class AsyncElection:
         self,
         value: str | bytes,
         *,
-        timeout: float | None = None,
+        timeout: Duration | None = None,
         cancel_on_loss: bool = True,
         keep: bool = False,
     ) -> Entering[AsyncLeadership]:
@@ -355,7 +355,7 @@ class AsyncRegistration(Registered, _AsyncHeld):
     """A registered instance. It stays registered, through broken connections and restarted
     servers, until it is deregistered or the last reference is lost (``DroppedHandleWarning``)."""
 
-    async def wait_evicted(self, timeout: float | None = None) -> RemovalReason | None:
+    async def wait_evicted(self, timeout: Duration | None = None) -> RemovalReason | None:
         """Waits until somebody else takes it away for good, and says why; ``None`` when the seconds
         are up or it was deregistered."""
         return self.evicted if await _loop.run(self._registration.wait_evicted(timeout)) else None
@@ -371,7 +371,7 @@ class AsyncRegistration(Registered, _AsyncHeld):
         changed = None if metadata is None else dict(metadata)
         await _loop.run(self._registration.update(status, weight, changed))
 
-    def check(self, healthy: Callable[[], Awaitable[bool]], *, interval: float = 3.0) -> None:
+    def check(self, healthy: Callable[[], Awaitable[bool]], *, interval: Duration = 3.0) -> None:
         """Awaits ``healthy()`` in a task, now and every ``interval`` seconds, for as long as the
         instance is registered, in the place of any check before. ``True`` makes the instance up.
         ``False``, an exception, or no answer within the interval (at least 2 s) make one down that

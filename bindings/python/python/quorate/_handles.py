@@ -15,13 +15,13 @@ from quorate._errors import (
 )
 from quorate._logging import logger
 from quorate._ownership import Handle
-from quorate._values import RemovalReason
+from quorate._values import Duration, RemovalReason
 
 
 class Losable(Protocol):
     def is_active(self) -> bool: ...
     def is_lost(self) -> bool: ...
-    def wait_lost(self, timeout: float | None) -> _quorate.Operation[bool]: ...
+    def wait_lost(self, timeout: Duration | None) -> _quorate.Operation[bool]: ...
 
 
 class Renewed(Handle):

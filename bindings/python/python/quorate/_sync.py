@@ -9,6 +9,7 @@ from quorate._base import BaseClient, SortBy
 from quorate._ownership import call_site, hand_over
 from quorate._sync_handles import Election, Lease, Lock, LockGuard, Registration, Stream
 from quorate._values import (
+    Duration,
     HasId,
     InstanceStatus,
     KeyValue,
@@ -60,7 +61,7 @@ class Client(BaseClient):
         version: str = "",
         metadata: Mapping[str, str] | None = None,
         status: InstanceStatus = "up",
-        ttl: float = 10.0,
+        ttl: Duration = 10.0,
         keep: bool = False,
     ) -> Registration:
         """Registers an instance; returns when a server has it.
@@ -75,7 +76,7 @@ class Client(BaseClient):
         )
         return hand_over(Registration(operation.wait()), self._core, call_site(), keep)
 
-    def discover(self, service: str, *, timeout: float | None = None) -> ServiceView:
+    def discover(self, service: str, *, timeout: Duration | None = None) -> ServiceView:
         """The instances of a service, from memory if it is followed already.
 
         The first call waits for a server, ``timeout`` seconds, and at most ``request_timeout``;
@@ -95,23 +96,23 @@ class Client(BaseClient):
 
     # Locks, elections, leases
 
-    def lock(self, name: str, *, ttl: float = 10.0, timeout: float | None = None) -> Lock:
+    def lock(self, name: str, *, ttl: Duration = 10.0, timeout: Duration | None = None) -> Lock:
         """A lock, which outlives a program that vanishes by ``ttl`` seconds. ``timeout``: seconds
         to wait; 0 tries once."""
         return Lock(self._core, name, ttl, timeout)
 
-    def try_lock(self, name: str, *, ttl: float = 10.0, keep: bool = False) -> LockGuard:
+    def try_lock(self, name: str, *, ttl: Duration = 10.0, keep: bool = False) -> LockGuard:
         """Takes the lock if nobody holds it and nobody waits for it, or raises
         ``ConflictError``. ``keep``: hold it without a variable, until ``unlock()`` or
         ``close()``."""
         guard = LockGuard(self._core.try_lock(name, ttl).wait())
         return hand_over(guard, self._core, call_site(), keep)
 
-    def election(self, name: str, *, ttl: float = 10.0) -> Election:
+    def election(self, name: str, *, ttl: Duration = 10.0) -> Election:
         """An election, in which leadership outlives a program that vanishes by ``ttl`` seconds."""
         return Election(self._core, name, ttl)
 
-    def lease(self, ttl: float, *, keep: bool = False) -> Lease:
+    def lease(self, ttl: Duration, *, keep: bool = False) -> Lease:
         """Takes a lease of so many seconds, and renews it. ``keep``: renew it without a variable,
         until ``revoke()`` or ``close()``."""
         lease = Lease(self._core, self._core.lease(ttl).wait())

@@ -14,7 +14,7 @@ from quorate._errors import ForkedClientError, QuorateError
 from quorate._handles import Fenced, Leased, Registered, Renewed, not_given_up
 from quorate._logging import logger
 from quorate._ownership import Acquisitions, call_site, hand_over
-from quorate._values import InstanceStatus, Leader, LeaseInfo, RemovalReason
+from quorate._values import Duration, InstanceStatus, Leader, LeaseInfo, RemovalReason
 
 T = TypeVar("T")
 Self = TypeVar("Self", bound="_Held")
@@ -58,7 +58,7 @@ class LostSignal:
     def is_set(self) -> bool:
         return self._handle.is_lost
 
-    def wait(self, timeout: float | None = None) -> bool:
+    def wait(self, timeout: Duration | None = None) -> bool:
         """Waits until it is lost; ``False`` when the seconds are up or it was given up."""
         return self._handle._losable.wait_lost(timeout).wait()
 
@@ -114,7 +114,7 @@ class Lock:
     """A lock to be acquired: ``with client.lock("name") as guard:``. The block is never entered
     without the lock; if the lock was lost meanwhile, leaving it raises ``LockLostError``."""
 
-    def __init__(self, core: _quorate.Core, name: str, ttl: float, timeout: float | None) -> None:
+    def __init__(self, core: _quorate.Core, name: str, ttl: Duration, timeout: Duration | None) -> None:
         self._core = core
         self._ttl = ttl
         self._timeout = timeout
@@ -180,13 +180,13 @@ class Leadership(Fenced, _Renewed):
 class Election:
     """One leader at a time, known to all who ask."""
 
-    def __init__(self, core: _quorate.Core, name: str, ttl: float) -> None:
+    def __init__(self, core: _quorate.Core, name: str, ttl: Duration) -> None:
         self._core = core
         self._ttl = ttl
         self.name = name
 
     def campaign(
-        self, value: str | bytes, *, timeout: float | None = None, keep: bool = False
+        self, value: str | bytes, *, timeout: Duration | None = None, keep: bool = False
     ) -> Leadership:
         """Waits to become the leader, in the order of arrival; others then see ``value``.
 
@@ -225,7 +225,7 @@ class Registration(Registered, _Held):
     """A registered instance. It stays registered, through broken connections and restarted
     servers, until it is deregistered or the last reference is lost (``DroppedHandleWarning``)."""
 
-    def wait_evicted(self, timeout: float | None = None) -> RemovalReason | None:
+    def wait_evicted(self, timeout: Duration | None = None) -> RemovalReason | None:
         """Waits until somebody else takes it away for good, and says why; ``None`` when the seconds
         are up or it was deregistered."""
         return self.evicted if self._registration.wait_evicted(timeout).wait() else None
@@ -241,7 +241,7 @@ class Registration(Registered, _Held):
         changed = None if metadata is None else dict(metadata)
         self._registration.update(status, weight, changed).wait()
 
-    def check(self, healthy: Callable[[], bool], *, interval: float = 3.0) -> None:
+    def check(self, healthy: Callable[[], bool], *, interval: Duration = 3.0) -> None:
         """Calls ``healthy`` on a thread, now and every ``interval`` seconds, for as long as the
         instance is registered, in the place of any check before. ``True`` makes the instance up.
         ``False``, an exception, or no answer within the interval (at least 2 s) make one down that
