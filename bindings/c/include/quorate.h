@@ -1655,8 +1655,8 @@ typedef struct quorate_pick_options_t {
    */
   size_t struct_size;
   /**
-   * What must stick to one instance: the same bytes give the same one with QUORATE_MAGLEV. NULL,
-   * the default, is nothing.
+   * What must stick to one instance: the same bytes give the same one under every algorithm.
+   * NULL, the default, is nothing.
    */
   const void *sticky;
   /**
@@ -2556,6 +2556,10 @@ void quorate_queue_free(struct quorate_queue_t **queue);
  * timeout. `options` may be NULL. Registering the same id of a service again replaces the earlier
  * registration. Nothing stays registered if it fails, times out or is cancelled. Free the
  * registration with quorate_registration_free().
+ *
+ * `address` is `host:port`, or a port alone. A missing or wildcard host becomes the local address of
+ * the connection to the server. Port 0, or loopback toward a remote server, is logged as a warning,
+ * on stderr if no log queue is set.
  *
  * Errors: QUORATE_INVALID_ARGUMENT, QUORATE_UNAVAILABLE, QUORATE_TIMEOUT, QUORATE_CANCELLED,
  * QUORATE_CLOSED.

@@ -123,8 +123,8 @@ impl Texts {
 pub struct quorate_pick_options_t {
     /// The size of this struct, as the program knows it.
     pub struct_size: usize,
-    /// What must stick to one instance: the same bytes give the same one with QUORATE_MAGLEV. NULL,
-    /// the default, is nothing.
+    /// What must stick to one instance: the same bytes give the same one under every algorithm.
+    /// NULL, the default, is nothing.
     pub sticky: *const c_void,
     /// How many bytes that is.
     pub sticky_size: usize,

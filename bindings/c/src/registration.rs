@@ -49,6 +49,10 @@ pub(crate) fn c_text(text: &str) -> CString {
 /// registration. Nothing stays registered if it fails, times out or is cancelled. Free the
 /// registration with quorate_registration_free().
 ///
+/// `address` is `host:port`, or a port alone. A missing or wildcard host becomes the local address of
+/// the connection to the server. Port 0, or loopback toward a remote server, is logged as a warning,
+/// on stderr if no log queue is set.
+///
 /// Errors: QUORATE_INVALID_ARGUMENT, QUORATE_UNAVAILABLE, QUORATE_TIMEOUT, QUORATE_CANCELLED,
 /// QUORATE_CLOSED.
 #[unsafe(no_mangle)]
@@ -88,7 +92,7 @@ pub unsafe extern "C" fn quorate_register(
                 id: c_text(registered.id()),
                 namespace: c_text(registered.service().namespace()),
                 service: c_text(registered.service().name()),
-                address: c_text(address),
+                address: c_text(registered.address()),
                 holding: {
                     let evicted = registered.eviction().map(drop);
                     Holding::new(registered, evicted)

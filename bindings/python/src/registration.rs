@@ -24,6 +24,9 @@ pub(crate) struct Registration {
     service: String,
     #[pyo3(get)]
     address: String,
+    /// Why consumers may be unable to call the address.
+    #[pyo3(get)]
+    warning: Option<String>,
     holding: Holding<Registered>,
 }
 
@@ -35,6 +38,7 @@ impl Registration {
             namespace: registered.service().namespace().to_owned(),
             service: registered.service().name().to_owned(),
             address,
+            warning: registered.warning().map(str::to_owned),
             holding: Holding::new(registered, evicted),
         }
     }

@@ -179,3 +179,16 @@ def test_a_cancelled_release_takes_effect(server: Server, client: Client, name: 
             until_released(client, name)
 
     asyncio.run(main())
+
+
+def test_an_address_that_cannot_be_called_is_reported_at_its_line(client: Client, name: str) -> None:
+    with pytest.warns(RuntimeWarning, match="is registered at") as caught:
+        client.register(name, "10.0.0.1:0").deregister()
+    assert [one.filename for one in caught] == [__file__]
+    with client.register(name, 8080) as registration:
+        assert registration.address == "127.0.0.1:8080"
+
+
+def test_a_handle_takes_times_as_text(client: Client, name: str) -> None:
+    with client.lock(name) as guard:
+        assert not guard.lost.wait("1ms")

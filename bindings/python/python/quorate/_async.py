@@ -62,7 +62,7 @@ class AsyncClient(BaseClient):
     def register(
         self,
         service: str,
-        address: str,
+        address: str | int,
         *,
         id: str | None = None,
         weight: int = 100,
@@ -76,6 +76,8 @@ class AsyncClient(BaseClient):
         """Registers an instance; ready when a server has it. Await it, or enter it with
         ``async with``.
 
+        ``address``: ``host:port``, or a port alone. A missing or wildcard host becomes the local
+        address of the connection to the server.
         ``id``: unique in the service; the address by default.
         ``weight``: share of calls relative to others, 0 to 65535.
         ``ttl``: seconds it stays when this program vanishes, 1 to 3600.
@@ -84,10 +86,12 @@ class AsyncClient(BaseClient):
         site = call_site()
 
         async def make() -> AsyncRegistration:
+            text = str(address) if isinstance(address, int) else address
             operation = self._core.register(
-                service, address, id, weight, zone, version, dict(metadata or {}), status, ttl
+                service, text, id, weight, zone, version, dict(metadata or {}), status, ttl
             )
-            return hand_over(AsyncRegistration(await _loop.run(operation)), self._core, site, keep)
+            registration = AsyncRegistration(await _loop.run(operation), site)
+            return hand_over(registration, self._core, site, keep)
 
         return Entering(make)
 

@@ -3,6 +3,7 @@ something up is taken at the end of its block."""
 
 from __future__ import annotations
 
+import warnings
 from typing import Protocol
 
 from quorate import _quorate
@@ -14,7 +15,7 @@ from quorate._errors import (
     UnavailableError,
 )
 from quorate._logging import logger
-from quorate._ownership import Handle
+from quorate._ownership import CallSite, Handle
 from quorate._values import Duration, RemovalReason
 
 
@@ -69,12 +70,16 @@ class Registered(Handle):
 
     _consequence = "the instance was deregistered"
 
-    def __init__(self, registration: _quorate.Registration) -> None:
+    def __init__(self, registration: _quorate.Registration, site: CallSite) -> None:
         self._native = self._registration = registration
         self.id = registration.id
         self.namespace = registration.namespace
         self.service = registration.service
         self.address = registration.address
+        if registration.warning is not None:
+            warnings.warn_explicit(
+                registration.warning, RuntimeWarning, site.filename, site.line, site.module
+            )
 
     @property
     def revision(self) -> int:

@@ -53,7 +53,7 @@ class Client(BaseClient):
     def register(
         self,
         service: str,
-        address: str,
+        address: str | int,
         *,
         id: str | None = None,
         weight: int = 100,
@@ -66,15 +66,19 @@ class Client(BaseClient):
     ) -> Registration:
         """Registers an instance; returns when a server has it.
 
+        ``address``: ``host:port``, or a port alone. A missing or wildcard host becomes the local
+        address of the connection to the server.
         ``id``: unique in the service; the address by default.
         ``weight``: share of calls relative to others, 0 to 65535.
         ``ttl``: seconds it stays when this program vanishes, 1 to 3600.
         ``keep``: stay registered without a variable, until ``deregister()`` or ``close()``.
         """
+        site = call_site()
+        text = str(address) if isinstance(address, int) else address
         operation = self._core.register(
-            service, address, id, weight, zone, version, dict(metadata or {}), status, ttl
+            service, text, id, weight, zone, version, dict(metadata or {}), status, ttl
         )
-        return hand_over(Registration(operation.wait()), self._core, call_site(), keep)
+        return hand_over(Registration(operation.wait(), site), self._core, site, keep)
 
     def discover(self, service: str, *, timeout: Duration | None = None) -> ServiceView:
         """The instances of a service, from memory if it is followed already.
