@@ -348,6 +348,56 @@ fn a_wrong_flag_is_one_line_and_two() {
     let (code, told) = refused(&[], &[("QUORATE_REGISTRY_WARM_UP", "soon")]);
     assert_eq!(code, 2);
     assert!(told.contains("'soon'"), "{told}");
+    assert!(told.contains("QUORATE_REGISTRY_WARM_UP"), "{told}");
+    assert!(told.contains("'quorate serve --help'"), "{told}");
+}
+
+#[test]
+fn variables_are_read_as_deployment_tools_leave_them() {
+    // A port in use ends the server after it has read its settings and logged its warnings.
+    let taken = TcpListener::bind("127.0.0.1:0").unwrap();
+    let address = taken.local_addr().unwrap().to_string();
+    let root = tempfile::tempdir().unwrap();
+    let Output { status, stderr, .. } = Command::new("timeout")
+        .args(["-s", "KILL", "60", BINARY, "serve"])
+        .current_dir(root.path())
+        .env("QUORATE_LISTEN_CLIENT", format!(" http://{address}/, "))
+        .envs([
+            ("QUORATE_LISTEN_PEER", "127.0.0.1:0"),
+            ("QUORATE_JOIN", ""),
+            ("QUORATE_QUOTA", ""),
+            ("QUORATE_LEASE_READS", "1"),
+            ("QUORATE_ROLES", "Voter, DATA"),
+            ("QUORATE_LOG_LEVEL", "INFO"),
+            ("QUORATE_DRAIN_TIMEOUT", "\"1m30s\"\r"),
+            ("QUORATE_DATADIR", "elsewhere"),
+        ])
+        .output()
+        .unwrap();
+    let log = String::from_utf8(stderr).unwrap();
+    assert_eq!(status.code(), Some(3), "{log}");
+    assert!(log.contains(&address), "{log}");
+    assert!(log.contains("did you mean QUORATE_DATA_DIR?"), "{log}");
+}
+
+#[test]
+fn connection_flags_may_precede_a_client_command() {
+    let server = start(&[]);
+    let endpoints = format!("{0}, http://{0},", server.address());
+    let run = |arguments: &[&str]| {
+        let output = Command::new(BINARY)
+            .args(["--endpoints", &endpoints, "--request-timeout=1m"])
+            .args(arguments)
+            .env("QUORATE_OUTPUT", "JSON")
+            .output()
+            .unwrap();
+        assert!(output.status.success(), "{output:?}");
+        String::from_utf8(output.stdout).unwrap()
+    };
+    run(&["put", "n", "-1"]);
+    assert_eq!(run(&["--output", "Table", "get", "n"]).trim(), "-1");
+    let members: Value = serde_json::from_str(&run(&["member", "list"])).unwrap();
+    assert_eq!(members.as_array().map(Vec::len), Some(1));
 }
 
 #[test]

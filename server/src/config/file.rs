@@ -62,7 +62,7 @@ pub(crate) fn parse(text: &str) -> Result<ServeArguments, String> {
     let command = ServeArguments::augment_args(Command::new("serve").no_binary_name(true))
         .mut_args(|flag| flag.env(None));
     let flag_of = |key: &str| {
-        let name = known.iter().find(|name| input::is_name(key, name));
+        let name = known.iter().find(|name| **name == kebab_case(key));
         let mut flags = command.get_arguments();
         name.and_then(|name| flags.find(|flag| flag.get_long() == Some(name)))
             .ok_or_else(|| unknown_key(key, &known))
@@ -133,6 +133,11 @@ fn parse_setting(command: &Command, flag: &Arg, value: &str) -> Result<ServeArgu
     })
 }
 
+/// A key or a variable's name in the spelling of a flag.
+pub(super) fn kebab_case(name: &str) -> String {
+    name.to_lowercase().replace('_', "-")
+}
+
 fn line_of(text: &[u8], offset: usize) -> usize {
     let before = &text[..offset.min(text.len())];
     1 + before.iter().filter(|&&byte| byte == b'\n').count()
@@ -153,7 +158,7 @@ pub(super) fn suggestion(key: &str, known: &[String]) -> Option<String> {
 
 /// Known names within a third of their length, closest first, at most three.
 pub(super) fn near_misses<'a>(key: &str, known: &'a [String]) -> Vec<&'a str> {
-    let key = key.to_lowercase().replace('_', "-");
+    let key = kebab_case(key);
     let mut near: Vec<(usize, &str)> = known
         .iter()
         .map(|name| (edit_distance(&key, name), name.as_str()))
@@ -208,7 +213,7 @@ mod tests {
         let plain = "name = '1.10'\nquota = '1048576'\njoin = ['a:1', 'b:2']\nlease-reads = true\n\
                      role = 'read-only-proxy'\nmax-connections = 2000\neviction-budget = '15%'";
         let typed = "name = 1.10\nQuota = 0x100000\njoin = 'a:1, http://b:2/,'\nlease_reads = 'Yes'\n\
-                     role = 'READ_ONLY_PROXY'\nmaxConnections = '2,000'\neviction-budget = 15\ncors = []";
+                     role = 'READ_ONLY_PROXY'\nMAX_CONNECTIONS = '2,000'\neviction-budget = 15\ncors = []";
         assert_eq!(parse(typed).unwrap(), parse(plain).unwrap());
         assert_eq!(parse("roles = []").unwrap().roles, Some(Vec::new()));
     }

@@ -2,7 +2,7 @@
 
 use super::ServeArguments;
 use super::etcd::{FLAGS, Meaning};
-use super::file::near_misses;
+use super::file::{kebab_case, near_misses};
 
 /// Variables that `quorate elect` sets for its command, and that resemble `QUORATE_ELECTION_TIMEOUT`.
 const NOT_SETTINGS: [&str; 2] = ["QUORATE_ELECTION_NAME", "QUORATE_ELECTION_TOKEN"];
@@ -14,7 +14,7 @@ pub(crate) fn misspelt_variables(names: impl IntoIterator<Item = String>) -> Vec
     settings.push("config".to_owned());
     let variable = |setting: &str| format!("QUORATE_{}", setting.to_uppercase().replace('-', "_"));
     let warning = |name: String| {
-        let spelling = name.to_lowercase().replace('_', "-");
+        let spelling = kebab_case(&name);
         let spelling = spelling.strip_prefix("quorate-")?;
         let etcd_equivalent = FLAGS.iter().find_map(|flag| match flag.meaning {
             Meaning::Sets(setting, _) if flag.name == spelling => Some(setting.replace('_', "-")),
