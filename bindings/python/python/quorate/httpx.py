@@ -121,7 +121,10 @@ class AsyncTransport(httpx.AsyncBaseTransport):
         timeout = _connect_timeout(request)
         try:
             handle = self._client.service(host)
-            service = handle._match_host() or await _loop.run(handle._find_host(timeout))
+            service = handle._match_host()
+            if service is None:
+                searching = _loop.run(handle._find_host(timeout))
+                service = await searching
             attempts = _attempts(self._client, service, self._retries, request)
             pick = attempts.first()
             while pick is None:
