@@ -62,7 +62,7 @@ GROUPS: dict[str, list[Row]] = {
         row("open.request_timeout", "Builder::request_timeout", "Client(request_timeout)", "Client(requestTimeoutMs)", "quorate_client_options_t.request_timeout_ms"),
         row("open.connect_timeout", "Builder::connect_timeout", "Client(connect_timeout)", "Client(connectTimeoutMs)", "quorate_client_options_t.connect_timeout_ms"),
         row("open.algorithm", "Builder::algorithm", "Client(algorithm)", "Client(algorithm)", "quorate_client_options_t.algorithm"),
-        row("open.balancer", "Builder::balancer Builder::balancer_setting", "Client(balancer)", "Client(balancer)", "quorate_client_options_t.balancer"),
+        row("open.balancer", "Builder::balancer Builder::balancer_setting Builder::balancer_setting_text", "Client(balancer)", "Client(balancer)", "quorate_client_options_t.balancer"),
         row("open.client_name", "Builder::client_name", "Client(client_name)", "Client(clientName)", "quorate_client_options_t.client_name"),
         row("open.static_instances", "Builder::static_instances", "Client(static_instances)", "Client(staticInstances)", "quorate_client_options_t.static_instances"),
         row("open.selectors", "Builder::selector", "Client(selectors)", "Client(selectors)", "quorate_client_options_t.selectors"),
@@ -88,7 +88,7 @@ GROUPS: dict[str, list[Row]] = {
         ),
         row("registration.id", "Registered::id", "Registration.id", "Registration.id", "quorate_registration_id"),
         row("registration.service", "Registered::service", "Registration.service Registration.namespace", "Registration.service Registration.namespace", "quorate_registration_service quorate_registration_namespace"),
-        row("registration.address", lacks("The handle has no accessor; keep the value that you passed in."), "Registration.address", "Registration.address", "quorate_registration_address"),
+        row("registration.address", "Registered::address", "Registration.address", "Registration.address", "quorate_registration_address"),
         row("registration.revision", "Registered::revision", "Registration.revision", "Registration.revision", "quorate_registration_revision"),
         row("registration.evicted", "Registered::evicted", "Registration.evicted", "Registration.evicted", "quorate_registration_evicted"),
         row("wait_evicted", "Registered::eviction", "Registration.wait_evicted Registration.wait_evicted(timeout)", "Registration:evicted", "quorate_registration_notify"),
@@ -206,6 +206,9 @@ GROUPS: dict[str, list[Row]] = {
 BESIDE: dict[str, dict[str, str]] = {
     "Rust": {
         "Client::ended": "Waits for the client's background work to end. The other SDKs wait at process exit.",
+        "Registered::warning": "Why the published address may not be callable. The other SDKs issue a warning or log it.",
+        "Registration::quiet": "Does not log that warning.",
+        "Registered::is_active": "Whether the instance is not evicted and its client is open.",
         "KeyWatch::*": "The compaction revision that ended a watch. In the other SDKs, it is in the error message.",
         "Op::into_range": "For bindings that represent a range as an operation.",
         "*Options::new": "Default options.",
@@ -215,10 +218,14 @@ BESIDE: dict[str, dict[str, str]] = {
     "Python": {
         "Lock.name": "The name of a lock that is not acquired yet.",
         "Election.name": "The name that the election was created with.",
+        "*(keep)": "Holds the result without a variable. Otherwise, dropping the last reference releases it.",
+        "Lock.release": "Releases the lock that this object acquired, without its guard.",
     },
     "asyncio": {
         "Lock.name": "The name of a lock that is not acquired yet.",
         "Election.name": "The name that the election was created with.",
+        "*(keep)": "Holds the result without a variable. Otherwise, dropping the last reference releases it.",
+        "Lock.release": "Releases the lock that this object acquired, without its guard.",
         "*(cancel_on_loss)": "Cancels the task when the lock or leadership is lost; a thread cannot be cancelled.",
     },
     "Node.js": {

@@ -50,7 +50,7 @@ def _surface(wanted: Callable[[str], bool]) -> set[str]:
 def _is_value(member: type) -> bool:
     return (
         dataclasses.is_dataclass(member)
-        or issubclass(member, (enum.Enum, ERRORS))
+        or issubclass(member, (enum.Enum, Warning, ERRORS))
         or member is quorate.Entering
     )
 

@@ -56,6 +56,12 @@ def _parse(file: Path) -> tree_sitter.Node:
 
 
 def _is_public(item: tree_sitter.Node) -> bool:
+    """Whether it is `pub`, and not hidden from the documentation."""
+    attribute = item.prev_named_sibling
+    while attribute is not None and attribute.type == "attribute_item":
+        if text(attribute) == "#[doc(hidden)]":
+            return False
+        attribute = attribute.prev_named_sibling
     return [text(child) for child in of_type(item, "visibility_modifier")] == ["pub"]
 
 
