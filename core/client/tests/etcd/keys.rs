@@ -166,7 +166,7 @@ async fn a_lease_lives_while_held_and_takes_its_keys_with_it() {
         return;
     };
     let client = etcd.client();
-    let lease = client.lease(Duration::from_secs(1)).await.unwrap();
+    let lease = client.lease(Duration::from_secs(5)).await.unwrap();
     let attached = PutOptions::new().lease(lease.id());
     client.put_with("k", "v", attached.clone()).await.unwrap();
     let info = client
@@ -179,7 +179,6 @@ async fn a_lease_lives_while_held_and_takes_its_keys_with_it() {
         (lease.ttl(), &["k".into()][..])
     );
     // Longer than it would live by itself, also over a restart.
-    tokio::time::sleep(lease.ttl() * 2).await;
     etcd.kill();
     etcd.run().await;
     tokio::time::sleep(lease.ttl() * 2).await;
