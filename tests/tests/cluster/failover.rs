@@ -32,7 +32,7 @@ async fn no_call_fails_at_a_proxys_body_limit() -> Result<()> {
     let client = balanced_client(&server, &server).await?;
     let writers = (0..32).map(async |writer| {
         for _ in 0..16 {
-            client.put(format!("k{writer}"), [0; 8000]).await?;
+            client.put(format!("k{writer}"), vec![0; 8000]).await?;
         }
         anyhow::Ok(())
     });
