@@ -1,4 +1,5 @@
-//! What a pick reads, and the pick itself. A snapshot never changes, but for one count and a lazily built table; a change makes a new one.
+//! What a pick reads, and the pick itself. A snapshot never changes, but for one count and a lazily built table; a
+//! change makes a new one.
 
 use crate::alias::AliasTable;
 use crate::call::{PickContext, PickError, Why};
@@ -412,9 +413,18 @@ fn maglev<P>(members: &[Member<P>], previous: Option<&Snapshot<P>>) -> Arc<Magle
     let weighted: Vec<_> = (0..)
         .zip(members)
         .filter(|(_, m)| m.endpoint.weight > 0)
-        .map(|(index, m)| (index, m.endpoint.id.clone(), m.endpoint.weight))
+        .map(|(index, m)| (index, sticky_name(m), m.endpoint.weight))
         .collect();
     Arc::new(MaglevTable::new(&weighted))
+}
+
+/// The id; but the address for a web server's worker, whose id is `ADDRESS#PID` and changes with each restart.
+fn sticky_name<P>(member: &Member<P>) -> Arc<str> {
+    let endpoint = &member.endpoint;
+    match endpoint.id.rsplit_once('#') {
+        Some((address, _)) if *address == *endpoint.address => endpoint.address.clone(),
+        _ => endpoint.id.clone(),
+    }
 }
 
 /// Where an endpoint of this age began, on the caller's clock.

@@ -227,6 +227,23 @@ fn a_hash_picks_as_maglev_does_under_every_algorithm() {
 }
 
 #[test]
+fn keys_keep_their_address_when_its_workers_restart() {
+    let addresses_of_keys = |first_pid: u32| {
+        let mut f = Fixture::new(config(Algorithm::P2c), &[]);
+        let workers = (0..6).map(|worker| {
+            let address = format!("10.0.0.{}:80", worker / 2);
+            let id = format!("{address}#{}", first_pid + worker);
+            EndpointSpec::new(id, address, 1, worker / 2)
+        });
+        f.balancer.update(workers.collect::<Vec<_>>(), f.now);
+        Vec::from_iter((0..300).map(|hash| sticky(&mut f, hash)))
+    };
+    let before = addresses_of_keys(100);
+    assert!((0..3).all(|address| before.contains(&address)));
+    assert_eq!(before, addresses_of_keys(997));
+}
+
+#[test]
 fn maglev_moves_only_the_keys_of_the_one_that_left() {
     let mut f = Fixture::new(config(Algorithm::Maglev), &[1; 20]);
     let before: HashMap<u64, u32> = (0..2000).map(|hash| (hash, sticky(&mut f, hash))).collect();
