@@ -73,7 +73,7 @@ impl Plane {
         let service = slot.get(key).filter(|_| slot.is_kept())?;
         let id = service.resolve(name);
         let instance = service.get(id.as_bytes());
-        let events = service.events_of(id);
+        let events = service.events_at(name);
         if instance.is_none() && events.is_empty() {
             return None;
         }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use quorate_proto::v1::r#override::Effect;
 use quorate_proto::v1::{Override, OverrideTarget};
-use quorate_types::{SLOTS, ServiceKey};
+use quorate_types::{SLOTS, ServiceKey, input};
 
 use crate::plane::{Plane, publish};
 use crate::record::Record;
@@ -53,6 +53,11 @@ impl Overrides {
                 let name = names.find(|name| !name.is_empty()).cloned();
                 let name = name.unwrap_or_default().into_bytes();
                 matches.by_instance.entry(name).or_default().push(index);
+                let address = input::address(&target.id);
+                if address != target.id {
+                    let indexes = matches.by_instance.entry(address.into()).or_default();
+                    indexes.push(index);
+                }
             }
         }
         Self { all, by_service }
@@ -106,7 +111,7 @@ impl<'a> Rules<'a> {
     pub(crate) fn about(&self, record: &Record) -> impl Iterator<Item = &'a Override> + use<'a> {
         let (id, address, (host, zone)) = (record.id(), record.address(), record.place());
         let applies = |target: &OverrideTarget| {
-            (fits(&target.id, id) || fits(&target.id, address))
+            (fits(&target.id, id) || input::address(&target.id).as_bytes() == address)
                 && fits(&target.host, host)
                 && fits(&target.zone, zone)
         };

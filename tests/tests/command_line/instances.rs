@@ -96,6 +96,26 @@ fn why_and_override_find_an_instance_by_its_address() -> Result<()> {
 }
 
 #[test]
+fn an_address_may_be_a_url_and_covers_every_instance_at_it() -> Result<()> {
+    let line = CommandLine::start()?;
+    let worker = |id: &str| -> Result<Running> {
+        let register = format!("register web 127.0.0.1:1 --id {id} --ttl 60");
+        let mut job = Running::start(&mut line.command(&words(&register))?)?;
+        job.expect("registered")?;
+        Ok(job)
+    };
+    let (mut old, _new) = (worker("old")?, worker("new")?);
+    old.child.signal(Signal::TERM)?;
+    old.wait()?;
+    line.ok(&words("override out --instance http://127.0.0.1:1/"))?;
+    let history = line.ok(&words("why http://127.0.0.1:1/"))?;
+    for event in ["deregistered", "present", "out of service"] {
+        ensure!(history.contains(event), "{history}");
+    }
+    Ok(())
+}
+
+#[test]
 fn a_wildcard_host_given_over_http_becomes_the_callers() -> Result<()> {
     let line = CommandLine::start()?;
     for (id, header, expected) in [

@@ -23,7 +23,7 @@ use std::ops::Bound::{Excluded, Unbounded};
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 
-use quorate_types::{ContentHash, ServiceKey};
+use quorate_types::{ContentHash, ServiceKey, input};
 
 use self::cut::Cuts;
 use self::removed::Removed;
@@ -212,13 +212,14 @@ impl Service {
         if self.live.contains_key(name.as_bytes()) {
             return name;
         }
-        let mut live = self.by_order.values();
-        if let Some(record) = live.rfind(|record| record.address() == name.as_bytes()) {
-            return str::from_utf8(record.id()).unwrap_or(name);
+        let address = input::address(name);
+        if let Some(id) = self.live_at(address).next() {
+            return id;
         }
         let removed = [
             self.removed.get(name),
-            self.removed.at_address(name.as_bytes()),
+            self.removed.get(address),
+            self.removed.at_address(address.as_bytes()).next(),
         ];
         let newest = removed
             .into_iter()
@@ -227,8 +228,34 @@ impl Service {
         newest.map_or(name, |removal| &removal.id)
     }
 
+    /// The ids of the registered instances at an address, newest first.
+    fn live_at<'a>(&'a self, address: &'a str) -> impl Iterator<Item = &'a str> {
+        let records = self.by_order.values().rev();
+        let found = records.filter(move |record| record.address() == address.as_bytes());
+        found.filter_map(|record| str::from_utf8(record.id()).ok())
+    }
+
+    /// The events of the instance that `name` [resolves](Self::resolve) to. If `name` is its address, also those of
+    /// the latest others at that address, such as the workers of one web server.
+    pub(crate) fn events_at(&self, name: &str) -> Vec<Event> {
+        const MAX_OTHERS: usize = 32;
+        let (id, address) = (self.resolve(name), input::address(name));
+        let mut events = self.events_of(id);
+        if id != name {
+            let removed = self.removed.at_address(address.as_bytes());
+            let removed = removed.map(|removal| &*removal.id).take(MAX_OTHERS);
+            let others = self.live_at(address).take(MAX_OTHERS).chain(removed);
+            let theirs = others
+                .filter(|other| *other != id)
+                .flat_map(|other| self.events_of(other));
+            events.extend(theirs.filter(Event::is_its_own));
+            events.sort_by_key(Event::at);
+        }
+        events
+    }
+
     /// What happened to an instance lately, if anything; the oldest first.
-    pub(crate) fn events_of(&self, id: &str) -> Vec<Event> {
+    fn events_of(&self, id: &str) -> Vec<Event> {
         let mut events = self.timeline.of(id);
         // Removals are remembered longer than other events.
         if let Some(removal) = self.removed.get(id)

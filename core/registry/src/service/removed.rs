@@ -32,10 +32,11 @@ impl Removed {
         self.by_order.get(self.orders.get(id)?)
     }
 
-    /// The newest tombstone of an instance that had this address and another id.
-    pub(super) fn at_address(&self, address: &[u8]) -> Option<&Tombstone> {
-        let (order, _) = self.addresses.iter().rfind(|(_, had)| ***had == *address)?;
-        self.by_order.get(order)
+    /// The tombstones of instances that had this address and another id, newest first.
+    pub(super) fn at_address(&self, address: &[u8]) -> impl Iterator<Item = &Tombstone> {
+        let addresses = self.addresses.iter().rev();
+        let found = addresses.filter(move |(_, had)| ***had == *address);
+        found.filter_map(|(order, _)| self.by_order.get(order))
     }
 
     pub(super) fn take_address(&mut self, id: &str) -> Option<Box<[u8]>> {
