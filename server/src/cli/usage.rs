@@ -46,6 +46,11 @@ fn one_line(error: &clap::Error, given: &Line) -> String {
     .find_map(|kind| suggestion(error.get(kind)?));
     if let Some(name) = suggested {
         line.push_str(&format!("; did you mean '{name}'?"));
+    } else if error.kind() == ErrorKind::UnknownArgument
+        && !line.contains("'-")
+        && rendered.contains("-- <COMMAND>")
+    {
+        line.push_str("; put '--' before the command to run");
     }
     format!("{line} (see '{} --help')", given.command)
 }
@@ -99,6 +104,12 @@ mod tests {
             line.ends_with("(see 'quorate member add --help')"),
             "{line}"
         );
+    }
+
+    #[test]
+    fn a_command_without_its_separator_gets_a_hint() {
+        let line = told(&["quorate", "lock", "x", "echo", "hi"]);
+        assert!(line.contains("put '--' before"), "{line}");
     }
 
     #[test]

@@ -107,7 +107,17 @@ struct Supervisor {
 
 impl Supervisor {
     fn start(&mut self, command: &mut Command) -> io::Result<()> {
-        self.processes.child = Some(Pid::from_child(&command.spawn()?));
+        let child = match command.spawn() {
+            // A script without `#!`. A shell runs that itself, as `env` and `flock` do.
+            Err(error) if Errno::from_io_error(&error) == Some(Errno::NOEXEC) => {
+                let mut shell = Command::new("/bin/sh");
+                shell.args(["-c", r#"exec "$0" "$@""#]);
+                shell.arg(command.get_program()).args(command.get_args());
+                shell.spawn()?
+            }
+            child => child?,
+        };
+        self.processes.child = Some(Pid::from_child(&child));
         // The command has inherited the wrapper's process group. Leave it, to be spared Ctrl-Z and a SIGKILL to the
         // group. In a new group of the same session, this parent would keep that group from counting as orphaned, and
         // Ctrl-Z would suspend the job even where no shell can resume it. Only a group's leader can fail here.

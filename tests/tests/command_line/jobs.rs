@@ -134,6 +134,16 @@ fn a_command_that_exits_normally_may_leave_a_daemon() -> Result<()> {
 }
 
 #[test]
+fn a_script_needs_no_interpreter_line() -> Result<()> {
+    let line = CommandLine::start()?;
+    let script = r#"cd "$(mktemp -d)" && echo 'exit $1' >job && chmod +x job
+        "$QUORATE" lock l --ttl 60 -- ./job 3; code=$?; rm -r "$PWD"; exit $code"#;
+    let mut job = Running::start(line.program("sh")?.args(["-c", script]))?;
+    ensure!(job.wait()?.code() == Some(3));
+    Ok(())
+}
+
+#[test]
 fn a_signal_that_is_ignored_stays_ignored() -> Result<()> {
     let line = CommandLine::start()?;
     let script = r#"trap '' HUP; exec "$QUORATE" lock l --ttl 60 -- sh -c 'echo ready; read code; exit $code'"#;

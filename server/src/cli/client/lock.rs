@@ -23,7 +23,8 @@ holder, in QUORATE_LOCK_TOKEN.
 The job is the command and every process that it starts. If the lock is lost, the job receives SIGTERM, then \
 SIGKILL after at most 5 seconds, and the exit code is 9. If the lease cannot be renewed, SIGTERM comes a fifth of \
 the TTL (at most 5 seconds) before it expires, and SIGKILL just before it expires. A signal that ends this process \
-ends the job first. Otherwise the exit code is the command's.";
+ends the job first. Otherwise the exit code is the command's. If the command exits by itself with a code of at \
+most 128, its background processes keep running.";
 
 #[derive(Args, Debug)]
 pub(crate) struct LockArguments {

@@ -15,7 +15,7 @@ use crate::failure::warn;
 pub(crate) struct InstanceArguments {
     /// Service name
     pub(crate) service: String,
-    /// Address at which consumers reach the instance
+    /// Address at which consumers reach the instance, or a port alone
     #[arg(value_name = "HOST:PORT", value_parser = address)]
     pub(crate) address: String,
     /// Instance ID, unique within the service [default: the address]
