@@ -52,7 +52,7 @@ export interface ClientOptions {
   /** By service, which of its instances the servers are to send, such as `zone=fra-1,subset=20`. */
   selectors?: Record<string, string> | undefined;
   /** Registering returns when most replicas have the instance, not when the first has. */
-  majority?: boolean | undefined;
+  majority?: boolean | string | undefined;
 }
 
 const OPTIONS = [
@@ -124,6 +124,9 @@ export class Client implements AsyncDisposable {
   /** Does not connect yet: see `connected`. `servers`: `host:port` of each server of one cluster, in
    * any order, as an array or separated by commas; by default `QUORATE_ENDPOINTS`, or else `127.0.0.1:2379`. */
   constructor(servers: string | readonly string[] = [], options?: ClientOptions) {
+    if (servers === null || typeof servers[Symbol.iterator] !== 'function') {
+      throw new TypeError("the first argument is the servers, such as 'a:2379,b:2379'; options come second");
+    }
     const endpoints = typeof servers === 'string' ? [servers] : [...servers];
     const given = known(options, OPTIONS) as Partial<native.CoreOptions>;
     this.#core = call(() => new native.Core({ ...given, endpoints }));

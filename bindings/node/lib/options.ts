@@ -6,15 +6,18 @@ import { call, native } from './native.js';
 /** A time that a program passes: milliseconds, or text such as `'1m30s'`. */
 export type Duration = number | string;
 
-/** Options in which every time, recognized by a name that ends in `Ms`, is a number. */
-export type Parsed<T> = { [K in keyof T]: K extends `${string}Ms` ? Exclude<T[K], string> : T[K] };
+/** The options that may be text. A time is recognized by a name that ends in `Ms`. */
+type MayBeText = `${string}Ms` | 'weight' | 'majority';
+
+/** Options in which that text is parsed. */
+export type Parsed<T> = { [K in keyof T]: K extends MayBeText ? Exclude<T[K], string> : T[K] };
 
 /** The time that was passed as the argument `name`, as a number. */
 export function milliseconds(name: string, time: Duration): number {
   return typeof time === 'string' ? call(() => native.parseMilliseconds(name, time)) : time;
 }
 
-/** Options, of which only these names are known, with their times as numbers. */
+/** Options, of which only these names are known, with their text parsed. */
 export function known<T extends object>(options: T | undefined, names: readonly (keyof T)[]): Parsed<Partial<T>> {
   if (options === undefined) return {} as Parsed<Partial<T>>;
   if (options === null || typeof options !== 'object') {
@@ -25,10 +28,11 @@ export function known<T extends object>(options: T | undefined, names: readonly 
     if (!(names as readonly string[]).includes(name)) {
       throw new InvalidArgumentError(`unknown option ${JSON.stringify(name)}: use ${names.join(', ')}`);
     }
-    if (name.endsWith('Ms')) {
-      const time = options[name as keyof T];
-      if (typeof time === 'string') parsed = { ...parsed, [name]: milliseconds(name, time) };
-    }
+    const value = options[name as keyof T];
+    if (typeof value !== 'string') continue;
+    if (name.endsWith('Ms')) parsed = { ...parsed, [name]: milliseconds(name, value) };
+    if (name === 'weight') parsed = { ...parsed, [name]: call(() => native.parseCount(name, value)) };
+    if (name === 'majority') parsed = { ...parsed, [name]: call(() => native.parseBoolean(name, value)) };
   }
   return parsed as Parsed<Partial<T>>;
 }

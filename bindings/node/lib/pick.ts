@@ -8,7 +8,7 @@ import { known } from './options.js';
 /** What one call wants of its instance. */
 export interface PickOptions {
   /** What must stick to one instance, under every algorithm: text or bytes to be hashed, or a hash. */
-  hash?: string | Uint8Array | bigint | undefined;
+  hash?: string | Uint8Array | bigint | number | undefined;
   /** Ids of instances this call was at already. */
   exclude?: readonly string[] | undefined;
 }

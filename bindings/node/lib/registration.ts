@@ -19,7 +19,7 @@ export interface RegistrationEvents {
 export interface UpdateOptions extends Waiting {
   status?: InstanceStatus | undefined;
   /** 0 to 65535. */
-  weight?: number | undefined;
+  weight?: number | string | undefined;
   /** Replaces all of it. */
   metadata?: Record<string, string> | undefined;
 }

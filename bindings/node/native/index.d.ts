@@ -432,6 +432,12 @@ export interface Operation {
   txn?: Transaction
 }
 
+/** Parses the text of the option `name` as a boolean. */
+export declare function parseBoolean(name: string, text: string): boolean
+
+/** Parses the text of the option `name` as a whole number. */
+export declare function parseCount(name: string, text: string): number
+
 /** Parses a duration such as `1m30s` into milliseconds. `name` is the option's, for the error. */
 export declare function parseMilliseconds(name: string, text: string): number
 

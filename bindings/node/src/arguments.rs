@@ -67,6 +67,13 @@ impl FromNapiValue for Hash {
                     _ => Err(refused("a hash must be an unsigned 64-bit integer")),
                 }
             }
+            ValueType::Number => {
+                // SAFETY: as above.
+                let number = unsafe { f64::from_napi_value(env, value) }?;
+                let hash = whole("hash", number).ok().map(i64::unsigned_abs);
+                hash.map(Self)
+                    .ok_or_else(|| refused("a hash must be a non-negative safe integer"))
+            }
             _ => {
                 // SAFETY: as above.
                 let key = unsafe { Bytes::from_napi_value(env, value) }?;
@@ -105,6 +112,18 @@ pub fn parse_milliseconds(name: String, text: String) -> Result<f64> {
     let parse = |text: &str| input::duration(text, Some(Duration::from_millis(1)));
     let time = input::named(&name, &text, parse).map_err(|error| raise(&error))?;
     Ok(time.as_nanos() as f64 / 1e6)
+}
+
+/// Parses the text of the option `name` as a whole number.
+#[napi]
+pub fn parse_count(name: String, text: String) -> Result<u32> {
+    input::named(&name, &text, input::count).map_err(|error| raise(&error))
+}
+
+/// Parses the text of the option `name` as a boolean.
+#[napi]
+pub fn parse_boolean(name: String, text: String) -> Result<bool> {
+    input::named(&name, &text, input::boolean).map_err(|error| raise(&error))
 }
 
 /// A whole number from 0 on: a revision, a version, a limit.

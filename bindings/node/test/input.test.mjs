@@ -26,6 +26,15 @@ test('a time may be text', async () => {
   });
 });
 
+test('a weight and a switch may be text, and a hash a number', async () => {
+  const [client, service] = [open(address, { majority: 'Yes' }), name()];
+  await client.register(service, '127.0.0.1:1', { weight: ' 300' });
+  assert.equal((await client.discover(service)).instances[0].weight, 300);
+  assert.equal(client.pick(service, { hash: 42 }).address, '127.0.0.1:1');
+  assert.throws(() => open(address, { majority: 'perhaps' }), /majority/);
+  assert.throws(() => open({ endpoints: address }), /first argument/);
+});
+
 test('balancer settings may be text', () => {
   open(address, { balancer: { panic_threshold: '30%', outlier_enabled: 'false', breaker_jitter: 0.5 } });
   assert.throws(() => open(address, { balancer: { breaker_backoff_ms: '2d' } }), /got 172800000/);

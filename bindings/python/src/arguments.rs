@@ -126,9 +126,22 @@ pub(crate) fn status(name: &str) -> PyResult<InstanceStatus> {
     name.parse().map_err(|error| raise(&error))
 }
 
-pub(crate) fn weight(weight: i64) -> PyResult<u16> {
-    u16::try_from(weight)
-        .map_err(|_| invalid(format!("weight must be between 0 and 65535, got {weight}")))
+/// A whole number, or its text.
+pub(crate) fn weight(weight: &Bound<'_, PyAny>) -> PyResult<u16> {
+    weight.extract().or_else(|_: PyErr| {
+        input::count(weight.str()?.to_str()?)
+            .map_err(|_| invalid(format!("weight must be between 0 and 65535, got {weight}")))
+    })
+}
+
+/// A `bool`, or text such as `"yes"`.
+pub(crate) fn boolean(name: &str, value: &Bound<'_, PyAny>) -> PyResult<bool> {
+    match value.cast::<PyString>() {
+        Ok(text) => {
+            input::named(name, text.to_str()?, input::boolean).map_err(|error| raise(&error))
+        }
+        Err(_) => value.extract(),
+    }
 }
 
 pub(crate) fn algorithm(name: &str) -> PyResult<Algorithm> {

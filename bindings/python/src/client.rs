@@ -69,11 +69,11 @@ impl Core {
         client_name: Option<String>,
         static_instances: HashMap<String, Vec<StaticInstance>>,
         selectors: HashMap<String, String>,
-        majority: bool,
+        majority: &Bound<'_, PyAny>,
     ) -> PyResult<Self> {
         let mut builder = Client::builder()
             .endpoints(endpoints)
-            .majority(majority)
+            .majority(arguments::boolean("majority", majority)?)
             .request_timeout(duration(request_timeout)?)
             .connect_timeout(duration(connect_timeout)?)
             .algorithm(arguments::algorithm(algorithm)?);
@@ -146,7 +146,7 @@ impl Core {
         service: String,
         address: String,
         id: Option<String>,
-        weight: i64,
+        weight: &Bound<'_, PyAny>,
         zone: String,
         version: String,
         metadata: BTreeMap<String, String>,
@@ -387,7 +387,7 @@ impl<'a, 'py> FromPyObject<'a, 'py> for StaticInstance {
     fn extract(object: Borrowed<'a, 'py, PyAny>) -> PyResult<Self> {
         let mut instance = Instance::new(object.getattr("address")?.extract::<String>()?);
         instance.id = object.getattr("id")?.extract()?;
-        instance.weight = arguments::weight(object.getattr("weight")?.extract()?)?;
+        instance.weight = arguments::weight(&object.getattr("weight")?)?;
         instance.zone = object.getattr("zone")?.extract()?;
         instance.version = object.getattr("version")?.extract()?;
         let metadata = object.getattr("metadata")?;

@@ -70,7 +70,7 @@ impl Registration {
     fn update(
         &self,
         status: Option<&str>,
-        weight: Option<i64>,
+        weight: Option<&Bound<'_, PyAny>>,
         metadata: Option<BTreeMap<String, String>>,
     ) -> PyResult<Operation> {
         let update = InstanceUpdate {

@@ -24,6 +24,16 @@ def test_an_invalid_time_is_reported_with_its_cause(client: quorate.Client) -> N
         client.lease([30])  # type: ignore[arg-type]
 
 
+def test_a_weight_and_a_switch_may_be_text(server: Server, name: str) -> None:
+    with quorate.Client(server.address, majority="Yes", request_timeout=50) as client:
+        with client.register(name, "127.0.0.1:1", weight=" 300"):
+            assert client.discover(name).instances[0].weight == 300
+        with pytest.raises(quorate.InvalidArgumentError, match="weight"):
+            client.register(name, "127.0.0.1:1", weight="heavy")
+    with pytest.raises(quorate.InvalidArgumentError, match="majority"):
+        quorate.Client(server.address, majority="perhaps")
+
+
 def test_balancer_settings_may_be_text() -> None:
     settings: dict[str, float | str | timedelta] = {
         "panic_threshold": "30%",

@@ -65,7 +65,7 @@ class AsyncClient(BaseClient):
         address: str | int,
         *,
         id: str | None = None,
-        weight: int = 100,
+        weight: int | str = 100,
         zone: str = "",
         version: str = "",
         metadata: Mapping[str, str] | None = None,

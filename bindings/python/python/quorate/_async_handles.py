@@ -364,7 +364,7 @@ class AsyncRegistration(Registered, _AsyncHeld):
         self,
         *,
         status: InstanceStatus | None = None,
-        weight: int | None = None,
+        weight: int | str | None = None,
         metadata: Mapping[str, str] | None = None,
     ) -> None:
         """Changes what is given; ``metadata`` replaces all of it."""

@@ -30,7 +30,7 @@ class BaseClient:
         client_name: str | None = None,
         static_instances: Mapping[str, Iterable[Instance]] | None = None,
         selectors: Mapping[str, str] | None = None,
-        majority: bool = False,
+        majority: bool | str = False,
     ) -> None:
         """Does not connect yet: see ``connected``.
 

@@ -144,7 +144,7 @@ class Registration:
     def update(
         self,
         status: str | None,
-        weight: int | None,
+        weight: int | str | None,
         metadata: dict[str, str] | None,
     ) -> Operation[None]: ...
     def deregister(self) -> Operation[None]: ...
@@ -281,7 +281,7 @@ class Core:
         client_name: str | None,
         static_instances: dict[str, list[Instance]],
         selectors: dict[str, str],
-        majority: bool,
+        majority: bool | str,
     ) -> Core: ...
     def is_forked(self) -> bool: ...
     def connected(self) -> Operation[None]: ...
@@ -293,7 +293,7 @@ class Core:
         service: str,
         address: str,
         id: str | None,
-        weight: int,
+        weight: int | str,
         zone: str,
         version: str,
         metadata: dict[str, str],

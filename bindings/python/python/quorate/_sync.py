@@ -56,7 +56,7 @@ class Client(BaseClient):
         address: str | int,
         *,
         id: str | None = None,
-        weight: int = 100,
+        weight: int | str = 100,
         zone: str = "",
         version: str = "",
         metadata: Mapping[str, str] | None = None,

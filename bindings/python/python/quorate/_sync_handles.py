@@ -234,7 +234,7 @@ class Registration(Registered, _Held):
         self,
         *,
         status: InstanceStatus | None = None,
-        weight: int | None = None,
+        weight: int | str | None = None,
         metadata: Mapping[str, str] | None = None,
     ) -> None:
         """Changes what is given; ``metadata`` replaces all of it."""
