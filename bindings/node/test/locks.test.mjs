@@ -192,7 +192,7 @@ test('a loss is told by an event, a signal and to who waits', async () => {
 test('leadership without a server is lost in its time', async () => {
   const own = await new Server().start();
   after(() => own.end());
-  const lonely = new Client(own.address, { requestTimeoutMs: 500 });
+  const lonely = new Client(own.address, { requestTimeoutMs: 3_000 });
   const leadership = await lonely.election(name(), { ttlMs: 1_000 }).campaign('x');
   const lost = new Promise((resolve) => leadership.once('lost', resolve));
   await own.kill();

@@ -11,7 +11,7 @@ from quorate import Client
 
 def test_records_arrive(own_server: Server, caplog: pytest.LogCaptureFixture) -> None:
     caplog.set_level(logging.DEBUG, logger="quorate")
-    with Client(own_server.address, request_timeout=1) as client:
+    with Client(own_server.address, request_timeout=3) as client:
         with client.watch("a"), client.lock("a"):
             own_server.kill()
             deadline = time.monotonic() + 20

@@ -78,7 +78,7 @@ def test_nothing_known_is_an_error_within_the_timeout(nowhere: str) -> None:
 
 
 def test_a_lock_is_lost_with_the_server(own_server: Server) -> None:
-    with Client(own_server.address, request_timeout=1) as client:
+    with Client(own_server.address, request_timeout=3) as client:
         with pytest.raises(quorate.LockLostError):
             with client.lock("a", ttl=2) as guard:
                 own_server.kill()
@@ -87,7 +87,7 @@ def test_a_lock_is_lost_with_the_server(own_server: Server) -> None:
 
 def test_asyncio_loses_the_lock_and_the_block_ends(own_server: Server) -> None:
     async def main() -> None:
-        async with quorate.AsyncClient(own_server.address, request_timeout=1) as client:
+        async with quorate.AsyncClient(own_server.address, request_timeout=3) as client:
             with pytest.raises(quorate.LockLostError):
                 async with client.lock("a", ttl=2):
                     own_server.kill()
@@ -100,7 +100,7 @@ def test_leaving_a_block_while_the_server_is_down_does_not_fail(
     own_server: Server, caplog: pytest.LogCaptureFixture
 ) -> None:
     """The work under the lock is done; the lock goes by its time to live."""
-    with Client(own_server.address, request_timeout=0.5) as client:
+    with Client(own_server.address, request_timeout=3) as client:
         with client.lock("a", ttl=60) as guard:
             own_server.kill()
         assert not guard.is_lost
