@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use super::error::HttpError;
 use super::extract::{Asked, Given, Names};
-use super::fields::{self, Fields};
+use super::fields;
 use super::json::{Instance, Removal};
 use super::services::{key, snapshot};
 use super::{Api, registration};
@@ -57,7 +57,7 @@ pub(super) async fn register(
     caller: Caller,
     Names((service, id)): ServiceAndInstance,
     Asked(place): Asked<Registering>,
-    Given(body): Given<Fields>,
+    Given(body): Given<registration::Body>,
 ) -> Result<Json<Registered>, HttpError> {
     let registered = api
         .registry
