@@ -70,7 +70,7 @@ test: lint test-rust test-python test-node test-c test-foreign ## Run everything
 	$(MAKE) test-conformance
 	$(MAKE) test-stored
 	$(MAKE) test-docs
-	$(MAKE) test-packages
+	$(MAKE) test-packages-quick
 	@echo "make test: all passed"
 
 docs: python node ## Rewrite the generated pages in docs/reference
@@ -120,7 +120,7 @@ lint-c: $(VENV)/created
 
 # Tests
 
-.PHONY: test-rust test-python test-node test-c test-foreign test-conformance test-parity test-docs test-packages
+.PHONY: test-rust test-python test-node test-c test-foreign test-conformance test-parity test-docs
 .PHONY: test-stored upgrade-test chaos simulation
 
 test-rust: ## Run the unit, property, process and end-to-end tests in Rust
@@ -165,18 +165,6 @@ test-stored: debug python $(VENV)/etcdctl ## Open the data that released version
 
 test-docs: debug python node c $(VENV)/etcdctl ## Run the examples in the documentation
 	$(VENV_PYTHON) -m pytest -q tests/docs
-
-# The other tests use the workspace's shared build. Here each SDK is built alone, as its users build it, which
-# compiles the client's dependencies with fewer features.
-WHEEL := $(CURDIR)/target/tmp/wheel
-test-packages: debug python $(NODE_MODULES) ## Build each SDK on its own with pip, npm and cargo
-	rm -rf $(WHEEL) $(NODE)/dist/built-*
-	$(VENV_PYTHON) -m pip install -q --no-deps --target $(WHEEL) \
-		--config-settings=build-args="--profile dev" ./bindings/python
-	PYTHONPATH=$(WHEEL) $(VENV_PYTHON) -m mypy.stubtest quorate._quorate
-	PYTHONPATH=$(WHEEL) $(VENV_PYTHON) -m pytest -q bindings/python/tests/test_surface.py
-	cd $(NODE) && QUORATE_NODE_PROFILE=dev npm run build && node --test test/package.test.mjs
-	cargo check --locked -p quorate-c
 
 # The last release, built from this repository's history.
 RELEASE := 6ea089f
@@ -372,6 +360,8 @@ target/etcd-%/etcd:
 	cd $(@D) && echo 'module etcd' >go.mod && go get go.etcd.io/etcd/server/v3@v$* && \
 		go build -mod=mod -o etcd go.etcd.io/etcd/server/v3
 
+include packages/packages.mk
+
 clean: ## Remove everything that was built or installed
 	cargo clean
-	rm -rf $(VENV) node_modules $(NODE)/dist $(NODE)/node_modules $(NODE)/native/*.node tests/foreign/node/node_modules
+	rm -rf dist $(VENV) node_modules $(NODE)/dist $(NODE)/node_modules $(NODE)/native/*.node tests/foreign/node/node_modules

@@ -1,0 +1,1 @@
+"""The sources of the packages, and the code that assembles them."""

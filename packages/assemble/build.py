@@ -1,0 +1,56 @@
+"""The inputs that every package is made from."""
+
+import re
+from dataclasses import dataclass
+from pathlib import Path
+
+REPOSITORY = Path(__file__).resolve().parents[2]
+
+
+def workspace_version() -> str:
+    """The one version of all packages, from Cargo.toml."""
+    found = re.search(r'^version = "(.+)"$', (REPOSITORY / "Cargo.toml").read_text(), re.MULTILINE)
+    assert found, "Cargo.toml has no workspace version"
+    return found[1]
+
+
+@dataclass(frozen=True)
+class Binaries:
+    """The compiled files for one Linux architecture."""
+
+    arch: str
+    """`x86_64` or `aarch64`."""
+    directory: Path
+
+    @property
+    def server(self) -> Path:
+        return self.directory / "quorate"
+
+    @property
+    def python_module(self) -> Path:
+        return self.directory / "lib_quorate.so"
+
+    @property
+    def node_addon(self) -> Path:
+        return self.directory / "libquorate_node.so"
+
+    @property
+    def c_shared(self) -> Path:
+        return self.directory / "libquorate_c.so"
+
+    @property
+    def c_static(self) -> Path:
+        return self.directory / "libquorate_c.a"
+
+
+@dataclass(frozen=True)
+class Build:
+    """One run of the assembly."""
+
+    version: str
+    binaries: tuple[Binaries, ...]
+    glibc: str | None
+    """The oldest glibc that the binaries were linked for; `None` for a debug build, which needs this machine's."""
+    quick: bool
+    """Whether to leave out the packages that need target/tools, and to prefer speed to size."""
+    out: Path

@@ -1,0 +1,56 @@
+# Builds and tests the packages. docs/internals/packaging.md describes the steps.
+
+.PHONY: package test-packages test-packages-quick package-binaries-dev
+
+# The Linux architectures to build for. The build machine is x86-64.
+ARCHES ?= x86_64 aarch64
+# The oldest glibc that the packages run on.
+GLIBC := 2.17
+# One directory of binaries for each architecture, and `dev` for the workspace's debug build.
+BINARIES := target/binaries
+TOOLS := $(CURDIR)/target/tools
+WITH_TOOLS := PATH="$(TOOLS)/bin:$(CURDIR)/$(VENV)/bin:$$PATH"
+ASSEMBLE := $(VENV_PYTHON) -m packages.assemble
+
+package: $(ARCHES:%=package-binaries-%) $(NODE)/dist/built-dev ## Build every package for x86-64 and ARM Linux into dist/ (needs micromamba and Go)
+	$(WITH_TOOLS) $(ASSEMBLE) --out dist --glibc $(GLIBC) $(foreach arch,$(ARCHES),$(arch)=$(BINARIES)/$(arch))
+
+test-packages: package ## Install and run every package in dist/
+	QUORATE_DIST=$(CURDIR)/dist QUORATE_TOOLS=$(TOOLS) $(VENV_PYTHON) -m pytest -q tests/packages
+
+# The same assembly and the tests not marked `full`, on the debug build, with no tools beyond .venv and npm.
+test-packages-quick: package-binaries-dev node $(VENV)/created
+	$(ASSEMBLE) --out target/tmp/dist --quick $$(uname -m)=$(BINARIES)/dev
+	QUORATE_DIST=$(CURDIR)/target/tmp/dist $(VENV_PYTHON) -m pytest -q tests/packages -m 'not full'
+
+# $(call stage,CARGO'S OUTPUT DIRECTORY,NAME) collects the binaries that the packages are made from.
+BINARY_NAMES := quorate lib_quorate.so libquorate_node.so libquorate_c.so libquorate_c.a
+stage = rm -rf $(BINARIES)/$(2) && mkdir -p $(BINARIES)/$(2) && cp $(BINARY_NAMES:%=$(1)/%) $(BINARIES)/$(2)
+
+package-binaries-dev: workspace
+	$(call stage,target/debug,dev)
+	cd $(BINARIES)/dev && strip quorate *.so && strip --strip-debug *.a
+
+# The server and the SDKs are separate builds: the server's features of tokio are not safe across a fork. jemalloc
+# fixes the page size when it is built, and ARM kernels use pages of up to 64 KiB.
+ZIGBUILD = MAKEFLAGS= $(WITH_TOOLS) $(if $(filter aarch64,$*),AARCH64_UNKNOWN_LINUX_GNU_JEMALLOC_SYS_WITH_LG_PAGE=16) \
+	cargo zigbuild --locked --profile packaged --target-dir target/cross --target $*-unknown-linux-gnu.$(GLIBC)
+package-binaries-%: $(TOOLS)/installed $(VENV)/package-tools
+	$(STEP) "Compiling the server and the SDKs for $* (optimized; the first build takes a quarter of an hour)"
+	$(ZIGBUILD) -p quorate-server
+	PYO3_NO_PYTHON=1 PYO3_BUILD_EXTENSION_MODULE=1 $(ZIGBUILD) -p quorate-python -p quorate-node -p quorate-c
+	$(call stage,target/cross/$*-unknown-linux-gnu/packaged,$*)
+
+NFPM_VERSION := 2.48.0
+$(TOOLS)/installed: packages/tools.yml
+	$(call need,micromamba --version,install micromamba from https://mamba.readthedocs.io)
+	$(call need,go version,install Go to build nfpm)
+	$(STEP) "Installing the packaging tools into target/tools"
+	rm -rf $(TOOLS)
+	micromamba create -q -y -p $(TOOLS) -f $<
+	GOBIN=$(TOOLS)/bin go install github.com/goreleaser/nfpm/v2/cmd/nfpm@v$(NFPM_VERSION)
+	touch $@
+
+$(VENV)/package-tools: packages/requirements.txt $(VENV)/created
+	$(VENV_PYTHON) -m pip install -q -r $<
+	touch $@

@@ -1,0 +1,15 @@
+# The programs that `make package` and `make test-packages` install into target/tools.
+channels: [conda-forge]
+dependencies:
+  # A standard library works only with the compiler of its own version.
+  - rust=1.94.0
+  - rust-std-aarch64-unknown-linux-gnu=1.94.0
+  - rust-std-aarch64-apple-darwin=1.94.0
+  - kubernetes-helm=4.2.0
+  - kubernetes-server=1.34.3
+  - kubernetes-client=1.34.3
+  - qemu-execve-aarch64=10.2.2
+  - crane=0.21.6
+  - docker-compose=5.5.1
+  - actionlint=1.7.12
+  - shellcheck=0.11.0

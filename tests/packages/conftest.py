@@ -1,0 +1,54 @@
+"""Fixtures for tests that install the packages in QUORATE_DIST as a user would: elsewhere, and without Rust."""
+
+import os
+import shutil
+from pathlib import Path
+
+import pytest
+
+
+def pytest_configure(config):
+    config.addinivalue_line("markers", "full: needs the optimized packages or target/tools; not part of `make test`")
+
+
+@pytest.fixture(scope="session")
+def repository():
+    return Path(__file__).resolve().parents[2]
+
+
+@pytest.fixture(scope="session")
+def artifact():
+    """Finds the one file in QUORATE_DIST that matches a pattern."""
+    dist = Path(os.environ["QUORATE_DIST"])
+
+    def find(pattern):
+        found = list(dist.glob(pattern))
+        assert len(found) == 1, f"{pattern} matches {found} in {dist}"
+        return found[0]
+
+    return find
+
+
+@pytest.fixture(scope="session")
+def tool():
+    """Finds a program in target/tools or on the PATH. A missing one fails the test."""
+
+    def find(name):
+        found = shutil.which(name, path=f"{os.environ['QUORATE_TOOLS']}/bin:{os.environ['PATH']}")
+        assert found, f"{name} is missing: docs/internals/packaging.md lists what to install"
+        return found
+
+    return find
+
+
+@pytest.fixture(scope="session")
+def user_environment():
+    """The environment of a user who has neither Rust nor this checkout."""
+    path = [
+        directory
+        for directory in os.environ["PATH"].split(os.pathsep)
+        if not any(Path(directory, name).exists() for name in ("cargo", "quorate"))
+    ]
+    hidden = ("QUORATE_", "CARGO", "RUST", "PYTHONPATH", "VIRTUAL_ENV", "MAKE")
+    kept = {name: value for name, value in os.environ.items() if not name.startswith(hidden)}
+    return kept | {"PATH": os.pathsep.join(path)}
