@@ -179,7 +179,10 @@ impl DiskFile for File {
         use rustix::io::Errno;
         match rustix::fs::fallocate(self, rustix::fs::FallocateFlags::empty(), 0, bytes) {
             // Some file systems cannot; filling with zeros, which follows anyway, takes the space there.
-            Err(Errno::OPNOTSUPP | Errno::NOSYS) => self.set_len(bytes),
+            // The first two are one number on Linux, but not on macOS.
+            Err(error) if [Errno::OPNOTSUPP, Errno::NOTSUP, Errno::NOSYS].contains(&error) => {
+                self.set_len(bytes)
+            }
             result => Ok(result?),
         }
     }
@@ -209,9 +212,17 @@ impl DiskFile for File {
     }
 
     fn sync_data(&self) -> io::Result<()> {
+        // On macOS the standard library uses F_FULLFSYNC, which also flushes the drive's cache.
         File::sync_data(self)
     }
 
+    /// macOS has no `posix_fadvise`, so reads may still come from its cache.
+    #[cfg(target_vendor = "apple")]
+    fn drop_cache(&self) -> io::Result<()> {
+        Ok(())
+    }
+
+    #[cfg(not(target_vendor = "apple"))]
     fn drop_cache(&self) -> io::Result<()> {
         Ok(rustix::fs::fadvise(
             self,
