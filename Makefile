@@ -20,7 +20,7 @@ CARGO_TEST := cargo test --locked
 # The build scripts of pyo3 and napi read these, and run again when one changes. PYO3_NO_PYTHON also stops pyo3
 # from depending on PATH and on the active virtual environment; the stable ABI needs no interpreter.
 NAPI_TYPES := $(CURDIR)/target/napi-types
-BINDINGS_ENV := PYO3_NO_PYTHON=1 PYO3_BUILD_EXTENSION_MODULE=1 NAPI_TYPE_DEF_TMP_FOLDER=$(NAPI_TYPES)
+BINDINGS_ENV = PYO3_NO_PYTHON=1 PYO3_BUILD_EXTENSION_MODULE=1 NAPI_TYPE_DEF_TMP_FOLDER=$(NAPI_TYPES)
 
 PYTHON ?= python3
 VENV := .venv
@@ -64,14 +64,25 @@ demo: ## Run discovery, a lock and an election in four languages, then kill proc
 check: lint ## Run the lints and the fast tests, before each commit
 	$(CARGO_TEST) -q $(RUST) --lib --test arrows --test layers
 
-test: lint test-rust test-python test-node test-c test-foreign ## Run everything that CI runs
+# The suites run one after another and mostly wait, so the remaining compilation runs beside them at the lowest priority.
+test: ## Run everything that CI runs
+	$(MAKE) -j2 PROFILE=$(PROFILE) debug lint-sources python node performer $(VENV)/etcdctl
 	$(MAKE) demo PROFILE=$(PROFILE)
-	$(MAKE) test-parity
-	$(MAKE) test-conformance
-	$(MAKE) test-stored
-	$(MAKE) test-docs
-	$(MAKE) test-packages-quick
+	$(MAKE) -j2 PROFILE=$(PROFILE) suites idle-work
 	@echo "make test: all passed"
+
+# The first suites need no cargo; -o keeps them from waiting for its lock only to learn that nothing has changed.
+.PHONY: suites idle-work
+suites:
+	MAKEFLAGS= $(MAKE) PROFILE=$(PROFILE) -o workspace -o debug \
+		test-python test-node test-parity test-conformance test-stored test-packages-quick
+	MAKEFLAGS= $(MAKE) PROFILE=$(PROFILE) test-rust test-c test-docs test-foreign
+
+idle-work:
+	MAKEFLAGS= nice -n 19 $(CARGO_TEST) -q $(RUST) --no-run
+	MAKEFLAGS= nice -n 19 $(C_TESTS) -q --no-run
+	MAKEFLAGS= nice -n 19 env $(FOREIGN_TESTS) -q --no-run
+	MAKEFLAGS= nice -n 19 $(MAKE) lint-clippy
 
 docs: python node ## Rewrite the generated pages in docs/reference
 	UPDATE_EXPECT=1 $(CARGO_TEST) -q $(RUST) --tests reference_page
@@ -79,16 +90,22 @@ docs: python node ## Rewrite the generated pages in docs/reference
 
 # Lints. ruff.toml, biome.jsonc and .clang-format-ignore list the files that predate each check.
 
-.PHONY: lint lint-rust lint-features lint-python lint-node lint-c
+.PHONY: lint lint-sources lint-rust lint-rustfmt lint-clippy lint-features lint-python lint-node lint-c
 
-lint: lint-c lint-python lint-node lint-features lint-rust ## Check formatting, lints and types in every language
+lint: lint-sources lint-clippy ## Check formatting, lints and types in every language
+lint-sources: lint-c lint-python lint-node lint-features lint-rustfmt
+lint-rust: lint-rustfmt lint-clippy
 
-lint-rust:
+lint-rustfmt:
 	$(call need,cargo fmt --version,install rustfmt with 'rustup component add rustfmt')
-	$(call need,cargo clippy --version,install Clippy with 'rustup component add clippy')
 	cargo fmt --all --check
+
+# Clippy has a directory of its own, so that it does not hold cargo's lock against builds and tests.
+lint-clippy: NAPI_TYPES := $(CURDIR)/target/lint/napi-types
+lint-clippy:
+	$(call need,cargo clippy --version,install Clippy with 'rustup component add clippy')
 	@mkdir -p $(NAPI_TYPES)
-	$(BINDINGS_ENV) cargo clippy --locked $(WITH_BINDINGS) --all-targets -- -D warnings
+	$(BINDINGS_ENV) cargo clippy -q --locked --target-dir target/lint $(WITH_BINDINGS) --all-targets -- -D warnings
 
 features = cargo tree --locked $(1) --prefix none --format '{p} [{f}]' | sed 's/ (\*)$$//' | sort -u
 lint-features:
@@ -135,17 +152,19 @@ test-node: debug node ## Test the Node SDK against a real server
 
 # Cargo cannot run one package's unit tests out of a wider selection, so their executable is run directly.
 # Two threads, because each C program has a server of its own.
+C_TESTS = $(CARGO_TEST) $(WITH_BINDINGS) --test header --test programs
 test-c: debug c ## Test the C SDK against a real server, with sanitizers and Valgrind
 	unit_tests=$$($(CARGO_TEST) $(WITH_BINDINGS) --exclude quorate-node --exclude quorate-python --lib --no-run \
 		--message-format json-render-diagnostics | grep -o '[^"]*/deps/quorate_c-[0-9a-f]*' | sort -u); "$$unit_tests"
-	$(CARGO_TEST) $(WITH_BINDINGS) --test header --test programs -- --test-threads=2
+	$(C_TESTS) -- --test-threads=2
 
 # The etcd-client crate needs `protoc` to build; quorate-protoc, based on protox, replaces it. The last two
 # commands run our client against a real etcd, and compare etcd's responses to random requests with ours.
+FOREIGN_TESTS = PROTOC=$(CURDIR)/target/debug/quorate-protoc QUORATE_ETCDCTL=$(CURDIR)/$(VENV)/etcdctl \
+		$(CARGO_TEST) $(WORKSPACE) $(patsubst tests/foreign/tests/%.rs,--test %,$(wildcard tests/foreign/tests/*.rs))
 test-foreign: debug $(VENV)/etcdctl ## Test unmodified etcd clients, and compare the server with a real etcd
 	cd tests/foreign/node && $(NPM_INSTALL)
-	PROTOC=$(CURDIR)/target/debug/quorate-protoc QUORATE_ETCDCTL=$(CURDIR)/$(VENV)/etcdctl \
-		$(CARGO_TEST) $(WORKSPACE) $(patsubst tests/foreign/tests/%.rs,--test %,$(wildcard tests/foreign/tests/*.rs))
+	$(FOREIGN_TESTS)
 	QUORATE_ETCD=$(CURDIR)/$(VENV)/etcd $(CARGO_TEST) $(RUST) --test etcd -- --test-threads=2
 	QUORATE_ETCD=$(CURDIR)/$(VENV)/etcd DIFFERENTIAL_SECONDS=30 \
 		$(CARGO_TEST) $(RUST) --test differential -- --nocapture
