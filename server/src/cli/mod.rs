@@ -3,11 +3,15 @@
 //! `serve` is the server; the client commands are in [`client`].
 
 mod client;
+mod completion;
 mod etcd;
+mod help;
 mod line;
+mod man;
 #[cfg(test)]
 mod reference;
 mod usage;
+mod version;
 
 use std::ffi::OsString;
 use std::process::ExitCode;
@@ -17,6 +21,7 @@ use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 use self::client::ClientCommand;
 use self::line::Line;
 use crate::config::{Config, ServeArguments, misspelt_variables};
+use crate::failure::Failure;
 use crate::{logging, serve};
 
 /// A service registry and coordination server, compatible with the etcd v3 gRPC API
@@ -48,6 +53,14 @@ enum Command {
     },
     #[command(flatten)]
     Client(Box<ClientCommand>),
+    /// Show the version of this program; 'quorate status' shows those of the servers
+    Version(version::VersionArguments),
+    /// Print a shell completion script
+    #[command(after_help = completion::EXAMPLES)]
+    Completion(completion::CompletionArguments),
+    /// Write the manual pages
+    #[command(hide = true)]
+    Man(man::ManArguments),
 }
 
 const CLIENT_EXIT_CODES: &str = "\
@@ -122,11 +135,18 @@ pub(crate) fn run(line: impl IntoIterator<Item = OsString>) -> ExitCode {
         }
         Command::Etcd { line } => etcd::run(line),
         Command::Client(command) => client::run(*command),
+        Command::Version(arguments) => exit_code(version::run(&arguments)),
+        Command::Completion(arguments) => exit_code(completion::run(&arguments)),
+        Command::Man(arguments) => exit_code(man::run(&arguments)),
     }
 }
 
+fn exit_code(outcome: Result<(), Failure>) -> ExitCode {
+    outcome.map_or_else(|failure| failure.report(), |()| ExitCode::SUCCESS)
+}
+
 fn parse(line: impl IntoIterator<Item = OsString>) -> (Line, Result<Command, clap::Error>) {
-    let root = CommandLine::command();
+    let root = help::grouped(CommandLine::command());
     let line = Line::normalize(&root, line);
     let matches = line::relax(root).try_get_matches_from(&line.arguments);
     let parsed = matches.and_then(|matches| CommandLine::from_arg_matches(&matches));
@@ -142,10 +162,7 @@ fn run_server(arguments: ServeArguments, warnings: &[String]) -> ExitCode {
         }
         serve::run(config)
     });
-    match outcome {
-        Ok(()) => ExitCode::SUCCESS,
-        Err(failure) => failure.report(),
-    }
+    exit_code(outcome)
 }
 
 #[cfg(test)]

@@ -1,5 +1,6 @@
 //! The command line as scripts use it: output, exit codes, and commands that run under something.
 
+mod help;
 mod instances;
 mod jobs;
 mod output;

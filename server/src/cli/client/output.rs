@@ -2,18 +2,16 @@
 
 use std::io::Write;
 
-use chrono::{DateTime, SecondsFormat};
 use clap::ValueEnum;
 use comfy_table::{Table, presets};
 use serde_json::{Map, Value};
 
+use super::readable::Column;
 use crate::failure::{Exit, Failure};
 use crate::printable::printable;
 
 /// The characters that are shown of a table's cell or a line's field.
 const MAX_CELL: usize = 1024;
-/// The column of Unix time in milliseconds, which a table shows as a date.
-const TIME_COLUMN: &str = "at_ms";
 
 /// The shape of the output.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -39,7 +37,7 @@ impl Printer {
     }
 
     /// A list: a table with these columns, or an array of objects with these keys. The rows hold
-    /// one value per column.
+    /// one value per column. A column's name gives its unit: see [`Column`].
     pub(crate) fn rows(&self, columns: &[&str], rows: Vec<Vec<Value>>) -> Result<(), Failure> {
         match self.format {
             Format::Table => print(&table(columns, &rows)),
@@ -92,17 +90,12 @@ fn cannot_print(error: &std::io::Error) -> Failure {
 fn table(columns: &[&str], rows: &[Vec<Value>]) -> String {
     let mut table = Table::new();
     table.load_style(presets::NOTHING);
-    table.set_header(columns.iter().map(|column| match *column {
-        TIME_COLUMN => "TIME".to_owned(),
-        column => column.to_uppercase().replace('_', " "),
-    }));
+    let columns: Vec<Column> = columns.iter().map(|name| Column::named(name)).collect();
+    table.set_header(columns.iter().map(|column| &column.heading));
     for row in rows {
         table.add_row(columns.iter().zip(row).map(|(column, value)| {
-            let time = value.as_i64().filter(|_| *column == TIME_COLUMN);
-            match time.and_then(DateTime::from_timestamp_millis) {
-                Some(time) => time.to_rfc3339_opts(SecondsFormat::Millis, true),
-                None => printable(&cell(value), MAX_CELL),
-            }
+            let readable = column.readable(value);
+            readable.unwrap_or_else(|| printable(&cell(value), MAX_CELL))
         }));
     }
     if let Some(first) = table.column_mut(0) {

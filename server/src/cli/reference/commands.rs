@@ -19,7 +19,8 @@ stderr.
 fn reference_page_is_current() {
     let root = root();
     let mut page = INTRODUCTION.to_owned();
-    let index = root.get_subcommands().map(|command| {
+    let commands = || root.get_subcommands().filter(|one| !one.is_hide_set());
+    let index = commands().map(|command| {
         let name = command.get_name();
         [format!("[`{name}`](#quorate-{name})"), about(command)]
     });
@@ -30,7 +31,7 @@ fn reference_page_is_current() {
     page +=
         "## Exit codes\n\nThe server's exit codes are under [`quorate serve`](#quorate-serve).\n\n";
     page += &notes(&root.get_after_help().unwrap().to_string());
-    for command in root.get_subcommands() {
+    for command in commands() {
         page += &section(command, "##");
     }
     expect_test::expect_file!["../../../../docs/reference/cli.md"]

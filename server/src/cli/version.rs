@@ -1,0 +1,45 @@
+//! `quorate version`: the version of this binary, and what it is compatible with.
+
+use std::env::consts::{ARCH, OS};
+
+use clap::Args;
+use serde_json::json;
+
+use super::client::output::{Format, Printer};
+use crate::failure::Failure;
+use crate::member::ETCD_VERSION;
+use crate::version::SUPPORTED;
+
+#[derive(Args, Debug)]
+pub(super) struct VersionArguments {
+    /// Output format
+    #[arg(
+        long,
+        env = "QUORATE_OUTPUT",
+        value_name = "FORMAT",
+        value_enum,
+        default_value_t = Format::Table
+    )]
+    output: Format,
+}
+
+pub(super) fn run(arguments: &VersionArguments) -> Result<(), Failure> {
+    let version = env!("CARGO_PKG_VERSION");
+    let printer = Printer::new(arguments.output);
+    match arguments.output {
+        // The first line is that of `quorate --version`.
+        Format::Table => printer.raw(
+            format!(
+                "quorate {version}\netcd API: {ETCD_VERSION}\nmax cluster version: {SUPPORTED}\nplatform: {OS}/{ARCH}"
+            )
+            .as_bytes(),
+        ),
+        Format::Json => printer.json(&json!({
+            "version": version,
+            "etcd_api_version": ETCD_VERSION,
+            "max_cluster_version": SUPPORTED,
+            "os": OS,
+            "arch": ARCH,
+        })),
+    }
+}
