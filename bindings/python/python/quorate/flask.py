@@ -1,4 +1,4 @@
-"""Flask applications that register themselves: ``pip install './bindings/python[flask]'``.
+"""Flask applications that register themselves. Needs the extra ``flask``.
 
     registration = quorate.flask.Registration(
         app, lambda: quorate.Client("127.0.0.1:2379"), "shop", 8080

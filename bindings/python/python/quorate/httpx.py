@@ -1,4 +1,4 @@
-"""httpx with service names for hosts: ``pip install './bindings/python[httpx]'``.
+"""httpx with service names for hosts. Needs the extra ``httpx``.
 
     with httpx.Client(transport=quorate.httpx.Transport(client)) as http:
         http.get("http://shop/items")

@@ -1,4 +1,4 @@
-"""requests with service names for hosts: ``pip install './bindings/python[requests]'``.
+"""requests with service names for hosts. Needs the extra ``requests``.
 
     session = requests.Session()
     session.mount("http://", quorate.requests.Adapter(client))

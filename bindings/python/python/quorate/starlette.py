@@ -1,4 +1,4 @@
-"""Starlette and FastAPI applications that register themselves: ``pip install './bindings/python[starlette]'``.
+"""Starlette and FastAPI applications that register themselves. Needs the extra ``starlette``.
 
     app = FastAPI(lifespan=quorate.starlette.lifespan(
         lambda: quorate.AsyncClient("127.0.0.1:2379"), "shop", 8080

@@ -1,0 +1,112 @@
+"""A user of the Python and npm packages: a directory outside the checkout, and the commands that they run in it."""
+
+import contextlib
+import json
+import os
+import select
+import subprocess
+import sys
+import time
+from pathlib import Path
+
+REPOSITORY = Path(__file__).resolve().parents[2]
+sys.path.append(str(REPOSITORY / "tests/docs"))
+import pages  # noqa: E402
+
+PYTHON_README = REPOSITORY / "bindings/python/README.md"
+NODE_README = REPOSITORY / "bindings/node/README.md"
+#: Seconds for one step, on a busy machine.
+TIMEOUT = 120
+
+
+class User:
+    def __init__(self, directory, environment):
+        self.directory = directory
+        self.temporary = directory / "tmp"
+        self.temporary.mkdir()
+        self.environment = environment | {"TMPDIR": str(self.temporary)}
+
+    def run(self, *command, status=0, timeout=TIMEOUT, **variables):
+        """Runs a command, checks its exit status, and returns its output and errors."""
+        result = subprocess.run(
+            command,
+            cwd=self.directory,
+            env=self.environment | variables,
+            stdin=subprocess.DEVNULL,
+            stdout=subprocess.PIPE,
+            stderr=subprocess.STDOUT,
+            text=True,
+            timeout=timeout,
+        )
+        assert result.returncode == status, result.stdout
+        return result.stdout
+
+    @contextlib.contextmanager
+    def start(self, *command):
+        """Starts a command in a process group of its own, and kills it at the end."""
+        pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE, "text": True}
+        with subprocess.Popen(command, cwd=self.directory, env=self.environment, start_new_session=True, **pipes) as it:
+            try:
+                yield it
+            finally:
+                it.kill()
+
+    def create_venv(self):
+        """Creates and activates an empty virtual environment."""
+        self.run(sys.executable, "-m", "venv", "--without-pip", "venv")
+        self.environment["PATH"] = f"{self.directory}/venv/bin:{self.environment['PATH']}"
+        (self.site_packages,) = self.directory.glob("venv/lib/*/site-packages")
+
+    def pip(self, *arguments, **options):
+        return self.run(sys.executable, "-m", "pip", "--python", "venv/bin/python", *arguments, **options)
+
+    def create_npm_project(self):
+        (self.directory / "package.json").write_text("{}")
+        self.environment |= {"npm_config_audit": "false", "npm_config_update_notifier": "false"}
+
+    @contextlib.contextmanager
+    def serve(self, *quorate):
+        """Runs `quorate serve` on free ports, and yields its process and its ready file's content."""
+        ready = self.directory / "ready.json"
+        ready.unlink(missing_ok=True)
+        ports = ("--listen-client", "127.0.0.1:0", "--listen-peer", "127.0.0.1:0")
+        with self.start(*quorate, "serve", *ports, "--ready-file", ready) as server:
+            wait_until(lambda: ready.exists() or server.poll() is not None)
+            yield server, json.loads(ready.read_text())
+        self.run("rm", "-r", "quorate.data")
+
+    def run_first_example(self, page, interpreter, quorate):
+        """Runs a page's first Python or JavaScript program against a new server, and checks its output."""
+        language, name = ("js", "example.mjs") if page == NODE_README else ("python", "example.py")
+        example = next(each for each in pages.examples(page) if each.is_program and each.language == language)
+        assert example.expected
+        with self.serve(*quorate) as (_, ready):
+            (self.directory / name).write_text(example.code.replace("127.0.0.1:2379", ready["client"][0]))
+            output = self.run(*interpreter, name)
+        assert example.missing_from(output) is None, output
+
+    def save_example(self, page, name):
+        """Saves the block that a page marks with `test: file NAME`."""
+        (code,) = (each.code for each in pages.examples(page) if each.directive == "file" and each.argument == name)
+        (self.directory / name).write_text(code)
+
+    def check_server_ends_with(self, kill, *command):
+        """Runs a program that prints its throwaway server's process ID, and kills it with `kill(pid)`."""
+        with self.start(*command) as program:
+            server = os.pidfd_open(int(program.stdout.readline()))
+            assert self.leftovers()
+            kill(program.pid)
+            assert select.select([server], [], [], TIMEOUT)[0], "the server outlived the program"
+            os.close(server)
+            wait_until(lambda: not self.leftovers())
+
+    def leftovers(self):
+        """The directories of throwaway servers."""
+        return list(self.temporary.glob("quorate-*"))
+
+
+def wait_until(condition):
+    deadline = time.monotonic() + TIMEOUT
+    while not condition():
+        assert time.monotonic() < deadline, "timed out"
+        time.sleep(0.01)
