@@ -15,8 +15,8 @@ function load() {
     }
   }
   throw new Error(
-    `quorate: no native addon for ${name}: install the package with its optional dependencies, or ` +
-      'build it with `npm run build` in bindings/node, which needs cargo',
+    `quorate: no native addon for ${name}: @quorate/native-${name} is missing or does not load. Install ` +
+      'the package with its optional dependencies, or build it with `npm run build` in bindings/node, which needs cargo',
     { cause: reason },
   );
 }

@@ -60,7 +60,7 @@ if (!existsSync(join(here, 'Cargo.toml'))) {
 }
 if (!existsSync(join(here, 'node_modules/@napi-rs/cli'))) {
   // Not `npm ci`: it refuses a registry that lacks the tools' packages for other platforms.
-  run('npm', ['install', '--no-save', '--ignore-scripts', '--no-audit', '--no-fund']);
+  run('npm', ['install', '--include=dev', '--no-save', '--ignore-scripts', '--no-audit', '--no-fund']);
 }
 const { QUORATE_NODE_ADDON: compiled, NAPI_TYPE_DEF_TMP_FOLDER: compiledTypes } = process.env;
 const { library, types } = compiled ? { library: compiled, types: compiledTypes } : cargo();

@@ -1,13 +1,11 @@
-// The package as others get it: imported, required, typed, and installed from what is published.
+// The package as others get it: imported, required and typed. tests/packages installs it.
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
-import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { readFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { after, test } from 'node:test';
+import { test } from 'node:test';
 import * as imported from 'quorate';
-import { platformName } from '../native/platform.js';
 
 const HERE = join(import.meta.dirname, '..');
 const require = createRequire(import.meta.url);
@@ -48,38 +46,4 @@ test('a program that uses everything compiles', () => {
   } catch (error) {
     assert.fail(error.stdout);
   }
-});
-
-test('what is published can be installed, and finds its platform', () => {
-  const staged = mkdtempSync(join(tmpdir(), 'quorate-npm-'));
-  after(() => rmSync(staged, { recursive: true, force: true }));
-  run(process.execPath, ['scripts/stage.mjs', staged]);
-  const packages = readdirSync(staged);
-  assert.ok(packages.includes(`native-${platformName()}`), String(packages));
-  const tarballs = packages.map((name) => {
-    const [{ filename, files }] = JSON.parse(run('npm', ['pack', '--json'], join(staged, name)));
-    const addons = files.filter(({ path }) => path.endsWith('.node'));
-    assert.equal(addons.length, name === 'quorate' ? 0 : 1);
-    return join(staged, name, filename);
-  });
-  const program = join(staged, 'program');
-  mkdirSync(program);
-  writeFileSync(join(program, 'package.json'), '{ "private": true }');
-  run('npm', ['install', '--offline', '--no-audit', '--no-fund', ...tarballs], program);
-  const code = `import { Client } from 'quorate'; await new Client().close(); console.log('closed');`;
-  writeFileSync(join(program, 'program.mjs'), code);
-  assert.equal(run(process.execPath, ['program.mjs'], program), 'closed\n');
-});
-
-test('without an addon it is said what to do', () => {
-  const staged = mkdtempSync(join(tmpdir(), 'quorate-npm-'));
-  after(() => rmSync(staged, { recursive: true, force: true }));
-  run(process.execPath, ['scripts/stage.mjs', staged]);
-  assert.throws(
-    () => run(process.execPath, ['--eval', `require(${JSON.stringify(join(staged, 'quorate'))})`], staged),
-    (error) => {
-      assert.match(error.stderr, /no native addon for .*optional dependencies.*npm run build/s);
-      return true;
-    },
-  );
 });

@@ -1,0 +1,23 @@
+#!/bin/sh
+# The `quorate` command of the npm package. It becomes the binary of this platform's package, so signals, the terminal
+# and the exit status need no forwarding. Node.js 20 has no exec, which is why this is a shell script.
+case $(uname -m) in
+  x86_64) cpu=x64 ;;
+  aarch64) cpu=arm64 ;;
+  *) cpu=$(uname -m) ;;
+esac
+if [ "$(uname -s)" = Darwin ]; then
+  platform=darwin-$cpu
+elif getconf GNU_LIBC_VERSION >/dev/null 2>&1; then
+  platform=linux-$cpu-gnu
+else
+  platform=linux-$cpu-musl
+fi
+launcher=$(readlink -f "$0")
+binary=${launcher%/*}/node_modules/@quorate/server-$platform/quorate
+if [ ! -f "$binary" ]; then
+  echo "quorate: @quorate/server-$platform is missing. Install quorate-server with its optional dependencies;" \
+    "if it has no binary for $platform, build the server with cargo." >&2
+  exit 127
+fi
+exec "$binary" "$@"
