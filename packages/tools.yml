@@ -13,3 +13,8 @@ dependencies:
   - docker-compose=5.5.1
   - actionlint=1.7.12
   - shellcheck=0.11.0
+  - buildah=1.43.0
+  - netavark=1.17.2
+  # The image's glibc. deploy/container/Containerfile names this version.
+  - sysroot_linux-64=2.34
+  - sysroot_linux-aarch64=2.34
