@@ -1,0 +1,220 @@
+"""The deb and the rpm, installed by dpkg and rpm in a throwaway overlay of this machine's root, and their unit."""
+
+import configparser
+import os
+import re
+import shlex
+import socket
+import subprocess
+from pathlib import Path
+
+import pytest
+from private_machine import TIMEOUT, PrivateMachine, terminate
+
+pytestmark = pytest.mark.full
+
+CONFIG = "/etc/quorate/quorate.toml"
+PATTERNS = {"deb": "quorate_*_amd64.deb", "rpm": "quorate-*.x86_64.rpm"}
+# Minimal systems exclude the man pages. A Debian machine's rpm database is empty, so it satisfies no dependency.
+INSTALL = {"deb": "dpkg --force-confold --path-include='*' --install", "rpm": "rpm --upgrade --nodeps"}
+REMOVE = {"deb": "dpkg --remove quorate && dpkg --purge quorate", "rpm": "rpm --erase quorate"}
+each_format = pytest.mark.parametrize("kind", ["deb", "rpm"])
+
+
+class System:
+    """A root directory whose changes go to memory, with the default ports free."""
+
+    def __init__(self, machine, directory):
+        machine.shell(f"""
+            mount -t tmpfs scratch {directory}; cd {directory}; mkdir upper work root
+            mount -t overlay overlay -o lowerdir=/,upperdir=upper,workdir=work root
+            mount -t proc proc root/proc; mount -t tmpfs -o mode=755 run root/run; mount -t tmpfs dev root/dev
+            mknod -m 666 root/dev/null c 1 3; mknod -m 666 root/dev/urandom c 1 9
+        """)
+        machine.change_root(directory / "root")
+        self.machine, self.shell = machine, machine.shell
+        self._root = Path(f"/proc/{machine.pid}/root{directory}/root")
+
+    def path(self, name):
+        return self._root / name.lstrip("/")
+
+    def install(self, package):
+        self.path(f"/run/{package.name}").write_bytes(package.read_bytes())
+        return self.shell(f"{INSTALL[package.suffix[1:]]} /run/{package.name}")
+
+    def unit(self):
+        """The [Service] section. Of a repeated key, the last value."""
+        unit = configparser.ConfigParser(strict=False)
+        unit.read_string(self.shell("cat /lib/systemd/system/quorate.service"))
+        return unit["Service"]
+
+    def service_command(self):
+        unit = self.unit()
+        user = ["setpriv", f"--reuid={unit['User']}", f"--regid={unit['Group']}", "--clear-groups", "--no-new-privs"]
+        return [*user, "env", "NOTIFY_SOCKET=/run/notify", *shlex.split(unit["ExecStart"])]
+
+    def start_service(self, *wrapper):
+        """Starts the unit's command as its user, and waits for the notification that `Type=notify` needs."""
+        assert self.unit()["Type"] == "notify"
+        self.path("/run/notify").unlink(missing_ok=True)
+        run = os.open(self.path("/run"), os.O_PATH)
+        with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as manager:
+            manager.bind(f"/proc/self/fd/{run}/notify")  # The whole path is too long for a socket.
+            os.close(run)
+            self.path("/run/notify").chmod(0o666)
+            manager.settimeout(TIMEOUT)
+            server = self.machine.start(*wrapper, *self.service_command())
+            assert manager.recv(100).split() == [b"READY=1"]
+        return server
+
+    def record_systemctl(self):
+        """Makes the packages' scripts believe that systemd runs. Returns a function that lists their new requests."""
+        self.path("/run/systemd/system").mkdir(parents=True)
+        self.path("/usr/bin/systemctl").write_text('#!/bin/sh\necho "$*" >>/run/systemctl.log\n')
+        return lambda: self.shell("cat /run/systemctl.log; rm /run/systemctl.log").splitlines()
+
+
+@pytest.fixture
+def system(tmp_path):
+    with PrivateMachine() as machine:
+        yield System(machine, tmp_path)
+
+
+@pytest.fixture(scope="module")
+def previous_release(artifact, repository, tool, tmp_path_factory):
+    """A directory with packages of a lower version, whose example configuration differs."""
+    directory = tmp_path_factory.mktemp("previous-release")
+    subprocess.run(["dpkg-deb", "--extract", artifact(PATTERNS["deb"]), directory], check=True)
+    config = directory / CONFIG[1:]
+    config.write_text(config.read_text() + "# An older example.\n")
+    with pytest.MonkeyPatch.context() as patch:
+        patch.syspath_prepend(repository)
+        from packages.assemble import build, linux_packages, server_files
+
+        patch.setattr(server_files, "CONFIGURATION", config)
+        patch.setenv("PATH", str(Path(tool("nfpm")).parent), prepend=os.pathsep)
+        binaries = (build.Binaries("x86_64", directory / "usr/bin"),)
+        linux_packages.assemble(build.Build("0.0.1", binaries, "2.17", False, directory))
+    return directory
+
+
+@each_format
+def test_an_upgrade_and_a_removal_keep_the_data(kind, system, artifact, previous_release):
+    requests = system.record_systemctl()
+    system.install(next(previous_release.glob(PATTERNS[kind])))
+    assert not [line for line in requests() if re.search("start|enable", line)]
+    assert system.shell("stat -c '%U:%G %a' /var/lib/quorate") == "quorate:quorate 700\n"
+    assert 0 < int(system.shell("id -u quorate")) < 1000
+
+    edited = system.path(CONFIG).read_text().replace('#name = "a"', 'name = "edited"')
+    system.path(CONFIG).write_text(edited)
+    server = system.start_service()
+    system.shell("quorate put greeting hello --request-timeout 60")
+
+    assert "systemctl restart quorate" in system.install(artifact(PATTERNS[kind]))
+    assert not [line for line in requests() if re.search("start|stop|disable", line)]
+    assert system.path(CONFIG).read_text() == edited
+    assert system.path(CONFIG + {"deb": ".dpkg-dist", "rpm": ".rpmnew"}[kind]).exists()
+    assert terminate(server) == 0
+    server = system.start_service()
+    assert "edited" in system.shell("quorate member list --request-timeout 60")
+    assert terminate(server) == 0
+
+    system.shell(REMOVE[kind])
+    assert {"stop quorate.service", "--no-reload disable quorate.service"} <= set(requests())
+    assert system.shell("find /usr/bin /usr/share /lib/systemd/ -name '*quorate*'") == ""
+
+    system.install(artifact(PATTERNS[kind]))
+    system.start_service()
+    assert system.shell("quorate get greeting --request-timeout 60").strip() == "hello"
+
+
+@each_format
+def test_man_and_the_shells_find_their_files(kind, system, artifact):
+    system.install(artifact(PATTERNS[kind]))
+    assert "--listen-client" in system.shell("man quorate-serve")
+    assert "snapshot" in system.shell("fish -c 'complete --do-complete \"quorate snap\"'")
+    bash = ". /usr/share/bash-completion/completions/quorate; complete -p quorate"
+    assert "quorate" in system.machine.run("bash", "-ec", bash)
+    # The rpm's directory is searched by the zsh of rpm-based systems, not by Debian's.
+    zsh = "fpath+=/usr/share/zsh/site-functions;" if kind == "rpm" else ""
+    assert (
+        system.machine.run("zsh", "-fc", zsh + "autoload compinit; compinit -uD; echo $_comps[quorate]") == "_quorate\n"
+    )
+    licence = {"deb": "/usr/share/doc/quorate/copyright", "rpm": "/usr/share/licenses/quorate/LICENSE"}[kind]
+    assert "Apache License" in system.path(licence).read_text()
+
+
+@pytest.mark.parametrize(("arch", "debian"), [("x86_64", "amd64"), ("aarch64", "arm64")])
+def test_the_packages_state_their_architecture_and_glibc(arch, debian, artifact, tool, tmp_path):
+    deb, rpm = artifact(f"quorate_*_{debian}.deb"), artifact(f"quorate-*.{arch}.rpm")
+    subprocess.run(["dpkg-deb", "--extract", deb, tmp_path], check=True)
+    elf = subprocess.check_output(["readelf", "-hdV", tmp_path / "usr/bin/quorate"], text=True)
+    assert {"x86_64": "X86-64", "aarch64": "AArch64"}[arch] in elf
+    assert "libgcc_s" not in elf, "the packages do not depend on libgcc"
+    needed = max(map(int, re.findall(r"GLIBC_2\.(\d+)", elf)))
+    fields = subprocess.check_output(["dpkg-deb", "--field", deb, "Architecture", "Depends"], text=True)
+    assert f"Architecture: {debian}\n" in fields
+    assert int(re.search(r"libc6 \(>= 2\.(\d+)\)", fields)[1]) >= needed
+    fields = subprocess.check_output(
+        [tool("rpm"), "-qp", "--queryformat", "%{ARCH} [%{REQUIRENEVRS},]", rpm], text=True
+    )
+    assert fields.startswith(f"{arch} ")
+    assert int(re.search(r"glibc >= 2\.(\d+)", fields)[1]) >= needed
+
+
+def test_systemd_accepts_the_unit_and_rates_it_as_hardened(system, artifact):
+    system.install(artifact(PATTERNS["deb"]))
+    system.shell("systemd-analyze verify --recursive-errors=no /lib/systemd/system/quorate.service")
+    # The exposure is at most 2 of 10.
+    system.shell("systemd-analyze security --offline=true --threshold=20 /lib/systemd/system/quorate.service")
+
+
+def test_failures_that_need_an_operator_are_not_restarted(system, artifact):
+    system.install(artifact(PATTERNS["deb"]))
+    final = system.unit()["RestartPreventExitStatus"].split()
+
+    def is_restarted(change):
+        system.shell(change)
+        code = system.machine.start(*system.service_command()).wait(TIMEOUT)
+        assert code != 0
+        system.shell(f"cp /run/example.toml {CONFIG}; chown quorate /var/lib/quorate")
+        return str(code) not in final
+
+    system.shell(f"cp {CONFIG} /run/example.toml")
+    assert terminate(system.start_service()) == 0
+    assert is_restarted(f"sed -i s/127.0.0.1:2379/10.0.0.1:2379/ {CONFIG}"), "the address may come up later"
+    assert not is_restarted(f"echo 'quota = \"plenty\"' >>{CONFIG}")
+    assert not is_restarted("chown root /var/lib/quorate")
+    assert not is_restarted("find /var/lib/quorate/wal -type f -exec shred -n 1 -s 4K {} +")
+
+
+def test_the_sandbox_allows_what_the_server_does(system, artifact):
+    system.install(artifact(PATTERNS["deb"]))
+    server = system.start_service("strace", "-f", "-qq", "-o", "/run/trace")
+    system.shell("""
+        export QUORATE_REQUEST_TIMEOUT=60
+        quorate put greeting hello; quorate snapshot save /run/backup.db; quorate defrag; quorate status
+        quorate register web 127.0.0.1:80 -- true; curl -sf --noproxy '*' http://127.0.0.1:2379/metrics
+        quorate member add localhost:2480 --learner
+    """)
+    assert terminate(server) == 0
+    trace = system.path("/run/trace").read_text().partition('execve("/usr/bin/quorate"')[2]
+
+    def expand(names):
+        for name in names:
+            if name.startswith("@"):
+                listed = system.shell(f"systemd-analyze syscall-filter {name}")
+                yield from expand(re.findall(r"^ +([@\w-]+)$", listed, re.MULTILINE))
+            else:
+                yield name
+
+    allowed = set()
+    unit = system.shell("cat /lib/systemd/system/quorate.service")
+    for denied, names in re.findall(r"^SystemCallFilter=(~?)(.*)", unit, re.MULTILINE):
+        (allowed.difference_update if denied else allowed.update)(expand(names.split()))
+    calls = set(re.findall(r"^\d+ +(\w+)\(", trace, re.MULTILINE))
+    assert "fdatasync" in calls
+    assert calls - allowed == set()
+    assert set(re.findall(r"socket\((AF_\w+)", trace)) <= set(system.unit()["RestrictAddressFamilies"].split())
+    assert "PROT_WRITE|PROT_EXEC" not in trace
