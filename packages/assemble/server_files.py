@@ -38,8 +38,8 @@ def runnable_server(build: Build) -> list[str]:
 def write_prefix(prefix: Path, server: Path, generator: list[str]) -> None:
     """Writes `bin` and `share`. The `generator` command prints the completions and writes the man pages."""
     copy(server, prefix / "bin/quorate", 0o755)
-    for shell, path in COMPLETIONS.items():
-        write(prefix / path, subprocess.check_output([*generator, "completion", shell]))
+    for shell, name in COMPLETIONS.items():
+        write(prefix / name, subprocess.check_output([*generator, "completion", shell]))
     pages = prefix / "share/man/man1"
     pages.mkdir(parents=True)
     subprocess.check_output([*generator, "man", "--out", str(pages)])
