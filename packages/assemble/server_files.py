@@ -43,5 +43,5 @@ def write_prefix(prefix: Path, server: Path, generator: list[str]) -> None:
     pages = prefix / "share/man/man1"
     pages.mkdir(parents=True)
     subprocess.check_output([*generator, "man", "--out", str(pages)])
-    for path in (REPOSITORY / "deploy/monitoring").iterdir():
-        copy(path, prefix / "share/quorate/monitoring" / path.name)
+    for name in ("alerts.yml", "dashboard.json"):
+        copy(REPOSITORY / "deploy/monitoring" / name, prefix / "share/quorate/monitoring" / name)

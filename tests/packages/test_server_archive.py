@@ -30,9 +30,10 @@ def test_the_archive_has_what_an_installation_needs(unpacked, repository):
         "share/bash-completion/completions/quorate": "complete -F",
         "share/zsh/site-functions/_quorate": "#compdef quorate",
         "share/fish/vendor_completions.d/quorate.fish": "complete -c quorate",
+        "share/quorate/monitoring/alerts.yml": "alert:",
+        "share/quorate/monitoring/dashboard.json": '"panels"',
     }.items():
         assert text in (unpacked / name).read_text(), name
-    assert {".json", ".yml"} <= {path.suffix for path in (unpacked / "share/quorate/monitoring").iterdir()}
 
 
 def test_the_example_configuration_starts_a_server(unpacked, user_environment, tmp_path):
