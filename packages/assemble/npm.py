@@ -4,11 +4,9 @@ Each bundles its platform packages. Otherwise npm would look up those of the oth
 anyone could take their names.
 """
 
-import gzip
-import io
 import json
+import shutil
 import subprocess
-import tarfile
 import tempfile
 from collections.abc import Sequence
 from dataclasses import dataclass
@@ -16,15 +14,11 @@ from pathlib import Path
 from typing import Any
 
 from .build import REPOSITORY, Build
+from .tarball import write_tarball
 
 SDK = REPOSITORY / "bindings/node"
 SERVER = REPOSITORY / "packages/npm"
 CPUS = {"x86_64": "x64", "aarch64": "arm64"}
-# The time that `npm pack` gives every file. Some tools reject an earlier one.
-MTIME = 499162500
-
-#: A tarball's files by name: the file to copy, or the content of a package.json.
-Files = dict[str, Path | dict[str, Any]]
 
 
 @dataclass(frozen=True)
@@ -52,40 +46,38 @@ def assemble(build: Build) -> None:
 def pack(build: Build, platforms: Sequence[Platform]) -> None:
     """Writes both tarballs for these platforms. Needs the build tools in bindings/node/node_modules."""
     with tempfile.TemporaryDirectory() as scratch:
-        sdk = _compile(SDK, Path(scratch, "sdk"), "dist/")
-        sdk |= {
-            name: SDK / name for name in ("README.md", "native/index.js", "native/index.d.ts", "native/platform.js")
-        }
+        sdk = Path(scratch, "sdk/package")
+        _compile(SDK, sdk / "dist")
+        shutil.copytree(SDK / "native", sdk / "native", ignore=shutil.ignore_patterns("*.node*", "names.d.ts"))
+        shutil.copy(SDK / "README.md", sdk)
         _write(build, SDK, sdk, "native", "quorate.node", {each: each.addon for each in platforms})
 
-        server = _compile(SERVER, Path(scratch, "server"), "")
-        server["launcher.sh"] = SERVER / "launcher.sh"
-        server["supervise.sh"] = REPOSITORY / "packages/python/quorate_server/supervise.sh"
+        server = Path(scratch, "server/package")
+        _compile(SERVER, server)
+        _copy_executable(SERVER / "launcher.sh", server / "launcher.sh")
+        shutil.copy(REPOSITORY / "packages/python/quorate_server/supervise.sh", server)
         _write(build, SERVER, server, "server", "quorate", {each: each.server for each in platforms})
 
 
-def _compile(project: Path, out: Path, prefix: str) -> Files:
-    """Compiles TypeScript into a new directory, so that no file of an earlier build is packed."""
+def _compile(project: Path, out: Path) -> None:
     subprocess.run([SDK / "node_modules/.bin/tsc", "--project", project, "--outDir", out], check=True)
-    return {f"{prefix}{path.relative_to(out)}": path for path in out.rglob("*") if path.is_file()}
 
 
 def _write(
-    build: Build, project: Path, files: Files, kind: str, binary_name: str, binaries: dict[Platform, Path]
+    build: Build, project: Path, root: Path, kind: str, binary_name: str, binaries: dict[Platform, Path]
 ) -> None:
+    """Adds the project's manifest and the platform packages to `root`, and writes its tarball."""
     manifest = json.loads((project / "package.json").read_text())
     if manifest.setdefault("version", build.version) != build.version:
         raise SystemExit(f"{project}/package.json: set the version to {build.version}, as in Cargo.toml")
     for key in ("scripts", "devDependencies", "files"):
         manifest.pop(key, None)
-    files = files | {"package.json": manifest, "LICENSE": REPOSITORY / "LICENSE"}
     for platform, binary in binaries.items():
         name = f"@quorate/{kind}-{platform.name}"
         manifest.setdefault("optionalDependencies", {})[name] = build.version
         manifest.setdefault("bundleDependencies", []).append(name)
-        files[f"node_modules/{name}/{binary_name}"] = binary
-        files[f"node_modules/{name}/LICENSE"] = REPOSITORY / "LICENSE"
-        files[f"node_modules/{name}/package.json"] = {
+        _copy_executable(binary, root / "node_modules" / name / binary_name)
+        platform_manifest = {
             "name": name,
             "version": build.version,
             "description": f"The binary of {manifest['name']} for {platform.name}",
@@ -95,16 +87,19 @@ def _write(
             "cpu": [platform.cpu],
             **({"libc": [platform.libc]} if platform.libc else {}),
         }
-
+        _add_manifest_and_licence(root / "node_modules" / name, platform_manifest)
+    _add_manifest_and_licence(root, manifest)
     # Not `npm pack`: it always compresses at the highest level, which is slow for debug binaries.
-    tarball = build.out / f"{manifest['name']}-{build.version}.tgz"
-    with (
-        gzip.GzipFile(tarball, "wb", compresslevel=0 if build.quick else 9, mtime=0) as compressed,
-        tarfile.open(fileobj=compressed, mode="w") as tar,
-    ):
-        for name, source in sorted(files.items()):
-            content = source.read_bytes() if isinstance(source, Path) else f"{json.dumps(source, indent=2)}\n".encode()
-            entry = tarfile.TarInfo(f"package/{name}")
-            entry.size, entry.mtime = len(content), MTIME
-            entry.mode = 0o755 if name == "launcher.sh" or source in binaries.values() else 0o644
-            tar.addfile(entry, io.BytesIO(content))
+    write_tarball(build, root)
+    (build.out / "package.tar.gz").rename(build.out / f"{manifest['name']}-{build.version}.tgz")
+
+
+def _add_manifest_and_licence(directory: Path, manifest: dict[str, Any]) -> None:
+    (directory / "package.json").write_text(f"{json.dumps(manifest, indent=2)}\n")
+    shutil.copy(REPOSITORY / "LICENSE", directory)
+
+
+def _copy_executable(source: Path, target: Path) -> None:
+    target.parent.mkdir(parents=True, exist_ok=True)
+    shutil.copyfile(source, target)
+    target.chmod(0o755)

@@ -11,13 +11,12 @@ import tempfile
 from pathlib import Path
 
 from .build import REPOSITORY, Build
+from .tarball import TIMESTAMP
 
 SDK = REPOSITORY / "bindings/python"
 SERVER = REPOSITORY / "packages/python"
 # The oldest Python of the stable ABI, as in pyo3's `abi3-py310` feature.
 SDK_ABI = "cp310-abi3"
-# The first day that a zip file can record.
-EPOCH = "315532800"
 
 
 def assemble(build: Build) -> None:
@@ -59,7 +58,7 @@ def _wheel(build: Build, project: Path, package: Path, tag: str, binary: Path, b
 def _run(directory: Path, module: str, *arguments: str | Path) -> None:
     """Runs a tool of this Python environment, and shows its output only if it fails."""
     command = [sys.executable, "-m", module, *map(str, arguments)]
-    environment = os.environ | {"SOURCE_DATE_EPOCH": EPOCH}
+    environment = os.environ | {"SOURCE_DATE_EPOCH": str(TIMESTAMP)}
     result = subprocess.run(command, cwd=directory, env=environment, capture_output=True, text=True)
     if result.returncode != 0:
         raise SystemExit(f"{' '.join(command)} failed in {directory}:\n{result.stdout}{result.stderr}")
