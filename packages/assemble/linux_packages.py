@@ -31,8 +31,7 @@ def contents(prefix: Path) -> list[dict[str, object]]:
 
     entries = [
         entry(server_files.CONFIGURATION, "/etc/quorate/quorate.toml", type="config|noreplace"),
-        entry(server_files.UNIT, "/lib/systemd/system/quorate.service", packager="deb"),
-        entry(server_files.UNIT, "/usr/lib/systemd/system/quorate.service", packager="rpm"),
+        entry(server_files.UNIT, "/usr/lib/systemd/system/quorate.service"),
         entry(REPOSITORY / "LICENSE", "/usr/share/doc/quorate/copyright", packager="deb"),
         entry(REPOSITORY / "LICENSE", "/usr/share/licenses/quorate/LICENSE", packager="rpm", type="license"),
         directory("/etc/quorate"),

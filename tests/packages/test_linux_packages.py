@@ -14,6 +14,7 @@ from private_machine import TIMEOUT, PrivateMachine, terminate
 pytestmark = pytest.mark.full
 
 CONFIG = "/etc/quorate/quorate.toml"
+UNIT = "/usr/lib/systemd/system/quorate.service"
 PATTERNS = {"deb": "quorate_*_amd64.deb", "rpm": "quorate-*.x86_64.rpm"}
 # Minimal systems exclude the man pages. A Debian machine's rpm database is empty, so it satisfies no dependency.
 INSTALL = {"deb": "dpkg --force-confold --path-include='*' --install", "rpm": "rpm --upgrade --nodeps"}
@@ -45,7 +46,7 @@ class System:
     def unit(self):
         """The [Service] section. Of a repeated key, the last value."""
         unit = configparser.ConfigParser(strict=False)
-        unit.read_string(self.shell("cat /lib/systemd/system/quorate.service"))
+        unit.read_string(self.path(UNIT).read_text())
         return unit["Service"]
 
     def service_command(self):
@@ -122,7 +123,7 @@ def test_an_upgrade_and_a_removal_keep_the_data(kind, system, artifact, previous
 
     system.shell(REMOVE[kind])
     assert {"stop quorate.service", "--no-reload disable quorate.service"} <= set(requests())
-    assert system.shell("find /usr/bin /usr/share /lib/systemd/ -name '*quorate*'") == ""
+    assert system.shell("find /usr/bin /usr/share /usr/lib/systemd -name '*quorate*'") == ""
 
     system.install(artifact(PATTERNS[kind]))
     system.start_service()
@@ -165,9 +166,9 @@ def test_the_packages_state_their_architecture_and_glibc(arch, debian, artifact,
 
 def test_systemd_accepts_the_unit_and_rates_it_as_hardened(system, artifact):
     system.install(artifact(PATTERNS["deb"]))
-    system.shell("systemd-analyze verify --recursive-errors=no /lib/systemd/system/quorate.service")
+    system.shell(f"systemd-analyze verify --recursive-errors=no {UNIT}")
     # The exposure is at most 2 of 10.
-    system.shell("systemd-analyze security --offline=true --threshold=20 /lib/systemd/system/quorate.service")
+    system.shell(f"systemd-analyze security --offline=true --threshold=20 {UNIT}")
 
 
 def test_failures_that_need_an_operator_are_not_restarted(system, artifact):
@@ -210,7 +211,7 @@ def test_the_sandbox_allows_what_the_server_does(system, artifact):
                 yield name
 
     allowed = set()
-    unit = system.shell("cat /lib/systemd/system/quorate.service")
+    unit = system.path(UNIT).read_text()
     for denied, names in re.findall(r"^SystemCallFilter=(~?)(.*)", unit, re.MULTILINE):
         (allowed.difference_update if denied else allowed.update)(expand(names.split()))
     calls = set(re.findall(r"^\d+ +(\w+)\(", trace, re.MULTILINE))
