@@ -173,21 +173,23 @@ def test_systemd_accepts_the_unit_and_rates_it_as_hardened(system, artifact):
 
 def test_failures_that_need_an_operator_are_not_restarted(system, artifact):
     system.install(artifact(PATTERNS["deb"]))
-    final = system.unit()["RestartPreventExitStatus"].split()
 
-    def is_restarted(change):
+    def exit_code_after(change):
         system.shell(change)
         code = system.machine.start(*system.service_command()).wait(TIMEOUT)
-        assert code != 0
         system.shell(f"cp /run/example.toml {CONFIG}; chown quorate /var/lib/quorate")
-        return str(code) not in final
+        return str(code)
 
     system.shell(f"cp {CONFIG} /run/example.toml")
     assert terminate(system.start_service()) == 0
-    assert is_restarted(f"sed -i s/127.0.0.1:2379/10.0.0.1:2379/ {CONFIG}"), "the address may come up later"
-    assert not is_restarted(f"echo 'quota = \"plenty\"' >>{CONFIG}")
-    assert not is_restarted("chown root /var/lib/quorate")
-    assert not is_restarted("find /var/lib/quorate/wal -type f -exec shred -n 1 -s 4K {} +")
+    missing_address = exit_code_after(f"sed -i s/127.0.0.1:2379/10.0.0.1:2379/ {CONFIG}")
+    final = [
+        exit_code_after(f"echo 'quota = \"plenty\"' >>{CONFIG}"),
+        exit_code_after("chown root /var/lib/quorate"),
+        exit_code_after("mount -t tmpfs -o size=64k full-disk /var/lib/quorate"),
+    ]
+    assert system.unit()["RestartPreventExitStatus"].split() == final
+    assert missing_address not in ["0", *final], "the address may come up later"
 
 
 def test_the_sandbox_allows_what_the_server_does(system, artifact):
