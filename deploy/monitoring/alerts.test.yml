@@ -1,0 +1,428 @@
+# Run with `promtool test rules alerts.test.yml`.
+#
+# Each test has series that make its alert fire, and series just short of that. No alert may fire before its `for`
+# has passed, and afterwards only the expected one.
+rule_files: [alerts.yml]
+evaluation_interval: 1m
+tests:
+  - name: QuorateMemberDown
+    interval: 1m
+    input_series:
+      - series: 'up{job="quorate", instance="a"}'
+        values: 0x90
+      - series: 'up{job="quorate", instance="b"}'
+        values: 1x90
+      - series: 'up{job="another", instance="c"}'
+        values: 0x90
+    alert_rule_test:
+      - { alertname: QuorateMemberDown, eval_time: 1m, exp_alerts: [] }
+      - alertname: QuorateMemberDown
+        eval_time: 7m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: "quorate", instance: "a" }
+            exp_annotations:
+              summary: "Prometheus cannot scrape a."
+              runbook: docs/operations/runbook.md#quoratememberdown
+
+  - name: QuorateNoLeader
+    interval: 1m
+    input_series:
+      - series: 'quorate_raft_has_leader{job="quorate", instance="a"}'
+        values: 0x90
+      - series: 'quorate_raft_has_leader{job="quorate", instance="b"}'
+        values: 1x90
+    alert_rule_test:
+      - { alertname: QuorateNoLeader, eval_time: 0m, exp_alerts: [] }
+      - alertname: QuorateNoLeader
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: { severity: critical, job: "quorate", instance: "a" }
+            exp_annotations:
+              summary: "a has no leader, and cannot serve writes or locks."
+              runbook: docs/operations/runbook.md#quoratenoleader
+
+  - name: QuoratePeerUnreachable
+    interval: 1m
+    input_series:
+      - series: 'quorate_peer_up{job="quorate", instance="a", peer="c", peer_id="3"}'
+        values: 0x90
+      - series: 'quorate_peer_up{job="quorate", instance="b", peer="c", peer_id="3"}'
+        values: 0x90
+      - series: 'quorate_peer_up{job="quorate", instance="a", peer="b", peer_id="2"}'
+        values: 1x90
+    alert_rule_test:
+      - { alertname: QuoratePeerUnreachable, eval_time: 2m, exp_alerts: [] }
+      - alertname: QuoratePeerUnreachable
+        eval_time: 8m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: "quorate", peer: "c", peer_id: "3" }
+            exp_annotations:
+              summary: "2 of the other members cannot reach c (3)."
+              runbook: docs/operations/runbook.md#quoratepeerunreachable
+
+  - name: QuorateFrequentLeaderChanges
+    interval: 1m
+    input_series:
+      - series: 'quorate_raft_leader_changes_total{job="quorate", instance="a"}'
+        values: 0+2x90
+      - series: 'quorate_raft_leader_changes_total{job="rolling-restart", instance="b"}'
+        values: 1 2 3 4+0x90
+    alert_rule_test:
+      - { alertname: QuorateFrequentLeaderChanges, eval_time: 4m, exp_alerts: [] }
+      - alertname: QuorateFrequentLeaderChanges
+        eval_time: 10m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: "quorate" }
+            exp_annotations:
+              summary: "The leader of quorate changed more than 5 times in 15 minutes."
+              runbook: docs/operations/runbook.md#quoratefrequentleaderchanges
+
+  - name: QuorateMemberLagging
+    interval: 1m
+    input_series:
+      - series: 'quorate_raft_applied_index{job="quorate", instance="a"}'
+        values: 0+10x90
+      - series: 'quorate_raft_applied_index{job="quorate", instance="b"}'
+        values: 0+1000x90
+      - series: 'quorate_raft_applied_index{job="quorate", instance="c"}'
+        values: 500+1000x90
+    alert_rule_test:
+      - { alertname: QuorateMemberLagging, eval_time: 4m, exp_alerts: [] }
+      - alertname: QuorateMemberLagging
+        eval_time: 10m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: "quorate", instance: "a" }
+            exp_annotations:
+              summary: "a applies writes more than 2 minutes late."
+              runbook: docs/operations/runbook.md#quoratememberlagging
+
+  - name: QuorateMixedVersions
+    interval: 1m
+    input_series:
+      - series: 'quorate_build_info{job="quorate", instance="a", version="1"}'
+        values: 1x90
+      - series: 'quorate_build_info{job="quorate", instance="b", version="2"}'
+        values: 1x90
+      - series: 'quorate_build_info{job="uniform", instance="c", version="1"}'
+        values: 1x90
+      - series: 'quorate_build_info{job="uniform", instance="d", version="1"}'
+        values: 1x90
+    alert_rule_test:
+      - { alertname: QuorateMixedVersions, eval_time: 59m, exp_alerts: [] }
+      - alertname: QuorateMixedVersions
+        eval_time: 65m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: "quorate" }
+            exp_annotations:
+              summary: "The members of quorate have run different versions for an hour."
+              runbook: docs/operations/runbook.md#quoratemixedversions
+
+  - name: QuorateSlowFsync
+    interval: 1m
+    input_series:
+      - series: 'quorate_wal_fsync_duration_seconds_bucket{job="quorate", instance="a", le="0.1"}'
+        values: 0+900x90
+      - series: 'quorate_wal_fsync_duration_seconds_bucket{job="quorate", instance="a", le="0.25"}'
+        values: 0+1000x90
+      - series: 'quorate_wal_fsync_duration_seconds_bucket{job="quorate", instance="a", le="+Inf"}'
+        values: 0+1000x90
+      - series: 'quorate_wal_fsync_duration_seconds_bucket{job="quorate", instance="b", le="0.1"}'
+        values: 0+995x90
+      - series: 'quorate_wal_fsync_duration_seconds_bucket{job="quorate", instance="b", le="0.25"}'
+        values: 0+1000x90
+      - series: 'quorate_wal_fsync_duration_seconds_bucket{job="quorate", instance="b", le="+Inf"}'
+        values: 0+1000x90
+    alert_rule_test:
+      - { alertname: QuorateSlowFsync, eval_time: 9m, exp_alerts: [] }
+      - alertname: QuorateSlowFsync
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: "quorate", instance: "a" }
+            exp_annotations:
+              summary: "The 99th percentile of fsync on a is above 100 ms."
+              runbook: docs/operations/runbook.md#quorateslowfsync
+
+  - name: QuorateSlowCommits
+    interval: 1m
+    input_series:
+      - series: 'quorate_raft_commit_duration_seconds_bucket{job="quorate", instance="a", le="0.5"}'
+        values: 0+900x90
+      - series: 'quorate_raft_commit_duration_seconds_bucket{job="quorate", instance="a", le="1"}'
+        values: 0+1000x90
+      - series: 'quorate_raft_commit_duration_seconds_bucket{job="quorate", instance="a", le="+Inf"}'
+        values: 0+1000x90
+      - series: 'quorate_raft_commit_duration_seconds_bucket{job="fast", instance="b", le="0.5"}'
+        values: 0+995x90
+      - series: 'quorate_raft_commit_duration_seconds_bucket{job="fast", instance="b", le="1"}'
+        values: 0+1000x90
+      - series: 'quorate_raft_commit_duration_seconds_bucket{job="fast", instance="b", le="+Inf"}'
+        values: 0+1000x90
+    alert_rule_test:
+      - { alertname: QuorateSlowCommits, eval_time: 9m, exp_alerts: [] }
+      - alertname: QuorateSlowCommits
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: "quorate" }
+            exp_annotations:
+              summary: "The 99th percentile of commits in quorate is above 500 ms."
+              runbook: docs/operations/runbook.md#quorateslowcommits
+
+  - name: QuorateSlowPeer
+    interval: 1m
+    input_series:
+      - series: 'quorate_peer_round_trip_seconds_bucket{job="quorate", instance="a", peer="c", kind="registry", le="0.25"}'
+        values: 0+900x90
+      - series: 'quorate_peer_round_trip_seconds_bucket{job="quorate", instance="a", peer="c", kind="registry", le="0.5"}'
+        values: 0+1000x90
+      - series: 'quorate_peer_round_trip_seconds_bucket{job="quorate", instance="a", peer="c", kind="registry", le="+Inf"}'
+        values: 0+1000x90
+      - series: 'quorate_peer_round_trip_seconds_bucket{job="quorate", instance="b", peer="c", kind="registry", le="0.25"}'
+        values: 0+995x90
+      - series: 'quorate_peer_round_trip_seconds_bucket{job="quorate", instance="b", peer="c", kind="registry", le="0.5"}'
+        values: 0+1000x90
+      - series: 'quorate_peer_round_trip_seconds_bucket{job="quorate", instance="b", peer="c", kind="registry", le="+Inf"}'
+        values: 0+1000x90
+      - series: 'quorate_peer_round_trip_seconds_bucket{job="quorate", instance="b", peer="c", kind="append", le="0.25"}'
+        values: 0+100x90
+      - series: 'quorate_peer_round_trip_seconds_bucket{job="quorate", instance="b", peer="c", kind="append", le="0.5"}'
+        values: 0+1000x90
+      - series: 'quorate_peer_round_trip_seconds_bucket{job="quorate", instance="b", peer="c", kind="append", le="+Inf"}'
+        values: 0+1000x90
+    alert_rule_test:
+      - { alertname: QuorateSlowPeer, eval_time: 9m, exp_alerts: [] }
+      - alertname: QuorateSlowPeer
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: "quorate", instance: "a", peer: "c" }
+            exp_annotations:
+              summary: "The 99th percentile of round trips from a to c is above 250 ms."
+              runbook: docs/operations/runbook.md#quorateslowpeer
+
+  - name: QuorateSlowRequests
+    interval: 1m
+    input_series:
+      - series: 'quorate_request_duration_seconds_bucket{job="quorate", instance="a", method="etcdserverpb.KV/Put", le="1"}'
+        values: 0+900x90
+      - series: 'quorate_request_duration_seconds_bucket{job="quorate", instance="a", method="etcdserverpb.KV/Put", le="2.5"}'
+        values: 0+1000x90
+      - series: 'quorate_request_duration_seconds_bucket{job="quorate", instance="a", method="etcdserverpb.KV/Put", le="+Inf"}'
+        values: 0+1000x90
+      - series: 'quorate_request_duration_seconds_bucket{job="quorate", instance="b", method="etcdserverpb.KV/Put", le="1"}'
+        values: 0+995x90
+      - series: 'quorate_request_duration_seconds_bucket{job="quorate", instance="b", method="etcdserverpb.KV/Put", le="2.5"}'
+        values: 0+1000x90
+      - series: 'quorate_request_duration_seconds_bucket{job="quorate", instance="b", method="etcdserverpb.KV/Put", le="+Inf"}'
+        values: 0+1000x90
+      - series: 'quorate_request_duration_seconds_bucket{job="quorate", instance="b", method="v3lockpb.Lock/Lock", le="1"}'
+        values: 0+100x90
+      - series: 'quorate_request_duration_seconds_bucket{job="quorate", instance="b", method="v3lockpb.Lock/Lock", le="2.5"}'
+        values: 0+1000x90
+      - series: 'quorate_request_duration_seconds_bucket{job="quorate", instance="b", method="v3lockpb.Lock/Lock", le="+Inf"}'
+        values: 0+1000x90
+    alert_rule_test:
+      - { alertname: QuorateSlowRequests, eval_time: 9m, exp_alerts: [] }
+      - alertname: QuorateSlowRequests
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: "quorate", instance: "a", method: "etcdserverpb.KV/Put" }
+            exp_annotations:
+              summary: "The 99th percentile of etcdserverpb.KV/Put on a is above 1 s."
+              runbook: docs/operations/runbook.md#quorateslowrequests
+
+  - name: QuorateRequestsFailing
+    interval: 1m
+    input_series:
+      - series: 'quorate_request_duration_seconds_count{job="quorate", instance="a", method="etcdserverpb.KV/Put", code="OK"}'
+        values: 0+900x90
+      - series: 'quorate_request_duration_seconds_count{job="quorate", instance="b", method="etcdserverpb.KV/Put", code="OK"}'
+        values: 0+990x90
+      - series: 'quorate_request_duration_seconds_count{job="quorate", instance="a", method="etcdserverpb.KV/Put", code="Unavailable"}'
+        values: 0+100x90
+      - series: 'quorate_request_duration_seconds_count{job="quorate", instance="b", method="etcdserverpb.KV/Put", code="Unavailable"}'
+        values: 0+10x90
+      - series: 'quorate_request_duration_seconds_count{job="quorate", instance="b", method="etcdserverpb.KV/Put", code="InvalidArgument"}'
+        values: 0+500x90
+      - series: 'quorate_request_duration_seconds_count{job="quorate", instance="b", method="v3lockpb.Lock/Lock", code="DeadlineExceeded"}'
+        values: 0+500x90
+      - series: 'quorate_request_duration_seconds_count{job="quorate", instance="b", method="GET /readyz", code="503"}'
+        values: 0+500x90
+    alert_rule_test:
+      - { alertname: QuorateRequestsFailing, eval_time: 4m, exp_alerts: [] }
+      - alertname: QuorateRequestsFailing
+        eval_time: 10m
+        exp_alerts:
+          - exp_labels: { severity: critical, job: "quorate", instance: "a" }
+            exp_annotations:
+              summary: "More than 5% of the requests to a fail."
+              runbook: docs/operations/runbook.md#quoraterequestsfailing
+
+  - name: QuorateNoSpace
+    interval: 1m
+    input_series:
+      - series: 'quorate_store_alarms{job="quorate", instance="a", alarm="NOSPACE"}'
+        values: 1x90
+      - series: 'quorate_store_alarms{job="quorate", instance="b", alarm="NOSPACE"}'
+        values: 1x90
+      - series: 'quorate_store_alarms{job="healthy", instance="c", alarm="NOSPACE"}'
+        values: 0x90
+    alert_rule_test:
+      - { alertname: QuorateNoSpace, eval_time: 0m, exp_alerts: [] }
+      - alertname: QuorateNoSpace
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: { severity: critical, job: "quorate" }
+            exp_annotations:
+              summary: "quorate rejects writes because of the NOSPACE alarm."
+              runbook: docs/operations/runbook.md#quoratenospace
+
+  - name: QuorateCorruption
+    interval: 1m
+    input_series:
+      - series: 'quorate_store_alarms{job="quorate", instance="a", alarm="CORRUPT"}'
+        values: 1x90
+      - series: 'quorate_store_alarms{job="quorate", instance="b", alarm="CORRUPT"}'
+        values: 1x90
+      - series: 'quorate_store_alarms{job="full", instance="c", alarm="CORRUPT"}'
+        values: 0x90
+      - series: 'quorate_store_alarms{job="full", instance="c", alarm="NOSPACE"}'
+        values: 1x90
+    alert_rule_test:
+      - { alertname: QuorateCorruption, eval_time: 0m, exp_alerts: [] }
+      - alertname: QuorateCorruption
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: { severity: critical, job: "quorate" }
+            exp_annotations:
+              summary: "The data of a member of quorate differs from the others'."
+              runbook: docs/operations/runbook.md#quoratecorruption
+
+  - name: QuorateQuotaNearlyFull
+    interval: 1m
+    input_series:
+      - series: 'quorate_store_quota_warning{job="quorate", instance="a"}'
+        values: 1x90
+      - series: 'quorate_store_quota_warning{job="quorate", instance="b"}'
+        values: 0x90
+    alert_rule_test:
+      - { alertname: QuorateQuotaNearlyFull, eval_time: 4m, exp_alerts: [] }
+      - alertname: QuorateQuotaNearlyFull
+        eval_time: 10m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: "quorate", instance: "a" }
+            exp_annotations:
+              summary: "a uses 75% or more of its quota."
+              runbook: docs/operations/runbook.md#quoratequotanearlyfull
+
+  - name: QuorateDiskNearlyFull
+    interval: 1m
+    input_series:
+      - series: 'quorate_store_disk_free_bytes{job="quorate", instance="a"}'
+        values: 1000000000x90
+      - series: 'quorate_store_disk_free_bytes{job="quorate", instance="b"}'
+        values: 1100000000x90
+    alert_rule_test:
+      - { alertname: QuorateDiskNearlyFull, eval_time: 4m, exp_alerts: [] }
+      - alertname: QuorateDiskNearlyFull
+        eval_time: 10m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: "quorate", instance: "a" }
+            exp_annotations:
+              summary: "The data volume of a has less than 1 GiB free."
+              runbook: docs/operations/runbook.md#quoratedisknearlyfull
+
+  - name: QuorateConnectionsNearLimit
+    interval: 1m
+    input_series:
+      - series: 'quorate_client_open_connections{job="quorate", instance="a"}'
+        values: 81x90
+      - series: 'quorate_client_open_connections{job="quorate", instance="b"}'
+        values: 80x90
+      - series: 'quorate_client_max_connections{job="quorate", instance="a"}'
+        values: 100x90
+      - series: 'quorate_client_max_connections{job="quorate", instance="b"}'
+        values: 100x90
+    alert_rule_test:
+      - { alertname: QuorateConnectionsNearLimit, eval_time: 4m, exp_alerts: [] }
+      - alertname: QuorateConnectionsNearLimit
+        eval_time: 10m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: "quorate", instance: "a" }
+            exp_annotations:
+              summary: "a uses more than 80% of its client connections."
+              runbook: docs/operations/runbook.md#quorateconnectionsnearlimit
+
+  - name: QuorateProcessStalls
+    interval: 1m
+    input_series:
+      - series: 'quorate_registry_stalls_total{job="quorate", instance="a"}'
+        values: 0+2x90
+      - series: 'quorate_registry_stalls_total{job="quorate", instance="b"}'
+        values: 0 1+0x90
+    alert_rule_test:
+      - { alertname: QuorateProcessStalls, eval_time: 4m, exp_alerts: [] }
+      - alertname: QuorateProcessStalls
+        eval_time: 10m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: "quorate", instance: "a" }
+            exp_annotations:
+              summary: "a stalled more than 3 times in 15 minutes."
+              runbook: docs/operations/runbook.md#quorateprocessstalls
+
+  - name: QuorateSlowPush
+    interval: 1m
+    input_series:
+      - series: 'quorate_registry_push_delay_seconds_bucket{job="quorate", instance="a", le="2.5"}'
+        values: 0+900x90
+      - series: 'quorate_registry_push_delay_seconds_bucket{job="quorate", instance="a", le="5"}'
+        values: 0+1000x90
+      - series: 'quorate_registry_push_delay_seconds_bucket{job="quorate", instance="a", le="+Inf"}'
+        values: 0+1000x90
+      - series: 'quorate_registry_push_delay_seconds_bucket{job="quorate", instance="b", le="2.5"}'
+        values: 0+995x90
+      - series: 'quorate_registry_push_delay_seconds_bucket{job="quorate", instance="b", le="5"}'
+        values: 0+1000x90
+      - series: 'quorate_registry_push_delay_seconds_bucket{job="quorate", instance="b", le="+Inf"}'
+        values: 0+1000x90
+    alert_rule_test:
+      - { alertname: QuorateSlowPush, eval_time: 9m, exp_alerts: [] }
+      - alertname: QuorateSlowPush
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: "quorate", instance: "a" }
+            exp_annotations:
+              summary: "The 99th percentile of the push delay on a is above 2.5 s."
+              runbook: docs/operations/runbook.md#quorateslowpush
+
+  - name: QuorateEvictionBudgetExhausted
+    interval: 1m
+    input_series:
+      - series: 'quorate_registry_suspects{job="quorate", instance="a"}'
+        values: 7x90
+      - series: 'quorate_registry_suspects{job="recovered", instance="b"}'
+        values: 7 7 0x90
+    alert_rule_test:
+      - { alertname: QuorateEvictionBudgetExhausted, eval_time: 4m, exp_alerts: [] }
+      - alertname: QuorateEvictionBudgetExhausted
+        eval_time: 10m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: "quorate" }
+            exp_annotations:
+              summary: "quorate still lists instances that miss their heartbeats."
+              runbook: docs/operations/runbook.md#quorateevictionbudgetexhausted
+
+  - name: QuorateSlotsUnsettled
+    interval: 1m
+    input_series:
+      - series: 'quorate_registry_slots_unsettled{job="quorate", instance="a"}'
+        values: 40x90
+      - series: 'quorate_registry_slots_unsettled{job="rebalanced", instance="b"}'
+        values: 40 20 0x90
+    alert_rule_test:
+      - { alertname: QuorateSlotsUnsettled, eval_time: 14m, exp_alerts: [] }
+      - alertname: QuorateSlotsUnsettled
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: "quorate" }
+            exp_annotations:
+              summary: "Slot moves in quorate have not finished in 15 minutes."
+              runbook: docs/operations/runbook.md#quorateslotsunsettled

@@ -1,0 +1,224 @@
+# Prometheus alert rules for Quorate. docs/operations/runbook.md has an entry for each, and alerts.test.yml a test.
+#
+# The members of one cluster must share their `job` label, and their `namespace` label if they have one.
+groups:
+  - name: quorate-cluster
+    rules:
+      - alert: QuorateMemberDown
+        expr: up{job=~".*quorate.*"} == 0
+        for: 2m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Prometheus cannot scrape {{ $labels.instance }}."
+          runbook: docs/operations/runbook.md#quoratememberdown
+
+      - alert: QuorateNoLeader
+        expr: quorate_raft_has_leader == 0
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "{{ $labels.instance }} has no leader, and cannot serve writes or locks."
+          runbook: docs/operations/runbook.md#quoratenoleader
+
+      - alert: QuoratePeerUnreachable
+        expr: count by (job, namespace, peer, peer_id) (quorate_peer_up == 0)
+        for: 3m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $value }} of the other members cannot reach {{ $labels.peer }} ({{ $labels.peer_id }})."
+          runbook: docs/operations/runbook.md#quoratepeerunreachable
+
+      # A rolling restart of three members changes the leader up to three times.
+      - alert: QuorateFrequentLeaderChanges
+        expr: max by (job, namespace) (increase(quorate_raft_leader_changes_total[15m])) > 5
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The leader of {{ $labels.job }} changed more than 5 times in 15 minutes."
+          runbook: docs/operations/runbook.md#quoratefrequentleaderchanges
+
+      # Members are scraped at different moments, so their current indexes cannot be compared.
+      - alert: QuorateMemberLagging
+        expr: |
+          quorate_raft_applied_index
+            < on (job, namespace) group_left ()
+          max by (job, namespace) (quorate_raft_applied_index offset 2m)
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} applies writes more than 2 minutes late."
+          runbook: docs/operations/runbook.md#quoratememberlagging
+
+      - alert: QuorateMixedVersions
+        expr: count by (job, namespace) (count by (job, namespace, version) (quorate_build_info)) > 1
+        for: 1h
+        labels:
+          severity: warning
+        annotations:
+          summary: "The members of {{ $labels.job }} have run different versions for an hour."
+          runbook: docs/operations/runbook.md#quoratemixedversions
+
+  - name: quorate-latency
+    rules:
+      - alert: QuorateSlowFsync
+        expr: |
+          histogram_quantile(0.99, sum by (job, namespace, instance, le) (
+            rate(quorate_wal_fsync_duration_seconds_bucket[5m])
+          )) > 0.1
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The 99th percentile of fsync on {{ $labels.instance }} is above 100 ms."
+          runbook: docs/operations/runbook.md#quorateslowfsync
+
+      - alert: QuorateSlowCommits
+        expr: |
+          histogram_quantile(0.99, sum by (job, namespace, le) (
+            rate(quorate_raft_commit_duration_seconds_bucket[5m])
+          )) > 0.5
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The 99th percentile of commits in {{ $labels.job }} is above 500 ms."
+          runbook: docs/operations/runbook.md#quorateslowcommits
+
+      - alert: QuorateSlowPeer
+        expr: |
+          histogram_quantile(0.99, sum by (job, namespace, instance, peer, le) (
+            rate(quorate_peer_round_trip_seconds_bucket{kind="registry"}[5m])
+          )) > 0.25
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The 99th percentile of round trips from {{ $labels.instance }} to {{ $labels.peer }} is above 250 ms."
+          runbook: docs/operations/runbook.md#quorateslowpeer
+
+      # Locks, campaigns and long polls wait by design.
+      - alert: QuorateSlowRequests
+        expr: |
+          histogram_quantile(0.99, sum by (job, namespace, instance, method, le) (
+            rate(quorate_request_duration_seconds_bucket{
+              method=~".*KV/(Put|Range|Txn|DeleteRange)|.*/Lease(Grant|Revoke)|.*Registry/.*|(PUT|POST|DELETE) .*"
+            }[5m])
+          )) > 1
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The 99th percentile of {{ $labels.method }} on {{ $labels.instance }} is above 1 s."
+          runbook: docs/operations/runbook.md#quorateslowrequests
+
+      # Clients' own mistakes, lock timeouts and probes do not count.
+      - alert: QuorateRequestsFailing
+        expr: |
+          sum by (job, namespace, instance) (rate(quorate_request_duration_seconds_count{
+            code=~"Unavailable|DeadlineExceeded|ResourceExhausted|Internal|Unknown|DataLoss|429|5..",
+            method!~".*/(Lock|Campaign)|GET /(health|livez|readyz|metrics).*|other"
+          }[5m]))
+          /
+          sum by (job, namespace, instance) (rate(quorate_request_duration_seconds_count{
+            method!~".*/(Lock|Campaign)|GET /(health|livez|readyz|metrics).*|other"
+          }[5m])) > 0.05
+        for: 5m
+        labels:
+          severity: critical
+        annotations:
+          summary: "More than 5% of the requests to {{ $labels.instance }} fail."
+          runbook: docs/operations/runbook.md#quoraterequestsfailing
+
+  - name: quorate-resources
+    rules:
+      - alert: QuorateNoSpace
+        expr: max by (job, namespace) (quorate_store_alarms{alarm="NOSPACE"}) > 0
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "{{ $labels.job }} rejects writes because of the NOSPACE alarm."
+          runbook: docs/operations/runbook.md#quoratenospace
+
+      - alert: QuorateCorruption
+        expr: max by (job, namespace) (quorate_store_alarms{alarm="CORRUPT"}) > 0
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "The data of a member of {{ $labels.job }} differs from the others'."
+          runbook: docs/operations/runbook.md#quoratecorruption
+
+      - alert: QuorateQuotaNearlyFull
+        expr: quorate_store_quota_warning == 1
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} uses 75% or more of its quota."
+          runbook: docs/operations/runbook.md#quoratequotanearlyfull
+
+      - alert: QuorateDiskNearlyFull
+        expr: quorate_store_disk_free_bytes < 2^30
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The data volume of {{ $labels.instance }} has less than 1 GiB free."
+          runbook: docs/operations/runbook.md#quoratedisknearlyfull
+
+      - alert: QuorateConnectionsNearLimit
+        expr: quorate_client_open_connections / quorate_client_max_connections > 0.8
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} uses more than 80% of its client connections."
+          runbook: docs/operations/runbook.md#quorateconnectionsnearlimit
+
+      - alert: QuorateProcessStalls
+        expr: increase(quorate_registry_stalls_total[15m]) > 3
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} stalled more than 3 times in 15 minutes."
+          runbook: docs/operations/runbook.md#quorateprocessstalls
+
+  - name: quorate-registry
+    rules:
+      # Throttling alone delays an update by up to 1 s.
+      - alert: QuorateSlowPush
+        expr: |
+          histogram_quantile(0.99, sum by (job, namespace, instance, le) (
+            rate(quorate_registry_push_delay_seconds_bucket[5m])
+          )) > 2.5
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The 99th percentile of the push delay on {{ $labels.instance }} is above 2.5 s."
+          runbook: docs/operations/runbook.md#quorateslowpush
+
+      - alert: QuorateEvictionBudgetExhausted
+        expr: max by (job, namespace) (quorate_registry_suspects) > 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.job }} still lists instances that miss their heartbeats."
+          runbook: docs/operations/runbook.md#quorateevictionbudgetexhausted
+
+      - alert: QuorateSlotsUnsettled
+        expr: max by (job, namespace) (quorate_registry_slots_unsettled) > 0
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Slot moves in {{ $labels.job }} have not finished in 15 minutes."
+          runbook: docs/operations/runbook.md#quorateslotsunsettled
