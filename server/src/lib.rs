@@ -10,6 +10,7 @@
 //!
 //! Beside them:
 //! - `serve`: startup and shutdown; `tasks`: background loops; `monitoring`: metrics and health;
+//! - `request_metrics`: the durations of requests, which `listener` and `api` record and `monitoring` exports;
 //! - `peers`: member-to-member traffic; `dial`: outgoing connections; `probe`: health checks of persistent instances;
 //! - `cli`, `config`: the command line, and the server's settings (flag over environment over file over default);
 //! - `job`: runs a command for `quorate lock`, `elect` and `register`, and ends all its processes;
@@ -36,6 +37,7 @@ mod monitoring;
 mod peers;
 mod printable;
 mod probe;
+mod request_metrics;
 mod serve;
 mod service;
 #[doc(hidden)]

@@ -41,6 +41,8 @@ pub(crate) struct Leadership {
     committed: AtomicU64,
     /// The newest term it has heard of, for those who only report it.
     term: AtomicU64,
+    /// In how many terms it has known a leader.
+    leader_changes: AtomicU64,
     /// Told when `ready` changes.
     became_ready: Notify,
 }
@@ -55,6 +57,7 @@ impl Leadership {
             alone: AtomicBool::new(false),
             committed: AtomicU64::new(0),
             term: AtomicU64::new(0),
+            leader_changes: AtomicU64::new(0),
             became_ready: Notify::new(),
         }
     }
@@ -83,6 +86,10 @@ impl Leadership {
     /// The newest term it has heard of.
     pub(crate) fn term(&self) -> u64 {
         self.term.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn leader_changes(&self) -> u64 {
+        self.leader_changes.load(Ordering::Relaxed)
     }
 
     /// A vote is about to be given.
@@ -182,6 +189,7 @@ pub(crate) async fn follow(
 ) {
     let mut metrics = raft.server_metrics();
     let mut term_led = None;
+    let mut last_term_with_leader = None;
     loop {
         let now = {
             let metrics = metrics.borrow_and_update();
@@ -189,6 +197,11 @@ pub(crate) async fn follow(
             leadership.term.fetch_max(term, Ordering::Relaxed);
             Route::of(&metrics)
         };
+        if let Route::Here(term) | Route::To(Leader { term, .. }) = now
+            && last_term_with_leader.replace(term) != Some(term)
+        {
+            leadership.leader_changes.fetch_add(1, Ordering::Relaxed);
+        }
         let leads = match now {
             Route::Here(term) => Some(term),
             Route::Nowhere | Route::To(_) => None,

@@ -87,5 +87,5 @@ pub use peers::{
 };
 pub use propose::Gathering;
 pub use quorate_store::Reply;
-pub use status::{MemberStatus, NodeStatus};
+pub use status::{MemberStatus, NodeMetrics, NodeStatus};
 pub use types::{Member, Suffrage};

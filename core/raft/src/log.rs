@@ -17,7 +17,7 @@ use openraft::OptionalSend;
 use openraft::storage::{IOFlushed, LogState, RaftLogStorage};
 use parking_lot::Mutex;
 use quorate_proto::v1::ConfirmAnswer;
-use quorate_wal::{Appended, Batch, Completion, Wal, WalError};
+use quorate_wal::{Appended, Batch, Completion, SyncTimes, Wal, WalError};
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
@@ -142,6 +142,10 @@ impl LogStore {
     /// Blocks until everything appended so far is durable.
     pub(crate) fn sync(&self) -> Result<(), WalError> {
         self.shared.wal.sync()
+    }
+
+    pub(crate) fn sync_times(&self) -> &SyncTimes {
+        self.shared.wal.sync_times()
     }
 
     /// Up to where the log may be purged if `durable` is applied for good, so that what is kept behind it for

@@ -31,7 +31,7 @@ use crate::membership::{Asker, MemberChange, Removal, Roll};
 use crate::peers::{Peers, WireVote};
 use crate::propose::{Gathering, Proposer};
 use crate::routing::{Route, Routing};
-use crate::status::{self, NodeStatus};
+use crate::status::{self, NodeMetrics, NodeStatus};
 use crate::types::Raft;
 use crate::vigil::Contact;
 
@@ -239,6 +239,22 @@ impl Node {
             applied,
             &self.inner.rolls.borrow(),
         )
+    }
+
+    /// What it has counted since it started.
+    #[must_use]
+    pub fn metrics(&self) -> NodeMetrics {
+        NodeMetrics {
+            leader_changes: self.inner.leadership.leader_changes(),
+            commit_times: self.inner.proposer.commit_times(),
+            fsync_times: self.inner.log.sync_times().all(),
+        }
+    }
+
+    /// The durations of the log's latest fsyncs, 128 at most, shortest first.
+    #[must_use]
+    pub fn recent_fsyncs(&self) -> Vec<Duration> {
+        self.inner.log.sync_times().recent()
     }
 
     /// A view of its log, for comparing it with other members' logs.

@@ -15,13 +15,14 @@ mod waiters;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use futures::FutureExt as _;
 use openraft::errors::ClientWriteError;
 use openraft::raft::ClientWriteResult;
 use parking_lot::Mutex;
 use prost::Message as _;
+use quorate_histogram::{Distribution, Histogram};
 use quorate_proto::log::{Command, CommandBatch};
 use quorate_store::{Outcome, Reply};
 use tokio::runtime::Handle;
@@ -92,6 +93,8 @@ struct Shared {
     queue: Mutex<Queue<Replier>>,
     /// Told when the last batch is answered and nothing waits.
     drained: Notify,
+    /// From proposing a batch as the leader until it is applied.
+    commit_times: Histogram,
 }
 
 impl Proposer {
@@ -107,6 +110,7 @@ impl Proposer {
             largest,
             queue: Mutex::new(Queue::new(limits)),
             drained: Notify::new(),
+            commit_times: Histogram::default(),
         });
         let runtime = shared.parts.runtime.clone();
         runtime.spawn(follow_routes(
@@ -157,6 +161,10 @@ impl Proposer {
             Ok(answer) => answer.unwrap_or_else(|_| Err(shared.lost())),
             Err(_) => Err(shared.too_late(number)),
         }
+    }
+
+    pub(crate) fn commit_times(&self) -> Distribution {
+        self.shared.commit_times.read()
     }
 
     /// See [`Gathering`].
@@ -340,6 +348,7 @@ impl Shared {
             payload: payload.clone(),
             waiting,
             place: Some(place),
+            proposed: Instant::now(),
         };
         let callback = Callback::new(move |result| waiters.answer(result));
         // The channel to the core holds thousands of messages, and a few batches are under way at most: there is

@@ -1,6 +1,7 @@
 //! What a node says of itself.
 
 use openraft::async_runtime::watch::WatchReceiver as _;
+use quorate_histogram::Distribution;
 
 use crate::membership::Roll;
 use crate::types::{Member, Raft};
@@ -30,6 +31,17 @@ pub struct NodeStatus {
     pub members: Vec<MemberStatus>,
     /// Index of the log entry that says so; see [`Node::members_change`](crate::Node::members_change).
     pub members_since: u64,
+}
+
+/// What a node has counted since it started.
+#[derive(Clone, Copy, Debug)]
+pub struct NodeMetrics {
+    /// The number of terms in which it has known a leader.
+    pub leader_changes: u64,
+    /// For each batch that it proposed as the leader, the time until the batch was committed and applied.
+    pub commit_times: Distribution,
+    /// The durations of its log's fsyncs.
+    pub fsync_times: Distribution,
 }
 
 /// A member, as the newest membership that is applied has it.

@@ -98,7 +98,12 @@ impl LeaseClock {
 
     /// Milliseconds since the start, stalls included.
     pub(crate) fn elapsed(&self) -> u64 {
-        (self.clock.monotonic().saturating_sub(self.start)).as_millis() as u64
+        self.elapsed_micros() / 1_000
+    }
+
+    /// The same in microseconds.
+    pub(crate) fn elapsed_micros(&self) -> u64 {
+        (self.clock.monotonic().saturating_sub(self.start)).as_micros() as u64
     }
 
     fn is_late(&self, elapsed: u64) -> bool {

@@ -108,7 +108,7 @@ impl Plane {
         Ok(v1::ListServicesResponse { services, more })
     }
 
-    fn summary(&self, key: &ServiceKey) -> v1::ServiceSummary {
+    pub(crate) fn summary(&self, key: &ServiceKey) -> v1::ServiceSummary {
         let slot = self.slots.lock(key);
         let service = slot.get(key);
         let kept = service.filter(|_| slot.is_kept());

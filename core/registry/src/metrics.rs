@@ -1,8 +1,14 @@
-//! Counters and gauges, cheap to write, read as one snapshot.
+//! Counters and gauges, cheap to write, read as one snapshot; and the sizes of the largest services.
 
+use std::cmp::Reverse;
+use std::collections::BinaryHeap;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use quorate_types::RemovalReason;
+use quorate_histogram::Histogram;
+use quorate_proto::v1;
+use quorate_types::{RemovalReason, SLOTS};
+
+use crate::plane::Plane;
 
 macro_rules! metrics {
     ($($(#[$doc:meta])* $name:ident,)*) => {
@@ -21,6 +27,7 @@ macro_rules! metrics {
         #[derive(Debug, Default)]
         pub(crate) struct Counters {
             $(pub(crate) $name: Counter,)*
+            pub(crate) push_delay: Histogram,
         }
 
         impl Counters {
@@ -124,5 +131,29 @@ impl Counters {
             }
         }
         .add(1);
+    }
+}
+
+// === impl Plane ===
+
+impl Plane {
+    /// See [`Registry::largest_services`](crate::Registry::largest_services). It locks one slot at a time.
+    pub(crate) fn largest_services(&self, limit: usize) -> (Vec<v1::ServiceSummary>, usize) {
+        // The smallest service is on top.
+        let mut largest = BinaryHeap::new();
+        let mut omitted = 0;
+        for number in 0..SLOTS {
+            let slot = self.slots.lock_number(number);
+            for service in slot.services().filter(|_| slot.is_kept()) {
+                largest.push((Reverse(service.len()), service.key().clone()));
+                if largest.len() > limit {
+                    largest.pop();
+                    omitted += 1;
+                }
+            }
+        }
+        let largest = largest.into_sorted_vec();
+        let summaries = largest.iter().map(|(_, key)| self.summary(key));
+        (summaries.collect(), omitted)
     }
 }

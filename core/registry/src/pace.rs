@@ -13,7 +13,7 @@ use tokio::sync::Notify;
 
 use crate::plane::{Plane, publish};
 use crate::service::Service;
-use crate::subscription::Subscription;
+use crate::subscription::Wake;
 
 /// The longest interval, in milliseconds, unless the shortest is longer.
 const LONGEST: u64 = 1_000;
@@ -27,6 +27,8 @@ pub(crate) struct Pace {
     interval: u64,
     /// They have not been told of the last change.
     is_behind: bool,
+    /// When the first change that they lack happened, in microseconds.
+    changed_at: Option<u64>,
 }
 
 /// When to tell of a change.
@@ -110,13 +112,15 @@ impl Behind {
 
 impl Plane {
     /// A service has changed: whom to wake, if it is not too early.
-    pub(crate) fn changed(&self, service: &mut Service) -> Option<Arc<Vec<Arc<Subscription>>>> {
+    pub(crate) fn changed(&self, service: &mut Service) -> Option<Wake> {
+        let now = self.lease.elapsed_micros();
+        service.pace.changed_at.get_or_insert(now);
         let shortest = self.options.push_interval.as_millis() as u64;
         if shortest == 0 || service.subscriber_count() == 0 {
-            return Some(service.subscribers());
+            return Some(wake(service));
         }
-        match service.pace.changed(self.lease.elapsed(), shortest) {
-            When::Now => Some(service.subscribers()),
+        match service.pace.changed(now / 1_000, shortest) {
+            When::Now => Some(wake(service)),
             When::At(at) => {
                 self.behind.add(at, service.key());
                 None
@@ -136,11 +140,18 @@ impl Plane {
             let mut slot = self.slots.lock(&key);
             let subscribers = slot
                 .get_mut(&key)
-                .and_then(|service| service.pace.is_due(now).then(|| service.subscribers()));
+                .and_then(|service| service.pace.is_due(now).then(|| wake(service)));
             drop(slot);
             publish(subscribers);
         }
         self.behind.next().map(|at| at.saturating_sub(now))
+    }
+}
+
+fn wake(service: &mut Service) -> Wake {
+    Wake {
+        subscribers: service.subscribers(),
+        changed_at: service.pace.changed_at.take(),
     }
 }
 

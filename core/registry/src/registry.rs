@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use quorate_histogram::Distribution;
 use quorate_proto::convert;
 use quorate_proto::v1;
 use quorate_types::{Error, RemovalReason, ServiceKey};
@@ -281,6 +282,19 @@ impl Registry {
     #[must_use]
     pub fn metrics(&self) -> Metrics {
         self.plane.counters.snapshot(self.plane.lease.stalls())
+    }
+
+    /// For each update sent to a subscriber, the time since this node applied the oldest change in it.
+    #[must_use]
+    pub fn push_delay(&self) -> Distribution {
+        self.plane.counters.push_delay.read()
+    }
+
+    /// Of the services in this node's slots, the `limit` with the most instances (by name among equals), and the number
+    /// of the others.
+    #[must_use]
+    pub fn largest_services(&self, limit: usize) -> (Vec<v1::ServiceSummary>, usize) {
+        self.plane.largest_services(limit)
     }
 
     #[cfg(test)]

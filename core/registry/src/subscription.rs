@@ -6,7 +6,7 @@
 
 use std::collections::VecDeque;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 
 use parking_lot::Mutex;
 use quorate_proto::v1;
@@ -16,6 +16,22 @@ use tokio::sync::Notify;
 use crate::service::Reading;
 use crate::session::SessionEnd;
 
+/// The subscribers of a service that has news.
+pub(crate) struct Wake {
+    pub(crate) subscribers: Arc<Vec<Arc<Subscription>>>,
+    /// The time of the oldest change of an instance in the news, in microseconds of this process.
+    pub(crate) changed_at: Option<u64>,
+}
+
+impl From<Arc<Vec<Arc<Subscription>>>> for Wake {
+    fn from(subscribers: Arc<Vec<Arc<Subscription>>>) -> Self {
+        Self {
+            subscribers,
+            changed_at: None,
+        }
+    }
+}
+
 /// One receiver's interest in one service.
 #[derive(Debug)]
 pub(crate) struct Subscription {
@@ -23,6 +39,8 @@ pub(crate) struct Subscription {
     mailbox: Arc<Mailbox>,
     /// Whether the mailbox has it among the changed ones.
     queued: AtomicBool,
+    /// The earliest [`Wake::changed_at`] since it was last sent anything, or `u64::MAX`.
+    changed_at: AtomicU64,
     /// Cleared by unsubscribing: nothing is sent any more.
     active: AtomicBool,
     /// Its index among the service's subscribers. Used only under the slot's lock.
@@ -68,6 +86,7 @@ impl Subscription {
             key,
             mailbox,
             queued: AtomicBool::new(false),
+            changed_at: AtomicU64::new(u64::MAX),
             active: AtomicBool::new(true),
             index: AtomicUsize::new(0),
             reading: Mutex::new(reading),
@@ -79,6 +98,17 @@ impl Subscription {
         if !self.queued.swap(true, Ordering::AcqRel) {
             self.mailbox.push_changed(self.clone());
         }
+    }
+
+    /// Notes the time of a change, unless an earlier one is still unsent.
+    pub(crate) fn changed_at(&self, micros: u64) {
+        self.changed_at.fetch_min(micros, Ordering::Relaxed);
+    }
+
+    /// Takes the time of the oldest unsent change.
+    pub(crate) fn take_changed_at(&self) -> Option<u64> {
+        let micros = self.changed_at.swap(u64::MAX, Ordering::Relaxed);
+        (micros != u64::MAX).then_some(micros)
     }
 
     pub(crate) fn is_active(&self) -> bool {

@@ -1,6 +1,7 @@
 //! Turns records into bytes in the active segment: one buffer per group, rotation, sync, marks.
 
 use std::sync::Arc;
+use std::time::Instant;
 
 use crate::batch::Batch;
 use crate::cursor::Cursor;
@@ -10,6 +11,7 @@ use crate::record::{ALIGNMENT, HEADER, Header, Role};
 use crate::recovery::End;
 use crate::segment::{CLOSING_NOTE, Segment, SegmentHeader};
 use crate::segments::Segments;
+use crate::sync_times::SyncTimes;
 use quorate_disk::Disk;
 
 /// A buffer that grew beyond this for a large append is given back.
@@ -33,6 +35,7 @@ pub(crate) struct Appender {
     /// Records that go out with the next write, and the offset of the first of them.
     buffer: Vec<u8>,
     buffer_offset: u32,
+    sync_times: Arc<SyncTimes>,
 }
 
 impl Appender {
@@ -57,7 +60,12 @@ impl Appender {
             marked: false,
             buffer: Vec::new(),
             buffer_offset: end.offset,
+            sync_times: Arc::default(),
         }
+    }
+
+    pub(crate) fn sync_times(&self) -> Arc<SyncTimes> {
+        Arc::clone(&self.sync_times)
     }
 
     /// The highest sequence known durable.
@@ -179,10 +187,10 @@ impl Appender {
     }
 
     fn sync_active(&self) -> Result<(), WalError> {
-        self.active
-            .file
-            .sync_data()
-            .or_else(|error| self.failed("sync", error))
+        let started = Instant::now();
+        let synced = self.active.file.sync_data();
+        self.sync_times.observe(started.elapsed());
+        synced.or_else(|error| self.failed("sync", error))
     }
 
     fn failed(&self, action: &'static str, error: std::io::Error) -> Result<(), WalError> {

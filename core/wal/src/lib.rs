@@ -12,6 +12,7 @@
 //! | `writer` | the thread between queue and disk |
 //! | `appender` | turns records into bytes in the active segment; rotation, sync, marks |
 //! | `keeper` | the second thread: prepares the next segment, removes released ones |
+//! | `sync_times` | how long the syncs take |
 //! | `recovery`, `tail` | replay on open; torn or corrupt |
 //! | `record`, `segment`, `cursor` | the format, and where the next record goes |
 //!
@@ -89,6 +90,7 @@ mod record;
 mod recovery;
 mod segment;
 mod segments;
+mod sync_times;
 mod tail;
 mod wal;
 mod window;
@@ -106,4 +108,5 @@ pub use quorate_disk::crash_disk;
 pub use quorate_disk::{Directory, Disk, DiskFile};
 pub use record::{Position, Record, StoredRecord};
 pub use recovery::{Recovery, TornTail};
+pub use sync_times::SyncTimes;
 pub use wal::Wal;

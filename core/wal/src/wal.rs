@@ -13,6 +13,7 @@ use crate::queue::{Appended, Completion, Queue};
 use crate::record::{Position, Record, StoredRecord};
 use crate::recovery::{self, Recovery};
 use crate::segments::Segments;
+use crate::sync_times::SyncTimes;
 use crate::writer;
 use quorate_disk::{Directory, Disk};
 
@@ -25,6 +26,7 @@ use quorate_disk::{Directory, Disk};
 pub struct Wal {
     queue: Arc<Queue>,
     segments: Arc<Segments>,
+    sync_times: Arc<SyncTimes>,
     writer: Option<JoinHandle<()>>,
 }
 
@@ -74,6 +76,7 @@ impl Wal {
             recovered.cursor,
             recovered.end,
         );
+        let sync_times = appender.sync_times();
         let writer = thread::Builder::new()
             .name("wal-writer".to_owned())
             .spawn({
@@ -84,6 +87,7 @@ impl Wal {
         let wal = Self {
             queue,
             segments,
+            sync_times,
             writer: Some(writer),
         };
         Ok((wal, recovered.report))
@@ -173,6 +177,12 @@ impl Wal {
         self.queue
             .append(Batch::new(), true, None, Some(sequence))
             .map(drop)
+    }
+
+    /// How long its syncs have taken.
+    #[must_use]
+    pub fn sync_times(&self) -> &SyncTimes {
+        &self.sync_times
     }
 
     /// Why the log takes no more records, if so. It is final: nothing that failed is tried again, because after

@@ -11,10 +11,11 @@ use std::thread::{Builder, JoinHandle};
 use std::time::Duration;
 
 use tokio::net::TcpListener;
-use tokio::sync::{Semaphore, mpsc};
+use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 
 use super::connection::{self, Accepted};
+use super::connection_limit::ConnectionLimit;
 use super::http::HttpServer;
 use crate::api::Router;
 
@@ -28,7 +29,6 @@ const LARGE_READS: usize = 4;
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct ClientLimits {
     pub(crate) threads: usize,
-    pub(crate) connections: usize,
     pub(crate) streams_per_connection: u32,
     /// How long calls may take to finish once asked to stop.
     pub(crate) drain_timeout: Duration,
@@ -47,6 +47,7 @@ impl ClientThreads {
     /// When the system gives no more threads or file descriptors.
     pub(crate) fn start(
         limits: ClientLimits,
+        connections: Arc<ConnectionLimit>,
         routes: &Router,
         stopping: &CancellationToken,
     ) -> io::Result<Self> {
@@ -77,7 +78,7 @@ impl ClientThreads {
             threads,
             dealer: Dealer::new(
                 ways,
-                limits.connections,
+                connections,
                 "too many client connections (--max-connections); closed the newest",
             ),
         })
@@ -131,21 +132,20 @@ async fn serve(
 #[derive(Clone)]
 pub(crate) struct Dealer {
     ways: Arc<[mpsc::Sender<Accepted>]>,
-    places: Arc<Semaphore>,
+    connections: Arc<ConnectionLimit>,
     /// What is logged when there is no place.
     full: &'static str,
 }
 
 impl Dealer {
-    /// A dealer of so many places at a time.
     pub(crate) fn new(
         ways: Vec<mpsc::Sender<Accepted>>,
-        places: usize,
+        connections: Arc<ConnectionLimit>,
         full: &'static str,
     ) -> Self {
         Self {
             ways: ways.into(),
-            places: Arc::new(Semaphore::new(places.min(Semaphore::MAX_PERMITS))),
+            connections,
             full,
         }
     }
@@ -176,7 +176,7 @@ impl Dealer {
 
     async fn deal(&self, socket: std::net::TcpStream, from: SocketAddr, turn: Option<usize>) {
         // Closing says more to a client than leaving it in the backlog until its timeout.
-        let Ok(place) = Arc::clone(&self.places).try_acquire_owned() else {
+        let Some(place) = self.connections.admit() else {
             tracing::warn!(%from, "{}", self.full);
             return;
         };

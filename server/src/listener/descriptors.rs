@@ -13,7 +13,8 @@ const PER_THREAD: u64 = 4;
 pub(crate) fn connections(wanted: usize, threads: usize) -> usize {
     let Rlimit { maximum, .. } = getrlimit(Resource::Nofile);
     let raised = Rlimit {
-        current: maximum,
+        // macOS reports no hard limit, but rejects a soft one above OPEN_MAX.
+        current: maximum.or(Some(10_240)),
         maximum,
     };
     if let Err(error) = setrlimit(Resource::Nofile, raised) {

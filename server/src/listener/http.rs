@@ -1,8 +1,9 @@
 //! Speaks HTTP with clients: version 2 with those of gRPC, 1.1 with everybody who has curl. Whichever one begins with.
 
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
+use futures::TryFutureExt as _;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
 use hyper_util::server::conn::auto::Builder;
@@ -15,6 +16,7 @@ use super::deadline::Deadline;
 use super::flood_limits::{CONNECTION_WINDOW, MAX_ERROR_RESETS, MAX_PENDING_RESETS, STREAM_WINDOW};
 use crate::api::{Router, Scope};
 use crate::executor::Executor;
+use crate::request_metrics::{Method, Timer};
 
 /// What a client takes, at most, from being accepted to being heard.
 const JUST_COME: Duration = Duration::from_millis(10);
@@ -74,7 +76,10 @@ impl HttpServer {
         let service = service_fn({
             let account = Arc::clone(&account);
             move |request| {
-                Scope::new(Some(Arc::clone(&account))).respond(Deadline(&*routes).call(request))
+                let timer = Timer::start(Method::of(&request), Instant::now());
+                let response = Deadline(&*routes).call(request);
+                let response = Scope::new(Some(Arc::clone(&account))).respond(response);
+                response.inspect_ok(move |response| timer.responded(response))
             }
         });
         let connection = self

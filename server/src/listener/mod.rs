@@ -3,6 +3,7 @@
 
 pub(crate) mod client_threads;
 mod connection;
+pub(crate) mod connection_limit;
 mod deadline;
 pub(crate) mod descriptors;
 mod flood_limits;
@@ -24,6 +25,7 @@ use tonic::transport::Server;
 
 use self::client_threads::Dealer;
 use self::connection::Accepted;
+use self::connection_limit::ConnectionLimit;
 use self::flood_limits::{MAX_ERROR_RESETS, MAX_PENDING_RESETS};
 use crate::config::{Config, ListenAddress};
 use crate::failure::{Exit, Failure, no_resources};
@@ -105,7 +107,7 @@ impl Listeners {
         let _on_peers_runtime = peers_runtime.enter();
         let (way, accepted) = mpsc::channel(PEER_CONNECTIONS);
         let full = "too many peer connections; closed the newest";
-        let peers = Dealer::new(vec![way], PEER_CONNECTIONS, full);
+        let peers = Dealer::new(vec![way], ConnectionLimit::new(PEER_CONNECTIONS), full);
         for listener in self.peers {
             let accepting = peers
                 .clone()

@@ -4,25 +4,35 @@
 pub(crate) mod grpc_health;
 mod health;
 mod metrics;
-mod process;
+
+use std::sync::Arc;
 
 use axum::routing::get;
 use axum::{Json, Router};
 use quorate_registry::Registry;
 use serde_json::{Value, json};
 
+use crate::listener::connection_limit::ConnectionLimit;
 use crate::member::ETCD_VERSION;
 use crate::member::Member;
+use crate::peers::PeerLinks;
 
 /// What there is to know of this server.
 #[derive(Clone)]
 struct Watched {
     member: Member,
     registry: Registry,
+    links: Arc<PeerLinks>,
+    connections: Arc<ConnectionLimit>,
 }
 
 /// The paths, for a listener's routes.
-pub(crate) fn router(member: &Member, registry: &Registry) -> Router {
+pub(crate) fn router(
+    member: &Member,
+    registry: &Registry,
+    links: Arc<PeerLinks>,
+    connections: Arc<ConnectionLimit>,
+) -> Router {
     Router::new()
         .route("/metrics", get(metrics::metrics))
         .route("/health", get(health::health))
@@ -32,6 +42,8 @@ pub(crate) fn router(member: &Member, registry: &Registry) -> Router {
         .with_state(Watched {
             member: member.clone(),
             registry: registry.clone(),
+            links,
+            connections,
         })
 }
 

@@ -5,7 +5,7 @@
 
 use std::collections::HashMap;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use futures::stream;
 use parking_lot::Mutex;
@@ -19,6 +19,7 @@ use tokio_util::task::AbortOnDropHandle;
 use tonic::transport::Channel;
 use tonic::{Code, Status};
 
+use super::link_metrics::{LinkMetrics, RequestKind};
 use super::parts::Parts;
 use super::{Admission, CONNECTION_WINDOW, Outbox, Party, STREAM_WINDOW, client};
 use crate::dial::dial;
@@ -53,6 +54,7 @@ struct Shared {
     outbox: Outbox<(PeerRequest, Replier)>,
     /// Why nothing can be sent at this moment.
     down: Mutex<Option<String>>,
+    metrics: Arc<LinkMetrics>,
 }
 
 impl Link {
@@ -70,6 +72,7 @@ impl Link {
             member: Mutex::new(member.clone()),
             outbox: Outbox::new(),
             down: Mutex::new(None),
+            metrics: Arc::default(),
         });
         let task = runtime.spawn(run(Arc::clone(&shared)));
         Self {
@@ -89,6 +92,10 @@ impl Link {
 
     pub(super) fn urls(&self) -> Vec<String> {
         self.shared.member.lock().peer_urls.clone()
+    }
+
+    pub(super) fn metrics(&self) -> Arc<LinkMetrics> {
+        Arc::clone(&self.shared.metrics)
     }
 
     /// Queues a request; its answer is what is returned.
@@ -198,7 +205,9 @@ impl Shared {
                     "connected"
                 );
                 self.admission.connected.notify_one();
+                self.metrics.connected();
                 let ended = self.answers(answers.into_inner(), &under_way).await;
+                self.metrics.disconnected();
                 (ended, true)
             }
             Ok(Err(status)) => (status, false),
@@ -249,9 +258,10 @@ impl Shared {
                 Err(refused) => return Status::failed_precondition(refused.to_string()),
             }
             self.admission.note(self.to, message.mark);
+            let now = Instant::now();
             answering::together(|| {
                 for answer in message.answers {
-                    under_way.answer(answer);
+                    under_way.answer(answer, now, &self.metrics);
                 }
             });
         }
@@ -300,11 +310,14 @@ struct Waiting {
     replier: Replier,
     /// Of an answer that comes in parts.
     parts: Parts,
+    kind: RequestKind,
+    sent: Instant,
 }
 
 impl UnderWay {
     /// Numbers requests. Those whose caller has gone are not worth sending.
     fn begin(&self, taken: Vec<(PeerRequest, Replier)>) -> Vec<v1::PeerRequest> {
+        let sent = Instant::now();
         let mut state = self.state.lock();
         let mut requests = Vec::with_capacity(taken.len());
         for (body, replier) in taken {
@@ -318,8 +331,13 @@ impl UnderWay {
             }
             state.last_number += 1;
             let number = state.last_number;
-            let parts = Parts::default();
-            state.waiting.insert(number, Waiting { replier, parts });
+            let waiting = Waiting {
+                replier,
+                parts: Parts::default(),
+                kind: RequestKind::of(&body),
+                sent,
+            };
+            state.waiting.insert(number, waiting);
             requests.push(v1::PeerRequest {
                 number,
                 body: Some(body),
@@ -328,7 +346,7 @@ impl UnderWay {
         requests
     }
 
-    fn answer(&self, answer: v1::PeerAnswer) {
+    fn answer(&self, answer: v1::PeerAnswer, now: Instant, metrics: &LinkMetrics) {
         let waiting = self.state.lock().waiting.remove(&answer.number);
         let Some(mut waiting) = waiting else { return };
         let whole = match answer.body {
@@ -341,6 +359,7 @@ impl UnderWay {
             state.waiting.insert(answer.number, waiting);
             return;
         };
+        metrics.responded(waiting.kind, now - waiting.sent);
         // Those who gave up are gone.
         let _ = waiting
             .replier

@@ -2,6 +2,7 @@
 //! goes, many requests in one message.
 //!
 //! - `link`: the stream to one member: connecting, sending, answers, and what happens when it breaks;
+//! - `link_metrics`: whether that stream is up, and its round-trip times;
 //! - `snapshot`: the whole state, for a member that is far behind;
 //! - `outbox`: what waits to be sent, on either side;
 //! - `parts`: answers that are too large for one message;
@@ -14,6 +15,7 @@ mod admission;
 mod envelope;
 mod ledger;
 mod link;
+mod link_metrics;
 mod outbox;
 mod parts;
 pub(crate) mod server;
@@ -37,6 +39,7 @@ pub(crate) use self::admission::Admission;
 pub(crate) use self::envelope::{Party, Refused};
 pub(crate) use self::ledger::Marks;
 pub(crate) use self::link::connect;
+pub(crate) use self::link_metrics::{LinkMetrics, RequestKind};
 pub(crate) use self::outbox::Outbox;
 pub(crate) use self::parts::split;
 
@@ -68,6 +71,11 @@ impl PeerLinks {
             runtime,
             links: Mutex::default(),
         }
+    }
+
+    /// The metrics of the link to a member, if there is one.
+    pub(crate) fn metrics(&self, id: u64) -> Option<Arc<LinkMetrics>> {
+        self.links.lock().get(&id).map(Link::metrics)
     }
 }
 

@@ -35,6 +35,7 @@ use crate::config::{self, Config, Duty, InitialClusterState, Role};
 use crate::data_dir::{DataDir, Origin};
 use crate::failure::{Exit, Failure, no_resources};
 use crate::listener::client_threads::{ClientLimits, ClientThreads};
+use crate::listener::connection_limit::ConnectionLimit;
 use crate::listener::{self, Addresses, Listeners, descriptors};
 use crate::member::{Member, MemberOptions};
 use crate::monitoring;
@@ -139,7 +140,8 @@ impl Server {
         let peers_runtime = thread.runtime().clone();
         let admission = Admission::new(party.clone());
         let links = PeerLinks::new(party, Arc::clone(&admission), peers_runtime.clone());
-        let peers: Arc<dyn Peers> = Arc::new(links);
+        let links = Arc::new(links);
+        let peers: Arc<dyn Peers> = links.clone();
         let (store, node) = {
             let (data_dir, options) = (Arc::clone(data_dir), options.clone());
             let peers = Arc::clone(&peers);
@@ -201,12 +203,19 @@ impl Server {
         let health = HealthReporter::new();
         let base = Routes::new(monitoring::grpc_health::service(&health, &stopping));
         let origins = Origins::new(config.cors.iter().map(config::Origin::header));
-        let monitoring = monitoring::router(&member, &registry);
+        let connections = descriptors::connections(config.max_connections, config.client_threads);
+        let connections = ConnectionLimit::new(connections);
+        let monitoring = monitoring::router(&member, &registry, links, Arc::clone(&connections));
         let monitored = base.clone().into_axum_router().merge(monitoring).into();
         let service = Service::new(member.clone(), registry.clone());
         let client_routes = api::router(&service, &origins, monitored);
-        let threads = ClientThreads::start(client_limits(config), &client_routes, &stopping)
-            .map_err(no_resources)?;
+        let threads = ClientThreads::start(
+            client_limits(config),
+            connections,
+            &client_routes,
+            &stopping,
+        )
+        .map_err(no_resources)?;
         let peer_routes = base.add_service(peers::server::service(
             member.clone(),
             registry.clone(),
@@ -432,7 +441,6 @@ fn registry_options(
 fn client_limits(config: &Config) -> ClientLimits {
     ClientLimits {
         threads: config.client_threads,
-        connections: descriptors::connections(config.max_connections, config.client_threads),
         streams_per_connection: config.max_streams_per_connection,
         drain_timeout: config.drain_timeout,
     }

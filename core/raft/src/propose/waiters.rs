@@ -1,6 +1,7 @@
 //! Those who wait for a batch that is under way.
 
 use std::sync::Arc;
+use std::time::Instant;
 
 use openraft::errors::ClientWriteError;
 use openraft::raft::ClientWriteResult;
@@ -66,6 +67,7 @@ pub(super) struct Waiters {
     pub(super) payload: Payload,
     pub(super) waiting: Vec<Waiting>,
     pub(super) place: Option<Place>,
+    pub(super) proposed: Instant,
 }
 
 impl Waiters {
@@ -74,6 +76,7 @@ impl Waiters {
         let waiting = std::mem::take(&mut self.waiting);
         match result {
             Ok(response) => {
+                self.shared.commit_times.observe(self.proposed.elapsed());
                 // The next batch first, so that it is written while these are woken.
                 drop(place);
                 let index = response.log_id.index;

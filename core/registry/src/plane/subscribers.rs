@@ -1,6 +1,7 @@
 //! Who wants to know of services, and what they are told.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use quorate_types::{Error, ServiceKey};
 
@@ -8,7 +9,7 @@ use super::Plane;
 use crate::overrides::Rules;
 use crate::push::Push;
 use crate::service::{Conditions, Reading, Service};
-use crate::subscription::{Mailbox, Subscription};
+use crate::subscription::{Mailbox, Subscription, Wake};
 use crate::sweep::Due;
 
 /// How long what one subscriber was sent is kept for others, in milliseconds.
@@ -82,10 +83,16 @@ impl Plane {
     /// What a subscriber has to be told, if anything; it counts as told.
     pub(crate) fn news(&self, subscription: &Subscription) -> Option<Arc<Push>> {
         let mut reading = subscription.reading.lock();
+        let changed_at = subscription.take_changed_at();
         let push = self.read(&subscription.key, |service, conditions| {
             let is_due = subscription.is_active() && !service.is_awaited();
             is_due.then(|| self.push(service, &mut reading, conditions))?
         })?;
+        if let Some(changed_at) = changed_at {
+            let delay = self.lease.elapsed_micros().saturating_sub(changed_at);
+            let delay = Duration::from_micros(delay);
+            self.counters.push_delay.observe(delay);
+        }
         if push.view.is_delta() {
             self.counters.deltas.add(1);
         } else {
@@ -119,9 +126,13 @@ impl Plane {
 }
 
 /// Wakes those who want to know. Without a slot's lock: there may be many.
-pub(crate) fn publish(subscribers: impl IntoIterator<Item = Arc<Vec<Arc<Subscription>>>>) {
-    for all in subscribers {
-        for subscription in all.iter() {
+pub(crate) fn publish(wakes: impl IntoIterator<Item = impl Into<Wake>>) {
+    for wake in wakes {
+        let wake: Wake = wake.into();
+        for subscription in wake.subscribers.iter() {
+            if let Some(micros) = wake.changed_at {
+                subscription.changed_at(micros);
+            }
             subscription.mark();
         }
     }

@@ -10,6 +10,7 @@ mod explain;
 mod limits;
 mod listing;
 mod merging;
+mod metrics;
 mod model;
 mod ownership;
 mod preservation;

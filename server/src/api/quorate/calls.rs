@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 use std::pin::Pin;
 use std::task::{Context, Poll};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use futures::future::{AbortHandle, AbortRegistration, Abortable, BoxFuture};
 use futures::stream::{self, FuturesUnordered};
@@ -16,11 +16,12 @@ use quorate_proto::v1::call_request::Body as Call;
 use quorate_proto::v1::calls_server::{Calls, CallsServer};
 use quorate_proto::v1::{CallAnswer, CallAnswers, CallRequest, CallRequests};
 use tokio_util::task::AbortOnDropHandle;
-use tonic::{Request, Response, Status, Streaming};
+use tonic::{Code, Request, Response, Status, Streaming};
 
 use crate::api::budget::{Held, Hold, Scope, read, written};
 use crate::api::grpc_stream::{Placeholder, respond};
 use crate::api::{Grpc, caller};
+use crate::request_metrics::{Method, Timer};
 use crate::service::{Caller, Service};
 use crate::status;
 
@@ -48,7 +49,7 @@ impl Calls for Grpc {
             caller,
             requests,
             begun: FuturesUnordered::new(),
-            withdrawals: HashMap::new(),
+            in_flight: HashMap::new(),
             takes_more: true,
             last_word: None,
         };
@@ -68,7 +69,7 @@ struct Exchange {
     end: BoxFuture<'static, Status>,
     begun: FuturesUnordered<BoxFuture<'static, Held<CallAnswer>>>,
     /// By number.
-    withdrawals: HashMap<u64, AbortHandle>,
+    in_flight: HashMap<u64, (AbortHandle, Timer)>,
     takes_more: bool,
     /// Why it takes no more: said when all that was begun is answered.
     last_word: Option<Status>,
@@ -87,17 +88,20 @@ impl Exchange {
             } = message?;
             withdrawn
                 .iter()
-                .filter_map(|number| self.withdrawals.get(number))
-                .for_each(AbortHandle::abort);
+                .filter_map(|number| self.in_flight.get(number))
+                .for_each(|(withdrawal, _)| withdrawal.abort());
             if self.begun.len() + requests.len() > MOST_UNANSWERED {
                 let why = format!(
                     "too many requests in flight on one stream (the limit is {MOST_UNANSWERED})"
                 );
                 return Poll::Ready(Err(Status::resource_exhausted(why)));
             }
+            // The calls of a message share one reading of the clock, in both directions.
+            let now = Instant::now();
             for request in requests {
                 let (withdrawal, withdrawn) = AbortHandle::new_pair();
-                self.withdrawals.insert(request.number, withdrawal);
+                let timer = Timer::start(method(&request), now);
+                self.in_flight.insert(request.number, (withdrawal, timer));
                 let (number, is_large) = (request.number, may_return_many(&request));
                 let (service, caller) = (self.service.clone(), self.caller.clone());
                 let call = answer(service, caller, request, withdrawn).boxed();
@@ -127,11 +131,16 @@ impl Stream for Exchange {
             && let Poll::Ready(Some(answer)) = self.begun.poll_next_unpin(context)
         {
             let answer = answer.send();
-            self.withdrawals.remove(&answer.number);
             bytes += answer.encoded_len();
             answers.push(answer);
         }
         if !answers.is_empty() {
+            let now = Instant::now();
+            for answer in &answers {
+                if let Some((_, timer)) = self.in_flight.remove(&answer.number) {
+                    timer.finish(code(answer), now);
+                }
+            }
             Poll::Ready(Some(Ok(CallAnswers { answers })))
         } else if self.takes_more || !self.begun.is_empty() {
             Poll::Pending
@@ -162,6 +171,25 @@ async fn answer(
         Err(_) => Err(status::too_late()),
     };
     numbered(request.number, made)
+}
+
+fn method(request: &CallRequest) -> Method {
+    match request.body {
+        Some(Call::Put(_)) => Method::CALL_PUT,
+        Some(Call::Range(_)) => Method::CALL_RANGE,
+        Some(Call::Txn(_)) => Method::CALL_TXN,
+        Some(Call::DeleteRange(_)) => Method::CALL_DELETE_RANGE,
+        Some(Call::LeaseGrant(_)) => Method::CALL_LEASE_GRANT,
+        Some(Call::LeaseRevoke(_)) => Method::CALL_LEASE_REVOKE,
+        None => Method::CALL_OTHER,
+    }
+}
+
+fn code(answer: &CallAnswer) -> Code {
+    match &answer.body {
+        Some(Answer::Failure(failure)) => Code::from_i32(failure.code),
+        _ => Code::Ok,
+    }
 }
 
 fn numbered(number: u64, result: Result<Held<Answer>, Status>) -> Held<CallAnswer> {

@@ -1,6 +1,8 @@
 //! The HTTP API through real sockets, as curl and a browser use it.
 
-use std::collections::BTreeMap;
+mod metrics;
+mod metrics_files;
+
 use std::path::Path;
 use std::time::Duration;
 
@@ -220,90 +222,4 @@ async fn a_server_says_how_it_is() {
     );
     let (_, version) = ask(&server, Method::GET, "/version").await;
     assert!(version["etcdserver"].is_string() && version["quorate"].is_string());
-}
-
-#[tokio::test]
-async fn every_metric_has_help_a_type_and_a_number() {
-    let server = start(&[]);
-    ok(&server, Method::PUT, "/v1/services/web/instances/h:1").await;
-    let (status, text) = text(&server, "/metrics").await;
-    assert_eq!(status, StatusCode::OK);
-    let about = |what: &str, name: &str| text.contains(&format!("# {what} {name} "));
-    let samples: Vec<_> = text.lines().filter(|line| !line.starts_with('#')).collect();
-    for sample in &samples {
-        let (series, number) = sample.rsplit_once(' ').unwrap();
-        let name = series.split('{').next().unwrap();
-        assert!(number.parse::<f64>().is_ok(), "{sample}");
-        assert!(about("HELP", name) && about("TYPE", name), "{sample}");
-    }
-    for expected in [
-        "quorate_registry_instances 1",
-        "quorate_registry_registrations_total{effect=\"changed\"} 1",
-        "quorate_registry_removals_total{reason=\"session_lost\"} 0",
-        "quorate_raft_is_leader 1",
-        "quorate_store_leases 0",
-    ] {
-        assert!(samples.contains(&expected), "{expected} is not in {text}");
-    }
-}
-
-const METRICS_INTRODUCTION: &str = "\
-<!-- Generated from a running server's /metrics by server/tests/http.rs. Run `make docs` to update it. -->
-
-# Metrics
-
-Each member serves these metrics at `/metrics` on its client port, in the Prometheus text format. Counters start at 0
-when the process starts. For health checks and alerts, see [Monitoring](../operations/monitoring.md).
-";
-
-/// The sections of the metrics page: a name prefix and a heading.
-const METRICS_SECTIONS: [(&str, &str); 5] = [
-    ("quorate_registry_", "Service registry"),
-    ("quorate_cluster_", "Raft"),
-    ("quorate_raft_", "Raft"),
-    ("quorate_store_", "Key-value store"),
-    ("process_", "Process"),
-];
-
-/// Generates and checks `docs/reference/metrics.md`.
-#[tokio::test]
-async fn metrics_reference_page_is_current() {
-    let (_, text) = text(&start(&[]), "/metrics").await;
-    let after = |prefix: String| {
-        let lines = text.lines();
-        lines.filter_map(move |line| line.strip_prefix(&prefix))
-    };
-    let mut page = METRICS_INTRODUCTION.to_owned();
-    let mut current = None;
-    for line in after("# HELP ".to_owned()) {
-        let (name, help) = line.split_once(' ').unwrap();
-        let section = METRICS_SECTIONS
-            .iter()
-            .find(|(prefix, _)| name.starts_with(prefix));
-        let (_, heading) = section.unwrap_or_else(|| panic!("no section for {name}"));
-        if current.replace(heading) != Some(heading) {
-            page += &format!(
-                "\n## {heading}\n\n| Name | Type | Labels | Description |\n|---|---|---|---|\n"
-            );
-        }
-        let kind = after(format!("# TYPE {name} ")).next().unwrap();
-        let mut labels = BTreeMap::<&str, Vec<String>>::new();
-        for sample in after(format!("{name}{{")) {
-            for pair in sample.split_once('}').unwrap().0.split(',') {
-                let (label, value) = pair.split_once('=').unwrap();
-                let values = labels.entry(label).or_default();
-                values.push(value.replace('"', "`"));
-            }
-        }
-        let labels = labels
-            .iter()
-            .map(|(label, values)| format!("`{label}`: {}", values.join(", ")));
-        let labels = labels.collect::<Vec<_>>().join("<br>");
-        let help = help
-            .replace('|', "\\|")
-            .replace('<', "\\<")
-            .replace('*', "\\*");
-        page += &format!("| `{name}` | {kind} | {labels} | {help}. |\n");
-    }
-    expect_test::expect_file!["../../docs/reference/metrics.md"].assert_eq(&page);
 }

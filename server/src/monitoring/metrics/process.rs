@@ -1,15 +1,55 @@
 //! What this process uses, as the kernel counts it: proc(5).
 
-use std::io;
+use std::{fmt, io};
+
+use super::Sheet;
+
+/// Under the names that Prometheus' own libraries have.
+pub(super) fn write(to: &mut Sheet<'_>) -> fmt::Result {
+    // Elsewhere than on Linux there is nothing to say.
+    let Ok(usage) = Usage::now() else {
+        return Ok(());
+    };
+    to.counter(
+        "process_cpu_seconds",
+        "User and system CPU time used, in seconds",
+        usage.cpu_seconds,
+    )?;
+    to.gauge(
+        "process_resident_memory_bytes",
+        "Resident memory size in bytes",
+        usage.resident_bytes,
+    )?;
+    to.gauge(
+        "process_virtual_memory_bytes",
+        "Virtual memory size in bytes",
+        usage.virtual_bytes,
+    )?;
+    to.gauge("process_threads", "Number of OS threads", usage.threads)?;
+    to.gauge(
+        "process_open_fds",
+        "Number of open file descriptors",
+        usage.open_files,
+    )?;
+    let limit = rustix::process::getrlimit(rustix::process::Resource::Nofile).current;
+    match limit {
+        Some(most) => to.gauge(
+            "process_max_fds",
+            "Maximum number of open file descriptors",
+            most,
+        ),
+        None => Ok(()),
+    }
+}
 
 /// Totals since the start, and amounts now.
 #[derive(Debug)]
-pub(super) struct Usage {
-    pub(super) cpu_seconds: f64,
-    pub(super) threads: u64,
-    pub(super) virtual_bytes: u64,
-    pub(super) resident_bytes: u64,
-    pub(super) open_files: u64,
+struct Usage {
+    cpu_seconds: f64,
+    threads: u64,
+    virtual_bytes: u64,
+    resident_bytes: u64,
+    open_files: u64,
 }
 
 impl Usage {
@@ -17,7 +57,7 @@ impl Usage {
     ///
     /// # Errors
     /// Where there is no `/proc`.
-    pub(super) fn now() -> io::Result<Self> {
+    fn now() -> io::Result<Self> {
         let stat = std::fs::read_to_string("/proc/self/stat")?;
         // Reading the directory takes a descriptor, too.
         let open_files = std::fs::read_dir("/proc/self/fd")?

@@ -1,0 +1,59 @@
+//! How long the log's syncs take.
+
+use std::collections::VecDeque;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use quorate_histogram::{Distribution, Histogram};
+
+/// How many of the latest durations are kept.
+const RECENT: usize = 128;
+
+/// The durations of the `fdatasync` calls on the active segment.
+#[derive(Debug, Default)]
+pub struct SyncTimes {
+    all: Histogram,
+    /// Only the writer thread and a rare reader take this lock.
+    recent: Mutex<VecDeque<Duration>>,
+}
+
+impl SyncTimes {
+    pub(crate) fn observe(&self, duration: Duration) {
+        self.all.observe(duration);
+        let mut recent = self.recent.lock();
+        if recent.len() == RECENT {
+            recent.pop_front();
+        }
+        recent.push_back(duration);
+    }
+
+    /// All since the log was opened.
+    #[must_use]
+    pub fn all(&self) -> Distribution {
+        self.all.read()
+    }
+
+    /// The latest 128 at most, shortest first.
+    #[must_use]
+    pub fn recent(&self) -> Vec<Duration> {
+        let mut recent = Vec::from(self.recent.lock().clone());
+        recent.sort_unstable();
+        recent
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_latest_are_recent() {
+        let times = SyncTimes::default();
+        for millis in (0..200).rev() {
+            times.observe(Duration::from_millis(millis));
+        }
+        let latest: Vec<_> = (0..128).map(Duration::from_millis).collect();
+        assert_eq!(times.recent(), latest);
+        assert_eq!(times.all().count(), 200);
+    }
+}

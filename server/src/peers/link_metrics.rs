@@ -1,0 +1,77 @@
+//! The health of the link to one member, and its round-trip times.
+
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
+use std::time::Duration;
+
+use quorate_histogram::{Distribution, Histogram};
+use quorate_raft::PeerRequest;
+
+/// Requests by what their round trip includes.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum RequestKind {
+    /// Raft entries and heartbeats. Entries wait for the peer's fsync.
+    Append,
+    /// Writes sent to the leader, which wait for their commit.
+    Forward,
+    /// Registry replication and pings. The peer responds from memory, so these are closest to the network's latency.
+    Registry,
+    Other,
+}
+
+impl RequestKind {
+    pub(crate) const ALL: [Self; 4] = [Self::Append, Self::Forward, Self::Registry, Self::Other];
+
+    pub(super) fn of(request: &PeerRequest) -> Self {
+        match request {
+            PeerRequest::Append(_) => Self::Append,
+            PeerRequest::Forward(_) => Self::Forward,
+            PeerRequest::Registry(_) => Self::Registry,
+            _ => Self::Other,
+        }
+    }
+
+    pub(crate) fn name(self) -> &'static str {
+        match self {
+            Self::Append => "append",
+            Self::Forward => "forward",
+            Self::Registry => "registry",
+            Self::Other => "other",
+        }
+    }
+}
+
+/// Written by the link's task, read by a scrape.
+#[derive(Default)]
+pub(crate) struct LinkMetrics {
+    is_up: AtomicBool,
+    disconnects: AtomicU64,
+    round_trips: [Histogram; RequestKind::ALL.len()],
+}
+
+impl LinkMetrics {
+    pub(super) fn connected(&self) {
+        self.is_up.store(true, Relaxed);
+    }
+
+    pub(super) fn disconnected(&self) {
+        self.disconnects.fetch_add(1, Relaxed);
+        self.is_up.store(false, Relaxed);
+    }
+
+    pub(super) fn responded(&self, kind: RequestKind, after: Duration) {
+        self.round_trips[kind as usize].observe(after);
+    }
+
+    /// Whether the stream is open. The registry's pings keep it in use, and keepalives end it if the peer hangs.
+    pub(crate) fn is_up(&self) -> bool {
+        self.is_up.load(Relaxed)
+    }
+
+    pub(crate) fn disconnects(&self) -> u64 {
+        self.disconnects.load(Relaxed)
+    }
+
+    pub(crate) fn round_trips(&self, kind: RequestKind) -> Distribution {
+        self.round_trips[kind as usize].read()
+    }
+}

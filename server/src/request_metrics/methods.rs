@@ -1,0 +1,241 @@
+//! The values of the `api` and `method` labels. They are a fixed list, so no request can create another.
+
+use http::Request;
+use http::header::CONTENT_TYPE;
+
+/// Every RPC on the client port but etcd's `Auth`, which is not implemented. Searched in order: the frequent ones come
+/// first, and those are the ones that the `Calls` stream carries too.
+const RPCS: &[&str] = &[
+    "etcdserverpb.KV/Put",
+    "etcdserverpb.KV/Range",
+    "etcdserverpb.KV/Txn",
+    "etcdserverpb.KV/DeleteRange",
+    "etcdserverpb.Lease/LeaseGrant",
+    "etcdserverpb.Lease/LeaseRevoke",
+    "etcdserverpb.KV/Compact",
+    "etcdserverpb.Lease/LeaseKeepAlive",
+    "etcdserverpb.Lease/LeaseTimeToLive",
+    "etcdserverpb.Lease/LeaseLeases",
+    "etcdserverpb.Watch/Watch",
+    "v3lockpb.Lock/Lock",
+    "v3lockpb.Lock/Unlock",
+    "v3electionpb.Election/Campaign",
+    "v3electionpb.Election/Proclaim",
+    "v3electionpb.Election/Leader",
+    "v3electionpb.Election/Observe",
+    "v3electionpb.Election/Resign",
+    "quorate.v1.Calls/Exchange",
+    "quorate.v1.Registry/Session",
+    "quorate.v1.Registry/Register",
+    "quorate.v1.Registry/Deregister",
+    "quorate.v1.Registry/Heartbeat",
+    "quorate.v1.Registry/Discover",
+    "quorate.v1.Registry/ListServices",
+    "quorate.v1.Registry/WatchService",
+    "quorate.v1.Registry/Explain",
+    "quorate.v1.RegistryAdmin/Slots",
+    "quorate.v1.RegistryAdmin/ChangeSlots",
+    "quorate.v1.RegistryAdmin/Decide",
+    "quorate.v1.RegistryAdmin/Decisions",
+    "quorate.v1.RegistryAdmin/ClusterVersion",
+    "etcdserverpb.Cluster/MemberAdd",
+    "etcdserverpb.Cluster/MemberRemove",
+    "etcdserverpb.Cluster/MemberUpdate",
+    "etcdserverpb.Cluster/MemberList",
+    "etcdserverpb.Cluster/MemberPromote",
+    "etcdserverpb.Maintenance/Alarm",
+    "etcdserverpb.Maintenance/Status",
+    "etcdserverpb.Maintenance/Defragment",
+    "etcdserverpb.Maintenance/Hash",
+    "etcdserverpb.Maintenance/HashKV",
+    "etcdserverpb.Maintenance/Snapshot",
+    "etcdserverpb.Maintenance/MoveLeader",
+    "etcdserverpb.Maintenance/Downgrade",
+    "grpc.health.v1.Health/Check",
+    "grpc.health.v1.Health/Watch",
+];
+/// How many of the first RPCs the `Calls` stream carries.
+const CALLS: usize = 6;
+
+/// Every HTTP route. The first match counts; `?NAME` matches only a request with that query parameter.
+const ROUTES: &[&str] = &[
+    "POST /v1/services/{service}/instances/{instance}/heartbeat",
+    "PUT /v1/services/{service}/instances/{instance}",
+    "GET /v1/services/{service}/instances/{instance}",
+    "DELETE /v1/services/{service}/instances/{instance}",
+    // A long poll's duration says nothing about the server.
+    "GET /v1/services/{service}?index",
+    "GET /v1/services/{service}",
+    "GET /v1/services/{service}/events",
+    "GET /v1/services",
+    "GET /v1/openapi.json",
+    "GET /metrics",
+    "GET /health",
+    "GET /livez",
+    "GET /readyz",
+    "GET /readyz/registry",
+    "GET /version",
+];
+
+/// How a request arrived.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Api {
+    Grpc,
+    /// As one of many in a message of the SDKs' `Calls` stream.
+    Calls,
+    Http,
+}
+
+impl Api {
+    pub(crate) const ALL: [Self; 3] = [Self::Grpc, Self::Calls, Self::Http];
+
+    pub(crate) fn name(self) -> &'static str {
+        match self {
+            Self::Grpc => "grpc",
+            Self::Calls => "calls",
+            Self::Http => "http",
+        }
+    }
+
+    pub(super) fn methods(self) -> &'static [&'static str] {
+        match self {
+            Self::Grpc => RPCS,
+            Self::Calls => &RPCS[..CALLS],
+            Self::Http => ROUTES,
+        }
+    }
+}
+
+/// What a request asks for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Method {
+    pub(crate) api: Api,
+    /// Into the API's methods. Their count stands for all others.
+    pub(super) index: u16,
+}
+
+impl Method {
+    pub(crate) const CALL_PUT: Self = Self::call(0);
+    pub(crate) const CALL_RANGE: Self = Self::call(1);
+    pub(crate) const CALL_TXN: Self = Self::call(2);
+    pub(crate) const CALL_DELETE_RANGE: Self = Self::call(3);
+    pub(crate) const CALL_LEASE_GRANT: Self = Self::call(4);
+    pub(crate) const CALL_LEASE_REVOKE: Self = Self::call(5);
+    pub(crate) const CALL_OTHER: Self = Self::call(CALLS as u16);
+
+    const fn call(index: u16) -> Self {
+        Self {
+            api: Api::Calls,
+            index,
+        }
+    }
+
+    pub(crate) fn of<B>(request: &Request<B>) -> Self {
+        let path = request.uri().path().strip_prefix('/').unwrap_or_default();
+        let is_grpc = || {
+            let content_type = request.headers().get(CONTENT_TYPE);
+            content_type.is_some_and(|kind| kind.as_bytes().starts_with(b"application/grpc"))
+        };
+        let (api, index) = match RPCS.iter().position(|rpc| *rpc == path) {
+            Some(index) => (Api::Grpc, index),
+            None if is_grpc() => (Api::Grpc, RPCS.len()),
+            None => {
+                let found = ROUTES.iter().position(|route| matches(route, request));
+                (Api::Http, found.unwrap_or(ROUTES.len()))
+            }
+        };
+        let index = index as u16;
+        Self { api, index }
+    }
+
+    pub(crate) fn name(self) -> &'static str {
+        let name = self.api.methods().get(usize::from(self.index));
+        name.copied().unwrap_or("other")
+    }
+}
+
+fn matches<B>(route: &str, request: &Request<B>) -> bool {
+    let rest = route.strip_prefix(request.method().as_str());
+    let Some(template) = rest.and_then(|rest| rest.strip_prefix(' ')) else {
+        return false;
+    };
+    let (template, parameter) = template.split_once('?').unwrap_or((template, ""));
+    let uri = request.uri();
+    // This ignores one trailing slash, as the registry's routes do.
+    let mut segments = uri.path().split_terminator('/');
+    let mut query = uri.query().unwrap_or_default().split('&');
+    template.split('/').all(|expected| {
+        let segment = segments.next();
+        segment.is_some_and(|segment| segment == expected || expected.starts_with('{'))
+    }) && segments.next().is_none()
+        && (parameter.is_empty() || query.any(|pair| pair.split('=').next() == Some(parameter)))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+    use std::path::Path;
+
+    use super::*;
+
+    fn label(verb: &str, uri: &str) -> &'static str {
+        let request = Request::builder().method(verb).uri(uri);
+        Method::of(&request.body(()).unwrap()).name()
+    }
+
+    #[test]
+    fn the_list_has_every_rpc_of_the_proto_files() {
+        let protos = Path::new(env!("CARGO_MANIFEST_DIR")).join("../core/proto/proto");
+        let files = ["etcd", "quorate"].map(|folder| protos.join(folder).read_dir().unwrap());
+        let mut defined = BTreeSet::new();
+        for file in files.into_iter().flatten() {
+            let text = std::fs::read_to_string(file.unwrap().path()).unwrap();
+            let (mut package, mut service) = ("", "");
+            for line in text.lines() {
+                match line.trim().split([' ', '(', ';']).collect::<Vec<_>>()[..] {
+                    ["package", name, ..] => package = name,
+                    ["service", name, ..] => service = name,
+                    ["rpc", name, ..] if !["Auth", "Peer"].contains(&service) => {
+                        defined.insert(format!("{package}.{service}/{name}"));
+                    }
+                    _ => {}
+                }
+            }
+        }
+        let listed = RPCS.iter().filter(|rpc| !rpc.starts_with("grpc.health"));
+        let listed: BTreeSet<_> = listed.map(|rpc| (*rpc).to_owned()).collect();
+        let differing: Vec<_> = listed.symmetric_difference(&defined).collect();
+        assert!(differing.is_empty(), "{differing:?}");
+    }
+
+    #[test]
+    fn the_list_has_every_route_of_the_openapi_document() {
+        let document = include_str!("../api/http/openapi.json");
+        let document: serde_json::Value = serde_json::from_str(document).unwrap();
+        for (template, operations) in document["paths"].as_object().unwrap() {
+            let verbs = operations.as_object().unwrap().keys();
+            for verb in verbs.filter(|key| *key != "parameters") {
+                let verb = verb.to_uppercase();
+                let path = template.replace(['{', '}'], "");
+                assert_eq!(label(&verb, &path), format!("{verb} {template}"));
+            }
+        }
+    }
+
+    #[test]
+    fn a_request_is_labelled_by_its_route() {
+        let (read, poll) = (ROUTES[5], ROUTES[4]);
+        for (verb, uri, expected) in [
+            ("GET", "/v1/services/web/", read),
+            ("GET", "/v1/services/web?select=index=1", read),
+            ("GET", "/v1/services/web?wait=1s&index=7", poll),
+            ("GET", "/v1/services/", "GET /v1/services"),
+            ("GET", "/v1/services/web/nothing", "other"),
+            ("GE", "/metrics", "other"),
+            ("OPTIONS", "*", "other"),
+            ("POST", "/etcdserverpb.KV/Put", "etcdserverpb.KV/Put"),
+        ] {
+            assert_eq!(label(verb, uri), expected, "{verb} {uri}");
+        }
+    }
+}
