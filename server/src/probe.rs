@@ -6,7 +6,9 @@ mod pool;
 
 use std::time::Duration;
 
-use anyhow::{Context, bail, ensure};
+use anyhow::{Context, anyhow, bail, ensure};
+use axum::body::Body;
+use futures::StreamExt;
 use http::header::{CONNECTION, HOST, LOCATION, USER_AGENT};
 use hyper_util::rt::TokioIo;
 use quorate_proto::v1::Probe;
@@ -22,9 +24,15 @@ use url::{Position, Url};
 use self::lookup::resolve;
 pub(crate) use self::pool::{Lane, Pool, max_in_flight};
 use crate::dial::dial;
+use crate::printable::printable;
 
 /// Redirects that an HTTP probe follows before it fails.
 const MAX_REDIRECTS: usize = 10;
+/// The bytes of an error response's body that are read, and how long they are waited for.
+const MAX_BODY: usize = 256;
+const BODY_TIMEOUT: Duration = Duration::from_millis(100);
+/// The characters that are kept of a failed probe's output.
+const MAX_OUTPUT: usize = 320;
 
 /// # Errors
 /// `InvalidArgument` if it can't be carried out.
@@ -75,6 +83,13 @@ pub(crate) async fn run(probe: &Probe, address: &str) -> anyhow::Result<()> {
         .context("the probe timed out")?
 }
 
+/// A failed probe's output. The target wrote part of it, so it is made one short line without control characters.
+pub(crate) fn output(error: &anyhow::Error) -> String {
+    let text = format!("{error:#}");
+    let words: Vec<_> = text.split_whitespace().collect();
+    printable(&words.join(" "), MAX_OUTPUT)
+}
+
 async fn connect(address: &str) -> anyhow::Result<TcpStream> {
     Ok(TcpStream::connect(&resolve(address).await?[..]).await?)
 }
@@ -85,10 +100,6 @@ async fn get(address: &str, path: &str) -> anyhow::Result<()> {
     for _ in 0..=MAX_REDIRECTS {
         let response = request(&address, &path).await?;
         let status = response.status;
-        ensure!(
-            status.is_success() || status.is_redirection(),
-            "the response status is {status}"
-        );
         let location = response.headers.get(LOCATION);
         let next = location
             .filter(|_| matches!(status.as_u16(), 301..=303 | 307 | 308))
@@ -115,6 +126,7 @@ fn redirect(address: &str, path: &str, location: &[u8]) -> Option<(String, Strin
     ))
 }
 
+/// Fails unless the status is 2xx or 3xx.
 async fn request(address: &str, path: &str) -> anyhow::Result<http::response::Parts> {
     let socket = TokioIo::new(connect(address).await?);
     let (mut requests, connection) = hyper::client::conn::http1::handshake(socket).await?;
@@ -124,7 +136,29 @@ async fn request(address: &str, path: &str) -> anyhow::Result<http::response::Pa
         .header(USER_AGENT, "quorate-probe")
         .header(CONNECTION, "close");
     let response = requests.send_request(request.body(String::new())?).await?;
-    Ok(response.into_parts().0)
+    let (response, body) = response.into_parts();
+    let status = response.status;
+    if status.is_success() || status.is_redirection() {
+        return Ok(response);
+    }
+    match start_of(Body::new(body)).await.trim() {
+        "" => bail!("the response status is {status}"),
+        body => bail!("the response status is {status}: {body}"),
+    }
+}
+
+/// As much of a body as arrives in time, up to [`MAX_BODY`] bytes.
+async fn start_of(body: Body) -> String {
+    let (mut chunks, mut start) = (body.into_data_stream(), Vec::new());
+    let reading = async {
+        while start.len() < MAX_BODY
+            && let Some(Ok(chunk)) = chunks.next().await
+        {
+            start.extend(chunk.into_iter().take(MAX_BODY - start.len()));
+        }
+    };
+    drop(tokio::time::timeout(BODY_TIMEOUT, reading).await);
+    String::from_utf8_lossy(&start).into_owned()
 }
 
 async fn ask_health(address: &str, service: &str) -> anyhow::Result<()> {
@@ -141,7 +175,11 @@ async fn ask_health(address: &str, service: &str) -> anyhow::Result<()> {
         .check(HealthCheckRequest {
             service: service.to_owned(),
         })
-        .await?;
+        .await
+        .map_err(|status| {
+            let (code, message) = (status.code(), status.message());
+            anyhow!("the health check returned {code:?}: {message}")
+        })?;
     let status = answer.get_ref().status();
     ensure!(
         status == ServingStatus::Serving,

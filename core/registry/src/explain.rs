@@ -1,15 +1,30 @@
 //! Why an instance is there, or is not: what its replicas know of it, for people.
 
-use quorate_proto::v1;
+use std::collections::BTreeMap;
+
 use quorate_proto::v1::registry_answer::Body as Answer;
 use quorate_proto::v1::registry_request::Body as Question;
-use quorate_types::{Error, ErrorCode, ServiceKey};
+use quorate_proto::v1::{InstanceEventKind, InstanceOwner, InstanceStory};
+use quorate_proto::{convert, v1};
+use quorate_types::{Error, ErrorCode, ServiceKey, input};
 
 use crate::overrides::Rules;
 use crate::plane::Plane;
+use crate::service::{Event, Service};
 
-/// Most services in one answer.
+/// Most stories in one answer.
 const MOST: usize = 100;
+
+/// Whether an id and an address are those that `name` stands for: an id, an address, or a port.
+fn matcher(name: &str) -> impl Fn(&[u8], &[u8]) -> bool {
+    let wanted = input::address(name);
+    let port = wanted.strip_prefix(':').unwrap_or(wanted).parse::<u16>();
+    let port = port.ok().map(|port| format!(":{port}"));
+    move |id, address| {
+        let has_port = |port: &String| address.ends_with(port.as_bytes());
+        id == name.as_bytes() || address == wanted.as_bytes() || port.as_ref().is_some_and(has_port)
+    }
+}
 
 // === impl Plane ===
 
@@ -19,27 +34,116 @@ impl Plane {
         &self,
         request: &v1::ExplainRequest,
     ) -> Result<v1::ExplainResponse, Error> {
-        let mut all = self.explain_here(request)?;
+        let mut responses = vec![self.explain_here(request)?];
         for answer in self.gather(Question::Explain(request.clone())).await? {
             if let Answer::Explain(theirs) = answer {
-                all.complete &= theirs.complete;
-                all.stories.extend(theirs.stories);
+                responses.push(theirs);
             }
         }
-        // Of each service, that of the replica that remembers most.
-        all.stories.sort_by_key(|story| {
-            (
-                story.service.clone().map(|key| key.name),
-                std::cmp::Reverse(story.events.len()),
-            )
-        });
-        all.stories
-            .dedup_by(|one, other| one.service == other.service);
-        all.stories.truncate(MOST);
-        Ok(all)
+        // Of each service, the stories of the replica that remembers most.
+        let events = |all: &[InstanceStory]| all.iter().map(|one| one.events.len()).sum::<usize>();
+        let mut by_service: BTreeMap<ServiceKey, Vec<InstanceStory>> = BTreeMap::new();
+        for response in &responses {
+            for stories in response.stories.chunk_by(|a, b| a.service == b.service) {
+                let key = convert::service_key(stories[0].service.as_ref())?;
+                let known = by_service.entry(key).or_default();
+                if known.is_empty() || events(stories) > events(known) {
+                    *known = stories.to_vec();
+                }
+            }
+        }
+        for (key, stories) in &mut by_service {
+            for story in stories {
+                // A replica of an earlier release leaves the id out.
+                if let Some(instance) = &story.instance {
+                    story.id.clone_from(&instance.id);
+                }
+                if self.persistent.definition(key, &story.id).is_some() {
+                    story.set_owner(InstanceOwner::Persistent);
+                }
+            }
+        }
+        if request.all_matches {
+            self.add_unregistered(request, &mut by_service)?;
+        }
+        Ok(v1::ExplainResponse {
+            stories: by_service.into_values().flatten().take(MOST).collect(),
+            complete: responses.iter().all(|response| response.complete),
+        })
     }
 
-    /// The same of the slots that this node keeps.
+    /// Adds the persistent instances that no replica has heard of, such as those whose first probe is still running.
+    fn add_unregistered(
+        &self,
+        request: &v1::ExplainRequest,
+        by_service: &mut BTreeMap<ServiceKey, Vec<InstanceStory>>,
+    ) -> Result<(), Error> {
+        let Some(definitions) = self.persistent.definitions.get() else {
+            return Ok(());
+        };
+        let matches = matcher(&request.id);
+        let wanted = |one: &v1::Instance| matches(one.id.as_bytes(), one.address.as_bytes());
+        let scope = scope(request)?;
+        let service = (!request.service.is_empty()).then(|| scope.name());
+        for one in definitions.find(scope.namespace(), service, &wanted, MOST) {
+            let key = convert::service_key(one.service.as_ref())?;
+            let (service, id) = (Some((&key).into()), one.instance.unwrap_or_default().id);
+            let stories = by_service.entry(key).or_default();
+            if stories.iter().all(|story| story.id != id) {
+                stories.push(InstanceStory {
+                    service,
+                    id,
+                    owner: InstanceOwner::Persistent.into(),
+                    ..Default::default()
+                });
+            }
+        }
+        Ok(())
+    }
+
+    /// Adds what only an instance's owner node knows: missed heartbeats and failed probes.
+    pub(crate) async fn ask_owners(&self, stories: &mut [InstanceStory]) {
+        let others = self.nodes.others();
+        for story in stories {
+            let (key, owner) = (story.service.clone(), story.owner_member_id);
+            let v1::ServiceKey { namespace, name } = key.unwrap_or_default();
+            let request = v1::ExplainRequest {
+                namespace,
+                service: name,
+                id: story.id.clone(),
+                all_matches: false,
+                owned_only: true,
+            };
+            let responds = others
+                .get(&owner)
+                .is_some_and(|node| !node.is_down && !node.has_failed);
+            let response = if owner == self.options.member_id {
+                self.explain_here(&request).ok()
+            } else if responds {
+                match self.relay.ask(owner, Question::Explain(request)).await {
+                    Ok(Answer::Explain(response)) => Some(response),
+                    _ => None,
+                }
+            } else {
+                None
+            };
+            let theirs = response.and_then(|mut response| response.stories.pop());
+            let Some(theirs) = theirs.filter(|theirs| theirs.instance.is_some()) else {
+                continue;
+            };
+            story.silent = theirs.silent;
+            story.probe_failure = theirs.probe_failure;
+            let is_preservation =
+                |event: &v1::InstanceEvent| event.kind() == InstanceEventKind::Preserved;
+            if !story.events.iter().any(is_preservation) {
+                let preserved = theirs.events.into_iter().filter(is_preservation);
+                story.events.extend(preserved);
+                story.events.sort_by_key(|event| event.at_ms);
+            }
+        }
+    }
+
+    /// As [`explain`](Self::explain), from this node's memory alone.
     pub(crate) fn explain_here(
         &self,
         request: &v1::ExplainRequest,
@@ -50,46 +154,76 @@ impl Plane {
                 "an instance id is required",
             ));
         }
-        let is_one = !request.service.is_empty();
-        // Checks the names, too.
-        let name = if is_one { &*request.service } else { "any" };
-        let asked = ServiceKey::new(&request.namespace, name)?;
-        let keys = if is_one {
-            vec![asked.into()]
+        let scope = scope(request)?;
+        let keys = if request.service.is_empty() {
+            self.slots.page(Some(scope.namespace()), None, usize::MAX).0
         } else {
-            let namespace = Some(asked.namespace());
-            self.slots.page(namespace, None, usize::MAX).0
+            vec![scope.into()]
         };
-        let stories = keys.iter().filter_map(|key| self.story(key, &request.id));
+        let stories = keys.iter().flat_map(|key| self.stories(key, request));
         Ok(v1::ExplainResponse {
             stories: stories.take(MOST).collect(),
             complete: self.slots.filling().is_empty(),
         })
     }
 
-    fn story(&self, key: &ServiceKey, name: &str) -> Option<v1::InstanceStory> {
-        let now = self.lease.now();
-        let slot = self.slots.lock(key);
-        let service = slot.get(key).filter(|_| slot.is_kept())?;
-        let id = service.resolve(name);
-        let instance = service.get(id.as_bytes());
-        let events = service.events_at(name);
-        if instance.is_none() && events.is_empty() {
-            return None;
-        }
-        Some(v1::InstanceStory {
-            service: Some(key.into()),
-            instance: instance.map(|(record, _)| record.to_wire()),
-            silent: instance.is_some_and(|(record, owner)| {
-                owner.is_silent(now, record.ttl().as_millis().into())
-            }),
-            overrides: instance.map_or_else(Vec::new, |(record, _)| {
-                Rules::of(&slot.overrides, key)
-                    .about(record)
-                    .cloned()
-                    .collect()
-            }),
-            events: events.iter().map(Into::into).collect(),
-        })
+    fn stories(&self, key: &ServiceKey, request: &v1::ExplainRequest) -> Vec<InstanceStory> {
+        let (slot, name) = (self.slots.lock(key), &*request.id);
+        let Some(service) = slot.get(key) else {
+            return Vec::new();
+        };
+        let rules = Rules::of(&slot.overrides, key);
+        let own_story = |id: &str| self.story(service, &rules, id, service.events_of(id));
+        let mut stories = if request.owned_only {
+            let found = service.get(name.as_bytes());
+            let owned = found.filter(|(_, owner)| owner.elsewhere().is_none());
+            Vec::from_iter(owned.map(|_| own_story(name)))
+        } else if !slot.is_kept() {
+            Vec::new()
+        } else if request.all_matches {
+            let matches = matcher(name);
+            let ids = service.matching(&matches);
+            ids.take(MOST).map(own_story).collect()
+        } else {
+            let (id, events) = (service.resolve(name), service.events_at(name));
+            vec![self.story(service, &rules, id, events)]
+        };
+        stories.retain(|story| story.instance.is_some() || !story.events.is_empty());
+        stories
     }
+
+    fn story(
+        &self,
+        service: &Service,
+        rules: &Rules<'_>,
+        id: &str,
+        events: Vec<Event>,
+    ) -> InstanceStory {
+        let mut story = InstanceStory {
+            service: Some((&**service.key()).into()),
+            id: id.to_owned(),
+            events: events.iter().map(Into::into).collect(),
+            ..Default::default()
+        };
+        if let Some((record, owner)) = service.get(id.as_bytes()) {
+            let keeper = owner.keeper(&self.runs.me);
+            story.instance = Some(record.to_wire());
+            story.silent = owner.is_silent(self.lease.now(), record.ttl().as_millis().into());
+            story.overrides = rules.about(record).cloned().collect();
+            story.owner_member_id = keeper.run.member;
+            story.probe_failure = self.persistent.probe_failure(service.key(), id);
+            story.set_owner(if keeper.leased {
+                InstanceOwner::Lease
+            } else {
+                InstanceOwner::Session
+            });
+        }
+        story
+    }
+}
+
+/// The request's service, or any of its namespace if it names none. Checks the names.
+fn scope(request: &v1::ExplainRequest) -> Result<ServiceKey, Error> {
+    let name = Some(&*request.service).filter(|name| !name.is_empty());
+    ServiceKey::new(&request.namespace, name.unwrap_or("any"))
 }

@@ -16,6 +16,7 @@
 //! - `warm_up`: how long absence means nothing after a start;
 //! - `sweep`, `lease_clock`: what time does, and what it must not do while this server stalls;
 //! - `preservation`: how much silence takes at a time; `overrides`: what operators have decided;
+//! - `persistent`: the writes that a persistent instance rejects, and its failed probes;
 //! - `placement`: which nodes keep which slot; `replication`: one registry on many nodes;
 //! - `limit`: a limit that an upgraded cluster only warns about;
 //! - `registry`: the front of it all.
@@ -47,6 +48,7 @@ mod options;
 mod overrides;
 mod owner;
 mod pace;
+mod persistent;
 mod placement;
 mod plane;
 mod preservation;
@@ -70,6 +72,7 @@ pub use clock::{Clock, SystemClock};
 pub use limit::Limit;
 pub use metrics::Metrics;
 pub use options::{EvictionBudget, Limits, NodeOptions, RegistryOptions};
+pub use persistent::{Definitions, ProbeLog};
 pub use placement::{DEFAULT_CAPACITY, MAX_CAPACITY, Planner, change_slots};
 pub use registry::Registry;
 pub use replication::Replicator;

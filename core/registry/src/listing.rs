@@ -7,6 +7,7 @@ use quorate_proto::v1::registry_request::Body as Question;
 use quorate_proto::{convert, v1};
 use quorate_types::{Error, ErrorCode, SLOTS, ServiceKey};
 
+use crate::overrides::{Overrides, Rules};
 use crate::plane::Plane;
 use crate::service::Service;
 
@@ -70,12 +71,20 @@ impl Plane {
             let Answer::List(page) = answer else { continue };
             more |= page.more;
             for theirs in page.services {
-                let counts = (theirs.instances, theirs.up);
-                let known = all.entry(name(&theirs)).or_insert(v1::ServiceSummary {
-                    subscribers: 0,
-                    ..theirs
-                });
-                (known.instances, known.up) = counts.max((known.instances, known.up));
+                let key = convert::service_key(theirs.service.as_ref());
+                // A complete replica's own counts are those of the views that it serves.
+                let is_whole = key.is_ok_and(|key| self.slots.lock(&key).is_whole());
+                // A server of an earlier release counts overridden instances as up, and nothing as matching.
+                let rank = |one: &v1::ServiceSummary| {
+                    (one.instances, one.matching, one.out_of_service, one.up)
+                };
+                let known = all.entry(name(&theirs)).or_default();
+                if known.service.is_none() || (!is_whole && rank(&theirs) > rank(known)) {
+                    *known = v1::ServiceSummary {
+                        subscribers: known.subscribers,
+                        ..theirs
+                    };
+                }
             }
         }
         Ok(v1::ListServicesResponse {
@@ -104,21 +113,41 @@ impl Plane {
             after.as_ref(),
             limit(request),
         );
-        let services = keys.iter().map(|key| self.summary(key)).collect();
-        Ok(v1::ListServicesResponse { services, more })
+        let matching = request.matching.clone().map(Overrides::of_target);
+        let services = keys.iter().map(|key| v1::ServiceSummary {
+            matching: matching
+                .as_ref()
+                .map(|target| self.count_matching(key, target)),
+            ..self.summary(key)
+        });
+        Ok(v1::ListServicesResponse {
+            services: services.collect(),
+            more,
+        })
+    }
+
+    fn count_matching(&self, key: &ServiceKey, target: &Overrides) -> u32 {
+        let (slot, rules) = (self.slots.lock(key), Rules::of(target, key));
+        let kept = slot.get(key).filter(|_| slot.is_kept());
+        kept.map_or(0, |service| service.touched_by(&rules).count() as u32)
     }
 
     pub(crate) fn summary(&self, key: &ServiceKey) -> v1::ServiceSummary {
-        let slot = self.slots.lock(key);
-        let service = slot.get(key);
-        let kept = service.filter(|_| slot.is_kept());
-        v1::ServiceSummary {
+        let mut slot = self.slots.lock(key);
+        let (overrides, is_kept) = (slot.overrides.clone(), slot.is_kept());
+        let mut summary = v1::ServiceSummary {
             service: Some(key.into()),
-            instances: kept.map_or(0, Service::len) as u32,
-            up: kept.map_or(0, Service::up) as u32,
-            subscribers: service.map_or(0, Service::subscriber_count) as u32,
+            subscribers: slot.get(key).map_or(0, Service::subscriber_count) as u32,
             slot: key.slot().number().into(),
+            ..Default::default()
+        };
+        if let Some(service) = slot.get_mut(key).filter(|_| is_kept) {
+            let hidden = service.hidden(&Rules::of(&overrides, key));
+            summary.instances = service.len() as u32;
+            summary.up = (service.up() - hidden.up) as u32;
+            summary.out_of_service = hidden.all as u32;
         }
+        summary
     }
 }
 

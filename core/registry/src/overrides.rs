@@ -63,6 +63,14 @@ impl Overrides {
         Self { all, by_service }
     }
 
+    /// One override with this target, to find the instances that it matches.
+    pub(crate) fn of_target(target: OverrideTarget) -> Self {
+        Self::new(vec![Override {
+            target: Some(target),
+            ..Override::default()
+        }])
+    }
+
     fn without(&self, others: &Self) -> Self {
         let others: HashSet<&Override> = others.all.iter().collect();
         let rest = self.all.iter().filter(|one| !others.contains(one));
@@ -126,6 +134,12 @@ impl<'a> Rules<'a> {
         found.dedup();
         let all = self.all;
         found.into_iter().map(move |index| &all[index])
+    }
+
+    /// Whether an instance is out of service.
+    pub(crate) fn hides(&self, record: &Record) -> bool {
+        self.about(record)
+            .any(|one| one.effect == Some(Effect::OutOfService(true)))
     }
 
     /// An instance as consumers see it; `None` if it is out of service.

@@ -8,13 +8,14 @@ use std::time::Duration;
 use quorate_histogram::Distribution;
 use quorate_proto::convert;
 use quorate_proto::v1;
-use quorate_types::{Error, RemovalReason, ServiceKey};
+use quorate_types::{Error, ErrorCode, Instance, ServiceKey};
 use tokio::sync::oneshot;
 
 use crate::clock::Clock;
 use crate::metrics::Metrics;
 use crate::options::RegistryOptions;
 use crate::owner::Owner;
+use crate::persistent::{Definitions, ProbeLog};
 use crate::plane::{Plane, Standing};
 use crate::replication::Replicator;
 use crate::service::Reading;
@@ -53,7 +54,7 @@ impl Registry {
     ///
     /// # Errors
     /// `InvalidArgument`; `ResourceExhausted` if a limit is reached; `Unavailable` if they do not answer, though it
-    /// may reach them later.
+    /// may reach them later; `FailedPrecondition` if it would change a persistent instance.
     pub async fn register(
         &self,
         request: v1::RegisterRequest,
@@ -62,6 +63,36 @@ impl Registry {
         let instance = convert::instance(request.instance)?;
         // The same again, at another node, is no change.
         self.plane.learn_of(&key, &instance.id).await?;
+        if let Some(record) = self.plane.check_registration(&key, &instance)? {
+            return Ok(v1::RegisterResponse {
+                id: instance.id,
+                revision: record.revision(),
+                ttl_ms: record.ttl().as_millis(),
+            });
+        }
+        self.register_leased(key, instance, request.majority).await
+    }
+
+    /// Registers a persistent instance on behalf of its definition.
+    ///
+    /// # Errors
+    /// As [`register`](Self::register).
+    pub async fn register_persistent(
+        &self,
+        service: &ServiceKey,
+        instance: v1::Instance,
+    ) -> Result<v1::RegisterResponse, Error> {
+        let instance = convert::instance(Some(instance))?;
+        self.plane.learn_of(service, &instance.id).await?;
+        self.register_leased(service.clone(), instance, false).await
+    }
+
+    async fn register_leased(
+        &self,
+        key: ServiceKey,
+        instance: Instance,
+        majority: bool,
+    ) -> Result<v1::RegisterResponse, Error> {
         let standing = self.plane.register(key, instance, 0, None)?;
         let Standing { key, record, .. } = &standing;
         if let Some(session) = &standing.displaced {
@@ -69,7 +100,7 @@ impl Registry {
             self.plane.displace(session, key, replaced);
         }
         let mut receipt = None;
-        self.plane.announce(&standing, request.majority, || {
+        self.plane.announce(&standing, majority, || {
             let (sender, receiver) = oneshot::channel();
             receipt = Some(receiver);
             |outcome| drop(sender.send(outcome))
@@ -97,24 +128,37 @@ impl Registry {
     ) -> Result<v1::HeartbeatResponse, Error> {
         let key = convert::service_key(request.service.as_ref())?;
         self.plane.learn_of(&key, &request.id).await?;
-        let ttl_ms = self.plane.heartbeat(&key, &request.id)?;
+        let definition = self.plane.persistent.definition(&key, &request.id);
+        let ttl_ms = match definition.and_then(|_| self.plane.record(&key, &request.id)) {
+            // It stays with the node that probes it.
+            Some(record) => record.ttl().as_millis(),
+            None => self.plane.heartbeat(&key, &request.id)?,
+        };
         Ok(v1::HeartbeatResponse { ttl_ms })
     }
 
     /// Removes an instance, whoever registered it; a session that held it is told.
     ///
     /// # Errors
-    /// `InvalidArgument` if the service's name is wrong.
+    /// `InvalidArgument` if the service's name is wrong; `FailedPrecondition` if the instance is persistent;
+    /// `Unavailable` if no replica can be reached.
     pub async fn deregister(
         &self,
         request: &v1::DeregisterRequest,
     ) -> Result<v1::DeregisterResponse, Error> {
         let key = convert::service_key(request.service.as_ref())?;
+        self.plane.check_deregistration(&key, &request.id)?;
         self.plane.learn_of(&key, &request.id).await?;
-        let id = request.id.as_bytes();
-        let removed = self
-            .plane
-            .remove(&key, id, RemovalReason::Deregistered, |_, _| true);
+        let routes = self.plane.nodes.routes();
+        let route = routes.of(key.slot().number());
+        let is_cut_off = !route.is_kept && route.source.is_none();
+        let removed = self.plane.deregister(&key, &request.id);
+        if is_cut_off && removed.is_none() {
+            return Err(Error::new(
+                ErrorCode::Unavailable,
+                format!("this server cannot reach a replica of service {key}"),
+            ));
+        }
         let response = v1::DeregisterResponse {
             removed: removed.is_some(),
         };
@@ -146,15 +190,7 @@ impl Registry {
     /// One instance as it is registered, whatever operators have decided.
     pub async fn instance(&self, service: &ServiceKey, id: &str) -> Option<v1::Instance> {
         self.plane.learn_of(service, id).await.ok()?;
-        Some(
-            self.plane
-                .slots
-                .lock(service)
-                .get(service)?
-                .get(id.as_bytes())?
-                .0
-                .to_wire(),
-        )
+        Some(self.plane.record(service, id)?.to_wire())
     }
 
     /// Why an instance is there, or is not: what is remembered of it.
@@ -166,6 +202,23 @@ impl Registry {
         request: &v1::ExplainRequest,
     ) -> Result<v1::ExplainResponse, Error> {
         self.plane.explain(request).await
+    }
+
+    /// Adds to stories what only the instances' owner nodes know: missed heartbeats and failed probes. The stories
+    /// stay valid if this is cancelled.
+    pub async fn ask_owners(&self, stories: &mut [v1::InstanceStory]) {
+        self.plane.ask_owners(stories).await;
+    }
+
+    /// Sets where persistent instances are defined. Only the first call counts.
+    pub fn set_definitions(&self, definitions: impl Definitions) {
+        drop(self.plane.persistent.definitions.set(Box::new(definitions)));
+    }
+
+    /// Starts recording the probes of a persistent instance.
+    #[must_use]
+    pub fn probe_log(&self, service: &ServiceKey, id: &str) -> ProbeLog {
+        ProbeLog::new(self.plane.clone(), (service.clone(), id.to_owned()))
     }
 
     /// One page of the services, in the order of their names.

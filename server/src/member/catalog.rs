@@ -38,6 +38,31 @@ pub(crate) fn persistent_instances(catalog: &Catalog) -> Vec<v1::PersistentInsta
     all(catalog, INSTANCES)
 }
 
+pub(crate) fn persistent_instance(
+    catalog: &Catalog,
+    service: &ServiceKey,
+    id: &str,
+) -> Option<v1::PersistentInstance> {
+    let name = instance_name(service, id);
+    decode(&name, catalog.get(&name)?)
+}
+
+/// The first `limit` of the `wanted` persistent instances of a namespace, or of one of its services.
+pub(crate) fn find_persistent_instances(
+    catalog: &Catalog,
+    (namespace, service): (&str, Option<&str>),
+    wanted: impl Fn(&v1::Instance) -> bool,
+    limit: usize,
+) -> Vec<v1::PersistentInstance> {
+    let service = service.map_or_else(String::new, |name| format!("{name} "));
+    let prefix = format!("{INSTANCES}{namespace} {service}");
+    let all = catalog.under(&prefix);
+    all.filter_map(|(name, content)| decode(name, content))
+        .filter(|one: &v1::PersistentInstance| one.instance.as_ref().is_some_and(&wanted))
+        .take(limit)
+        .collect()
+}
+
 /// The earlier and the current definition of each persistent instance that changed between two versions.
 pub(crate) fn changed_instances<'a>(
     before: &'a Catalog,

@@ -2,11 +2,16 @@
 
 mod reachable;
 
+use std::time::Duration;
+
 use quorate_proto::v1;
 use quorate_registry::ServiceWatch;
 use quorate_types::Error;
 
 use super::{Caller, RegistryService};
+
+/// How long an explanation waits for the nodes that own its instances. It is returned without their part after that.
+const OWNER_TIMEOUT: Duration = Duration::from_secs(1);
 
 impl RegistryService {
     pub(crate) async fn register(
@@ -58,7 +63,11 @@ impl RegistryService {
         caller: &Caller,
         request: v1::ExplainRequest,
     ) -> Result<v1::ExplainResponse, Error> {
-        self.admit(caller).explain(&request).await
+        let registry = self.admit(caller);
+        let mut response = registry.explain(&request).await?;
+        let asking = registry.ask_owners(&mut response.stories);
+        drop(tokio::time::timeout(OWNER_TIMEOUT, asking).await);
+        Ok(response)
     }
 
     /// Subscribes to one service.

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_proto::{convert, v1};
-use quorate_registry::Registry;
+use quorate_registry::{Definitions, Registry};
 use quorate_store::Catalog;
 use quorate_types::ServiceKey;
 use tokio::sync::watch;
@@ -42,8 +42,34 @@ struct Shared {
     started: Instant,
 }
 
-/// Keeps those of the slots that this node leads, until this future is dropped.
-pub(crate) async fn keep(member: Member, registry: Registry) {
+/// The definitions in this member's catalog.
+struct Stored(watch::Receiver<Catalog>);
+
+impl Definitions for Stored {
+    fn get(&self, service: &ServiceKey, id: &str) -> Option<v1::PersistentInstance> {
+        catalog::persistent_instance(&self.0.borrow(), service, id)
+    }
+
+    fn find(
+        &self,
+        namespace: &str,
+        service: Option<&str>,
+        wanted: &dyn Fn(&v1::Instance) -> bool,
+        limit: usize,
+    ) -> Vec<v1::PersistentInstance> {
+        // A borrow would hold up the applier for the whole search.
+        let snapshot = self.0.borrow().clone();
+        catalog::find_persistent_instances(&snapshot, (namespace, service), wanted, limit)
+    }
+}
+
+/// Gives the registry the definitions at once. Keeps those of the slots that this node leads, until the future is dropped.
+pub(crate) fn keep(member: Member, registry: Registry) -> impl Future<Output = ()> {
+    registry.set_definitions(Stored(member.store().catalog()));
+    follow_definitions(member, registry)
+}
+
+async fn follow_definitions(member: Member, registry: Registry) {
     // What is on the disk may have been deleted since. Without a quorum it has to do.
     drop(member.read_barrier().await);
     let shared = Arc::new(Shared {
@@ -135,9 +161,15 @@ async fn keep_one(shared: Arc<Shared>, (key, id): Name, one: v1::PersistentInsta
         let interval = Duration::from_millis(probe.interval_ms.into());
         let mut verdict = Verdict::new(known.map(|status| status == Up));
         let mut lane = Lane::default();
+        let mut log = registry.probe_log(&key, &id);
         loop {
             let start = || probe::run(probe, &instance.address);
             let result = shared.probes.run(&mut lane, start).await;
+            let result = result.map_err(|error| probe::output(&error));
+            match &result {
+                Ok(()) => log.passed(),
+                Err(output) => log.failed(output.clone()),
+            }
             if verdict.turns(result.is_ok(), probe) {
                 verdicts.send_replace(Some(if result.is_ok() { Up } else { Down }));
                 match result {
@@ -155,17 +187,12 @@ async fn keep_one(shared: Arc<Shared>, (key, id): Name, one: v1::PersistentInsta
         loop {
             let now = *status.borrow_and_update();
             if let Some(status) = now {
-                let instance = Some(v1::Instance {
+                let instance = v1::Instance {
                     status: status.into(),
                     ttl_ms: TTL_MS,
                     ..instance.clone()
-                });
-                let request = v1::RegisterRequest {
-                    service: one.service.clone(),
-                    instance,
-                    majority: false,
                 };
-                if let Err(error) = registry.register(request).await {
+                if let Err(error) = registry.register_persistent(&key, instance).await {
                     tracing::warn!(service = %key, id, %error, "cannot register a persistent instance");
                 }
             }

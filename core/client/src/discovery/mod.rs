@@ -39,10 +39,12 @@ const MOST_LISTED: usize = 100_000;
 pub struct ServiceSummary {
     /// Which service.
     pub service: ServiceKey,
-    /// Its instances.
+    /// Its registered instances.
     pub instances: u32,
-    /// Of these, those that are up.
+    /// Of these, those that are up and not out of service.
     pub up: u32,
+    /// Those that an operator's override hides from consumers.
+    pub out_of_service: u32,
     /// How many clients follow it.
     pub subscribers: u32,
     /// The slot it belongs to.
@@ -137,6 +139,7 @@ impl Client {
                 namespace: namespace.to_owned(),
                 limit: PAGE,
                 after: after.take(),
+                matching: None,
             };
             let attempt = |connection: Arc<Connection>, time| {
                 let channel = connection.channel();
@@ -158,6 +161,7 @@ impl Client {
                     service: convert::service_key(summary.service.as_ref())?,
                     instances: summary.instances,
                     up: summary.up,
+                    out_of_service: summary.out_of_service,
                     subscribers: summary.subscribers,
                     slot: summary.slot,
                 });

@@ -12,7 +12,7 @@ use crate::lease_clock::Moment;
 use crate::owner::{Keeper, Lease, Owner};
 use crate::record::{Draft, Record};
 use crate::replication::Telling;
-use crate::service::Service;
+use crate::service::{Remover, Service};
 use crate::session::SessionState;
 use crate::view::Tombstone;
 
@@ -191,6 +191,38 @@ impl Plane {
         reason: RemovalReason,
         whose: impl FnOnce(&Record, &Owner) -> bool,
     ) -> Option<(Tombstone, Owner)> {
+        self.remove_as(Remover::Owner, key, id, reason, whose)
+    }
+
+    /// Removes an instance at the request of any client. A session that held it is not told yet.
+    pub(crate) fn deregister(&self, key: &ServiceKey, id: &str) -> Option<(Tombstone, Owner)> {
+        let reason = RemovalReason::Deregistered;
+        self.remove_as(Remover::Anyone, key, id.as_bytes(), reason, |_, _| true)
+    }
+
+    /// The tombstone of an instance that was [deregistered](Self::deregister) from under its session after `revision`.
+    pub(crate) fn deregistered_since(
+        &self,
+        key: &ServiceKey,
+        id: &str,
+        revision: u64,
+    ) -> Option<Tombstone> {
+        let slot = self.slots.lock(key);
+        let gone = slot.get(key)?.tombstone(id)?;
+        // An owner's own removal keeps its earlier claim. That may be the program that this session has replaced.
+        let is_by_another = gone.claim == gone.revision;
+        (gone.reason == RemovalReason::Deregistered && is_by_another && gone.revision > revision)
+            .then(|| gone.clone())
+    }
+
+    fn remove_as(
+        &self,
+        remover: Remover,
+        key: &ServiceKey,
+        id: &[u8],
+        reason: RemovalReason,
+        whose: impl FnOnce(&Record, &Owner) -> bool,
+    ) -> Option<(Tombstone, Owner)> {
         let moment = self.lease.moment();
         let mut slot = self.slots.lock(key);
         let overrides = slot.overrides.clone();
@@ -205,7 +237,7 @@ impl Plane {
         {
             return None;
         }
-        let removed = service.remove(id, reason, self.context(moment))?;
+        let removed = service.remove(id, reason, remover, self.context(moment))?;
         let subscribers = self.changed(service);
         let key = service.key().clone();
         self.schedule_trim(service, moment);
@@ -219,6 +251,12 @@ impl Plane {
         );
         self.counters.removed(reason);
         Some(removed)
+    }
+
+    /// An instance as it is registered.
+    pub(crate) fn record(&self, key: &ServiceKey, id: &str) -> Option<Arc<Record>> {
+        let slot = self.slots.lock(key);
+        Some(slot.get(key)?.get(id.as_bytes())?.0.clone())
     }
 
     /// Whether this session is the one that keeps the instance.
@@ -265,7 +303,10 @@ impl Plane {
         } else {
             return Err(Error::new(
                 ErrorCode::Conflict,
-                format!("instance {id} of service {key} is owned by a session"),
+                format!(
+                    "instance {id} of service {key} is owned by a session, which keeps it alive; send no heartbeats, or \
+                     register it again to take it over"
+                ),
             ));
         }
         Ok(ttl)

@@ -18,6 +18,7 @@ use crate::metrics::Counters;
 use crate::options::RegistryOptions;
 use crate::owner::Lease;
 use crate::pace::Behind;
+use crate::persistent::Persistent;
 use crate::preservation::Preservation;
 use crate::record::Record;
 use crate::replication::{Nodes, Receipts, Relay, Run, Runs};
@@ -51,6 +52,7 @@ pub(crate) struct Plane {
     pub(crate) deadlines: Deadlines,
     /// Whose subscribers are told in a moment.
     pub(crate) behind: Behind,
+    pub(crate) persistent: Persistent,
     pub(crate) preservation: Preservation,
     pub(crate) warm_up: WarmUp,
     pub(crate) counters: Counters,
@@ -79,6 +81,7 @@ impl Plane {
             watches: Watches::default(),
             deadlines: Deadlines::default(),
             behind: Behind::default(),
+            persistent: Persistent::default(),
             preservation: Preservation::default(),
             warm_up: WarmUp::new(options.first_run && warm_up.is_some()),
             counters: Counters::default(),

@@ -23,6 +23,15 @@ pub(crate) struct Context<'a> {
     pub(crate) limits: &'a Limits,
 }
 
+/// Who removes an instance.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Remover {
+    /// Its owner, or the owner's missed heartbeats.
+    Owner,
+    /// A `Deregister` call. For a leased instance, that is usually its owner too.
+    Anyone,
+}
+
 /// What a registration did.
 pub(crate) struct Registered {
     pub(crate) record: Arc<Record>,
@@ -110,15 +119,16 @@ impl Service {
         &mut self,
         id: &[u8],
         reason: RemovalReason,
+        remover: Remover,
         context: Context<'_>,
     ) -> Option<(Tombstone, Owner)> {
         let (record, entry) = self.take(id, context)?;
         let revision = context.revision_after(entry.claim.max(record.revision()));
         // An owner that removes its own undoes what it did, and nothing that came later elsewhere.
-        let claim = if entry.owner.elsewhere().is_none() {
-            entry.claim
-        } else {
-            revision
+        let claim = match entry.owner {
+            Owner::Lease(_) => entry.claim,
+            Owner::Session(_) if remover == Remover::Owner => entry.claim,
+            Owner::Session(_) | Owner::Elsewhere(_) | Owner::Taken(_) => revision,
         };
         let tombstone = Tombstone {
             id: String::from_utf8_lossy(record.id()).into(),

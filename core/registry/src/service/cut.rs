@@ -38,7 +38,16 @@ pub(crate) struct Cut {
 pub(super) struct Cuts {
     order: u64,
     is_overridden: Option<bool>,
+    hidden: Option<Hidden>,
     shared: Vec<Weak<Cut>>,
+}
+
+/// The number of a service's instances that are out of service.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct Hidden {
+    pub(crate) all: usize,
+    /// Of these, with status `Up`.
+    pub(crate) up: usize,
 }
 
 /// What a reader wants, and has.
@@ -84,6 +93,19 @@ impl Service {
     pub(crate) fn touched_by(&self, rules: &Rules<'_>) -> impl Iterator<Item = &Arc<Record>> {
         let all = self.by_order.values().take_while(|_| !rules.is_empty());
         all.filter(|record| rules.about(record).next().is_some())
+    }
+
+    /// Counts the instances that the overrides in force hide, once per version of the service.
+    pub(crate) fn hidden(&mut self, rules: &Rules<'_>) -> Hidden {
+        if let Some(hidden) = self.cuts().hidden {
+            return hidden;
+        }
+        let mut hidden = Hidden::default();
+        for record in self.touched_by(rules).filter(|record| rules.hides(record)) {
+            hidden.all += 1;
+            hidden.up += usize::from(record.is_up());
+        }
+        *self.cuts.hidden.insert(hidden)
     }
 
     /// The revision at which a reader stands, if there is nothing to tell it.
@@ -256,7 +278,7 @@ impl Service {
                 .and_then(|before| before.records.get(*one))
                 .is_none_or(|old| old.0.hash() != one.0.hash())
         };
-        let is_out = |record: &Arc<Record>| conditions.rules.show(record).is_none();
+        let is_out = |record: &Arc<Record>| conditions.rules.hides(record);
         let why = |record: &Arc<Record>| {
             let id = String::from_utf8_lossy(record.id());
             let reason = match self.get(record.id()) {

@@ -27,7 +27,7 @@ use quorate_types::{ContentHash, ServiceKey, input};
 
 use self::cut::Cuts;
 use self::removed::Removed;
-use self::timeline::{Event, Timeline};
+use self::timeline::Timeline;
 use crate::fact::Fact;
 use crate::owner::{Lease, Owner};
 use crate::pace::Pace;
@@ -38,10 +38,10 @@ use crate::replication::{Mirror, Run};
 use crate::subscription::Subscription;
 use crate::view::{Position, Tombstone};
 
-pub(crate) use self::changes::Context;
+pub(crate) use self::changes::{Context, Remover};
 pub(crate) use self::cut::{Conditions, Reading};
 pub(crate) use self::merge::{Hearing, Merged};
-pub(crate) use self::timeline::What;
+pub(crate) use self::timeline::{Event, What};
 
 /// The instances of one service.
 pub(crate) struct Service {
@@ -228,6 +228,23 @@ impl Service {
         newest.map_or(name, |removal| &removal.id)
     }
 
+    /// The ids of the instances whose id and address are `wanted`: registered ones, then removed ones; newest first.
+    pub(crate) fn matching(
+        &self,
+        wanted: impl Fn(&[u8], &[u8]) -> bool + Copy,
+    ) -> impl Iterator<Item = &str> {
+        let live = self.by_order.values().rev();
+        let live = live.filter(move |record| wanted(record.id(), record.address()));
+        let removed = self.removed.with_addresses();
+        let removed = removed.filter(move |(gone, address)| wanted(gone.id.as_bytes(), address));
+        live.filter_map(|record| str::from_utf8(record.id()).ok())
+            .chain(removed.map(|(gone, _)| &*gone.id))
+    }
+
+    pub(crate) fn tombstone(&self, id: &str) -> Option<&Tombstone> {
+        self.removed.get(id)
+    }
+
     /// The ids of the registered instances at an address, newest first.
     fn live_at<'a>(&'a self, address: &'a str) -> impl Iterator<Item = &'a str> {
         let records = self.by_order.values().rev();
@@ -255,7 +272,7 @@ impl Service {
     }
 
     /// What happened to an instance lately, if anything; the oldest first.
-    fn events_of(&self, id: &str) -> Vec<Event> {
+    pub(crate) fn events_of(&self, id: &str) -> Vec<Event> {
         let mut events = self.timeline.of(id);
         // Removals are remembered longer than other events.
         if let Some(removal) = self.removed.get(id)

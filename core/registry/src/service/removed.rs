@@ -39,6 +39,14 @@ impl Removed {
         found.filter_map(|(order, _)| self.by_order.get(order))
     }
 
+    /// Each tombstone with the address that its instance had, as far as it is known; newest first.
+    pub(super) fn with_addresses(&self) -> impl Iterator<Item = (&Tombstone, &[u8])> {
+        self.by_order.iter().rev().map(|(order, tombstone)| {
+            let address = self.addresses.get(order).map(|address| &**address);
+            (tombstone, address.unwrap_or(tombstone.id.as_bytes()))
+        })
+    }
+
     pub(super) fn take_address(&mut self, id: &str) -> Option<Box<[u8]>> {
         self.addresses.remove(self.orders.get(id)?)
     }

@@ -152,6 +152,18 @@ impl Session {
         let instance = convert::instance(register.instance)?;
         check_not_ended(held)?;
         let limit = self.plane.options.limits.instances_per_session;
+        // The client was away when its instance was removed, and would otherwise put it back unawares.
+        if register.resumes > 0
+            && let Some(removal) =
+                self.plane
+                    .deregistered_since(&key, &instance.id, register.resumes)
+        {
+            let why = format!("instance {} of service {key} was deregistered", instance.id);
+            held.remove(&key, instance.id.as_bytes());
+            held.evict(key.into(), removal, limit);
+            return Err(Error::new(ErrorCode::NotFound, why));
+        }
+        self.plane.check_registration(&key, &instance)?;
         if held.len() >= limit && !held.contains(&key, instance.id.as_bytes()) {
             return Err(Error::new(
                 ErrorCode::ResourceExhausted,

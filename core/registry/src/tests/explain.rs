@@ -14,6 +14,7 @@ fn explain(world: &World, service: &str, id: &str) -> Vec<v1::InstanceStory> {
         namespace: String::new(),
         service: service.into(),
         id: id.into(),
+        ..Default::default()
     };
     world.registry.explain(&request).at_once().unwrap().stories
 }

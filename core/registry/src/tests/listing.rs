@@ -17,6 +17,7 @@ fn list(
             namespace: namespace.into(),
             limit,
             after,
+            matching: None,
         })
         .at_once()
         .unwrap()
@@ -99,6 +100,7 @@ fn wrong_names_are_refused() {
             namespace: namespace.into(),
             limit: 0,
             after,
+            matching: None,
         };
         world
             .registry

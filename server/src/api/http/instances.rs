@@ -5,7 +5,7 @@ use std::time::{Duration, SystemTime};
 use axum::Json;
 use axum::extract::State;
 use quorate_proto::v1;
-use quorate_types::ErrorCode;
+use quorate_types::{ErrorCode, RemovalReason};
 use serde::{Deserialize, Serialize};
 
 use super::error::HttpError;
@@ -118,8 +118,15 @@ pub(super) async fn get(
     let instance = known.instances.into_iter().find(|one| one.id == id);
     instance.map(Json).ok_or_else(|| {
         let gone = known.removed.iter().find(|one| one.id == id);
-        let why = gone.map_or_else(String::new, told);
-        let message = format!("service {service} has no instance {id}{why}");
+        let message = if gone.is_some_and(|gone| gone.reason == RemovalReason::Operator.name()) {
+            format!(
+                "instance {id} of service {service} is registered, but an operator has taken it out of service; \
+                 'quorate why' shows the override"
+            )
+        } else {
+            let why = gone.map_or_else(String::new, told);
+            format!("service {service} has no instance {id}{why}")
+        };
         HttpError::new(ErrorCode::NotFound, message)
     })
 }

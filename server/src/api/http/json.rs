@@ -1,6 +1,7 @@
 //! The documents: what `openapi.json` describes, made of what gRPC clients get.
 
 use std::collections::BTreeMap;
+use std::num::NonZeroU32;
 
 use quorate_proto::{convert, v1};
 use quorate_types::InstanceStatus;
@@ -74,6 +75,8 @@ pub(super) struct Summary {
     instances: u32,
     up: u32,
     subscribers: u32,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    out_of_service: Option<NonZeroU32>,
 }
 
 impl From<v1::Instance> for Instance {
@@ -119,6 +122,7 @@ impl From<v1::ServiceSummary> for Summary {
             instances: wire.instances,
             up: wire.up,
             subscribers: wire.subscribers,
+            out_of_service: NonZeroU32::new(wire.out_of_service),
         }
     }
 }

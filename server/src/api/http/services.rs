@@ -54,6 +54,7 @@ pub(super) async fn list(
         namespace: listing.namespace,
         limit: listing.limit,
         after,
+        matching: None,
     };
     let page = budget::read(|| api.registry.list_services(&caller, request.clone())).await?;
     let page = page.send();

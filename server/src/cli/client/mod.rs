@@ -7,6 +7,7 @@ mod cluster_version;
 mod command;
 mod compact;
 mod defrag;
+mod deregister;
 mod elect;
 mod kv;
 mod lock;
@@ -17,6 +18,7 @@ mod persistent;
 mod reach;
 mod readable;
 mod register;
+mod registry_calls;
 mod services;
 mod slots;
 mod snapshot;
@@ -107,13 +109,17 @@ pub(crate) enum ClientCommand {
     /// List services, with their instance and subscriber counts
     Services(With<services::ServicesArguments>),
     /// List a service's instances, or watch them for changes
+    #[command(after_help = services::INSTANCES_EXAMPLES)]
     Instances(With<services::InstancesArguments>),
-    /// Show an instance's recent history, including why it was removed
+    /// Show an instance's state and history, including why it is down or gone
     #[command(after_help = why::EXAMPLES)]
     Why(why::WhyArguments),
     /// Register an instance while a command runs, or until interrupted
     #[command(after_help = register::EXAMPLES)]
     Register(With<register::RegisterArguments>),
+    /// Remove an instance, whoever registered it
+    #[command(after_help = deregister::EXAMPLES)]
+    Deregister(deregister::DeregisterArguments),
     /// List, add or remove persistent instances, which stay registered without a client
     #[command(after_help = persistent::EXAMPLES)]
     Persistent(persistent::PersistentArguments),
@@ -185,9 +191,10 @@ pub(crate) fn run(command: ClientCommand) -> ExitCode {
 async fn answer(command: ClientCommand) -> Ending {
     match command {
         ClientCommand::Services(with) => with.run(services::services).await,
-        ClientCommand::Instances(with) => with.run(services::instances).await,
+        ClientCommand::Instances(with) => services::instances(with).await,
         ClientCommand::Why(arguments) => why::run(arguments).await,
         ClientCommand::Register(with) => with.run(register::run).await,
+        ClientCommand::Deregister(arguments) => deregister::run(arguments).await,
         ClientCommand::Persistent(arguments) => persistent::run(arguments).await,
         ClientCommand::Override(arguments) => overrides::run(arguments).await,
         ClientCommand::Audit(connection) => admin::audit(connection).await,
@@ -210,7 +217,16 @@ async fn answer(command: ClientCommand) -> Ending {
 impl<A: Args> With<A> {
     /// Runs a command on a client of its own, and closes that whatever happened.
     async fn run(self, command: impl AsyncFnOnce(&Context, A) -> Ending) -> Ending {
-        let client = Client::builder()
+        self.run_configured(|builder| builder, command).await
+    }
+
+    /// The same, with more options for the client.
+    async fn run_configured(
+        self,
+        configure: impl FnOnce(quorate::Builder) -> quorate::Builder,
+        command: impl AsyncFnOnce(&Context, A) -> Ending,
+    ) -> Ending {
+        let client = configure(Client::builder())
             .endpoints(self.connection.endpoints)
             .namespace(self.connection.namespace)
             .request_timeout(self.connection.request_timeout)

@@ -4,14 +4,14 @@ use clap::builder::NonEmptyStringValueParser;
 use clap::{Args, Subcommand};
 use quorate_proto::v1::decision::What;
 use quorate_proto::v1::r#override::Effect;
-use quorate_proto::v1::{ExplainRequest, Override, OverrideTarget};
+use quorate_proto::v1::{ListServicesRequest, Override, OverrideTarget};
 use quorate_types::input;
 
 use super::admin::{SIGNED, Signing, decide, signed};
 use super::output::Printer;
-use super::why::explain;
+use super::registry_calls::{Registry, call};
 use super::{Connection, Ending};
-use crate::failure::warn;
+use crate::failure::{Failure, warn};
 use crate::member::catalog::{effect_text, target_text};
 
 pub(super) const EXAMPLES: &str = "\
@@ -117,8 +117,14 @@ pub(super) async fn run(arguments: OverrideArguments) -> Ending {
         _ => None,
     };
     let all = decide(connection, what, arguments.signing).await?.overrides;
-    if let Some(target) = new_target.filter(|target| !target.id.is_empty()) {
-        warn_if_unmatched(connection, target).await;
+    // An override may precede its instances, but more often a name is mistyped.
+    if let Some(target) = new_target.filter(|target| *target != OverrideTarget::default())
+        && matches_nothing(connection, &target).await == Ok(true)
+    {
+        warn(format!(
+            "no instance matches {}; the override is set, and applies once one registers",
+            target_text(&target)
+        ));
     }
     let rows = all.into_iter().map(|one| {
         let target = target_text(&one.target.unwrap_or_default());
@@ -134,20 +140,29 @@ pub(super) async fn run(arguments: OverrideArguments) -> Ending {
     Ok(0.into())
 }
 
-/// An override may precede its instance, but more often the name is mistyped.
-async fn warn_if_unmatched(connection: &Connection, target: OverrideTarget) {
-    let request = ExplainRequest {
-        namespace: connection.namespace.clone(),
-        service: target.service,
-        id: target.id,
-    };
-    if let Ok(found) = explain(connection, &request).await
-        && found.complete
-        && found.stories.iter().all(|story| story.instance.is_none())
-    {
-        warn(format!(
-            "no instance in namespace {:?} has the ID or address {:?}; the override applies once one registers",
-            request.namespace, request.id
-        ));
+/// Whether it is certain that no registered instance matches. Servers of an earlier release do not count matches.
+async fn matches_nothing(
+    connection: &Connection,
+    target: &OverrideTarget,
+) -> Result<bool, Failure> {
+    let namespace = Some(&*target.namespace).filter(|name| !name.is_empty());
+    let mut after = None;
+    loop {
+        let request = &ListServicesRequest {
+            namespace: namespace.unwrap_or("*").to_owned(),
+            limit: u32::MAX,
+            after,
+            matching: Some(target.clone()),
+        };
+        let send =
+            |mut client: Registry| async move { client.list_services(request.clone()).await };
+        let mut page = call(connection, send).await?;
+        if page.services.iter().any(|one| one.matching != Some(0)) {
+            return Ok(false);
+        }
+        after = page.services.pop().and_then(|last| last.service);
+        if !page.more || after.is_none() {
+            return Ok(true);
+        }
     }
 }

@@ -1,17 +1,21 @@
 //! `quorate persistent`: instances without a client of their own.
 
+use std::collections::HashMap;
+
 use clap::{Args, Subcommand};
-use quorate_proto::v1;
+use futures::{StreamExt, TryStreamExt, stream};
 use quorate_proto::v1::decision::What;
 use quorate_proto::v1::probe::Kind;
+use quorate_proto::{convert, v1};
 use serde_json::Value;
 
 use super::admin::{Signing, decide, reach, submit};
 use super::output::{Format, Printer};
 use super::register::instance::{InstanceArguments, ProbeArguments};
+use super::registry_calls::{OUT_OF_SERVICE, PENDING, discover, key, out_of_service};
 use super::{Connection, Ending};
 use crate::address;
-use crate::failure::warn;
+use crate::failure::{Failure, warn};
 
 pub(super) const EXAMPLES: &str = "\
 Examples:
@@ -21,8 +25,8 @@ Examples:
       Probe over HTTP every 2 seconds, and mark the instance down after 5 failures
   quorate persistent remove db 10.0.0.9:5432
 
-The servers run the probes. Without a subcommand, lists the persistent instances. 'quorate instances SERVICE' \
-shows their health.";
+The servers run the probes. Without a subcommand, prints the definitions. 'quorate persistent list' adds each \
+instance's status, and 'quorate why INSTANCE' shows the output of a failed probe.";
 
 #[derive(Args, Debug)]
 pub(crate) struct PersistentArguments {
@@ -36,6 +40,8 @@ pub(crate) struct PersistentArguments {
 
 #[derive(Debug, Subcommand)]
 enum PersistentCommand {
+    /// List the persistent instances of all namespaces, with their status
+    List,
     /// Add or update a persistent instance
     Add(Box<Addition>),
     /// Remove a persistent instance
@@ -67,7 +73,20 @@ const COLUMNS: [&str; 6] = [
 pub(super) async fn run(arguments: PersistentArguments) -> Ending {
     let connection = &arguments.connection;
     let printer = Printer::new(connection.output);
-    let what = arguments.command.map(|command| change(command, connection));
+    let what = match arguments.command {
+        None => None,
+        Some(PersistentCommand::List) => {
+            let all = decide(connection, None, arguments.signing).await?.instances;
+            let columns = [&COLUMNS[..], &["status"]].concat();
+            printer.rows(&columns, rows_with_status(connection, &all).await?)?;
+            return Ok(0.into());
+        }
+        Some(PersistentCommand::Add(addition)) => Some(add(*addition, connection)),
+        Some(PersistentCommand::Remove { service, id }) => {
+            let service = Some(key(connection, &service));
+            Some(What::DeleteInstance(v1::DeregisterRequest { service, id }))
+        }
+    };
     match what {
         // Listing them all after each change would make adding many quadratic. The JSON output is the whole list.
         Some(what) if printer.format() == Format::Table => {
@@ -86,20 +105,41 @@ pub(super) async fn run(arguments: PersistentArguments) -> Ending {
     Ok(0.into())
 }
 
-fn change(command: PersistentCommand, connection: &Connection) -> What {
-    let key = |name| {
-        Some(v1::ServiceKey {
-            namespace: connection.namespace.clone(),
-            name,
-        })
-    };
-    let Addition { instance, probe } = match command {
-        PersistentCommand::Add(addition) => *addition,
-        PersistentCommand::Remove { service, id } => {
-            let service = key(service);
-            return What::DeleteInstance(v1::DeregisterRequest { service, id });
-        }
-    };
+/// Reads each service once. The definitions are in the order of their services.
+async fn rows_with_status(
+    connection: &Connection,
+    all: &[v1::PersistentInstance],
+) -> Result<Vec<Vec<Value>>, Failure> {
+    const MAX_IN_FLIGHT: usize = 16;
+    stream::iter(all.chunk_by(|a, b| a.service == b.service))
+        .map(|definitions| rows_of_service(connection, definitions))
+        .buffered(MAX_IN_FLIGHT)
+        .try_concat()
+        .await
+}
+
+async fn rows_of_service(
+    connection: &Connection,
+    definitions: &[v1::PersistentInstance],
+) -> Result<Vec<Vec<Value>>, Failure> {
+    let service = definitions[0].service.clone().unwrap_or_default();
+    let snapshot = discover(connection, service).await?;
+    let listed = snapshot.instances.iter().map(|one| {
+        let status = convert::status(one.status);
+        (&*one.id, status.map_or("unknown", |status| status.name()))
+    });
+    let hidden = out_of_service(&snapshot).map(|id| (id, OUT_OF_SERVICE));
+    let statuses: HashMap<&str, &str> = listed.chain(hidden).collect();
+    let rows = definitions.iter().map(|one| {
+        let status = one.instance.as_ref().and_then(|one| statuses.get(&*one.id));
+        let mut row = row(one.clone());
+        row.push(status.copied().unwrap_or(PENDING).into());
+        row
+    });
+    Ok(rows.collect())
+}
+
+fn add(Addition { instance, probe }: Addition, connection: &Connection) -> What {
     instance.warn_of_joined_labels();
     // This machine need not be the instance's, so nothing can be derived.
     let is_remote = !connection
@@ -111,7 +151,7 @@ fn change(command: PersistentCommand, connection: &Connection) -> What {
     }
     let id = instance.id.filter(|id| !id.is_empty());
     What::PutInstance(v1::PersistentInstance {
-        service: key(instance.service),
+        service: Some(key(connection, &instance.service)),
         instance: Some(v1::Instance {
             id: id.unwrap_or_else(|| instance.address.clone()),
             address: instance.address,

@@ -6,7 +6,8 @@ use quorate::{Instance, ServiceEvent, ServiceView};
 use serde_json::{Value, json};
 
 use super::command::Signals;
-use super::{Context, Ending};
+use super::registry_calls::{discover, key, out_of_service};
+use super::{Connection, Context, Ending, With};
 use crate::failure::{Exit, Failure};
 
 #[derive(Args, Debug)]
@@ -30,13 +31,28 @@ pub(super) async fn services(context: &Context, arguments: ServicesArguments) ->
                 service.instances.into(),
                 service.up.into(),
                 service.subscribers.into(),
+                service.out_of_service.into(),
             ]
         })
         .collect();
-    let columns = ["namespace", "service", "instances", "up", "subscribers"];
+    let columns = [
+        "namespace",
+        "service",
+        "instances",
+        "up",
+        "subscribers",
+        "out_of_service",
+    ];
     context.printer.rows(&columns, rows)?;
     Ok(0.into())
 }
+
+pub(super) const INSTANCES_EXAMPLES: &str = "\
+Examples:
+  quorate instances web
+      List the instances as consumers see them, after overrides
+  quorate instances web --select zone=eu-1,metadata.tier=gold --watch
+      Follow those that a consumer with this selector sees";
 
 #[derive(Args, Debug)]
 pub(crate) struct InstancesArguments {
@@ -45,24 +61,48 @@ pub(crate) struct InstancesArguments {
     /// Print the current instances, then each change, until interrupted
     #[arg(long, short)]
     watch: bool,
+    /// Only instances that meet all of these comma-separated conditions: zone=Z, version=V, metadata.KEY=VALUE,
+    /// subset=K, consumer=NAME; can be repeated
+    #[arg(long, value_name = "SELECTOR")]
+    select: Vec<String>,
 }
 
-pub(super) async fn instances(context: &Context, arguments: InstancesArguments) -> Ending {
-    if arguments.watch {
-        return watch(context, &arguments.service).await;
+pub(super) async fn instances(with: With<InstancesArguments>) -> Ending {
+    let connection = with.connection.clone();
+    let (service, selector) = (
+        with.arguments.service.clone(),
+        with.arguments.select.join(","),
+    );
+    with.run_configured(
+        |client| client.selector(&service, &selector),
+        async |context, arguments| {
+            if arguments.watch {
+                return watch(context, &service).await;
+            }
+            let view = context.call(context.client.discover(&service)).await?;
+            let rows: Vec<_> = view.instances.iter().map(|one| row(one)).collect();
+            if rows.is_empty() {
+                return Err(no_instances(&connection, &service, &selector).await);
+            }
+            context.printer.rows(&COLUMNS, rows)?;
+            Ok(0.into())
+        },
+    )
+    .await
+}
+
+/// The failure for an empty list, with what the selector and the overrides have left out.
+async fn no_instances(connection: &Connection, service: &str, selector: &str) -> Failure {
+    let mut message = format!("service {service:?} has no instances");
+    if !selector.is_empty() {
+        message += &format!(" that match {selector:?}");
     }
-    let view = context
-        .call(context.client.discover(&arguments.service))
-        .await?;
-    let rows: Vec<_> = view.instances.iter().map(|one| row(one)).collect();
-    if rows.is_empty() {
-        return Err(Failure::new(
-            Exit::NotFound,
-            format!("service {:?} has no instances", arguments.service),
-        ));
+    let snapshot = discover(connection, key(connection, service)).await;
+    let hidden = snapshot.map_or(0, |snapshot| out_of_service(&snapshot).count());
+    if hidden > 0 {
+        message += &format!("; {hidden} out of service, see 'quorate override'");
     }
-    context.printer.rows(&COLUMNS, rows)?;
-    Ok(0.into())
+    Failure::new(Exit::NotFound, message)
 }
 
 const COLUMNS: [&str; 8] = [

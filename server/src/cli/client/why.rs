@@ -4,16 +4,15 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use clap::Args;
 use quorate_proto::convert;
-use quorate_proto::v1::registry_client::RegistryClient;
+use quorate_proto::v1::r#override::Effect;
 use quorate_proto::v1::{
-    ExplainRequest, ExplainResponse, InstanceEvent, InstanceEventKind, InstanceStory, Signature,
+    Instance, InstanceEvent, InstanceEventKind, InstanceOwner, InstanceStatus, InstanceStory,
+    ProbeFailure, Signature,
 };
 use serde_json::Value;
-use tonic::Response;
-use tonic::transport::Channel;
 
 use super::output::Printer;
-use super::reach::first;
+use super::registry_calls::{OUT_OF_SERVICE, PENDING, explain};
 use super::{Connection, Ending};
 use crate::failure::{Exit, Failure};
 use crate::member::catalog::{effect_text, target_text};
@@ -22,14 +21,15 @@ pub(super) const EXAMPLES: &str = "\
 Examples:
   quorate why 10.0.0.5:8080
       Show the history of the instance with this ID or address in every service of the namespace
-  quorate why 10.0.0.5:8080 --service web --output json
+  quorate why 8080 --service web --output json
+      The same for the instances of web on this port, on any host
 
 The history is kept in memory on the replicas. It covers the latest events of each service, and removals for \
-ten minutes.";
+ten minutes. The row with a status is the present; overrides and the output of the last failed probe follow it.";
 
 #[derive(Args, Debug)]
 pub(crate) struct WhyArguments {
-    /// Instance ID or address
+    /// Instance ID, address or port
     #[arg(value_name = "INSTANCE")]
     id: String,
     /// Search only this service [default: all services in the namespace]
@@ -44,23 +44,20 @@ pub(crate) struct WhyArguments {
     connection: Connection,
 }
 
-const COLUMNS: [&str; 6] = [
+const COLUMNS: [&str; 8] = [
     "service",
     "seconds_ago",
     "at_ms",
     "event",
     "reason",
+    "id",
+    "status",
     "meaning",
 ];
 
 pub(super) async fn run(arguments: WhyArguments) -> Ending {
     let connection = arguments.connection;
-    let request = ExplainRequest {
-        namespace: connection.namespace.clone(),
-        service: arguments.service,
-        id: arguments.id,
-    };
-    let answer = explain(&connection, &request).await?;
+    let answer = explain(&connection, &arguments.service, &arguments.id).await?;
     if answer.stories.is_empty() {
         let but = if answer.complete {
             "it was never registered, or its history has expired"
@@ -70,78 +67,151 @@ pub(super) async fn run(arguments: WhyArguments) -> Ending {
         };
         return Err(Failure::new(
             Exit::NotFound,
-            format!("instance {:?} not found; {but}", request.id),
+            format!("instance {:?} not found; {but}", arguments.id),
         ));
     }
     let now = SystemTime::now().duration_since(UNIX_EPOCH);
     let now = now.map_or(0, |now| now.as_millis() as u64);
-    let rows = answer.stories.iter().flat_map(|story| rows(story, now));
+    let services = answer.stories.chunk_by(|a, b| a.service == b.service);
+    let rows = services.flat_map(|stories| rows(stories, now));
     Printer::new(connection.output).rows(&COLUMNS, rows.collect())?;
     Ok(0.into())
 }
 
-pub(super) async fn explain(
-    connection: &Connection,
-    request: &ExplainRequest,
-) -> Result<ExplainResponse, Failure> {
-    let ask = |channel: Channel| async {
-        let answer = RegistryClient::new(channel).explain(request.clone()).await;
-        answer
-            .map(Response::into_inner)
-            .map_err(|status| status.message().to_owned())
-    };
-    first(&connection.endpoints, connection.request_timeout, ask).await
+/// An event or a state of one instance.
+#[derive(Default)]
+struct Entry {
+    at_ms: u64,
+    event: &'static str,
+    reason: Option<&'static str>,
+    status: Option<&'static str>,
+    meaning: String,
 }
 
-/// What happened, and how it is now.
-fn rows(story: &InstanceStory, now: u64) -> Vec<Vec<Value>> {
-    let service = story.service.as_ref().map_or("", |key| &*key.name);
-    let row = |at: u64, event: &str, reason: Option<&str>, meaning: &str| -> Vec<Value> {
+/// What happened to the instances of one service, and how they are now.
+fn rows(stories: &[InstanceStory], now: u64) -> Vec<Vec<Value>> {
+    let mut entries: Vec<(&InstanceStory, Entry)> = Vec::new();
+    for story in stories {
+        entries.extend(story.events.iter().map(|event| (story, past(event))));
+    }
+    entries.sort_by_key(|(_, entry)| entry.at_ms);
+    // An address is not gone while one of its instances is there.
+    let exists = |story: &InstanceStory| {
+        story.instance.is_some() || story.owner() == InstanceOwner::Persistent
+    };
+    let any_exists = stories.iter().any(exists);
+    for story in stories.iter().filter(|one| exists(one) || !any_exists) {
+        entries.push((story, present(story, now)));
+        entries.extend(story.probe_failure.iter().map(|one| (story, probe(one))));
+        entries.extend(overrides(story).map(|entry| (story, entry)));
+    }
+    let row = |(story, entry): (&InstanceStory, Entry)| {
         vec![
-            service.into(),
-            (now.saturating_sub(at) / 1_000).into(),
-            at.into(),
-            event.into(),
-            reason.into(),
-            meaning.into(),
+            story.service.as_ref().map_or("", |key| &*key.name).into(),
+            (now.saturating_sub(entry.at_ms) / 1_000).into(),
+            entry.at_ms.into(),
+            entry.event.into(),
+            entry.reason.into(),
+            story.id.as_str().into(),
+            entry.status.into(),
+            entry.meaning.into(),
         ]
     };
-    let events = story.events.iter();
-    let mut rows: Vec<_> = events
-        .map(|event| {
-            let (name, meaning) = told(event);
-            let reason = convert::removal_reason(event.reason);
-            row(
-                event.at_ms,
-                name,
-                reason.map(|reason| reason.name()),
-                meaning,
-            )
-        })
-        .collect();
-    let (state, meaning) = match (&story.instance, story.silent) {
-        (None, _) => ("gone", "not registered now"),
-        (Some(_), false) => ("present", "registered now"),
-        (Some(_), true) => (
-            "suspect",
-            "missing heartbeats; will be evicted unless they resume",
-        ),
+    entries.into_iter().map(row).collect()
+}
+
+fn past(event: &InstanceEvent) -> Entry {
+    let (name, meaning) = told(event);
+    Entry {
+        at_ms: event.at_ms,
+        event: name,
+        reason: convert::removal_reason(event.reason).map(|reason| reason.name()),
+        status: None,
+        meaning: meaning.to_owned(),
+    }
+}
+
+fn present(story: &InstanceStory, now: u64) -> Entry {
+    let (event, status, meaning) = match &story.instance {
+        None if story.owner() == InstanceOwner::Persistent => {
+            let meaning = "persistent, and not registered yet; with a probe, it is once the first probe has ended";
+            (PENDING, Some(PENDING), meaning.to_owned())
+        }
+        None => ("gone", None, "not registered now".to_owned()),
+        Some(instance) => {
+            let (status, effect) = as_consumers_see(story, instance);
+            let (event, state) = match (story.silent, story.owner()) {
+                (true, _) => (
+                    "suspect",
+                    "missing heartbeats; will be evicted unless they resume",
+                ),
+                (_, InstanceOwner::Session) => ("present", "registered now, by a session"),
+                (_, InstanceOwner::Lease) => ("present", "registered now, with heartbeats"),
+                (_, InstanceOwner::Persistent) => ("present", "registered now, as persistent"),
+                (_, InstanceOwner::Unspecified) => ("present", "registered now"),
+            };
+            (event, Some(status), format!("{state}; {effect}"))
+        }
     };
-    rows.push(row(now, state, None, meaning));
-    for one in story.overrides.iter().cloned() {
+    Entry {
+        at_ms: now,
+        event,
+        reason: None,
+        status,
+        meaning,
+    }
+}
+
+/// An instance's status after overrides, and what follows from it.
+fn as_consumers_see(story: &InstanceStory, instance: &Instance) -> (&'static str, String) {
+    let own = convert::status(instance.status).map_or("unknown", |status| status.name());
+    let mut weight = instance.weight;
+    for effect in story.overrides.iter().filter_map(|one| one.effect) {
+        match effect {
+            Effect::OutOfService(_) => {
+                return (OUT_OF_SERVICE, format!("{own}, but hidden by an override"));
+            }
+            Effect::Weight(given) => weight = given,
+            Effect::EvictionPercent(_) => {}
+        }
+    }
+    let effect = match (instance.status(), weight) {
+        (InstanceStatus::Up, 0) => "up with weight 0, so it gets no requests".to_owned(),
+        (InstanceStatus::Up, _) => format!("up with weight {weight}"),
+        _ => format!("{own}, so it gets no requests"),
+    };
+    (own, effect)
+}
+
+fn probe(failure: &ProbeFailure) -> Entry {
+    let when = match failure.consecutive {
+        0 => "the probe has passed since it last failed".to_owned(),
+        1 => "the last probe failed".to_owned(),
+        count => format!("the last {count} probes failed"),
+    };
+    Entry {
+        at_ms: failure.at_ms,
+        event: "probe_failed",
+        meaning: format!("{when}: {}", failure.output),
+        ..Entry::default()
+    }
+}
+
+fn overrides(story: &InstanceStory) -> impl Iterator<Item = Entry> {
+    story.overrides.iter().cloned().map(|one| {
         let Signature { by, why, at_ms } = one.signature.unwrap_or_default();
         let (effect, target) = (
             effect_text(one.effect),
             target_text(&one.target.unwrap_or_default()),
         );
-        rows.push(row(
+        Entry {
             at_ms,
-            "override",
-            Some("operator"),
-            &format!("consumers see: {effect} ({target}, by {by:?}: {why:?})"),
-        ));
-    }
-    rows
+            event: "override",
+            reason: Some("operator"),
+            status: None,
+            meaning: format!("consumers see: {effect} ({target}, by {by:?}: {why:?})"),
+        }
+    })
 }
 
 fn told(event: &InstanceEvent) -> (&'static str, &'static str) {
@@ -204,7 +274,7 @@ mod tests {
             events: vec![removed],
             ..Default::default()
         };
-        let rows = rows(&story, 8_500);
+        let rows = rows(&[story], 8_500);
         assert_eq!(rows.len(), 2);
         assert!(rows.iter().all(|row| row.len() == COLUMNS.len()));
         assert_eq!(rows[0][1], 3);

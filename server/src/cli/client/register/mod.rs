@@ -226,7 +226,10 @@ async fn follow_probe(registered: &Registered, probe: &Probe) -> Infallible {
     while let Err(error) = probe::run(probe, address).await {
         if !has_warned && started.elapsed() >= interval * probe.fall {
             has_warned = true;
-            warn(format!("{address} is still starting: {error:#}"));
+            warn(format!(
+                "{address} is still starting: {}",
+                probe::output(&error)
+            ));
         }
         sleep(interval.min(STARTUP_INTERVAL)).await;
     }
@@ -241,7 +244,7 @@ async fn follow_probe(registered: &Registered, probe: &Probe) -> Infallible {
         match outcome {
             Ok(()) => set(InstanceStatus::Up).await,
             Err(error) => {
-                warn(format!("{address} is down: {error:#}"));
+                warn(format!("{address} is down: {}", probe::output(&error)));
                 set(InstanceStatus::Down).await;
             }
         }
