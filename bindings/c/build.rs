@@ -7,9 +7,16 @@ fn main() {
         part("CARGO_PKG_VERSION_MAJOR"),
         part("CARGO_PKG_VERSION_MINOR"),
     );
-    if part("CARGO_CFG_TARGET_OS") == "linux" {
-        println!("cargo:rustc-cdylib-link-arg=-Wl,-soname,libquorate.so.{major}.{minor}");
-        // Its threads run its code.
-        println!("cargo:rustc-cdylib-link-arg=-Wl,-z,nodelete");
+    match part("CARGO_CFG_TARGET_OS").as_str() {
+        "linux" => {
+            println!("cargo:rustc-cdylib-link-arg=-Wl,-soname,libquorate.so.{major}.{minor}");
+            // Its threads run its code.
+            println!("cargo:rustc-cdylib-link-arg=-Wl,-z,nodelete");
+        }
+        // The default is the path in the build directory.
+        "macos" => println!(
+            "cargo:rustc-cdylib-link-arg=-Wl,-install_name,@rpath/libquorate.{major}.{minor}.dylib"
+        ),
+        _ => {}
     }
 }

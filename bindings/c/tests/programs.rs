@@ -1,8 +1,9 @@
 //! The C programs of `programs/`, built against the installed library as anybody would, and run
 //! against a real server: as they are, under AddressSanitizer with its search for leaks, and under
-//! Valgrind where there is one.
+//! Valgrind.
 //!
-//! What a machine lacks is skipped with a line; `cargo build -p quorate-c -p quorate-server` first.
+//! A tool that CONTRIBUTING.md requires fails its test if it is missing; an optional one is reported as skipped.
+//! Run `cargo build -p quorate-c -p quorate-server` first.
 
 mod built;
 
@@ -11,7 +12,10 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
-use built::{Build, build_with, builds, compile, here, is_there, output_of, prefix, run};
+use built::{
+    Build, build_with, builds, compile, here, is_there, output_of, prefix, report_skipped, require,
+    run,
+};
 use quorate_tests::process::OwnedChild;
 use quorate_tests::server::Server;
 use rustix::process::Signal;
@@ -120,10 +124,7 @@ fn exit_is_bounded_when_no_server_answers() {
 
 #[test]
 fn valgrind() {
-    if !is_there("valgrind") {
-        eprintln!("valgrind is not installed, skipped");
-        return;
-    }
+    require("valgrind");
     let server = Server::start().expect("a server starts");
     for name in ["keys", "locks", "discovery", "misuse", "callbacks"] {
         let mut command = Command::new("valgrind");
@@ -146,14 +147,11 @@ fn valgrind() {
 #[test]
 fn symbols() {
     let library = prefix().join("lib/libquorate.so");
-    let output = match Command::new("nm")
+    let output = Command::new("nm")
         .args(["-D", "--defined-only"])
         .arg(&library)
         .output()
-    {
-        Ok(output) => output,
-        Err(_) => return eprintln!("nm is not installed, skipped"),
-    };
+        .expect("nm comes with gcc");
     assert!(output.status.success());
     let text = String::from_utf8(output.stdout).expect("names are text");
     let mut names: Vec<&str> = text
@@ -213,9 +211,8 @@ fn example_poll() {
 
 #[test]
 fn example_libuv() {
-    if !is_there("pkg-config") || output_of("pkg-config", &["--exists", "libuv"]).is_none() {
-        eprintln!("libuv is not installed, its example is skipped");
-        return;
+    if output_of("pkg-config", &["--exists", "libuv"]).is_none() {
+        return report_skipped("the libuv example: libuv is not installed");
     }
     let flags = output_of("pkg-config", &["--cflags", "--libs", "libuv"]).expect("it exists");
     let flags: Vec<&str> = flags.split_whitespace().collect();
@@ -226,10 +223,7 @@ fn example_libuv() {
 
 #[test]
 fn wrapper_for_cpp() {
-    if !is_there("g++") {
-        eprintln!("g++ is not installed, quorate.hpp is skipped");
-        return;
-    }
+    require("g++");
     for (source, name) in [
         ("tests/programs/wrapper.cpp", "wrapper"),
         ("examples/raii.cpp", "raii"),
@@ -245,10 +239,7 @@ fn wrapper_for_cpp() {
 /// The package for pkg-config leads to the library.
 #[test]
 fn pkg_config() {
-    if !is_there("pkg-config") {
-        eprintln!("pkg-config is not installed, skipped");
-        return;
-    }
+    require("pkg-config");
     let library = prefix().join("lib");
     let told = |arguments: &[&str]| {
         let output = Command::new("pkg-config")
@@ -267,7 +258,7 @@ fn pkg_config() {
     let prefix = prefix().display();
     assert_eq!(
         flags.trim(),
-        format!("-I{prefix}/include -L{prefix}/lib -lquorate")
+        format!("-I{prefix}/include -L{prefix}/lib -Wl,-rpath,{prefix}/lib -lquorate")
     );
     assert!(told(&["--static", "--libs", "quorate"]).contains("-lpthread"));
 }
@@ -276,8 +267,7 @@ fn pkg_config() {
 #[test]
 fn cmake() {
     if !is_there("cmake") {
-        eprintln!("cmake is not installed, skipped");
-        return;
+        return report_skipped("the CMake package: cmake is not installed");
     }
     let directory = tempfile::tempdir().expect("a directory");
     let project = format!(

@@ -48,6 +48,16 @@ pub(crate) fn is_there(tool: &str) -> bool {
     output_of(tool, &["--version"]).is_some()
 }
 
+/// Fails the test unless the tool is installed.
+pub(crate) fn require(tool: &str) {
+    assert!(is_there(tool), "{tool} is missing: install it");
+}
+
+/// Writes to standard error directly, because the test harness hides the `eprintln!` of a test that passes.
+pub(crate) fn report_skipped(what: &str) {
+    drop(std::io::stderr().write_all(format!("SKIPPED {what}\n").as_bytes()));
+}
+
 /// What a tool prints; `None` if it fails or is not there.
 pub(crate) fn output_of(tool: &str, arguments: &[&str]) -> Option<String> {
     let output = Command::new(tool).args(arguments).output().ok()?;
@@ -85,7 +95,7 @@ pub(crate) fn builds() -> &'static [Build] {
         if works {
             &[Build::Plain, Build::Sanitized]
         } else {
-            eprintln!("gcc has no working sanitizers, skipped");
+            report_skipped("AddressSanitizer: gcc has no working sanitizers");
             &[Build::Plain]
         }
     })

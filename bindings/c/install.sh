@@ -1,0 +1,98 @@
+#!/bin/sh
+# Installs a compiled library with its headers, its pkg-config file and its CMake package. It runs in the source tree
+# and in the binary archive, which it also lays out.
+set -eu
+
+fail() {
+  echo "install.sh: $*" >&2
+  exit 2
+}
+
+case $#:${1-} in 1:[!-]*) ;; *)
+  fail "usage: [PREFIX=/usr/local] [LIBDIR=lib] [DESTDIR=DIR] install.sh LIBRARY
+LIBRARY is the path of the shared and the static library without their extension. 'make install' supplies it."
+esac
+library=$1
+here=$(dirname "$0")
+
+prefix=${PREFIX:-/usr/local}
+case $prefix in
+  /*) ;;
+  \~ | \~/*) prefix=$HOME${prefix#?} ;; # Some shells leave the tilde in PREFIX=~/.local alone.
+  *) fail "PREFIX=$prefix is not an absolute path; write PREFIX=\$PWD/$prefix" ;;
+esac
+prefix=${prefix%/}
+libdir=${LIBDIR:-lib}
+case $libdir in
+  "$prefix"/*) libdir=${libdir#"$prefix"/} ;;
+  /*) fail "LIBDIR=$libdir is not below PREFIX=$prefix; write it as in LIBDIR=lib64" ;;
+esac
+root=${DESTDIR-}$prefix
+lib=$root/$libdir
+
+version=$(sed -n 's/^#define QUORATE_VERSION "\(.*\)"$/\1/p' "$here/include/quorate.h")
+abi=$(echo "$version" | cut -d . -f 1,2)
+# The system libraries are those of `rustc --print native-static-libs`, less the ones that the C compiler adds: libgcc_s
+# has no static form.
+if [ -f "$library.dylib" ]; then
+  extension=dylib file=libquorate.$version.dylib soname=libquorate.$abi.dylib
+  system_libraries="-liconv -lm"
+else
+  extension=so file=libquorate.so.$version soname=libquorate.so.$abi
+  system_libraries="-lutil -lrt -lpthread -lm -ldl"
+fi
+for compiled in "$library.$extension" "$library.a"; do
+  [ -f "$compiled" ] || fail "$compiled does not exist; compile it with 'make' first"
+done
+
+umask 022
+for directory in "$lib" "$lib/pkgconfig" "$root/include" "$root/share/quorate/cmake"; do
+  if ! mkdir -p "$directory" || [ ! -w "$directory" ]; then
+    fail "cannot write to $directory; use sudo, or another prefix such as PREFIX=\$HOME/.local"
+  fi
+done
+
+# put MODE PATH writes standard input to a new file and renames it, so running programs keep the old library.
+put() {
+  cat >"$2.new"
+  chmod "$1" "$2.new"
+  mv -f "$2.new" "$2"
+  echo "$2"
+}
+
+put 755 "$lib/$file" <"$library.$extension"
+for link in "$soname" "libquorate.$extension"; do
+  ln -sf "$file" "$lib/$link"
+  echo "$lib/$link"
+done
+put 644 "$lib/libquorate.a" <"$library.a"
+for path in "$here"/include/quorate.h* "$here"/share/quorate/cmake/*.cmake; do
+  put 644 "$root${path#"$here"}" <"$path"
+done
+
+# Only /usr is searched by every system's dynamic loader. For any other prefix, programs record the library's directory.
+rpath=" -Wl,-rpath,\${libdir}"
+[ "$prefix" != /usr ] || rpath=
+put 644 "$lib/pkgconfig/quorate.pc" <<END
+prefix=$(printf '%s\n' "$prefix" | sed 's/[ #"'\''\\]/\\&/g')
+exec_prefix=\${prefix}
+libdir=\${exec_prefix}/$libdir
+includedir=\${prefix}/include
+
+Name: quorate
+Description: Service registry, locks, elections and key-values
+Version: $version
+Libs: -L\${libdir}$rpath -lquorate
+Libs.private: $system_libraries
+Cflags: -I\${includedir}
+END
+
+# glibc finds libraries in directories such as /usr/local/lib only through its cache.
+if [ -z "${DESTDIR-}" ]; then
+  PATH=$PATH:/sbin:/usr/sbin
+  ldconfig -N -X -v 2>/dev/null | sed -n 's|^\(/[^:]*\):.*|\1|p' | while read -r cached; do
+    if [ "$cached" -ef "$lib" ]; then
+      ldconfig || echo "install.sh: run 'sudo ldconfig', so that programs find $soname" >&2
+    fi
+  done
+fi

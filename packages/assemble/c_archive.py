@@ -1,0 +1,35 @@
+"""The C library's archive: an installed tree that works wherever it is unpacked, and the Makefile that installs it."""
+
+import os
+import shutil
+import subprocess
+import tempfile
+from pathlib import Path
+
+from .build import REPOSITORY, Build
+from .tarball import write_tarball
+
+SOURCE = REPOSITORY / "bindings/c"
+
+
+def assemble(build: Build) -> None:
+    for binaries in build.binaries:
+        write_archive(build, f"linux-{binaries.arch}", binaries.c_static)
+
+
+def write_archive(build: Build, platform: str, static_library: Path) -> None:
+    """Writes libquorate-VERSION-PLATFORM.tar.gz. The shared library is beside the static one."""
+    with tempfile.TemporaryDirectory() as scratch:
+        top = Path(scratch, f"libquorate-{build.version}-{platform}")
+        subprocess.run(
+            ["sh", SOURCE / "install.sh", static_library.with_suffix("")],
+            env=os.environ | {"PREFIX": "/", "LIBDIR": "lib", "DESTDIR": str(top)},
+            stdout=subprocess.DEVNULL,
+            check=True,
+        )
+        pkg_config = top / "lib/pkgconfig/quorate.pc"
+        pkg_config.write_text(pkg_config.read_text().replace("prefix=\n", "prefix=${pcfiledir}/../..\n", 1))
+        for path in (SOURCE / "Makefile", SOURCE / "install.sh", SOURCE / "README.md", REPOSITORY / "LICENSE"):
+            shutil.copy(path, top)
+        shutil.copytree(SOURCE / "examples", top / "examples")
+        write_tarball(build, top)

@@ -1,0 +1,54 @@
+"""What the tests of the server binary and of the C and Rust SDKs share: commands, archives and a running server."""
+
+import contextlib
+import json
+import re
+import subprocess
+import time
+from pathlib import Path
+
+ARCHES = ["x86_64", "aarch64"]
+
+
+def run(*command, timeout=300, **options):
+    """Runs a command that must succeed, and returns its standard output."""
+    result = subprocess.run(command, capture_output=True, text=True, timeout=timeout, **options)
+    assert result.returncode == 0, f"{command}: exit status {result.returncode}\n{result.stdout}{result.stderr}"
+    return result.stdout
+
+
+def unpack(archive, directory):
+    """Unpacks an archive into a new directory, and returns the archive's one top-level directory."""
+    directory.mkdir(exist_ok=True)
+    run("tar", "-xf", archive, "-C", directory)
+    (top,) = directory.iterdir()
+    return top
+
+
+@contextlib.contextmanager
+def serving(command, directory):
+    """Runs a server with its data in `directory`, and yields its address. It is killed at the end."""
+    ready, log = directory / "ready.json", directory / "server.log"
+    ready.unlink(missing_ok=True)
+    flags = ["--data-dir", directory / "data", "--ready-file", ready]
+    flags += ["--listen-client", "127.0.0.1:0", "--listen-peer", "127.0.0.1:0"]
+    with log.open("ab") as output, subprocess.Popen([*command, "serve", *flags], stderr=output, env={}) as server:
+        try:
+            deadline = time.monotonic() + 120
+            while not ready.exists():
+                assert server.poll() is None and time.monotonic() < deadline, log.read_text()
+                time.sleep(0.01)
+            yield json.loads(ready.read_text())["client"][0]
+        finally:
+            server.kill()
+
+
+def readme_block(readme: Path, language, address="127.0.0.1:2379"):
+    """The first code block in a language, for the server at this address."""
+    return re.search(rf"^```{language}\n(.*?)^```", readme.read_text(), re.M | re.S)[1].replace(
+        "127.0.0.1:2379", address
+    )
+
+
+def assert_example_ran(output):
+    assert re.fullmatch(r"calling 127\.0\.0\.1:8080\nfencing token \d+\n", output), output
