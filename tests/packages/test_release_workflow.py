@@ -1,0 +1,46 @@
+"""The release workflow cannot run here. It is linted, and its assembly runs on stand-ins for the binaries."""
+
+import os
+import sys
+
+import pytest
+from native import run, unpack
+
+pytestmark = pytest.mark.full
+
+
+def test_the_workflow_and_the_c_installer_pass_their_linters(tool, repository):
+    run(tool("actionlint"), "-shellcheck", tool("shellcheck"), ".github/workflows/release.yml", cwd=repository)
+    run(tool("shellcheck"), repository / "bindings/c/install.sh")
+
+
+@pytest.mark.parametrize(
+    ("target", "name", "wheel_tag", "extension", "soname"),
+    [
+        ("aarch64-apple-darwin", "macos-aarch64", "macosx_11_0_arm64", "dylib", "libquorate.{}.dylib"),
+        ("x86_64-unknown-linux-musl", "linux-musl-x86_64", "musllinux_1_2_x86_64", "so", "libquorate.so.{}"),
+    ],
+)
+def test_other_targets_get_packages_of_their_own(
+    artifact, repository, tmp_path, target, name, wheel_tag, extension, soname
+):
+    # The server has to run, to write its man pages.
+    top = unpack(artifact("quorate-*-linux-x86_64.tar.gz"), tmp_path / "server")
+    version, binaries, out = top.name.split("-")[1], top / "bin", tmp_path / "dist"
+    for library in (
+        "libquorate_c.a",
+        *(f"lib{each}.{extension}" for each in ("_quorate", "quorate_node", "quorate_c")),
+    ):
+        (binaries / library).write_text(library)
+    run(sys.executable, "-m", "packages.assemble.other_target", target, binaries, "--out", out, cwd=repository)
+
+    assert set(os.listdir(out)) == {
+        f"quorate-{version}-{name}.tar.gz",
+        f"libquorate-{version}-{name}.tar.gz",
+        f"quorate-{version}-{name}.tgz",
+        f"quorate-server-{version}-{name}.tgz",
+        f"quorate_sdk-{version}-cp310-abi3-{wheel_tag}.whl",
+        f"quorate_server-{version}-py3-none-{wheel_tag}.whl",
+    }
+    library = unpack(out / f"libquorate-{version}-{name}.tar.gz", tmp_path / "library")
+    assert (library / "lib" / soname.format(version.rpartition(".")[0])).read_text() == f"libquorate_c.{extension}"
