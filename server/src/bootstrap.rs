@@ -2,8 +2,10 @@
 //!
 //! Founders derive ids as etcd derives them, so that all come to the same ones without asking each other. Who comes
 //! later asks those that are there ([`joining`]). Founders that the flags don't name are found by DNS ([`srv`]), or by
-//! a list that another cluster keeps ([`gathering`]).
+//! a list that another cluster keeps ([`gathering`]). With [`automatic`], the other servers' state decides between
+//! founding and joining.
 
+pub(crate) mod automatic;
 mod gathering;
 pub(crate) mod joining;
 pub(crate) mod restart;
@@ -235,7 +237,7 @@ pub(crate) async fn join(node: &Node, config: &Config, identity: &Identity) -> R
     if members.is_empty() {
         return Ok(());
     }
-    joining::join(node, &members).await
+    joining::join(node, config, &members).await
 }
 
 /// Who founds a cluster decides in it.

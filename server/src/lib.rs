@@ -15,6 +15,7 @@
 //! - `cli`, `config`: the command line, and the server's settings (flag over environment over file over default);
 //! - `job`: runs a command for `quorate lock`, `elect` and `register`, and ends all its processes;
 //! - `bootstrap`, `voters`: creating or joining a cluster; `data_dir`: the data directory's identity and lock;
+//! - `group`: numbered groups of members, which `quorate resize` shrinks;
 //! - `version`: the cluster version, which gates new commands and formats;
 //! - `executor`: proposes requests that arrive together as one batch;
 //! - `status`, `failure`, `logging`: gRPC errors, exit codes and logs; `printable`: escapes the text in them;
@@ -29,6 +30,7 @@ mod data_dir;
 mod dial;
 mod executor;
 mod failure;
+mod group;
 mod job;
 mod listener;
 mod logging;

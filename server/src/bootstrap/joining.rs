@@ -8,14 +8,15 @@
 use std::time::Duration;
 
 use futures::future::join_all;
+use quorate_proto::log::Member;
 use quorate_proto::v1::{IdentifyRequest, IdentifyResponse};
 use quorate_raft::{Node, ProposeError};
 use tokio::time::Instant;
 use tonic::Code;
 
-use super::InitialCluster;
+use super::{InitialCluster, automatic};
 use crate::address::is_local;
-use crate::config::PeerUrl;
+use crate::config::{Config, PeerUrl};
 use crate::data_dir::Identity;
 use crate::{peers, version};
 
@@ -58,8 +59,8 @@ pub(super) async fn identify_oneself(initial: &InitialCluster) -> Result<Identit
     })
 }
 
-/// The member that was added to be reached there, and has not been started yet.
-fn find_added(known: &IdentifyResponse, own: &[String]) -> Result<Option<u64>, String> {
+/// The member with exactly these peer URLs.
+pub(super) fn find_at<'a>(known: &'a IdentifyResponse, own: &[String]) -> Option<&'a Member> {
     let sorted = |urls: &[String]| {
         let mut urls = urls.to_vec();
         urls.sort();
@@ -67,7 +68,12 @@ fn find_added(known: &IdentifyResponse, own: &[String]) -> Result<Option<u64>, S
     };
     let own = sorted(own);
     let mut members = known.members.iter();
-    match members.find(|member| sorted(&member.peer_urls) == own) {
+    members.find(|member| sorted(&member.peer_urls) == own)
+}
+
+/// The member that was added to be reached there, and has not been started yet.
+fn find_added(known: &IdentifyResponse, own: &[String]) -> Result<Option<u64>, String> {
+    match find_at(known, own) {
         Some(member) if !member.client_urls.is_empty() => Err(format!(
             "the directory is empty, but member {id:x} at {urls} has already been started, and a member that lost \
              its log cannot safely vote again; check --data-dir or, if the data is lost, run 'quorate member \
@@ -135,7 +141,7 @@ pub(super) async fn ask(url: &str) -> Result<IdentifyResponse, String> {
 ///
 /// # Errors
 /// One sentence.
-pub(crate) async fn join(node: &Node, join: &[PeerUrl]) -> Result<(), String> {
+pub(crate) async fn join(node: &Node, config: &Config, join: &[PeerUrl]) -> Result<(), String> {
     let status = node.status();
     if status
         .members
@@ -155,6 +161,10 @@ pub(crate) async fn join(node: &Node, join: &[PeerUrl]) -> Result<(), String> {
         ))
     })
     .await?;
+    if !config.join_or_bootstrap.is_empty() {
+        // The group may have shrunk since an earlier start chose this identity.
+        automatic::until_in_group(&config.name, &known).await;
+    }
     tracing::info!("requesting to be added to the cluster");
     let mut others = known.members;
     others.retain(|member| member.id != status.member_id);
@@ -192,11 +202,11 @@ mod tests {
 
     #[test]
     fn a_member_finds_itself_unless_it_ran_before() {
-        let member = |id, peer: &[&str], client: &[&str]| quorate_proto::log::Member {
+        let member = |id, peer: &[&str], client: &[&str]| Member {
             id,
             peer_urls: peer.iter().map(ToString::to_string).collect(),
             client_urls: client.iter().map(ToString::to_string).collect(),
-            ..quorate_proto::log::Member::default()
+            ..Member::default()
         };
         let known = IdentifyResponse {
             members: vec![

@@ -95,6 +95,13 @@ settings! {
           help_heading = "Cluster", hide_env_values = true)]
     join: Vec<PeerUrl>,
 
+    /// Comma-separated advertised peer addresses of all servers, in the same order on each. A server without data,
+    /// or whose member was removed, waits and joins the others. The first one bootstraps a cluster only if all are
+    /// running and empty
+    #[arg(long, env = "QUORATE_JOIN_OR_BOOTSTRAP", value_name = "HOST:PORT", value_delimiter = ',',
+          help_heading = "Cluster", hide_env_values = true)]
+    join_or_bootstrap: Vec<PeerUrl>,
+
     /// Raft role of this member in the cluster it joins [default: voter, or proxy if --roles omits voter]
     #[arg(long, env = "QUORATE_ROLE", value_name = "ROLE", value_enum,
           help_heading = "Cluster", hide_env_values = true)]

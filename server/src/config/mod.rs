@@ -56,6 +56,8 @@ pub(crate) struct Config {
     pub(crate) initial_cluster_token: String,
     /// Members of the cluster to join; empty: none.
     pub(crate) join: Vec<PeerUrl>,
+    /// All servers, this one included. At startup, the others become `join`.
+    pub(crate) join_or_bootstrap: Vec<PeerUrl>,
     pub(crate) role: Role,
     /// `None`: as `role` suggests.
     pub(crate) duties: Option<Vec<Duty>>,
@@ -143,6 +145,7 @@ impl Config {
                 .initial_cluster_token
                 .unwrap_or_else(|| "quorate-cluster".to_owned()),
             join: settings.join.unwrap_or_default(),
+            join_or_bootstrap: settings.join_or_bootstrap.unwrap_or_default(),
             role: settings.role.unwrap_or(match &settings.roles {
                 Some(duties) if !duties.iter().any(|one| one.includes(Duty::Voter)) => Role::Proxy,
                 _ => Role::Voter,
@@ -245,6 +248,7 @@ impl Config {
         }
         let ways = [
             ("'join'", !self.join.is_empty()),
+            ("'join-or-bootstrap'", !self.join_or_bootstrap.is_empty()),
             ("'initial-cluster'", !self.initial_cluster.is_empty()),
             ("'discovery-srv'", self.discovery_srv.is_some()),
             ("'discovery-token'", self.discovery.is_some()),

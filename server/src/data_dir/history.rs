@@ -9,8 +9,8 @@ use super::{DataDir, io_failure, sync};
 use crate::failure::Failure;
 use crate::peers::Marks;
 
-const PEERS: &str = "PEERS";
-const REJECTED: &str = "REJECTED";
+pub(super) const PEERS: &str = "PEERS";
+pub(super) const REJECTED: &str = "REJECTED";
 
 impl DataDir {
     /// The saved marks of the other members. None if they cannot be read: they only add to what can be detected.

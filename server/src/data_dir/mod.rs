@@ -4,7 +4,7 @@
 //! IDENTITY   JSON: format, cluster, member, when it was made, and with whom; written first, and changed only when
 //!            a lost cluster is given up for a new one, or the cluster version rises
 //! NEW        there until the first start has created the log and the store
-//! REMOVED    there if the member was removed from its cluster: it never runs again
+//! REMOVED    there if the member was removed from its cluster: it never runs again, but a new member may replace it
 //! REJECTED   there if the member's history went backwards or differs from the majority's: it holds the reason
 //! PEERS      how far the other members' logs were, to recognize an older copy of their directories
 //! LOCK       held with flock(2) while a process runs; the kernel releases it at any death
@@ -15,6 +15,7 @@
 mod history;
 mod identity;
 mod lock;
+mod renewal;
 pub(crate) mod restore;
 
 use std::ffi::OsString;

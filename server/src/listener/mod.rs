@@ -77,6 +77,15 @@ impl Listeners {
         })
     }
 
+    /// Duplicates of the peer sockets on the current runtime, for use before the server starts.
+    ///
+    /// # Errors
+    /// When there is no file descriptor.
+    pub(crate) fn share_peers(&self) -> io::Result<Vec<tokio::net::TcpListener>> {
+        let share = |peer: &TcpListener| tokio::net::TcpListener::from_std(peer.try_clone()?);
+        self.peers.iter().map(share).collect()
+    }
+
     /// Starts accepting: clients on the runtime this is called on, once `may_serve` resolves; members on theirs.
     ///
     /// # Errors

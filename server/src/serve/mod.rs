@@ -6,6 +6,7 @@
 //! for the others to say too.
 
 mod advertised;
+mod automatic;
 mod banner;
 mod history_check;
 mod ready_file;
@@ -78,7 +79,13 @@ pub(crate) fn run(mut config: Config) -> Result<(), Failure> {
         joining::refuse_local(&config.join, &own)?;
         background.block_on(bootstrap::identity(&config, initial.as_ref(), &own))
     };
-    let mut data_dir = DataDir::open(&config.data_dir, found)?;
+    let (mut data_dir, signals) = if config.join_or_bootstrap.is_empty() || config.force_new_cluster
+    {
+        (DataDir::open(&config.data_dir, found)?, None)
+    } else {
+        let (data_dir, signals) = automatic::open(&mut config, &listeners, &background)?;
+        (data_dir, Some(signals))
+    };
     if !config.force_new_cluster {
         data_dir.require_not_rejected()?;
     }
@@ -94,7 +101,8 @@ pub(crate) fn run(mut config: Config) -> Result<(), Failure> {
     let data_dir = Arc::new(data_dir);
     config.role = bootstrap::role(&config, data_dir.identity());
     let ended = background.block_on(async {
-        let signals = StopSignals::catch().map_err(no_resources)?;
+        let signals = signals.map_or_else(StopSignals::catch, Ok);
+        let signals = signals.map_err(no_resources)?;
         let addresses = listeners.addresses.clone();
         let server = Server::start(&config, listeners, &data_dir).await?;
         let opening = server.open(&config, &addresses, &data_dir, &ready_file);

@@ -7,6 +7,7 @@ mod disaster;
 mod discovery;
 mod failover;
 mod faults;
+mod groups;
 mod histories;
 mod leases;
 mod maintenance;

@@ -19,10 +19,12 @@ mod reach;
 mod readable;
 mod register;
 mod registry_calls;
+mod resize;
 mod services;
 mod slots;
 mod snapshot;
 mod status;
+mod wait;
 mod why;
 
 use std::future::Future;
@@ -162,6 +164,12 @@ pub(crate) enum ClientCommand {
     /// Show or change how the service registry's slots are placed on data nodes
     #[command(after_help = slots::EXAMPLES)]
     Slots(slots::SlotsArguments),
+    /// Drain and remove the members of a numbered group that are beyond a count
+    #[command(after_help = resize::EXAMPLES)]
+    Resize(resize::ResizeArguments),
+    /// Wait until the servers in --endpoints have caught up with their cluster
+    #[command(after_help = wait::EXAMPLES)]
+    Wait(wait::WaitArguments),
 }
 
 /// How a client command ends.
@@ -209,6 +217,8 @@ async fn answer(command: ClientCommand) -> Ending {
         ClientCommand::Defrag(connection) => defrag::run(connection).await,
         ClientCommand::Status(with) => with.run(status::run).await,
         ClientCommand::Slots(arguments) => slots::run(arguments).await,
+        ClientCommand::Resize(arguments) => resize::run(arguments).await,
+        ClientCommand::Wait(arguments) => wait::run(arguments).await,
         ClientCommand::ClusterVersion(connection) => cluster_version::run(connection).await,
         ClientCommand::Member(arguments) => member::run(arguments).await,
     }

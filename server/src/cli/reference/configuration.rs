@@ -21,8 +21,8 @@ Each setting is taken from the first of these that sets it:
 3. the TOML file named by `--config`;
 4. the default.
 
-Settings are read once, at startup. `--join`, `--initial-cluster`, `--discovery-srv` and `--discovery-token` are
-mutually exclusive.
+Settings are read once, at startup. `--join`, `--join-or-bootstrap`, `--initial-cluster`, `--discovery-srv` and
+`--discovery-token` are mutually exclusive.
 
 [Input forms](input-forms.md) describes how to write a `DURATION`, a `SIZE` and the other values. A `BOOL` flag alone
 means `true`. An empty variable is unset, and a variable whose name is close to a setting's, such as `QUORATE_DATADIR`,

@@ -1,0 +1,230 @@
+//! `quorate resize`: drains and removes the members of numbered groups that are beyond a count.
+//!
+//! Each round reads the cluster's state and takes the next step, so an interrupted run can simply be repeated.
+
+mod plan;
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use clap::Args;
+use quorate_proto::etcdserverpb::cluster_client::ClusterClient;
+use quorate_proto::etcdserverpb::{MemberListRequest, MemberRemoveRequest};
+use quorate_proto::v1::change_slots_request::Change;
+use quorate_proto::v1::registry_admin_client::RegistryAdminClient;
+use quorate_proto::v1::{ChangeSlotsRequest, Signature, SlotsRequest};
+use quorate_types::input;
+use tokio::time::{Instant, sleep, timeout};
+use tonic::Status;
+use tonic::transport::Channel;
+
+use self::plan::{Group, State, Step};
+use super::admin::Signing;
+use super::{Connection, Ending, reach, seconds};
+use crate::failure::{Exit, Failure, warn};
+use crate::group;
+
+pub(super) const EXAMPLES: &str = "\
+Examples:
+  quorate resize node=3
+      Drain and remove the members node-3, node-4 and so on; keep node-0, node-1 and node-2
+  quorate resize node=5 node-data=0
+      Let node-3 and node-4 join again, and remove all members named node-data-NUMBER
+
+Run it before a supervisor stops the surplus servers, with --endpoints of members that stay. It starts no servers. \
+When a group shrinks, its size is recorded in the key /_quorate/group-size/GROUP, and a server with \
+--join-or-bootstrap does not join while its number is beyond that size.
+
+The command is safe to repeat. If there is nothing to change, it succeeds even without a quorum. It exits with 8 at \
+the timeout.";
+
+/// Pause while slots move, or after an error.
+const RETRY_INTERVAL: Duration = Duration::from_millis(250);
+
+#[derive(Args, Debug)]
+pub(crate) struct ResizeArguments {
+    /// How many of the members named GROUP-0, GROUP-1 and so on to keep
+    #[arg(required = true, value_name = "GROUP=COUNT", value_parser = group_size)]
+    groups: Vec<(String, u32)>,
+    /// Comma-separated counts that are deployed now. If they equal the new ones, succeed even when no server is
+    /// reachable
+    #[arg(long, value_name = "GROUP=COUNT", value_delimiter = ',', value_parser = group_size)]
+    from: Vec<(String, u32)>,
+    /// How long all drains and removals may take
+    #[arg(long, value_name = "DURATION", default_value = "10m", value_parser = seconds)]
+    timeout: Duration,
+    #[command(flatten)]
+    signing: Signing,
+    #[command(flatten)]
+    connection: Connection,
+}
+
+fn group_size(text: &str) -> Result<(String, u32), String> {
+    match text.split_once('=') {
+        Some((name, count)) if !input::trim(name).is_empty() => {
+            let count = input::count(count).map_err(|error| error.to_string())?;
+            Ok((input::trim(name).to_owned(), count))
+        }
+        _ => Err("expected GROUP=COUNT, such as node=3".to_owned()),
+    }
+}
+
+pub(super) async fn run(arguments: ResizeArguments) -> Ending {
+    let mut sizes = BTreeMap::new();
+    for (name, size) in arguments.groups {
+        if sizes.insert(name.clone(), size).is_some() {
+            let why = format!("the group '{name}' is given twice; give each group one count");
+            return Err(Failure::new(Exit::Usage, why));
+        }
+    }
+    let mut resize = Resize {
+        is_unchanged: sizes == BTreeMap::from_iter(arguments.from),
+        sizes,
+        connection: arguments.connection,
+        signature: arguments.signing.into(),
+        progress: String::new(),
+    };
+    match timeout(arguments.timeout, resize.finish()).await {
+        Ok(finished) => finished.map(|()| 0.into()),
+        Err(_) => Err(Failure::new(
+            Exit::NotAcquired,
+            format!(
+                "the resize did not finish within {:?}; check 'quorate status', then repeat it, or run it with the \
+                 old counts to cancel the drains",
+                arguments.timeout
+            ),
+        )),
+    }
+}
+
+struct Resize {
+    sizes: BTreeMap<String, u32>,
+    /// Whether `--from` has the same sizes.
+    is_unchanged: bool,
+    connection: Connection,
+    signature: Signature,
+    /// The last line of progress.
+    progress: String,
+}
+
+impl Resize {
+    async fn finish(&mut self) -> Result<(), Failure> {
+        let request_timeout = self.connection.request_timeout;
+        let mut had_quorum = Instant::now();
+        loop {
+            let (channel, state) = match self.read(true).await {
+                Ok(read) => read,
+                Err(failure) => {
+                    // An election is waited for, because one member's view can be out of date.
+                    if had_quorum.elapsed() > request_timeout && self.is_done_without_quorum().await
+                    {
+                        warn("no quorum is reachable, but there is no known change to make");
+                        return Ok(());
+                    }
+                    self.pause(format!("waiting: {failure}")).await;
+                    continue;
+                }
+            };
+            had_quorum = Instant::now();
+            let step = state.next_step();
+            let step = step.map_err(|why| Failure::new(Exit::Usage, why))?;
+            if step == Step::Done {
+                self.report("no member is beyond the counts".to_owned());
+                return Ok(());
+            }
+            match timeout(request_timeout, self.take(&step, channel)).await {
+                Ok(Ok(())) if matches!(step, Step::Wait(_)) => self.pause(step.to_string()).await,
+                Ok(Ok(())) => self.report(step.to_string()),
+                Ok(Err(status)) => {
+                    self.pause(format!("{step}: {}; retrying", status.message()))
+                        .await
+                }
+                Err(_) => self.pause(format!("{step}: no response; retrying")).await,
+            }
+        }
+    }
+
+    /// A deployment with the same counts may be the repair of a broken cluster, so it must not depend on that cluster.
+    async fn is_done_without_quorum(&self) -> bool {
+        match self.read(false).await {
+            Ok((_, state)) => state.next_step() == Ok(Step::Done),
+            Err(_) => self.is_unchanged,
+        }
+    }
+
+    async fn read(&self, linearizable: bool) -> Result<(Channel, State), Failure> {
+        let connection = &self.connection;
+        reach::first(
+            &connection.endpoints,
+            connection.request_timeout,
+            |channel| async move {
+                let state = read_state(&channel, &self.sizes, linearizable).await;
+                Ok((
+                    channel,
+                    state.map_err(|status| status.message().to_owned())?,
+                ))
+            },
+        )
+        .await
+    }
+
+    async fn take(&self, step: &Step<'_>, channel: Channel) -> Result<(), Status> {
+        let change = match *step {
+            Step::Done | Step::Wait(_) => return Ok(()),
+            Step::Record(name, size) => return group::set_size(channel, name, size).await,
+            Step::Remove(member) => {
+                let request = MemberRemoveRequest { id: member.id };
+                return ClusterClient::new(channel)
+                    .member_remove(request)
+                    .await
+                    .map(drop);
+            }
+            Step::Drain(member) => Change::Drain(member.id),
+            Step::Fill(member) => Change::Fill(member.id),
+        };
+        let request = ChangeSlotsRequest {
+            change: Some(change),
+            signature: Some(self.signature.clone()),
+        };
+        RegistryAdminClient::new(channel)
+            .change_slots(request)
+            .await
+            .map(drop)
+    }
+
+    fn report(&mut self, progress: String) {
+        if progress != self.progress {
+            warn(&progress);
+            self.progress = progress;
+        }
+    }
+
+    async fn pause(&mut self, progress: String) {
+        self.report(progress);
+        sleep(RETRY_INTERVAL).await;
+    }
+}
+
+async fn read_state(
+    channel: &Channel,
+    sizes: &BTreeMap<String, u32>,
+    linearizable: bool,
+) -> Result<State, Status> {
+    let mut groups = BTreeMap::new();
+    for (name, &wanted) in sizes {
+        let recorded = group::size(channel.clone(), name, linearizable).await?;
+        groups.insert(name.clone(), Group { wanted, recorded });
+    }
+    let mut cluster = ClusterClient::new(channel.clone());
+    let members = cluster
+        .member_list(MemberListRequest { linearizable })
+        .await?;
+    let mut admin = RegistryAdminClient::new(channel.clone());
+    let slots = admin.slots(SlotsRequest {}).await?.into_inner();
+    Ok(State {
+        groups,
+        members: members.into_inner().members,
+        table: slots.table.unwrap_or_default(),
+        nodes: slots.members,
+    })
+}

@@ -1,0 +1,92 @@
+//! `quorate wait`: blocks until servers have caught up with their cluster.
+
+use std::fs::File;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use clap::Args;
+use quorate_proto::etcdserverpb::MemberListRequest;
+use quorate_proto::etcdserverpb::cluster_client::ClusterClient;
+use tokio::time::{sleep, timeout};
+
+use super::{Connection, Ending, reach, seconds};
+use crate::failure::{Exit, Failure};
+
+pub(super) const EXAMPLES: &str = "\
+Examples:
+  quorate wait --voter --endpoints 10.0.0.2:2379
+      After restarting or adding a member, wait until it is safe to stop another one
+  quorate wait --voter --once /run/quorate/caught-up --timeout 5s
+      As a startup probe: require a quorum at the first start only
+
+A server has caught up when it reaches a quorum and has applied every committed write. The command prints nothing, \
+and exits with 8 at the timeout.";
+
+/// Pause between two checks.
+const RETRY_INTERVAL: Duration = Duration::from_millis(100);
+
+#[derive(Args, Debug)]
+pub(crate) struct WaitArguments {
+    /// Also wait until each server is a voter
+    #[arg(long)]
+    voter: bool,
+    /// Create this file on success. If it exists, wait only until each server responds as a member, even without a
+    /// quorum
+    #[arg(long, value_name = "FILE")]
+    once: Option<PathBuf>,
+    /// How long to wait
+    #[arg(long, value_name = "DURATION", default_value = "60s", value_parser = seconds)]
+    timeout: Duration,
+    #[command(flatten)]
+    connection: Connection,
+}
+
+pub(super) async fn run(arguments: WaitArguments) -> Ending {
+    let has_passed = arguments.once.as_ref().is_some_and(|file| file.exists());
+    let mut why = String::new();
+    let waiting = async {
+        for endpoint in &arguments.connection.endpoints {
+            why = format!("{endpoint}: no response");
+            loop {
+                let checking = check(endpoint, !has_passed, arguments.voter && !has_passed);
+                match timeout(arguments.connection.request_timeout, checking).await {
+                    Ok(Ok(())) => break,
+                    Ok(Err(error)) => why = format!("{endpoint}: {error}"),
+                    Err(_) => why = format!("{endpoint}: no response"),
+                }
+                sleep(RETRY_INTERVAL).await;
+            }
+        }
+    };
+    if timeout(arguments.timeout, waiting).await.is_err() {
+        return Err(Failure::new(
+            Exit::NotAcquired,
+            format!(
+                "not caught up after {:?}: {why}; check the server's log and 'quorate status'",
+                arguments.timeout
+            ),
+        ));
+    }
+    if let Some(file) = arguments.once.filter(|_| !has_passed) {
+        File::create(&file).map_err(|error| {
+            let file = file.display();
+            let why = format!("cannot create {file}: {error}; give --once a writable path");
+            Failure::new(Exit::Failed, why)
+        })?;
+    }
+    Ok(0.into())
+}
+
+/// A server responds to a linearizable request only after it has applied all that was committed before.
+async fn check(endpoint: &str, linearizable: bool, as_voter: bool) -> Result<(), String> {
+    let mut cluster = ClusterClient::new(reach::connect(endpoint).await?);
+    let listed = cluster.member_list(MemberListRequest { linearizable });
+    let listed = listed.await.map_err(|status| status.message().to_owned())?;
+    let listed = listed.into_inner();
+    let own = listed.header.map_or(0, |header| header.member_id);
+    match listed.members.iter().find(|member| member.id == own) {
+        None => Err("it is not a member of a cluster".to_owned()),
+        Some(member) if as_voter && member.is_learner => Err("it is not a voter".to_owned()),
+        Some(_) => Ok(()),
+    }
+}

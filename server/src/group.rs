@@ -1,0 +1,66 @@
+//! Numbered groups of members, such as the pods of a StatefulSet: `web-0`, `web-1`, and so on.
+//!
+//! `quorate resize` records a group's size in a key before it removes the members beyond that size. Their supervisor
+//! restarts them until it scales down as well, and the key keeps `--join-or-bootstrap` from adding them again.
+
+use quorate_proto::etcdserverpb::kv_client::KvClient;
+use quorate_proto::etcdserverpb::{PutRequest, RangeRequest};
+use tonic::Status;
+use tonic::transport::Channel;
+
+/// The group and the number in a member's name, if it has the form `GROUP-NUMBER`.
+pub(crate) fn split(name: &str) -> Option<(&str, u32)> {
+    let (group, digits) = name.rsplit_once('-')?;
+    let number: u32 = digits.parse().ok()?;
+    (number.to_string() == digits).then_some((group, number))
+}
+
+fn key(group: &str) -> Vec<u8> {
+    format!("/_quorate/group-size/{group}").into_bytes()
+}
+
+/// The recorded size of a group. A group that has never shrunk has none.
+///
+/// # Errors
+/// The request's.
+pub(crate) async fn size(
+    channel: Channel,
+    group: &str,
+    linearizable: bool,
+) -> Result<Option<u32>, Status> {
+    let request = RangeRequest {
+        key: key(group),
+        serializable: !linearizable,
+        ..RangeRequest::default()
+    };
+    let found = KvClient::new(channel).range(request).await?.into_inner();
+    let value = found.kvs.first().map(|pair| &pair.value);
+    Ok(value.and_then(|value| std::str::from_utf8(value).ok()?.parse().ok()))
+}
+
+/// Records the size of a group.
+///
+/// # Errors
+/// The request's.
+pub(crate) async fn set_size(channel: Channel, group: &str, size: u32) -> Result<(), Status> {
+    let request = PutRequest {
+        key: key(group),
+        value: size.to_string().into(),
+        ..PutRequest::default()
+    };
+    KvClient::new(channel).put(request).await.map(drop)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_plain_number_ends_a_name_in_a_group() {
+        assert_eq!(split("a-0"), Some(("a", 0)));
+        assert_eq!(split("a-1-data-12"), Some(("a-1-data", 12)));
+        for name in ["", "a", "a1", "a-", "a-01", "a-+1", "a-1-data"] {
+            assert_eq!(split(name), None, "{name}");
+        }
+    }
+}

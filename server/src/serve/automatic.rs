@@ -1,0 +1,46 @@
+//! Opens the data directory under `--join-or-bootstrap`, which may wait for the other servers without a time limit.
+
+use tokio::runtime::Runtime;
+
+use super::advertised;
+use super::signals::StopSignals;
+use crate::bootstrap::{automatic, joining};
+use crate::config::Config;
+use crate::data_dir::{DataDir, Identity};
+use crate::failure::{Failure, no_resources};
+use crate::listener::Listeners;
+
+/// Sets `config.join` to the other servers of the list, and opens the directory. Also returns the signal handlers, so
+/// that no signal is lost before the server handles them.
+///
+/// # Errors
+/// When the directory is unusable, or this server can never be a member.
+pub(super) fn open(
+    config: &mut Config,
+    listeners: &Listeners,
+    runtime: &Runtime,
+) -> Result<(DataDir, StopSignals), Failure> {
+    let own = advertised::peer_urls(config, &listeners.addresses);
+    config.join.clone_from(&config.join_or_bootstrap);
+    config.join.retain(|url| !own.contains(&url.to_string()));
+    // The first process of a container ignores the signals that it has no handler for.
+    let signals = runtime.block_on(async { StopSignals::catch() });
+    let mut signals = signals.map_err(no_resources)?;
+    let mut identity = |removed: Option<&Identity>| {
+        joining::refuse_local(&config.join, &own)?;
+        runtime.block_on(async {
+            let peers = listeners.share_peers();
+            let peers = peers.map_err(|error| no_resources(error).to_string())?;
+            tokio::select! {
+                identity = automatic::identity(config, &own, removed, peers) => identity,
+                (name, _) = signals.next() => {
+                    tracing::info!("{name}, stopping without having joined a cluster");
+                    std::process::exit(0)
+                }
+            }
+        })
+    };
+    DataDir::renew_if_removed(&config.data_dir, |removed| identity(Some(removed)))?;
+    let data_dir = DataDir::open(&config.data_dir, || identity(None))?;
+    Ok((data_dir, signals))
+}
