@@ -1,0 +1,63 @@
+{{/* Names, labels and addresses. A template that is about one group takes (list $ GROUP). */}}
+
+{{- define "quorate.name" -}}
+{{- $release := .Release.Name -}}
+{{- .Values.fullnameOverride | default (contains "quorate" $release | ternary $release (print $release "-quorate")) -}}
+{{- end -}}
+
+{{/* The name of a group's StatefulSet. Its pods and their members are NAME-0, NAME-1 and so on. */}}
+{{- define "quorate.groupName" -}}
+{{- include "quorate.name" (first .) }}{{ if ne (last .) "voters" }}-{{ last . }}{{ end -}}
+{{- end -}}
+
+{{- define "quorate.domain" -}}
+{{ include "quorate.name" . }}-headless.{{ .Release.Namespace }}.svc.{{ .Values.clusterDomain }}
+{{- end -}}
+
+{{/* The comma-separated addresses of the pods of some groups. Takes (list $ PORT GROUP...). */}}
+{{- define "quorate.addresses" -}}
+{{- $root := first . -}}
+{{- $port := index . 1 -}}
+{{- $addresses := list -}}
+{{- range $group := slice . 2 -}}
+  {{- range until (int (get $root.Values $group).replicas) -}}
+    {{- $pod := printf "%s-%d" (include "quorate.groupName" (list $root $group)) . -}}
+    {{- $addresses = append $addresses (printf "%s.%s:%d" $pod (include "quorate.domain" $root) $port) -}}
+  {{- end -}}
+{{- end -}}
+{{- join "," $addresses -}}
+{{- end -}}
+
+{{/* GROUP=COUNT for all groups, comma-separated. */}}
+{{- define "quorate.sizes" -}}
+{{- range $index, $group := list "voters" "data" "session" -}}
+{{ if $index }},{{ end }}{{ include "quorate.groupName" (list $ $group) }}={{ (get $.Values $group).replicas }}
+{{- end -}}
+{{- end -}}
+
+{{- define "quorate.image" -}}
+{{- $tag := .Values.image.tag | default .Chart.AppVersion -}}
+{{ .Values.image.repository }}:{{ include "quorate.text" $tag }}
+{{- end -}}
+
+{{/* A value as a setting's text. Helm would print a large number from a file as 1e+06. */}}
+{{- define "quorate.text" -}}
+{{- if kindIs "string" . }}{{ . }}{{ else if kindIs "slice" . }}{{ join "," . }}{{ else }}{{ toJson . }}{{ end -}}
+{{- end -}}
+
+{{- define "quorate.selector" -}}
+app.kubernetes.io/name: quorate
+app.kubernetes.io/instance: {{ .Release.Name | quote }}
+{{- end -}}
+
+{{- define "quorate.groupSelector" -}}
+{{ include "quorate.selector" (first .) }}
+app.kubernetes.io/component: {{ last . }}
+{{- end -}}
+
+{{- define "quorate.labels" -}}
+{{ include "quorate.selector" . }}
+app.kubernetes.io/version: {{ .Chart.AppVersion | quote }}
+app.kubernetes.io/managed-by: {{ .Release.Service }}
+helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" }}
+{{- end -}}

@@ -1,0 +1,135 @@
+{{/* The pods. Both templates take (list $ GROUP). */}}
+
+{{/* The fields that members and the resize Job share. */}}
+{{- define "quorate.podSettings" -}}
+{{- $values := (first .).Values -}}
+automountServiceAccountToken: false
+# The variables of a Service named quorate-* would look like settings.
+enableServiceLinks: false
+securityContext: {{ toJson $values.podSecurityContext }}
+{{- with $values.imagePullSecrets }}
+imagePullSecrets: {{ toJson . }}
+{{- end }}
+{{- with $values.priorityClassName }}
+priorityClassName: {{ quote . }}
+{{- end }}
+{{- with (get $values (last .)).nodeSelector }}
+nodeSelector: {{ toJson . }}
+{{- end }}
+{{- with (get $values (last .)).tolerations }}
+tolerations: {{ toJson . }}
+{{- end }}
+{{- end -}}
+
+{{/* A member. Nothing in it may depend on a replica count, or scaling would restart every pod. */}}
+{{- define "quorate.pod" -}}
+{{- $root := first . -}}
+{{- $group := last . -}}
+{{- $values := $root.Values -}}
+{{- $own := get $values $group -}}
+{{- $roles := list $group -}}
+{{- if eq $group "voters" -}}
+  {{- $roles = list "voter" ($own.data | ternary "data" "") ($own.sessions | ternary "session" "") | compact -}}
+{{- end -}}
+{{- $config := mergeOverwrite (deepCopy ($values.config | default dict)) ($own.config | default dict) -}}
+metadata:
+  labels:
+    {{- include "quorate.groupSelector" . | nindent 4 }}
+    quorate/member: "true"
+    quorate/serves-clients: {{ has "session" $roles | quote }}
+    {{- with $values.podLabels }}
+    {{- toYaml . | nindent 4 }}
+    {{- end }}
+  {{- with $values.podAnnotations }}
+  annotations: {{ toJson . }}
+  {{- end }}
+spec:
+  {{- include "quorate.podSettings" . | nindent 2 }}
+  terminationGracePeriodSeconds: {{ $values.terminationGracePeriodSeconds }}
+  {{- with $own.affinity }}
+  affinity: {{ toJson . }}
+  {{- end }}
+  topologySpreadConstraints:
+    {{- range $key, $rule := dict "topology.kubernetes.io/zone" $values.spread.zones "kubernetes.io/hostname" $values.spread.nodes }}
+    - topologyKey: {{ $key }}
+      maxSkew: 1
+      whenUnsatisfiable: {{ $rule }}
+      labelSelector:
+        matchLabels:
+          {{- include "quorate.groupSelector" (list $root $group) | nindent 10 }}
+    {{- end }}
+  containers:
+    - name: quorate
+      image: {{ include "quorate.image" $root | quote }}
+      imagePullPolicy: {{ $values.image.pullPolicy }}
+      args: {{ prepend ($own.extraArgs | default list) "serve" | toJson }}
+      env:
+        - name: QUORATE_NAME
+          valueFrom:
+            fieldRef: {fieldPath: metadata.name}
+        - name: QUORATE_ROLES
+          value: {{ join "," $roles }}
+        - name: QUORATE_DATA_DIR
+          value: /var/lib/quorate
+        - name: QUORATE_LISTEN_CLIENT
+          value: "{{ $values.listenHost }}:2379"
+        - name: QUORATE_LISTEN_PEER
+          value: "{{ $values.listenHost }}:2380"
+        - name: QUORATE_ADVERTISE_CLIENT
+          value: http://$(QUORATE_NAME).{{ include "quorate.domain" $root }}:2379
+        - name: QUORATE_ADVERTISE_PEER
+          value: http://$(QUORATE_NAME).{{ include "quorate.domain" $root }}:2380
+        - name: QUORATE_JOIN_OR_BOOTSTRAP
+          valueFrom:
+            configMapKeyRef: {name: {{ include "quorate.name" $root }}-members, key: peers}
+        {{- if not (hasKey $config "zone") }}
+        - name: QUORATE_ZONE
+          valueFrom:
+            fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}
+        {{- end }}
+        {{- range $name, $value := $config }}
+        - name: QUORATE_{{ $name | upper | replace "-" "_" }}
+          value: {{ include "quorate.text" $value | quote }}
+        {{- end }}
+      ports:
+        - {name: client, containerPort: 2379}
+        - {name: peer, containerPort: 2380}
+      # Readiness needs no quorum, so this probe is what holds back rolling updates and evictions: a new pod is not
+      # ready until it has caught up. The file lasts as long as the pod, so a restarted container needs no quorum.
+      startupProbe:
+        {{- if eq $group "session" }}
+        httpGet: {path: /livez, port: client}
+        {{- else }}
+        exec:
+          command:
+            - /usr/bin/quorate
+            - wait
+            - --once=/run/quorate/caught-up
+            - --timeout=5s
+            {{- if eq $group "voters" }}
+            - --voter
+            {{- end }}
+        {{- end }}
+        periodSeconds: 2
+        timeoutSeconds: 10
+        # A restart does not help a member that waits for the others, or receives a large snapshot.
+        failureThreshold: 1000000
+      readinessProbe:
+        httpGet: {path: /readyz/registry, port: client}
+        periodSeconds: 2
+        timeoutSeconds: 5
+      livenessProbe:
+        httpGet: {path: /livez, port: client}
+        periodSeconds: 10
+        timeoutSeconds: 5
+        failureThreshold: 6
+      resources: {{ toJson $own.resources }}
+      securityContext: {{ toJson $values.securityContext }}
+      terminationMessagePolicy: FallbackToLogsOnError
+      volumeMounts:
+        - {name: data, mountPath: /var/lib/quorate}
+        - {name: run, mountPath: /run/quorate}
+  volumes:
+    - name: run
+      emptyDir: {}
+{{- end -}}

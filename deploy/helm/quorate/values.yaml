@@ -1,0 +1,103 @@
+# docs/operations/kubernetes.md in Quorate's repository explains these values.
+# Change a replica count only with `helm upgrade`, never with `kubectl scale` or an autoscaler.
+
+image:
+  # No image is published. Load the one from dist/ into your nodes, or push it to your registry.
+  repository: quorate
+  # Empty: the chart's appVersion.
+  tag: ""
+  pullPolicy: IfNotPresent
+imagePullSecrets: []
+
+# Settings of `quorate serve` for all pods, by the name of the flag. A group's `config` overrides them.
+config:
+  auto-compaction-retention: 1h
+
+# The members that vote in Raft.
+voters:
+  # 1, 3, 5 or 7.
+  replicas: 3
+  # Whether the voters also hold registry slots, and also serve clients.
+  data: true
+  sessions: true
+  config: {}
+  # Flags that have no setting, such as --force-new-cluster.
+  extraArgs: []
+  # RollingUpdate, or OnDelete to restart the pods yourself.
+  updateStrategy: RollingUpdate
+  # Kubernetes rejects a later change. Every member, in every group, stores all keys; the default quota is 8GiB.
+  storage: {size: 20Gi, className: ""}
+  resources:
+    requests: {cpu: 250m, memory: 512Mi}
+  nodeSelector: {}
+  tolerations: []
+  affinity: {}
+
+# Members that only hold registry slots. Together with the session nodes, at most 15.
+data:
+  replicas: 0
+  config: {}
+  extraArgs: []
+  updateStrategy: RollingUpdate
+  storage: {size: 20Gi, className: ""}
+  resources:
+    requests: {cpu: 250m, memory: 512Mi}
+  nodeSelector: {}
+  tolerations: []
+  affinity: {}
+
+# Members that only serve clients.
+session:
+  replicas: 0
+  config: {}
+  extraArgs: []
+  updateStrategy: RollingUpdate
+  storage: {size: 20Gi, className: ""}
+  resources:
+    requests: {cpu: 250m, memory: 512Mi}
+  nodeSelector: {}
+  tolerations: []
+  affinity: {}
+
+# The Service for clients. Quorate has no TLS and no authentication, so keep it inside a trusted network.
+service:
+  type: ClusterIP
+  annotations: {}
+
+# The Job that drains and removes members before an upgrade or a rollback. It uses the voters' node settings.
+resize:
+  enabled: true
+  # Keep it at least a minute below the --timeout of helm, which is 5m by default.
+  timeoutSeconds: 240
+  resources:
+    requests: {cpu: 50m, memory: 64Mi}
+
+# How strictly each group is spread: ScheduleAnyway or DoNotSchedule.
+spread:
+  zones: ScheduleAnyway
+  nodes: ScheduleAnyway
+
+podAnnotations: {}
+podLabels: {}
+priorityClassName: ""
+# How long a restarted pod must be ready before a rolling update restarts the next one.
+minReadySeconds: 10
+terminationGracePeriodSeconds: 30
+
+podSecurityContext:
+  runAsNonRoot: true
+  runAsUser: 65532
+  runAsGroup: 65532
+  fsGroup: 65532
+  fsGroupChangePolicy: OnRootMismatch
+  seccompProfile: {type: RuntimeDefault}
+securityContext:
+  allowPrivilegeEscalation: false
+  readOnlyRootFilesystem: true
+  capabilities: {drop: [ALL]}
+
+# "[::]" in an IPv6 cluster.
+listenHost: 0.0.0.0
+# These two are part of the members' addresses. Do not change them after the installation.
+clusterDomain: cluster.local
+fullnameOverride: ""

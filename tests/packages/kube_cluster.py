@@ -1,0 +1,226 @@
+"""A Kubernetes cluster in private namespaces: the real API server and controllers, Quorate as their etcd, and the
+stand-in of kubelet.py. Everything in it ends with the first process of its PID namespace."""
+
+import json
+import re
+import shutil
+import subprocess
+import sys
+import time
+from pathlib import Path
+
+import kubelet
+
+TIMEOUT = 240
+TOKEN = "test-token"
+START = f"""
+mount -t tmpfs none /run
+ip link set lo up
+ip link add pods address 02:00:00:00:00:01 type bridge
+ip address add 10.0.0.1/16 dev pods
+ip link set pods up
+openssl genrsa -out accounts.key 2048
+echo {TOKEN},admin,admin,system:masters >tokens.csv
+root/usr/bin/quorate serve --data-dir etcd 2>etcd.log &
+kube-apiserver --etcd-servers http://127.0.0.1:2379 --bind-address 127.0.0.1 --advertise-address 10.0.0.1 \\
+  --cert-dir certificates --token-auth-file tokens.csv --service-cluster-ip-range 10.96.0.0/16 \\
+  --service-account-issuer test --service-account-key-file accounts.key \\
+  --service-account-signing-key-file accounts.key --feature-gates PodTopologyLabelsAdmission=true 2>api.log &
+until curl -skfo /dev/null -H 'Authorization: Bearer {TOKEN}' https://127.0.0.1:6443/readyz; do
+  kill -0 $! && sleep 0.5 || exit
+done
+kube-controller-manager --kubeconfig "$KUBECONFIG" --leader-elect=false --secure-port 0 2>controllers.log \\
+  --controllers statefulset,job,endpointslice,disruption,garbagecollector,serviceaccount,pvc-protection &
+kubectl proxy --unix-socket api.sock &
+until [ -S api.sock ]; do sleep 0.1; done
+exec "$@"
+"""
+KUBECONFIG = {
+    "apiVersion": "v1",
+    "kind": "Config",
+    "clusters": [{"name": "test", "cluster": {"server": "https://127.0.0.1:6443", "insecure-skip-tls-verify": True}}],
+    "users": [{"name": "test", "user": {"token": TOKEN}}],
+    "contexts": [{"name": "test", "context": {"cluster": "test", "user": "test"}}],
+    "current-context": "test",
+}
+
+
+class Kubernetes:
+    def __init__(self, directory, server, path):
+        self.directory = directory
+        for name in ("etc", "faults", "logs", "volumes", "root/etc", "root/usr/bin"):
+            (directory / name).mkdir(parents=True)
+        self.server = shutil.copy(server, directory / "root/usr/bin/quorate")
+        for library in re.findall(r"\s(/\S+)", subprocess.check_output(["ldd", server], text=True)):
+            copy = directory / "root" / library.lstrip("/")
+            copy.parent.mkdir(parents=True, exist_ok=True)
+            shutil.copy(library, copy)
+        (directory / "etc/nsswitch.conf").write_text("hosts: files\n")
+        (directory / "kubeconfig").write_text(json.dumps(KUBECONFIG))
+        self.environment = {"PATH": path, "HOME": str(directory), "KUBECONFIG": str(directory / "kubeconfig")}
+        unshare = ["unshare", "--map-root-user", "--net", "--mount", "--pid", "--kill-child", "--mount-proc"]
+        with (directory / "node.log").open("w") as log:
+            self.process = subprocess.Popen(
+                [*unshare, "sh", "-ec", START, "start", sys.executable, kubelet.__file__, directory],
+                cwd=directory,
+                env=self.environment,
+                stdout=log,
+                stderr=log,
+            )
+
+    def close(self):
+        self.process.kill()
+        self.process.wait()
+        shutil.rmtree(self.directory / "volumes", ignore_errors=True)
+
+    def api(self, path, method="GET", body=None):
+        return kubelet.api(self.directory, path, method, body)
+
+    def run(self, *command, stdin=None):
+        """Runs a command on the cluster's network."""
+        enter = ["nsenter", f"--target={self.process.pid}", "--user", "--net", "--preserve-credentials"]
+        return subprocess.run(
+            [*enter, *command], env=self.environment, input=stdin, capture_output=True, text=True, timeout=2 * TIMEOUT
+        )
+
+    def check(self, *command, stdin=None):
+        result = self.run(*command, stdin=stdin)
+        assert result.returncode == 0, f"{command}: {result.stdout}{result.stderr}"
+        return result.stdout
+
+    def until(self, condition):
+        """Waits until a function returns something true instead of failing an assertion, and returns that."""
+        deadline = time.monotonic() + TIMEOUT
+        while True:
+            assert self.process.poll() is None, (self.directory / "node.log").read_text()
+            try:
+                result = condition()
+                assert result, f"{condition} returned {result!r}"
+                return result
+            except AssertionError:
+                if time.monotonic() > deadline:
+                    raise
+            time.sleep(0.25)
+
+
+class Release:
+    """The chart, as the release `quorate` in a namespace that enforces the restricted Pod Security Standard."""
+
+    def __init__(self, kubernetes, chart, namespace):
+        self.kubernetes, self.chart, self.namespace = kubernetes, chart, namespace
+        self.until = kubernetes.until
+        self.path = f"/api/v1/namespaces/{namespace}"
+        metadata = {"name": namespace, "labels": {"pod-security.kubernetes.io/enforce": "restricted"}}
+        kubernetes.api("/api/v1/namespaces", "POST", {"metadata": metadata})
+        self.until(lambda: kubernetes.api(f"{self.path}/serviceaccounts/default"))
+
+    def helm(self, *arguments):
+        return self.kubernetes.check("helm", "--namespace", self.namespace, *arguments)
+
+    def install(self, values, *flags):
+        self.helm("install", "quorate", self.chart, "--set", f"minReadySeconds=0,{values}", *flags)
+
+    def upgrade(self, values, *flags):
+        self.helm("upgrade", "quorate", self.chart, "--reuse-values", "--set", values, *flags)
+
+    def pods(self):
+        found = self.kubernetes.api(f"{self.path}/pods?labelSelector=quorate/member")["items"]
+        return {pod["metadata"]["name"]: pod for pod in found}
+
+    def uids(self):
+        return {name: pod["metadata"]["uid"] for name, pod in self.pods().items()}
+
+    def ready(self):
+        return {
+            name
+            for name, pod in self.pods().items()
+            if "deletionTimestamp" not in pod["metadata"]
+            and any(one["type"] == "Ready" and one["status"] == "True" for one in pod["status"].get("conditions", []))
+        }
+
+    def address(self, pod):
+        return self.until(lambda: self.pods().get(pod, {}).get("status", {}).get("podIP")) + ":2379"
+
+    def service(self):
+        """The address of each pod that the client Service routes to."""
+        slices = f"/apis/discovery.k8s.io/v1/namespaces/{self.namespace}/endpointslices"
+        return {
+            endpoint["targetRef"]["name"]: f"{endpoint['addresses'][0]}:2379"
+            for found in self.kubernetes.api(f"{slices}?labelSelector=kubernetes.io/service-name=quorate")["items"]
+            for endpoint in found["endpoints"] or []
+            if endpoint["conditions"]["ready"]
+        }
+
+    def quorate(self, *arguments, pod=None):
+        """Runs a client command against a pod, or else the client Service."""
+        endpoints = self.address(pod) if pod else ",".join(self.until(self.service).values())
+        flags = ["--endpoints", endpoints, "--request-timeout", "30"]
+        return self.kubernetes.check(self.kubernetes.server, *arguments, *flags)
+
+    def rows(self, *arguments):
+        return {row["name"]: row for row in json.loads(self.quorate(*arguments, "--output", "json"))}
+
+    def members(self):
+        return {name: row["id"] for name, row in self.rows("member", "list").items()}
+
+    def settle(self, voters, data=0, session=0):
+        """Waits until exactly these pods exist, are ready and are members, and returns the members' IDs."""
+        voting = {f"quorate-{number}" for number in range(voters)}
+        names = voting | {f"quorate-data-{number}" for number in range(data)}
+        names |= {f"quorate-session-{number}" for number in range(session)}
+
+        def settled():
+            assert set(self.pods()) == self.ready() == names
+            assert self.is_rolled_out()
+            members = self.rows("member", "list")
+            assert set(members) == names
+            assert {name for name, row in members.items() if row["role"] != "learner"} == voting
+            return {name: row["id"] for name, row in members.items()}
+
+        return self.until(settled)
+
+    def is_rolled_out(self):
+        found = self.kubernetes.api(f"/apis/apps/v1/namespaces/{self.namespace}/statefulsets")["items"]
+        return all(
+            one["status"].get("observedGeneration") == one["metadata"]["generation"]
+            and one["status"].get("updatedReplicas") == one["status"].get("readyReplicas") == one["spec"]["replicas"]
+            for one in found
+        )
+
+    def delete(self, *pods, volumes=False):
+        """Deletes pods, and waits for their successors."""
+        before = self.uids()
+        for pod in pods:
+            if volumes:
+                self.kubernetes.api(f"{self.path}/persistentvolumeclaims/data-{pod}", "DELETE")
+            self.kubernetes.api(f"{self.path}/pods/{pod}", "DELETE")
+        self.until(lambda: all(self.uids().get(pod, before[pod]) != before[pod] for pod in pods))
+
+    def evict(self, pod):
+        """Whether the disruption budget allows the eviction."""
+        eviction = {"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": pod}}
+        try:
+            return bool(self.kubernetes.api(f"{self.path}/pods/{pod}/eviction", "POST", eviction))
+        except OSError as error:
+            if "disruption budget" in str(error):
+                return False
+            raise
+
+    def fault(self, kind, *pods):
+        """Injects a fault of kubelet.py, or ends it with an empty `kind`."""
+        for pod in pods:
+            (self.kubernetes.directory / "faults" / f"{self.namespace}.{pod}").write_text(kind)
+        if kind == "down":
+            self.until(lambda: not self.ready() & set(pods))
+
+    def logs(self, pod="*"):
+        return sorted(Path(self.kubernetes.directory, "logs").glob(f"{self.namespace}.{pod}"))
+
+    def until_logged(self, pod, text, times=1):
+        """Waits for more occurrences of a text than the pod's log has now."""
+
+        def count():
+            return sum(log.read_text().count(text) for log in self.logs(pod))
+
+        before = count()
+        self.until(lambda: count() >= before + times)

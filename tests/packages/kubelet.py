@@ -1,0 +1,265 @@
+"""A stand-in for the scheduler, the kubelet and cluster DNS. kube_cluster.py runs it inside private namespaces.
+
+Each pod gets a network namespace and a new address. Each container is the first process of a PID namespace, with a
+read-only root that has only the server and its libraries. The stand-in implements the pod fields that the chart uses.
+
+The file DIRECTORY/faults/NAMESPACE.POD injects a fault: `down` kills the container and keeps it from starting, and
+`isolated` cuts a pod that is created afterwards off from the other pods.
+"""
+
+import contextlib
+import http.client
+import itertools
+import json
+import os
+import re
+import signal
+import socket
+import subprocess
+import sys
+import threading
+import time
+import traceback
+from pathlib import Path
+
+ZONES = ("a", "b", "c")
+ENTRY_POINT = ["/usr/bin/quorate"]
+POLL_SECONDS = 0.2
+RESTART_SECONDS = 0.5
+#: Mounts the volumes, given as pairs before `--`, in a read-only copy of the root, and runs the rest.
+MOUNT = """
+root=$0
+mount --bind "$root" "$root"
+mount -o remount,bind,ro "$root"
+while [ "$1" != -- ]; do mount --bind "$1" "$root$2"; shift 2; done
+shift
+exec "$@"
+"""
+
+
+def api(directory, path, method="GET", body=None):
+    """Calls the API server through `kubectl proxy`. Returns None if the object is gone or was replaced."""
+    with contextlib.closing(http.client.HTTPConnection("localhost")) as connection:
+        connection.sock = socket.socket(socket.AF_UNIX)
+        connection.sock.connect(str(directory / "api.sock"))
+        kind = "application/merge-patch+json" if method == "PATCH" else "application/json"
+        connection.request(method, path, body and json.dumps(body), {"Content-Type": kind})
+        response = connection.getresponse()
+        text = response.read().decode()
+    if response.status in (404, 409):
+        return None
+    if response.status >= 300:
+        raise OSError(f"{method} {path}: {response.status} {text}")
+    return json.loads(text)
+
+
+def ip(commands, namespace=None):
+    inside = ["-n", namespace] if namespace else []
+    subprocess.run(["ip", *inside, "-batch", "-"], input="\n".join(commands), text=True, check=True)
+
+
+def expand(text, environment):
+    return re.sub(r"\$\((\w+)\)", lambda found: environment.get(found[1], found[0]), text)
+
+
+def now():
+    return time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime())
+
+
+class Pod:
+    """Runs one pod until it is deleted."""
+
+    def __init__(self, directory, pod, number):
+        self.directory = directory
+        self.metadata, self.spec = pod["metadata"], pod["spec"]
+        (self.container,) = self.spec["containers"]
+        assert not {"initContainers", "lifecycle", "envFrom"} & {*self.spec, *self.container}, "not implemented"
+        self.namespace = f"/api/v1/namespaces/{self.metadata['namespace']}"
+        self.path = f"{self.namespace}/pods/{self.metadata['name']}"
+        self.name = f"{self.metadata['namespace']}.{self.metadata['name']}"
+        self.log = (directory / "logs" / self.name).open("a", buffering=1)
+        self.network, self.address = f"pod{number}", f"10.0.{128 + number // 250}.{1 + number % 250}"
+        self.deleted = threading.Event()
+        self.environment, self.mounts = {}, []
+
+    def run(self):
+        self.connect()
+        while not self.deleted.is_set():
+            if self.fault() != "down" and self.prepare():
+                code = self.run_container()
+                self.note(f"the container exited with {code}")
+                if self.spec["restartPolicy"] == "Never":
+                    self.report("Failed" if code else "Succeeded", ready=False)
+                    self.deleted.wait()
+                    break
+                self.report("Running", ready=False)
+            self.deleted.wait(RESTART_SECONDS)
+        ip([f"link del {self.network}", f"netns del {self.network}"])
+        self.log.close()
+        options = {"gracePeriodSeconds": 0, "preconditions": {"uid": self.metadata["uid"]}}
+        api(self.directory, self.path, "DELETE", options)
+
+    def connect(self):
+        ordinal = int(self.metadata["labels"].get("apps.kubernetes.io/pod-index", 0))
+        binding = {
+            "metadata": {"name": self.metadata["name"]},
+            "target": {"kind": "Node", "name": ZONES[ordinal % len(ZONES)]},
+        }
+        api(self.directory, f"{self.path}/binding", "POST", binding)
+        # Binding copies the node's topology labels.
+        self.metadata = (api(self.directory, self.path) or {"metadata": self.metadata})["metadata"]
+        name = self.network
+        ip([f"netns add {name}", f"link add {name} type veth peer name eth0 netns {name}"])
+        ip([f"link set {name} master pods up"])
+        ip(["link set lo up", f"address add {self.address}/16 dev eth0", "link set eth0 up"], name)
+        if self.fault() == "isolated":
+            ip(["route add unreachable 10.0.128.0/17"], name)
+        self.report("Pending", ready=False)
+
+    def fault(self):
+        with contextlib.suppress(FileNotFoundError):
+            return (self.directory / "faults" / self.name).read_text()
+
+    def note(self, text):
+        print(f"{now()} kubelet: {text}", file=self.log)
+
+    def report(self, phase, ready):
+        conditions = [{"type": "Ready", "status": str(ready), "lastTransitionTime": now()}]
+        status = {"phase": phase, "podIP": self.address, "podIPs": [{"ip": self.address}], "conditions": conditions}
+        if api(self.directory, self.path):
+            patch = {"metadata": {"uid": self.metadata["uid"]}, "status": status}
+            api(self.directory, f"{self.path}/status", "PATCH", patch)
+
+    def prepare(self):
+        """Resolves the environment and the volumes. Returns False while an object that they name is missing."""
+        self.environment = {}
+        for variable in self.container.get("env", []):
+            source = variable.get("valueFrom")
+            if not source:
+                value = expand(variable.get("value", ""), self.environment)
+            elif reference := source.get("configMapKeyRef"):
+                if not (found := api(self.directory, f"{self.namespace}/configmaps/{reference['name']}")):
+                    return False
+                value = found["data"][reference["key"]]
+            elif label := re.fullmatch(r"metadata.labels\['(.+)'\]", source["fieldRef"]["fieldPath"]):
+                value = self.metadata["labels"].get(label[1], "")
+            else:
+                value = self.metadata[source["fieldRef"]["fieldPath"].removeprefix("metadata.")]
+            self.environment[variable["name"]] = value
+
+        self.mounts = [self.directory / "etc", "/etc"]
+        volumes = {volume["name"]: volume for volume in self.spec.get("volumes", [])}
+        for mount in self.container.get("volumeMounts", []):
+            owner = self.metadata
+            if claim := volumes[mount["name"]].get("persistentVolumeClaim"):
+                found = api(self.directory, f"{self.namespace}/persistentvolumeclaims/{claim['claimName']}")
+                if not found or "deletionTimestamp" in found["metadata"]:
+                    return False
+                owner = found["metadata"]
+            volume = self.directory / "volumes" / f"{owner['uid']}-{mount['name']}"
+            volume.mkdir(exist_ok=True)
+            (self.directory / "root" / mount["mountPath"].lstrip("/")).mkdir(parents=True, exist_ok=True)
+            self.mounts += [volume, mount["mountPath"]]
+        return True
+
+    def spawn(self, command):
+        user, root = self.spec["securityContext"], self.directory / "root"
+        line = ["nsenter", f"--net=/run/netns/{self.network}", "unshare", "--mount", "--pid", "--kill-child"]
+        line += ["sh", "-ec", MOUNT, root, *self.mounts, "--"]
+        line += ["unshare", f"--map-user={user['runAsUser']}", f"--map-group={user['runAsGroup']}", f"--root={root}"]
+        environment = self.environment | {"PATH": os.environ["PATH"]}
+        return subprocess.Popen(
+            [*line, *command], env=environment, stdout=self.log, stderr=self.log, start_new_session=True
+        )
+
+    def run_container(self):
+        command = self.container.get("command", ENTRY_POINT) + self.container["args"]
+        process = self.spawn([expand(word, self.environment) for word in command])
+        self.report("Running", ready=False)
+        probes = ["startupProbe"] if "startupProbe" in self.container else []
+        due, failures, ready = {}, {}, False
+        while process.poll() is None and not self.deleted.wait(POLL_SECONDS):
+            if self.fault() == "down":
+                os.killpg(process.pid, signal.SIGKILL)
+                return process.wait()
+            for kind in [kind for kind in probes if due.get(kind, 0) <= time.monotonic()]:
+                probe = self.container[kind]
+                due[kind] = time.monotonic() + probe["periodSeconds"]
+                passed = self.passes(probe)
+                failures[kind] = 0 if passed else failures.get(kind, 0) + 1
+                failed = failures[kind] >= probe["failureThreshold"]
+                if not passed:
+                    self.note(f"{kind} failed")
+                if kind == "readinessProbe":
+                    if passed != ready and (passed or failed):
+                        ready = passed
+                        self.report("Running", ready)
+                elif failed:
+                    return self.stop(process)
+                elif kind == "startupProbe" and passed:
+                    probes = ["readinessProbe", "livenessProbe"]
+        return self.stop(process)
+
+    def stop(self, process):
+        if process.poll() is None:
+            os.killpg(process.pid, signal.SIGTERM)
+        return self.wait(process, self.spec["terminationGracePeriodSeconds"])
+
+    def wait(self, process, seconds):
+        try:
+            return process.wait(seconds)
+        except subprocess.TimeoutExpired:
+            os.killpg(process.pid, signal.SIGKILL)
+            return process.wait()
+
+    def passes(self, probe):
+        if "exec" in probe:
+            return self.wait(self.spawn(probe["exec"]["command"]), probe["timeoutSeconds"]) == 0
+        ports = {port["name"]: port["containerPort"] for port in self.container["ports"]}
+        connection = http.client.HTTPConnection(self.address, ports[probe["httpGet"]["port"]], probe["timeoutSeconds"])
+        with contextlib.closing(connection), contextlib.suppress(OSError, http.client.HTTPException):
+            connection.request("GET", probe["httpGet"]["path"])
+            return 200 <= connection.getresponse().status < 400
+        return False
+
+
+def publish_names(directory):
+    """Writes the records that cluster DNS derives from the Services' EndpointSlices to the pods' /etc/hosts."""
+    lines = []
+    for found in api(directory, "/apis/discovery.k8s.io/v1/endpointslices")["items"]:
+        service = f"{found['metadata']['labels']['kubernetes.io/service-name']}.{found['metadata']['namespace']}"
+        for endpoint in found["endpoints"] or []:
+            if "hostname" in endpoint and endpoint["conditions"]["ready"]:
+                lines.append(f"{endpoint['addresses'][0]} {endpoint['hostname']}.{service}.svc.cluster.local\n")
+    (directory / "hosts").write_text("".join(lines))
+    (directory / "hosts").rename(directory / "etc/hosts")
+
+
+def crash(failure):
+    traceback.print_exception(failure.exc_value)
+    os._exit(1)
+
+
+def main(directory):
+    threading.excepthook = crash
+    for zone in ZONES:
+        node = {"metadata": {"name": zone, "labels": {"topology.kubernetes.io/zone": zone}}}
+        api(directory, "/api/v1/nodes", "POST", node)
+    pods, numbers = {}, itertools.count()
+    while True:
+        live = set()
+        for pod in api(directory, "/api/v1/pods")["items"]:
+            uid = pod["metadata"]["uid"]
+            if "deletionTimestamp" not in pod["metadata"]:
+                live.add(uid)
+                if uid not in pods:
+                    pods[uid] = Pod(directory, pod, next(numbers))
+                    threading.Thread(target=pods[uid].run, daemon=True).start()
+        for uid in pods.keys() - live:
+            pods.pop(uid).deleted.set()
+        publish_names(directory)
+        time.sleep(2 * POLL_SECONDS)
+
+
+if __name__ == "__main__":
+    main(Path(sys.argv[1]))

@@ -1,0 +1,290 @@
+"""The Helm chart: its values, its objects on a real API server, and the cluster that its pods form."""
+
+import json
+import os
+import subprocess
+import tarfile
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+
+import pytest
+from kube_cluster import Kubernetes, Release
+
+pytestmark = pytest.mark.full
+
+VOTERS = ("quorate-0", "quorate-1", "quorate-2")
+EVERY_VALUE = {
+    "image": {"repository": "example.test/quorate", "tag": 20261226},
+    "imagePullSecrets": [{"name": "pull"}],
+    "config": {"max-instances": 5000000, "lease-reads": True, "cors": ["http://a.test", "http://b.test"]},
+    "voters": {
+        "replicas": 5,
+        "config": {"lease-reads": False, "zone": "here"},
+        "extraArgs": ["--auto-promote"],
+        "storage": {"size": "1Gi", "className": "fast"},
+        "nodeSelector": {"disk": "ssd"},
+        "tolerations": [{"key": "dedicated", "operator": "Exists"}],
+        "affinity": {"nodeAffinity": {}},
+    },
+    "data": {"replicas": 3, "updateStrategy": "OnDelete"},
+    "session": {"replicas": 2},
+    "service": {"type": "NodePort", "annotations": {"a": "1"}},
+    "spread": {"zones": "DoNotSchedule"},
+    "podAnnotations": {"a": "true"},
+    "podLabels": {"b": "2"},
+    "priorityClassName": "high",
+    "listenHost": "[::]",
+}
+
+
+@pytest.fixture(scope="module")
+def chart(artifact):
+    return artifact("quorate-chart-*.tgz")
+
+
+@pytest.fixture(scope="module")
+def kubernetes(artifact, tool, tmp_path_factory):
+    directory = tmp_path_factory.mktemp("kube")
+    with tarfile.open(artifact("quorate-[0-9]*-linux-x86_64.tar.gz")) as archive:
+        (server,) = [member for member in archive if member.name.endswith("/bin/quorate")]
+        (directory / "quorate").write_bytes(archive.extractfile(server).read())
+    (directory / "quorate").chmod(0o755)
+    programs = ("helm", "kubectl", "kube-apiserver", "kube-controller-manager", "ip", "nsenter", "openssl", "curl")
+    path = os.pathsep.join([*dict.fromkeys(str(Path(tool(name)).parent) for name in programs), os.environ["PATH"]])
+    cluster = Kubernetes(directory, directory / "quorate", path)
+    try:
+        cluster.until((directory / "etc/hosts").exists)
+        yield cluster
+    finally:
+        cluster.close()
+
+
+@pytest.fixture
+def release(kubernetes, chart, request):
+    release = Release(kubernetes, chart, request.node.name[5:30].strip("_").replace("_", "-"))
+    yield release
+    for log in release.logs():
+        print(f"--- {log}", *log.read_text().splitlines()[-15:], sep="\n")
+    kubernetes.run("helm", "--namespace", release.namespace, "uninstall", "quorate")
+    release.until(lambda: not release.pods())
+
+
+def write_data(release):
+    release.quorate("put", "key", "value")
+    release.quorate("persistent", "add", "db", "192.0.2.1:5432")
+
+
+def assert_data(release):
+    for pod in release.pods():
+        assert release.quorate("get", "key", pod=pod).strip() == "value"
+    release.until(lambda: "192.0.2.1:5432" in release.quorate("instances", "db"))
+
+
+def fewest_ready_during(release, action):
+    """Runs an action, and returns the lowest number of ready pods that was seen meanwhile."""
+    with ThreadPoolExecutor() as executor:
+        running, counts = executor.submit(action), []
+        release.until(lambda: counts.append(len(release.ready())) or running.done())
+        running.result()
+    return min(counts)
+
+
+def test_the_archive_passes_lint_and_has_the_version_and_licence(chart, tool):
+    subprocess.run([tool("helm"), "lint", "--strict", chart], check=True)
+    version = chart.name.removeprefix("quorate-chart-").removesuffix(".tgz")
+    assert f'image: "quorate:{version}"' in subprocess.check_output([tool("helm"), "template", chart], text=True)
+    with tarfile.open(chart) as archive:
+        assert "quorate/LICENSE" in archive.getnames()
+
+
+@pytest.mark.parametrize(
+    ("values", "error"),
+    [
+        ("voters.replicas=2", "/voters/replicas"),
+        ("voters.replicas=0", "/voters/replicas"),
+        ("replicas=5", "'replicas' not allowed"),
+        ("config.initial-cluster=a=b:1", "/config/initial-cluster"),
+        ("data.replicas=8,session.replicas=8", "15 or fewer"),
+        ("voters.data=false", "no member would hold"),
+        ("voters.sessions=false", "no member would serve"),
+        ("fullnameOverride=" + "x" * 45, "at most 44"),
+    ],
+)
+def test_values_that_cannot_work_are_rejected(chart, tool, values, error):
+    result = subprocess.run([tool("helm"), "template", chart, "--set", values], capture_output=True, text=True)
+    assert result.returncode != 0
+    assert error in result.stderr
+
+
+def test_the_api_server_accepts_every_field(kubernetes, chart):
+    validate = ["kubectl", "apply", "--dry-run=server", "--validate=strict", "--filename=-", "--output=json"]
+    for values in ({}, EVERY_VALUE):
+        rendered = kubernetes.check("helm", "template", "a", chart, "--values=-", stdin=json.dumps(values))
+        objects = json.loads(kubernetes.check(*validate, stdin=rendered))["items"]
+    assert kubernetes.run(*validate, stdin=rendered.replace("minReadySeconds", "minReadySecond")).returncode != 0
+
+    (voters,) = [one for one in objects if (one["kind"], one["metadata"]["name"]) == ("StatefulSet", "a-quorate")]
+    (container,) = voters["spec"]["template"]["spec"]["containers"]
+    environment = {variable["name"]: variable.get("value") for variable in container["env"]}
+    assert container["image"] == "example.test/quorate:20261226"
+    assert environment["QUORATE_AUTO_COMPACTION_RETENTION"] == "1h"
+    assert environment["QUORATE_MAX_INSTANCES"] == "5000000"
+    assert environment["QUORATE_LEASE_READS"] == "false"
+    assert environment["QUORATE_CORS"] == "http://a.test,http://b.test"
+
+
+def test_scaling_joins_and_removes_members_and_keeps_the_data(release):
+    release.install("voters.replicas=1")
+    first = release.settle(1)
+    write_data(release)
+    first_pod = release.uids()
+    seen = set(first.values())
+    # The second 3 starts on the volumes of removed members.
+    for count in (3, 5, 3, 1, 3):
+        before = release.members()
+        release.upgrade(f"voters.replicas={count}")
+        members = release.settle(count)
+        assert all(members[name] == before[name] for name in members.keys() & before.keys())
+        assert not seen & {members[name] for name in members.keys() - before.keys()}
+        seen |= set(members.values())
+        assert_data(release)
+    assert "drain member" in release.quorate("audit")
+
+    # The revision before had one voter, so this is a scale-down too.
+    release.helm("rollback", "quorate")
+    assert release.settle(1) == first
+    assert release.uids() == first_pod
+    assert_data(release)
+
+
+def test_node_groups_take_over_slots_and_clients(release):
+    release.install("voters.replicas=1,voters.data=false,voters.sessions=false,data.replicas=2,session.replicas=1")
+    release.settle(1, data=2, session=1)
+    write_data(release)
+    assert set(release.service()) == {"quorate-session-0"}
+    holds = {name: (row["holds"], row["zone"]) for name, row in release.rows("slots", "--wait").items() if row["holds"]}
+    assert holds == {"quorate-data-0": (1024, "a"), "quorate-data-1": (1024, "b")}
+
+    release.upgrade("data.replicas=1,session.replicas=2")
+    members = release.settle(1, data=1, session=2)
+    assert_data(release)
+
+    # The voter takes no slots until it has restarted, which is after the Job.
+    with pytest.raises(AssertionError, match="pre-upgrade hooks failed"):
+        release.upgrade("voters.data=true,data.replicas=0")
+    assert "every data node" in "".join(log.read_text() for log in release.logs("quorate-resize-*"))
+    assert release.settle(1, data=1, session=2) == members
+
+    release.upgrade("voters.data=true,voters.sessions=true")
+    release.settle(1, data=1, session=2)
+    release.upgrade("data.replicas=0,session.replicas=0")
+    release.settle(1)
+    assert_data(release)
+
+
+def test_restarts_keep_the_members_and_the_quorum(release):
+    release.install("voters.replicas=3")
+    members = release.settle(3)
+    write_data(release)
+
+    def roll(change):
+        before = release.uids()
+        assert fewest_ready_during(release, lambda: (change(), release.settle(3))) == 2
+        assert not set(before.values()) & set(release.uids().values())
+        assert release.members() == members
+
+    roll(lambda: release.upgrade("config.quota=1GiB"))
+    roll(lambda: release.helm("rollback", "quorate"))
+
+    release.fault("down", "quorate-0")
+    budget = f"/apis/policy/v1/namespaces/{release.namespace}/poddisruptionbudgets/quorate"
+    release.until(lambda: release.kubernetes.api(budget)["status"]["currentHealthy"] == 2)
+    assert not release.evict("quorate-1")
+    with pytest.raises(AssertionError, match="would lose the quorum"):
+        release.upgrade("config.quota=2GiB")
+    release.fault("", "quorate-0")
+    release.until(lambda: release.evict("quorate-1"))
+    assert release.settle(3) == members
+
+    release.delete(*VOTERS)
+    assert release.settle(3) == members
+    release.helm("uninstall", "quorate")
+    release.until(lambda: not release.pods())
+    release.install("voters.replicas=3")
+    assert release.settle(3) == members
+    assert_data(release)
+
+
+def test_a_rolling_update_waits_for_a_pod_that_cannot_catch_up(release):
+    release.install("voters.replicas=3")
+    members, before = release.settle(3), release.uids()
+    release.fault("isolated", "quorate-2")
+    release.upgrade("config.quota=1GiB")
+    release.until(lambda: release.uids().get("quorate-2", before["quorate-2"]) != before["quorate-2"])
+    # Readiness alone would let the update continue.
+    url = f"http://{release.address('quorate-2')}/readyz/registry"
+    release.until(lambda: release.kubernetes.run("curl", "-fm5", url).returncode == 0)
+    release.until_logged("quorate-2", "startupProbe failed", times=2)
+    assert release.ready() == {"quorate-0", "quorate-1"}
+    assert release.uids()["quorate-1"] == before["quorate-1"]
+    release.quorate("put", "key", "value")
+
+    release.fault("", "quorate-2")
+    release.helm("rollback", "quorate")
+    assert release.settle(3) == members
+    assert release.uids()["quorate-1"] == before["quorate-1"]
+
+
+def test_discovery_survives_a_lost_quorum_and_the_cluster_recovers(release):
+    release.install("voters.replicas=3,session.replicas=1")
+    release.settle(3, session=1)
+    write_data(release)
+    assert_data(release)
+
+    # A power cut, after which one voter returns. The session pod is even replaced.
+    release.fault("down", *VOTERS, "quorate-session-0")
+    release.fault("", "quorate-0", "quorate-session-0")
+    release.delete("quorate-session-0")
+    release.until(lambda: set(release.service()) == {"quorate-0", "quorate-session-0"})
+    for address in release.service().values():
+        assert "503" in release.kubernetes.run("curl", "-fsS", f"http://{address}/readyz").stderr
+    release.until(lambda: "192.0.2.1:5432" in release.quorate("instances", "db"))
+
+    # Without a quorum, an upgrade passes unless it must remove members.
+    release.upgrade("service.annotations.a=b")
+    with pytest.raises(AssertionError, match="pre-upgrade hooks failed"):
+        release.upgrade("voters.replicas=1,resize.timeoutSeconds=8")
+    assert len(release.pods()) == 4
+
+    # The procedure in docs/operations/kubernetes.md.
+    release.upgrade("voters.replicas=1,session.replicas=0", "--no-hooks")
+    release.until(lambda: set(release.pods()) == {"quorate-0"})
+    release.upgrade("voters.extraArgs={--force-new-cluster}", "--no-hooks")
+    release.settle(1)
+    claims = ["data-quorate-1", "data-quorate-2", "data-quorate-session-0"]
+    release.kubernetes.check("kubectl", "--namespace", release.namespace, "delete", "pvc", *claims)
+    release.upgrade("voters.replicas=3,session.replicas=1,voters.extraArgs=null")
+    release.settle(3, session=1)
+    assert_data(release)
+
+
+def test_a_lost_volume_starts_no_second_cluster(release):
+    release.install("voters.replicas=1")
+    release.settle(1)
+    write_data(release)
+    release.upgrade("voters.replicas=3")
+    members = release.settle(3)
+
+    # The pod that bootstrapped the cluster, and at a time when no other can object.
+    release.fault("down", "quorate-1", "quorate-2")
+    release.delete("quorate-0", volumes=True)
+    release.until_logged("quorate-0", "startupProbe failed", times=2)
+    assert not release.ready()
+    release.fault("", "quorate-1", "quorate-2")
+    release.until(lambda: release.ready() == {"quorate-1", "quorate-2"})
+    release.until(lambda: "quorate member remove" in release.logs("quorate-0")[0].read_text())
+    assert release.until(release.members) == members
+
+    release.quorate("member", "remove", "quorate-0")
+    assert release.settle(3)["quorate-0"] != members["quorate-0"]
+    assert_data(release)
