@@ -5,6 +5,7 @@ import io
 import tarfile
 
 from .build import REPOSITORY, Build
+from .tarball import TIMESTAMP
 
 CHART = REPOSITORY / "deploy/helm/quorate"
 
@@ -26,5 +27,5 @@ def assemble(build: Build) -> None:
         for name, path in sorted(files.items()):
             content = path.read_bytes()
             entry = tarfile.TarInfo(f"quorate/{name}")
-            entry.size = len(content)
+            entry.size, entry.mtime = len(content), TIMESTAMP
             archive.addfile(entry, io.BytesIO(content))

@@ -14,7 +14,10 @@ const GROUPS: [(&str, &str); 6] = [
     ),
     ("Keys and leases", "get put del watch lease"),
     ("Locks and elections", "lock elect locks"),
-    ("Cluster", "status doctor member slots cluster-version"),
+    (
+        "Cluster",
+        "status doctor member resize wait slots cluster-version",
+    ),
     ("Storage", "snapshot compact defrag"),
 ];
 

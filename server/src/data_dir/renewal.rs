@@ -12,28 +12,34 @@ use super::{
 use crate::failure::Failure;
 
 impl DataDir {
-    /// If the directory belongs to a removed member, gets an identity from `successor`, and then deletes the old
-    /// member's data. Changes no other directory.
+    /// If the directory belongs to a removed member, gets an identity from `successor`, deletes the old member's
+    /// data, and opens the directory as a new one. Any other directory stays closed and unchanged.
     ///
     /// # Errors
     /// When the directory is in use or cannot be written, or `successor` fails.
     pub(crate) fn renew_if_removed(
         path: &Path,
         successor: impl FnOnce(&Identity) -> Result<Identity, String>,
-    ) -> Result<(), Failure> {
+    ) -> Result<Option<Self>, Failure> {
         if !path.join(REMOVED).exists() {
-            return Ok(());
+            return Ok(None);
         }
-        let _lock = Lock::acquire(path)?;
+        let lock = Lock::acquire(path)?;
         let old = identity::read(path).map_err(|why| rejected(path, why))?;
         // Another process may have renewed it before the lock was free.
         let Some(old) = old.filter(|_| path.join(REMOVED).exists()) else {
-            return Ok(());
+            return Ok(None);
         };
         let new = successor(&old).map_err(|why| rejected(path, why))?;
         tracing::info!(removed = %old.member_id, "deleting the removed member's data, to join as a new member");
         replace(path, &new)
-            .map_err(|error| io_failure(path, "delete the removed member's data", &error))
+            .map_err(|error| io_failure(path, "delete the removed member's data", &error))?;
+        Ok(Some(Self {
+            path: path.to_owned(),
+            identity: new,
+            used_before: false,
+            _lock: lock,
+        }))
     }
 }
 
@@ -68,14 +74,14 @@ mod tests {
         let new = Identity::joined(7, None);
         let renew = || DataDir::renew_if_removed(path, |_| Ok(new.clone()));
 
-        renew().unwrap();
+        assert!(renew().unwrap().is_none());
         data_dir.mark_removed().unwrap();
         assert!(renew().unwrap_err().to_string().contains("in use"));
         drop(data_dir);
         assert!(DataDir::renew_if_removed(path, |_| Err("no".to_owned())).is_err());
         assert!(segment.exists());
 
-        renew().unwrap();
+        assert!(!renew().unwrap().unwrap().used_before());
         assert!(!segment.exists());
         let reopened = DataDir::open(path, || unreachable!()).unwrap();
         assert_eq!(*reopened.identity(), new);

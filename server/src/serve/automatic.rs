@@ -40,7 +40,9 @@ pub(super) fn open(
             }
         })
     };
-    DataDir::renew_if_removed(&config.data_dir, |removed| identity(Some(removed)))?;
-    let data_dir = DataDir::open(&config.data_dir, || identity(None))?;
+    let data_dir = match DataDir::renew_if_removed(&config.data_dir, |old| identity(Some(old)))? {
+        Some(renewed) => renewed,
+        None => DataDir::open(&config.data_dir, || identity(None))?,
+    };
     Ok((data_dir, signals))
 }

@@ -16,7 +16,7 @@ fn group() -> Result<Cluster> {
         let name = format!("node-{number}");
         let member = cluster.member(number);
         member.set_flags(&["--name", &name, "--join-or-bootstrap", &list]);
-        member.add_flags(&["--slot-moves", "1024"]);
+        member.add_flags(&["--slot-moves", "1024", "--election-timeout", "500ms"]);
     }
     Ok(cluster)
 }
