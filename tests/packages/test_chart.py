@@ -202,8 +202,13 @@ def test_restarts_keep_the_members_and_the_quorum(release):
     assert not release.evict("quorate-1")
     with pytest.raises(AssertionError, match="would lose the quorum"):
         release.upgrade("config.quota=2GiB")
+    release.upgrade("service.annotations.a=b")
+    release.upgrade("config.quota=2GiB,voters.updateStrategy=OnDelete")
+    release.delete("quorate-0")
     release.fault("", "quorate-0")
     release.until(lambda: release.evict("quorate-1"))
+    release.until(lambda: len(release.ready()) == 3)
+    release.upgrade("voters.updateStrategy=RollingUpdate")
     assert release.settle(3) == members
 
     release.delete(*VOTERS)

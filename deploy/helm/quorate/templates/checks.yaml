@@ -16,18 +16,26 @@
   {{- fail "no member would serve clients; set voters.sessions=true, or session.replicas to 1 or more" }}
 {{- end }}
 
+{{- /*
+With parallel pod management, a rolling update restarts the last pod even while others are down. If the last pod is
+new or down itself, the update waits until that one is ready, and then has a voter to spare.
+*/}}
 {{- with lookup "apps/v1" "StatefulSet" .Release.Namespace $name }}
-  {{- $pod := include "quorate.pod" (list $ "voters") | fromYaml | toJson | sha256sum }}
-  {{- $rolls := and (eq $voters.updateStrategy "RollingUpdate") (ne $pod (dig "metadata" "annotations" "quorate/pod-checksum" "" .)) }}
-
-  {{- /* With parallel pod management, a rolling update restarts the last pod even while others are down. */}}
-  {{- $replicas := int .spec.replicas }}
-  {{- $ready := int (dig "status" "readyReplicas" 0 .) }}
-  {{- if and $rolls (eq $replicas (int $voters.replicas)) (lt $ready $replicas) (eq $ready (int (add1 (div $replicas 2)))) }}
-    {{- range dig "status" "conditions" list (lookup "v1" "Pod" $.Release.Namespace (printf "%s-%d" $name (sub $replicas 1))) }}
-      {{- if and (eq .type "Ready") (eq .status "True") }}
-        {{- fail (printf "only %d of %d voters are ready, so a rolling update would lose the quorum; repair the others first, or set voters.updateStrategy=OnDelete and delete their pods first" $ready $replicas) }}
+  {{- $checksum := include "quorate.pod" (list $ "voters") | fromYaml | toJson | sha256sum }}
+  {{- $changes := ne $checksum (dig "metadata" "annotations" "quorate/pod-checksum" "" .) }}
+  {{- if and $changes (eq $voters.updateStrategy "RollingUpdate") }}
+    {{- $replicas := int $voters.replicas }}
+    {{- $ready := list }}
+    {{- range $number := until $replicas }}
+      {{- $pod := lookup "v1" "Pod" $.Release.Namespace (printf "%s-%d" $name $number) }}
+      {{- range dig "status" "conditions" list $pod }}
+        {{- if and (eq .type "Ready") (eq .status "True") }}
+          {{- $ready = append $ready $number }}
+        {{- end }}
       {{- end }}
+    {{- end }}
+    {{- if and (gt $replicas 1) (eq (len $ready) (add1 (div $replicas 2))) (eq (last $ready) (sub $replicas 1)) }}
+      {{- fail (printf "only %d of %d voters are ready, so a rolling update would lose the quorum; repair the others first, or set voters.updateStrategy=OnDelete and delete their pods first" (len $ready) $replicas) }}
     {{- end }}
   {{- end }}
 {{- end }}

@@ -46,8 +46,8 @@ pub(crate) struct ResizeArguments {
     /// How many of the members named GROUP-0, GROUP-1 and so on to keep
     #[arg(required = true, value_name = "GROUP=COUNT", value_parser = group_size)]
     groups: Vec<(String, u32)>,
-    /// Comma-separated counts that are deployed now. If they equal the new ones, succeed even when no server is
-    /// reachable
+    /// Comma-separated counts that are deployed now. Surplus servers that have not joined yet are then kept out too,
+    /// and if no count changes, the command succeeds even when no server is reachable
     #[arg(long, value_name = "GROUP=COUNT", value_delimiter = ',', value_parser = group_size)]
     from: Vec<(String, u32)>,
     /// How long all drains and removals may take
@@ -78,7 +78,7 @@ pub(super) async fn run(arguments: ResizeArguments) -> Ending {
         }
     }
     let mut resize = Resize {
-        is_unchanged: sizes == BTreeMap::from_iter(arguments.from),
+        deployed: arguments.from.into_iter().collect(),
         sizes,
         connection: arguments.connection,
         signature: arguments.signing.into(),
@@ -99,8 +99,7 @@ pub(super) async fn run(arguments: ResizeArguments) -> Ending {
 
 struct Resize {
     sizes: BTreeMap<String, u32>,
-    /// Whether `--from` has the same sizes.
-    is_unchanged: bool,
+    deployed: BTreeMap<String, u32>,
     connection: Connection,
     signature: Signature,
     /// The last line of progress.
@@ -148,7 +147,7 @@ impl Resize {
     async fn is_done_without_quorum(&self) -> bool {
         match self.read(false).await {
             Ok((_, state)) => state.next_step() == Ok(Step::Done),
-            Err(_) => self.is_unchanged,
+            Err(_) => self.sizes == self.deployed,
         }
     }
 
@@ -158,7 +157,7 @@ impl Resize {
             &connection.endpoints,
             connection.request_timeout,
             |channel| async move {
-                let state = read_state(&channel, &self.sizes, linearizable).await;
+                let state = self.read_from(&channel, linearizable).await;
                 Ok((
                     channel,
                     state.map_err(|status| status.message().to_owned())?,
@@ -166,6 +165,34 @@ impl Resize {
             },
         )
         .await
+    }
+
+    async fn read_from(&self, channel: &Channel, linearizable: bool) -> Result<State, Status> {
+        let mut groups = BTreeMap::new();
+        for (name, &wanted) in &self.sizes {
+            let recorded = group::size(channel.clone(), name, linearizable).await?;
+            let deployed = self.deployed.get(name).copied();
+            groups.insert(
+                name.clone(),
+                Group {
+                    wanted,
+                    deployed,
+                    recorded,
+                },
+            );
+        }
+        let mut cluster = ClusterClient::new(channel.clone());
+        let members = cluster
+            .member_list(MemberListRequest { linearizable })
+            .await?;
+        let mut admin = RegistryAdminClient::new(channel.clone());
+        let slots = admin.slots(SlotsRequest {}).await?.into_inner();
+        Ok(State {
+            groups,
+            members: members.into_inner().members,
+            table: slots.table.unwrap_or_default(),
+            nodes: slots.members,
+        })
     }
 
     async fn take(&self, step: &Step<'_>, channel: Channel) -> Result<(), Status> {
@@ -203,28 +230,4 @@ impl Resize {
         self.report(progress);
         sleep(RETRY_INTERVAL).await;
     }
-}
-
-async fn read_state(
-    channel: &Channel,
-    sizes: &BTreeMap<String, u32>,
-    linearizable: bool,
-) -> Result<State, Status> {
-    let mut groups = BTreeMap::new();
-    for (name, &wanted) in sizes {
-        let recorded = group::size(channel.clone(), name, linearizable).await?;
-        groups.insert(name.clone(), Group { wanted, recorded });
-    }
-    let mut cluster = ClusterClient::new(channel.clone());
-    let members = cluster
-        .member_list(MemberListRequest { linearizable })
-        .await?;
-    let mut admin = RegistryAdminClient::new(channel.clone());
-    let slots = admin.slots(SlotsRequest {}).await?.into_inner();
-    Ok(State {
-        groups,
-        members: members.into_inner().members,
-        table: slots.table.unwrap_or_default(),
-        nodes: slots.members,
-    })
 }

@@ -11,6 +11,8 @@ use crate::group;
 /// The sizes of a group.
 pub(super) struct Group {
     pub(super) wanted: u32,
+    /// The number of servers, if it is known. Some may be about to join.
+    pub(super) deployed: Option<u32>,
     pub(super) recorded: Option<u32>,
 }
 
@@ -73,7 +75,9 @@ impl State {
             let mut groups = leaving
                 .iter()
                 .filter_map(|member| group::split(&member.name));
-            let needs_record = group.recorded.is_some() || groups.any(|(of, _)| of == name);
+            let needs_record = group.recorded.is_some()
+                || group.deployed > Some(group.wanted)
+                || groups.any(|(of, _)| of == name);
             if needs_record && group.recorded != Some(group.wanted) {
                 return Ok(Step::Record(name, group.wanted));
             }
@@ -157,9 +161,13 @@ mod tests {
             node: Some(RegistryNode::default()),
             ..NodeSighting::default()
         };
-        let recorded = None;
+        let group = Group {
+            wanted,
+            deployed: None,
+            recorded: None,
+        };
         State {
-            groups: [("n".to_owned(), Group { wanted, recorded })].into(),
+            groups: [("n".to_owned(), group)].into(),
             members: (0..3).map(member).collect(),
             nodes: (0..3).map(node).collect(),
             table: SlotTable {
@@ -209,6 +217,13 @@ mod tests {
         state.table.nodes[2].draining = true;
         assert_eq!(next(&state), "cancelling the drain of n-2");
         state.table.nodes[2].draining = false;
+        assert_eq!(next(&state), "setting the size of n to 3");
+    }
+
+    #[test]
+    fn surplus_servers_that_have_not_joined_yet_are_kept_out() {
+        let mut state = three(3);
+        state.groups.get_mut("n").unwrap().deployed = Some(5);
         assert_eq!(next(&state), "setting the size of n to 3");
     }
 
