@@ -170,11 +170,12 @@ class Release:
         names |= {f"quorate-session-{number}" for number in range(session)}
 
         def settled():
-            assert set(self.pods()) == self.ready() == names
-            assert self.is_rolled_out()
+            pods, ready = set(self.pods()), self.ready()
+            assert pods == ready == names, f"pods {pods}, ready {ready}"
+            assert self.is_rolled_out(), "the rolling update has not finished"
             members = self.rows("member", "list")
-            assert set(members) == names
-            assert {name for name, row in members.items() if row["role"] != "learner"} == voting
+            assert set(members) == names, members
+            assert {name for name, row in members.items() if row["role"] != "learner"} == voting, members
             return {name: row["id"] for name, row in members.items()}
 
         return self.until(settled)

@@ -165,6 +165,17 @@ def test_node_groups_take_over_slots_and_clients(release):
     holds = {name: (row["holds"], row["zone"]) for name, row in release.rows("slots", "--wait").items() if row["holds"]}
     assert holds == {"quorate-data-0": (1024, "a"), "quorate-data-1": (1024, "b")}
 
+    # A drain that cannot finish removes nothing, and an upgrade with the old counts cancels it.
+    members = release.members()
+    release.fault("down", "quorate-data-0")
+    with pytest.raises(AssertionError, match="pre-upgrade hooks failed"):
+        release.upgrade("data.replicas=1,resize.timeoutSeconds=5")
+    assert release.rows("slots")["quorate-data-1"]["state"] == "draining"
+    release.upgrade("data.replicas=2")
+    release.fault("", "quorate-data-0")
+    assert release.settle(1, data=2, session=1) == members
+    assert release.rows("slots", "--wait")["quorate-data-1"]["state"] == "up"
+
     release.upgrade("data.replicas=1,session.replicas=2")
     members = release.settle(1, data=1, session=2)
     assert_data(release)
@@ -268,7 +279,8 @@ def test_discovery_survives_a_lost_quorum_and_the_cluster_recovers(release):
     release.settle(1)
     claims = ["data-quorate-1", "data-quorate-2", "data-quorate-session-0"]
     release.kubernetes.check("kubectl", "--namespace", release.namespace, "delete", "pvc", *claims)
-    release.upgrade("voters.replicas=3,session.replicas=1,voters.extraArgs=null")
+    release.fault("", *VOTERS)
+    release.upgrade("voters.replicas=3,session.replicas=1,minReadySeconds=0", "--reset-values")
     release.settle(3, session=1)
     assert_data(release)
 
