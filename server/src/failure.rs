@@ -50,9 +50,11 @@ impl Failure {
         Self { exit, message }
     }
 
-    /// Tells it on stderr and gives the code to exit with.
+    /// Prints the message on stderr, unless it is empty, and returns the exit code.
     pub(crate) fn report(&self) -> ExitCode {
-        warn(&self.message);
+        if !self.message.is_empty() {
+            warn(&self.message);
+        }
         ExitCode::from(self.exit as u8)
     }
 

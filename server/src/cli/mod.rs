@@ -38,7 +38,7 @@ struct CommandLine {
 enum Command {
     #[command(after_help = SERVE_EXAMPLES)]
     Serve(Box<ServeArguments>),
-    /// Run a server with etcd's flags, ETCD_* environment variables and configuration file
+    /// Run a server with etcd's flags, ETCD_* variables and configuration file
     ///
     /// The binary does the same when it is invoked under the name etcd. 'quorate etcd --help' lists the flags.
     #[command(disable_help_flag = true)]
@@ -70,10 +70,10 @@ Exit codes of client commands:
   2  Invalid flag or argument, including a file that is not a snapshot
   4  The data directory for 'quorate snapshot restore' is not empty or is unusable
   5  A snapshot cannot be read or written, or is corrupt
-  6  Key, instance, member, override or election leader not found
+  6  Key, lease, lock, instance, member, override or election leader not found
   7  No server is reachable, or the cluster has no leader
-  8  A lock or leadership was not acquired, or a request timed out
-  9  The lock or leadership was lost while the wrapped command ran
+  8  A lock or leadership was not acquired, or a request or wait timed out
+  9  The lock or leadership was lost while the wrapped command ran, or a kept-alive lease ended
 127  The wrapped command could not be started
 
 Once 'quorate lock', 'quorate elect' or 'quorate register' has started a command, it exits with that command's \

@@ -157,7 +157,7 @@ pub(super) fn suggestion(key: &str, known: &[String]) -> Option<String> {
 }
 
 /// Known names within a third of their length, closest first, at most three.
-pub(super) fn near_misses<'a>(key: &str, known: &'a [String]) -> Vec<&'a str> {
+pub(crate) fn near_misses<'a>(key: &str, known: &'a [String]) -> Vec<&'a str> {
     let key = kebab_case(key);
     let mut near: Vec<(usize, &str)> = known
         .iter()

@@ -23,9 +23,9 @@ pub(crate) use discovery::{SrvDiscovery, TokenDiscovery};
 pub(crate) use etcd::{EtcdRequest, help as etcd_help};
 #[cfg(test)]
 pub(crate) use etcd::{FLAGS as ETCD_FLAGS, Meaning as EtcdMeaning};
-pub(crate) use file::decode;
 #[cfg(test)]
 pub(crate) use file::parse as parse_file;
+pub(crate) use file::{decode, near_misses};
 pub(crate) use retention::Retention;
 pub(crate) use values::{ListenAddress, LogFormat, LogLevel, Origin, canonical};
 pub(crate) use variables::misspelt_variables;

@@ -71,3 +71,14 @@ fn every_command_is_in_a_group_of_the_help_and_has_a_manual_page() -> Result<()>
     ensure!(restore.contains(r"\-\-bump\-revision"), "{restore}");
     Ok(())
 }
+
+#[test]
+fn a_client_command_warns_of_a_misspelt_variable() -> Result<()> {
+    let mut command = Command::new(binary()?);
+    command.args(["snapshot", "status", "/dev/null"]);
+    let output = command.env("QUORATE_ENDPOINT", "x").output()?;
+    let stderr = String::from_utf8(output.stderr)?;
+    let warning = "QUORATE_ENDPOINT; did you mean QUORATE_ENDPOINTS?";
+    ensure!(stderr.contains(warning), "{stderr}");
+    Ok(())
+}

@@ -3,6 +3,9 @@
 mod help;
 mod instances;
 mod jobs;
+mod leases;
+mod locks;
+mod long_work;
 mod output;
 mod running;
 
@@ -53,6 +56,12 @@ impl CommandLine {
         let output = self.run(arguments)?;
         ensure!(output.status.success(), "{arguments:?}: {output:?}");
         Ok(String::from_utf8(output.stdout)?)
+    }
+
+    /// Its JSON output; it must succeed.
+    fn json(&self, arguments: &[&str]) -> Result<Value> {
+        let text = self.ok(&[&["--output", "json"], arguments].concat())?;
+        Ok(serde_json::from_str(&text)?)
     }
 
     /// Its exit code and its one line on stderr; it must fail.

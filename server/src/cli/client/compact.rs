@@ -1,11 +1,14 @@
 //! `quorate compact`: discards old revisions of the key-value store.
 
-use clap::{Args, value_parser};
+use clap::{ArgGroup, Args, value_parser};
 use quorate::kv::RangeOptions;
+use quorate_proto::etcdserverpb::CompactionRequest;
+use quorate_proto::etcdserverpb::kv_client::KvClient;
 use quorate_store::EtcdError;
 use serde_json::json;
 
-use super::{Context, Ending, failure};
+use super::reach::first;
+use super::{Context, Ending, admin, failure, progress};
 use crate::failure::{Exit, Failure, warn};
 
 pub(super) const EXAMPLES: &str = "\
@@ -23,7 +26,7 @@ space in the background, and a NOSPACE alarm then clears by itself. It is not an
 compacted that far. To compact regularly, see --auto-compaction-retention in 'quorate serve --help'.";
 
 #[derive(Args, Debug)]
-#[group(required = true, multiple = false)]
+#[command(group = ArgGroup::new("extent").required(true).args(["revision", "keep", "all"]))]
 pub(crate) struct CompactArguments {
     /// Oldest revision that stays readable
     #[arg(allow_negative_numbers = true, value_parser = value_parser!(i64).range(1..))]
@@ -34,6 +37,9 @@ pub(crate) struct CompactArguments {
     /// Discard all history before the current revision
     #[arg(long)]
     all: bool,
+    /// Wait until the first reachable server has freed the space, as etcdctl's --physical does
+    #[arg(long, alias = "physical")]
+    wait: bool,
 }
 
 pub(super) async fn run(context: &Context, arguments: CompactArguments) -> Ending {
@@ -52,12 +58,15 @@ pub(super) async fn run(context: &Context, arguments: CompactArguments) -> Endin
         ));
     }
     // An empty store is at revision 1, so nothing is older.
-    let compacted = revision > 1
-        && match context.client.compact(revision).await {
+    let compacted = match revision {
+        ..=1 => false,
+        _ if arguments.wait => compact_and_wait(context, revision).await?,
+        _ => match context.client.compact(revision).await {
             Ok(()) => true,
             Err(error) if super::is(&error, EtcdError::Compacted) => false,
             Err(error) => return Err(failure(&error)),
-        };
+        },
+    };
     let text = if compacted {
         format!("compacted the history before revision {revision}")
     } else {
@@ -73,6 +82,21 @@ pub(super) async fn run(context: &Context, arguments: CompactArguments) -> Endin
         );
     }
     Ok(0.into())
+}
+
+/// Whether there was anything to compact. The request has no timeout: it takes as long as the history is large.
+async fn compact_and_wait(context: &Context, revision: i64) -> Result<bool, Failure> {
+    let connect = |channel| async { Ok(KvClient::new(channel)) };
+    let mut server = first(&context.endpoints, context.timeout, connect).await?;
+    let request = server.compact(CompactionRequest {
+        revision,
+        physical: true,
+    });
+    let describe = || format!("freeing the history before revision {revision}");
+    match progress::during(describe, request).await {
+        Err(status) if status.message() == EtcdError::Compacted.message() => Ok(false),
+        response => admin::answer(response).map(|_| true),
+    }
 }
 
 async fn is_out_of_space(context: &Context) -> bool {

@@ -8,7 +8,8 @@ use serde_json::Value;
 
 use super::output::Printer;
 use super::reach::connect;
-use super::{Connection, Ending};
+use super::readable::size;
+use super::{Connection, Ending, progress};
 use crate::failure::Exit;
 
 pub(super) const EXAMPLES: &str = "\
@@ -19,30 +20,38 @@ Examples:
 
 A server keeps serving requests while it is defragmented, and needs free disk space for a second copy of its \
 data. Deleted and overwritten values take up space until the history is compacted: see \
-'quorate compact', and --auto-compaction-retention in 'quorate serve --help'.";
+'quorate compact', and --auto-compaction-retention in 'quorate serve --help'.
+
+A new store file has some spare room, so a small store, or one without free space, can grow. FREED is then 0. If the \
+command is interrupted, the current server finishes by itself.";
 
 pub(super) async fn run(connection: Connection) -> Ending {
     let mut rows = Vec::new();
     let mut all_done = true;
-    for endpoint in &connection.endpoints {
-        let done = defragment(endpoint, connection.request_timeout).await;
-        let (before, now, why) = match done {
-            Ok((before, now)) => (before.into(), now.into(), Value::Null),
+    let count = connection.endpoints.len();
+    for (number, endpoint) in (1..).zip(&connection.endpoints) {
+        let place = format!("server {number} of {count}");
+        let mut row = vec![Value::from(endpoint.as_str())];
+        match defragment(endpoint, &place, connection.request_timeout).await {
+            Ok((before, now)) => {
+                let freed = (before - now).max(0);
+                row.extend([before.into(), now.into(), freed.into(), Value::Null]);
+            }
             Err(why) => {
                 all_done = false;
-                (Value::Null, Value::Null, why.into())
+                row.extend([Value::Null, Value::Null, Value::Null, why.into()]);
             }
-        };
-        rows.push(vec![endpoint.as_str().into(), before, now, why]);
+        }
+        rows.push(row);
     }
-    let printer = Printer::new(connection.output);
-    printer.rows(&["address", "bytes_before", "bytes", "error"], rows)?;
+    let columns = ["address", "bytes_before", "bytes", "freed_bytes", "error"];
+    Printer::new(connection.output).rows(&columns, rows)?;
     let exit = if all_done { 0 } else { Exit::Failed as u8 };
     Ok(exit.into())
 }
 
 /// The size of a server's file before and after.
-async fn defragment(endpoint: &str, within: Duration) -> Result<(i64, i64), String> {
+async fn defragment(endpoint: &str, place: &str, within: Duration) -> Result<(i64, i64), String> {
     let asked = async {
         let mut server = MaintenanceClient::new(connect(endpoint).await?);
         let status = server.status(StatusRequest {}).await;
@@ -57,7 +66,9 @@ async fn defragment(endpoint: &str, within: Duration) -> Result<(i64, i64), Stri
         server.defragment(DefragmentRequest {}).await?;
         server.status(StatusRequest {}).await
     };
-    let status = said.await;
+    let size = size(before.unsigned_abs());
+    let describe = || format!("defragmenting {size} on {endpoint}, {place}");
+    let status = progress::during(describe, said).await;
     let status = status.map_err(|status: tonic::Status| status.message().to_owned())?;
     Ok((before, status.into_inner().db_size))
 }

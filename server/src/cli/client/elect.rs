@@ -7,13 +7,12 @@ use futures::StreamExt;
 use quorate::election::Leader;
 use serde_json::json;
 
-use super::command::{Ended, Lease, Signals, run as run_command};
-use super::lock::seconds_or_zero;
+use super::command::{Lease, Signals};
 use super::output::bytes;
-use super::{Context, Ending, failure, seconds};
+use super::{Context, Ending, failure, held, seconds, seconds_or_zero};
 use crate::failure::{Exit, Failure, warn};
 
-pub(crate) const EXAMPLES: &str = "\
+pub(crate) const EXAMPLES: &str = concat!("\
 Examples:
   quorate elect scheduler -- ./scheduler
       Wait to become the leader, run the command, then resign
@@ -25,11 +24,7 @@ Examples:
 The command receives the election's name in QUORATE_ELECTION_NAME and a fencing token, which increases with \
 each leader, in QUORATE_ELECTION_TOKEN.
 
-The job is the command and every process that it starts. If leadership is lost, the job receives SIGTERM, then \
-SIGKILL after at most 5 seconds, and the exit code is 9. If the lease cannot be renewed, SIGTERM comes a fifth of \
-the TTL (at most 5 seconds) before it expires, and SIGKILL just before it expires. A signal that ends this process \
-ends the job first. Otherwise the exit code is the command's. If the command exits by itself with a code of at \
-most 128, its background processes keep running.";
+", held::job_help!("leadership"));
 
 #[derive(Args, Debug)]
 pub(crate) struct ElectArguments {
@@ -116,10 +111,8 @@ async fn campaign(context: &Context, arguments: ElectArguments) -> Ending {
     if let Some(timeout) = arguments.timeout {
         election = election.timeout(timeout);
     }
-    let leadership = tokio::select! {
-        won = election.campaign(value) => won.map_err(|error| failure(&error))?,
-        _ = signals.next() => return Err(Failure::new(Exit::Failed, "interrupted while waiting for leadership")),
-    };
+    let what = format!("leadership of {:?}", arguments.name);
+    let leadership = held::acquire(&what, &mut signals, election.campaign(value)).await?;
     let environment = [
         ("QUORATE_ELECTION_NAME", arguments.name.clone()),
         ("QUORATE_ELECTION_TOKEN", leadership.token().to_string()),
@@ -129,31 +122,13 @@ async fn campaign(context: &Context, arguments: ElectArguments) -> Ending {
         remaining: &|| leadership.remaining(),
         lost: Box::pin(leadership.lost()),
     };
-    let ended = run_command(
-        &arguments.command,
-        &environment,
-        &mut signals,
-        Some(lease),
-        async {},
-    )
-    .await?;
-    match ended {
-        Ended::Itself(code) => {
-            if let Err(error) = leadership.resign().await {
-                warn(format!(
-                    "cannot resign, so leadership will expire after its TTL: {error}"
-                ));
-            }
-            Ok(code)
-        }
-        Ended::Lost => Err(Failure::new(
-            Exit::Lost,
-            format!(
-                "leadership of {:?} was lost; the command was terminated",
-                arguments.name
-            ),
-        )),
+    let code = held::run(&what, &mut signals, &arguments.command, &environment, lease).await?;
+    if let Err(error) = leadership.resign().await {
+        warn(format!(
+            "cannot resign, so leadership will expire after its TTL: {error}"
+        ));
     }
+    Ok(code)
 }
 
 fn default_value() -> String {

@@ -3,13 +3,16 @@
 use std::io::Read;
 
 use clap::Args;
-use quorate::kv::{KeyValue, RangeOptions};
+use quorate::ErrorCode;
+use quorate::kv::{KeyValue, PutOptions, RangeOptions};
 use quorate::watch::{EventKind, WatchOptions};
 use quorate_types::input;
 use serde_json::{Value, json};
 
 use super::command::Signals;
+use super::lease::{self, LeaseId};
 use super::output::{Format, bytes};
+use super::scan::Scan;
 use super::{Context, Ending, failure};
 use crate::failure::{Exit, Failure};
 
@@ -29,64 +32,57 @@ pub(crate) struct GetArguments {
     /// Use a serializable read, which needs no quorum but can return stale data
     #[arg(long)]
     stale: bool,
+    /// Print only the keys, one per line. In JSON, leave out the values
+    #[arg(long)]
+    keys_only: bool,
 }
 
 pub(super) async fn get(context: &Context, arguments: GetArguments) -> Ending {
-    let kvs = read(context, &arguments).await?;
-    if kvs.is_empty() {
-        let what = if arguments.prefix {
-            "no keys found with prefix"
+    let key = arguments.key.as_str();
+    let (range, missing) = if arguments.prefix {
+        (RangeOptions::prefix(key), "no keys found with prefix")
+    } else {
+        (RangeOptions::key(key), "key not found:")
+    };
+    let mut scan = Scan::new(range);
+    scan.revision = arguments.revision.unwrap_or(0);
+    scan.remaining = arguments.limit.filter(|&limit| limit > 0).map(u64::from);
+    scan.stale = arguments.stale;
+    scan.keys_only = arguments.keys_only;
+    let printer = &context.printer;
+    let is_table = printer.format() == Format::Table;
+    let (mut kvs, mut is_found) = (Vec::new(), false);
+    while let Some(page) = scan.next(context).await? {
+        is_found |= !page.is_empty();
+        if is_table && arguments.keys_only && !page.is_empty() {
+            printer.keys(page.iter().map(|kv| &kv.key[..]))?;
         } else {
-            "key not found:"
-        };
-        return Err(Failure::new(
-            Exit::NotFound,
-            format!("{what} {:?}", arguments.key),
-        ));
+            kvs.extend(page);
+        }
     }
-    match (context.printer.format(), arguments.prefix) {
+    if !is_found {
+        return Err(Failure::new(Exit::NotFound, format!("{missing} {key:?}")));
+    }
+    match &kvs[..] {
+        [] => {}
         // The value and nothing else: what a script wants.
-        (Format::Table, false) => context.printer.raw(&kvs[0].value)?,
-        _ => context
-            .printer
-            .rows(&COLUMNS, kvs.iter().map(|kv| row(kv).to_vec()).collect())?,
+        [kv] if is_table && !arguments.prefix => printer.raw(&kv.value)?,
+        _ => {
+            let mut columns = COLUMNS.to_vec();
+            let mut rows: Vec<_> = kvs.iter().map(|kv| row(kv).to_vec()).collect();
+            if arguments.keys_only {
+                columns.remove(VALUE_COLUMN);
+                for row in &mut rows {
+                    row.remove(VALUE_COLUMN);
+                }
+            }
+            printer.rows(&columns, rows)?;
+        }
     }
     Ok(0.into())
 }
 
-/// Reads the keys. If the server cuts a page short of the limit, the rest is read at the same revision.
-async fn read(context: &Context, arguments: &GetArguments) -> Result<Vec<KeyValue>, Failure> {
-    let key = arguments.key.as_bytes();
-    let mut options = if arguments.prefix {
-        RangeOptions::prefix(key)
-    } else {
-        RangeOptions::key(key)
-    };
-    let mut revision = arguments.revision.unwrap_or(0);
-    let mut limit = arguments.limit.unwrap_or(0);
-    let mut kvs = Vec::new();
-    loop {
-        options = options.revision(revision).limit(limit);
-        if arguments.stale {
-            options = options.serializable();
-        }
-        let page = context.call(context.client.range(options)).await?;
-        // Fewer than the limit if the prefix ends first. The next page has no end of its own.
-        let available = limit.min(u32::try_from(page.count).unwrap_or(u32::MAX));
-        limit = available.saturating_sub(u32::try_from(page.kvs.len()).unwrap_or(u32::MAX));
-        kvs.extend(page.kvs);
-        match kvs.last() {
-            Some(last) if page.more && limit > 0 => {
-                options = RangeOptions::from([&last.key[..], b"\0"].concat());
-            }
-            _ => return Ok(kvs),
-        }
-        if revision <= 0 {
-            revision = page.revision;
-        }
-    }
-}
-
+const VALUE_COLUMN: usize = 1;
 const COLUMNS: [&str; 6] = [
     "key",
     "value",
@@ -113,6 +109,9 @@ pub(crate) struct PutArguments {
     key: String,
     /// Value to store, or - to read it from stdin
     value: String,
+    /// Attach the key to this lease, so that it is deleted when the lease ends
+    #[arg(long, value_name = "ID", value_parser = LeaseId::parse)]
+    lease: Option<LeaseId>,
 }
 
 pub(super) async fn put(context: &Context, arguments: PutArguments) -> Ending {
@@ -120,9 +119,16 @@ pub(super) async fn put(context: &Context, arguments: PutArguments) -> Ending {
         "-" => standard_input()?,
         value => value.as_bytes().to_vec(),
     };
-    let put = context
-        .call(context.client.put(arguments.key.as_str(), value))
-        .await?;
+    let lease = match arguments.lease {
+        Some(id) => id.resolve(context).await?,
+        None => 0,
+    };
+    let options = PutOptions::new().lease(lease);
+    let put = context.client.put_with(arguments.key, value, options).await;
+    let put = put.map_err(|error| match error.code() {
+        ErrorCode::NotFound => lease::not_found(lease),
+        _ => failure(&error),
+    })?;
     context.printer.step(
         &[&format!("revision {}", put.revision)],
         &json!({ "revision": put.revision }),

@@ -4,13 +4,12 @@ use std::time::Duration;
 
 use clap::Args;
 use quorate::ErrorCode;
-use quorate_types::input;
 
-use super::command::{Ended, Lease, Signals, run as run_command};
-use super::{Context, Ending, failure, seconds};
-use crate::failure::{Exit, Failure, warn};
+use super::command::{Lease, Signals};
+use super::{Context, Ending, held, seconds, seconds_or_zero};
+use crate::failure::warn;
 
-pub(crate) const EXAMPLES: &str = "\
+pub(crate) const EXAMPLES: &str = concat!("\
 Examples:
   quorate lock nightly -- ./backup.sh
       Wait for the lock, run backup.sh, then release the lock
@@ -20,11 +19,7 @@ Examples:
 The command receives the lock's name in QUORATE_LOCK_NAME and a fencing token, which increases with each \
 holder, in QUORATE_LOCK_TOKEN.
 
-The job is the command and every process that it starts. If the lock is lost, the job receives SIGTERM, then \
-SIGKILL after at most 5 seconds, and the exit code is 9. If the lease cannot be renewed, SIGTERM comes a fifth of \
-the TTL (at most 5 seconds) before it expires, and SIGKILL just before it expires. A signal that ends this process \
-ends the job first. Otherwise the exit code is the command's. If the command exits by itself with a code of at \
-most 128, its background processes keep running.";
+", held::job_help!("the lock"));
 
 #[derive(Args, Debug)]
 pub(crate) struct LockArguments {
@@ -41,28 +36,14 @@ pub(crate) struct LockArguments {
     command: Vec<String>,
 }
 
-pub(super) fn seconds_or_zero(text: &str) -> Result<Duration, quorate::Error> {
-    input::duration(text, Some(Duration::from_secs(1)))
-}
-
 pub(super) async fn run(context: &Context, arguments: LockArguments) -> Ending {
     let mut signals = Signals::catch()?;
     let mut request = context.client.lock(&arguments.name).ttl(arguments.ttl);
-    let tries_once = arguments.timeout == Some(Duration::ZERO);
-    if let Some(timeout) = arguments.timeout.filter(|_| !tries_once) {
+    if let Some(timeout) = arguments.timeout {
         request = request.timeout(timeout);
     }
-    let acquire = async {
-        if tries_once {
-            request.try_acquire().await
-        } else {
-            request.acquire().await
-        }
-    };
-    let guard = tokio::select! {
-        guard = acquire => guard.map_err(|error| failure(&error))?,
-        _ = signals.next() => return Err(Failure::new(Exit::Failed, "interrupted while waiting for the lock")),
-    };
+    let what = format!("lock {:?}", arguments.name);
+    let guard = held::acquire(&what, &mut signals, request.acquire()).await?;
     let environment = [
         ("QUORATE_LOCK_NAME", arguments.name.clone()),
         ("QUORATE_LOCK_TOKEN", guard.token().to_string()),
@@ -72,34 +53,14 @@ pub(super) async fn run(context: &Context, arguments: LockArguments) -> Ending {
         remaining: &|| guard.remaining(),
         lost: Box::pin(guard.lost()),
     };
-    let ended = run_command(
-        &arguments.command,
-        &environment,
-        &mut signals,
-        Some(lease),
-        async {},
-    )
-    .await?;
-    match ended {
-        Ended::Itself(code) => {
-            match guard.unlock().await {
-                Ok(()) => Ok(code),
-                // The command has had the lock; that it is gone by now changes nothing.
-                Err(error) if error.code() == ErrorCode::LockLost => Ok(code),
-                Err(error) => {
-                    warn(format!(
-                        "cannot release the lock, which will expire after its TTL: {error}"
-                    ));
-                    Ok(code)
-                }
-            }
-        }
-        Ended::Lost => Err(Failure::new(
-            Exit::Lost,
-            format!(
-                "lock {:?} was lost; the command was terminated",
-                arguments.name
-            ),
-        )),
+    let code = held::run(&what, &mut signals, &arguments.command, &environment, lease).await?;
+    // The command has had the lock; that it is gone by now changes nothing.
+    if let Err(error) = guard.unlock().await
+        && error.code() != ErrorCode::LockLost
+    {
+        warn(format!(
+            "cannot release the lock, which will expire after its TTL: {error}"
+        ));
     }
+    Ok(code)
 }

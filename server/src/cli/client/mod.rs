@@ -9,21 +9,27 @@ mod compact;
 mod defrag;
 mod deregister;
 mod elect;
+mod held;
 mod kv;
+mod lease;
 mod lock;
+mod locks;
 mod member;
 pub(super) mod output;
 mod overrides;
 mod persistent;
+mod progress;
 mod reach;
 mod readable;
 mod register;
 mod registry_calls;
 mod resize;
+mod scan;
 mod services;
 mod slots;
 mod snapshot;
 mod status;
+mod variables;
 mod wait;
 mod why;
 
@@ -37,7 +43,7 @@ use quorate_store::EtcdError;
 use quorate_types::input;
 
 use self::output::{Format, Printer};
-use crate::failure::{Exit, Failure};
+use crate::failure::{Exit, Failure, warn};
 
 /// How to reach a server, and what the answer looks like: common to all client commands.
 #[derive(Args, Clone, Debug)]
@@ -87,10 +93,15 @@ pub(crate) struct Connection {
 
 /// Parses a duration that is not 0. A number alone is seconds.
 fn seconds(text: &str) -> Result<Duration, String> {
-    match input::duration(text, Some(Duration::from_secs(1))) {
+    match seconds_or_zero(text) {
         Ok(Duration::ZERO) => Err("expected a positive duration, such as 5s or 0.5".to_owned()),
         other => other.map_err(|error| error.to_string()),
     }
+}
+
+/// Parses a duration that may be 0. A number alone is seconds.
+fn seconds_or_zero(text: &str) -> Result<Duration, Error> {
+    input::duration(text, Some(Duration::from_secs(1)))
 }
 
 /// A command's own arguments, and how to reach a server.
@@ -128,7 +139,7 @@ pub(crate) enum ClientCommand {
     /// List, set or clear operator overrides: out of service, weight, eviction budget
     #[command(after_help = overrides::EXAMPLES)]
     Override(overrides::OverrideArguments),
-    /// Show the audit log: the last 1000 changes to overrides, persistent instances and slots
+    /// Show the last 1000 changes to overrides, persistent instances and slots
     Audit(Connection),
     /// Print the value of a key, or list the keys with a prefix
     Get(With<kv::GetArguments>),
@@ -138,12 +149,18 @@ pub(crate) enum ClientCommand {
     Del(With<kv::DelArguments>),
     /// Watch a key, or all keys with a prefix, for changes
     Watch(With<kv::WatchArguments>),
+    /// Grant, list, renew or revoke leases
+    #[command(after_help = lease::EXAMPLES)]
+    Lease(With<lease::LeaseArguments>),
     /// Run a command while holding a lock
     #[command(after_help = lock::EXAMPLES)]
     Lock(With<lock::LockArguments>),
     /// Run a command as the leader of an election, or show the leader
     #[command(after_help = elect::EXAMPLES)]
     Elect(With<elect::ElectArguments>),
+    /// List the holders and waiters of locks and elections
+    #[command(after_help = locks::EXAMPLES)]
+    Locks(With<locks::LocksArguments>),
     /// Save, verify or restore a backup
     #[command(after_help = snapshot::EXAMPLES)]
     Snapshot(snapshot::SnapshotArguments),
@@ -177,6 +194,8 @@ pub(crate) type Ending = Result<ExitCode, Failure>;
 
 /// Runs a client command to its end.
 pub(crate) fn run(command: ClientCommand) -> ExitCode {
+    let names = std::env::vars_os().filter_map(|(name, _)| name.into_string().ok());
+    variables::misspelt(names).into_iter().for_each(warn);
     let runtime = match tokio::runtime::Builder::new_multi_thread()
         .worker_threads(2)
         .enable_all()
@@ -210,6 +229,8 @@ async fn answer(command: ClientCommand) -> Ending {
         ClientCommand::Put(with) => with.run(kv::put).await,
         ClientCommand::Del(with) => with.run(kv::del).await,
         ClientCommand::Watch(with) => with.run(kv::watch).await,
+        ClientCommand::Lease(with) => with.run(lease::run).await,
+        ClientCommand::Locks(with) => with.run(locks::run).await,
         ClientCommand::Lock(with) => with.run(lock::run).await,
         ClientCommand::Elect(with) => with.run(elect::run).await,
         ClientCommand::Snapshot(arguments) => snapshot::run(arguments).await,
@@ -237,7 +258,7 @@ impl<A: Args> With<A> {
         command: impl AsyncFnOnce(&Context, A) -> Ending,
     ) -> Ending {
         let client = configure(Client::builder())
-            .endpoints(self.connection.endpoints)
+            .endpoints(self.connection.endpoints.clone())
             .namespace(self.connection.namespace)
             .request_timeout(self.connection.request_timeout)
             .client_name(concat!("quorate-cli/", env!("CARGO_PKG_VERSION")))
@@ -245,6 +266,7 @@ impl<A: Args> With<A> {
             .map_err(|error| failure(&error))?;
         let context = Context {
             client,
+            endpoints: self.connection.endpoints,
             timeout: self.connection.request_timeout,
             printer: Printer::new(self.connection.output),
         };
@@ -257,6 +279,8 @@ impl<A: Args> With<A> {
 /// What every client command needs.
 pub(crate) struct Context {
     client: Client,
+    /// For requests that the SDK does not offer.
+    endpoints: Vec<String>,
     timeout: Duration,
     printer: Printer,
 }

@@ -62,6 +62,12 @@ impl Printer {
         }
     }
 
+    /// Keys, one per line, escaped as in a table but never shortened.
+    pub(crate) fn keys<'a>(&self, keys: impl Iterator<Item = &'a [u8]>) -> Result<(), Failure> {
+        let lines = keys.map(|key| printable(&cell(&bytes(key)), usize::MAX));
+        print(&lines.collect::<Vec<_>>().join("\n"))
+    }
+
     /// Bytes exactly as they are, with a line break behind: for the value of one key.
     pub(crate) fn raw(&self, bytes: &[u8]) -> Result<(), Failure> {
         let mut out = std::io::stdout().lock();
@@ -84,6 +90,10 @@ fn print(text: &str) -> Result<(), Failure> {
 }
 
 fn cannot_print(error: &std::io::Error) -> Failure {
+    // A reader such as `head` has seen enough.
+    if error.kind() == std::io::ErrorKind::BrokenPipe {
+        return Failure::new(Exit::Failed, "");
+    }
     Failure::new(Exit::Failed, format!("cannot write to stdout: {error}"))
 }
 

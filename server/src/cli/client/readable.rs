@@ -99,7 +99,10 @@ pub(super) fn size(bytes: u64) -> String {
 
 /// A lease ID as etcdctl prints it.
 pub(super) fn lease_id(id: i64) -> String {
-    format!("{id:016x}")
+    match id {
+        ..0 => format!("-{:015x}", id.unsigned_abs()),
+        _ => format!("{id:016x}"),
+    }
 }
 
 /// At most two decimals, fewer where they would exceed three digits, and no trailing zeros.
@@ -148,9 +151,9 @@ mod tests {
 
     proptest! {
         #[test]
-        fn flags_read_back_nearly_the_same_value(number in 1..u64::MAX >> 14, shift in 0..50) {
-            let number = (number >> shift).max(1);
-            let is_near = |read: u128| read.abs_diff(number.into()) * 20 <= number.into();
+        fn flags_read_back_nearly_the_same_value(number in 1u64..1 << 50, shift in 0..50u32) {
+            let number: u64 = (number >> shift).max(1);
+            let is_near = |read: u128| read.abs_diff(number.into()) * 20 <= u128::from(number);
             prop_assert!(is_near(input::size(&size(number)).unwrap().into()));
             let text = duration(Duration::from_millis(number));
             prop_assert!(is_near(input::duration(&text, None).unwrap().as_millis()), "{}", text);

@@ -1,5 +1,6 @@
 //! `quorate slots`: which data nodes keep the registry, and changing that.
 
+use std::cell::Cell;
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
@@ -9,7 +10,9 @@ use serde_json::Value;
 
 use super::admin::{Signing, answer, reach};
 use super::output::Printer;
-use super::{Connection, Ending, member};
+use super::readable::duration;
+use super::{Connection, Ending, member, progress, seconds_or_zero};
+use crate::failure::{Exit, Failure};
 
 pub(super) const EXAMPLES: &str = "\
 Examples:
@@ -32,9 +35,12 @@ const MOST_MISSES: u32 = 40;
 pub(crate) struct SlotsArguments {
     #[command(subcommand)]
     change: Option<SlotsCommand>,
-    /// Print progress until no slots are left to move
+    /// Wait until no slots are left to move, and show the progress
     #[arg(long, global = true)]
     wait: bool,
+    /// Wait as with --wait, but exit with 8 after this long. The slots keep moving [default: no limit]
+    #[arg(long, global = true, value_name = "DURATION", value_parser = seconds_or_zero)]
+    timeout: Option<Duration>,
     /// Print one row per slot instead of one per member
     #[arg(long, global = true)]
     each: bool,
@@ -83,41 +89,14 @@ pub(super) async fn run(arguments: SlotsArguments) -> Ending {
                 .await,
         )?;
     }
-    let (mut told, mut misses) = (None, 0);
-    let (table, members) = loop {
-        let SlotsResponse { table, members } = slots;
-        let table = table.unwrap_or_default();
-        let SlotTable {
-            epoch,
-            replicas,
-            unsettled,
-            ..
-        } = table;
-        if told < Some(epoch) {
-            told = Some(epoch);
-            eprintln!("epoch {epoch}: up to {replicas} replicas, {unsettled} slots still to move");
-        }
-        let is_settled = unsettled == 0 && members.iter().all(|member| is_placed(member, &table));
-        if !arguments.wait || (is_settled && told == Some(epoch)) {
-            break (table, members);
-        }
-        tokio::time::sleep(EVERY).await;
-        // The move goes on while a server is restarted.
-        slots = match reach(connection).await {
-            Ok((_, slots)) => {
-                misses = 0;
-                slots
-            }
-            Err(failure) if misses == MOST_MISSES => return Err(failure),
-            Err(_) => {
-                misses += 1;
-                SlotsResponse {
-                    table: Some(table),
-                    members,
-                }
-            }
-        };
-    };
+    if arguments.wait || arguments.timeout.is_some() {
+        slots = wait(connection, slots, arguments.timeout).await?;
+    }
+    let (table, members) = (slots.table.unwrap_or_default(), slots.members);
+    eprintln!(
+        "epoch {}: up to {} replicas, {} slots still to move",
+        table.epoch, table.replicas, table.unsettled
+    );
     let left = table.nodes.iter().filter(|node| !node.draining).count();
     if arguments.change.is_some() && left < table.replicas as usize {
         eprintln!(
@@ -144,6 +123,61 @@ pub(super) async fn run(arguments: SlotsArguments) -> Ending {
         )?;
     }
     Ok(0.into())
+}
+
+/// Polls until no slots are left to move.
+async fn wait(
+    connection: &Connection,
+    mut slots: SlotsResponse,
+    timeout: Option<Duration>,
+) -> Result<SlotsResponse, Failure> {
+    let epoch = |slots: &SlotsResponse| slots.table.as_ref().map_or(0, |table| table.epoch);
+    let (left, total) = (Cell::new(0u64), Cell::new(0u64));
+    let polling = async {
+        let mut misses = 0;
+        loop {
+            if let Some(table) = &slots.table {
+                left.set(u64::from(table.unsettled));
+                total.set(total.get().max(left.get()));
+                if table.unsettled == 0 && slots.members.iter().all(|one| is_placed(one, table)) {
+                    return Ok(slots);
+                }
+            }
+            tokio::time::sleep(EVERY).await;
+            // The move goes on while a server is restarted.
+            match reach(connection).await {
+                Ok((_, response)) => {
+                    misses = 0;
+                    // A server that lags may not know of the change yet.
+                    if epoch(&response) >= epoch(&slots) {
+                        slots = response;
+                    }
+                }
+                Err(failure) if misses == MOST_MISSES => return Err(failure),
+                Err(_) => misses += 1,
+            }
+        }
+    };
+    let describe = || match (left.get(), total.get()) {
+        (0, _) => "waiting for a member to be placed".to_owned(),
+        (left, total) => {
+            let share = progress::share(total - left, total, &total.to_string());
+            format!("moving slots: {share}, {left} left")
+        }
+    };
+    let timeout = timeout.unwrap_or(Duration::MAX);
+    let waited = tokio::time::timeout(timeout, progress::during(describe, polling)).await;
+    waited.unwrap_or_else(|_| {
+        Err(Failure::new(
+            Exit::NotAcquired,
+            format!(
+                "{} slots are still to move after {} (timeout): wait longer with 'quorate slots --wait'; moves need \
+                 a quorum and running data nodes, so check 'quorate status' if there is no progress",
+                left.get(),
+                duration(timeout)
+            ),
+        ))
+    })
 }
 
 /// Whether the table has taken notice of a member, which may have just come.

@@ -13,6 +13,10 @@ const INTRODUCTION: &str = "\
 The `quorate` binary is both the server and its command-line client. Results go to stdout; errors and progress go to
 stderr.
 
+Tables are for people: they show times, durations and sizes with units, and lease IDs in hexadecimal. Scripts should use
+`--output json`, which has the exact numbers. Work that takes long shows its progress: on a terminal as a live line, and
+otherwise as a plain line after 5 seconds and then every 10.
+
 ";
 
 #[test]

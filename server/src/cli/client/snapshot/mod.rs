@@ -2,16 +2,16 @@
 
 mod restore;
 mod save;
+mod work;
 
 use std::fs::File;
-use std::io::IsTerminal;
 use std::path::{Path, PathBuf};
-use std::time::{Duration, Instant};
 
 use clap::{Args, Subcommand};
-use quorate_store::snapshot::{Progress, SnapshotError, SnapshotSummary, inspect_snapshot};
+use quorate_store::snapshot::{SnapshotError, SnapshotSummary};
 use quorate_types::ErrorCode;
 
+use self::work::Cancellation;
 use super::output::{Format, Printer};
 use super::{Connection, Ending};
 use crate::failure::{Exit, Failure};
@@ -29,7 +29,10 @@ Examples:
       Restore to three members: run this on each, with its own name
 
 A snapshot contains the keys with their history, leases, overrides and persistent instances. It does not \
-contain instances registered by clients.";
+contain instances registered by clients.
+
+A save or restore that is interrupted by a signal, such as Ctrl-C, removes what it has written, and exits with 128 plus \
+the signal's number.";
 
 #[derive(Args, Debug)]
 pub(crate) struct SnapshotArguments {
@@ -71,31 +74,21 @@ struct StatusArguments {
 }
 
 pub(super) async fn run(arguments: SnapshotArguments) -> Ending {
-    match arguments.command {
-        SnapshotCommand::Save(arguments) => {
-            let connection = arguments.connection;
-            let printer = Printer::new(connection.output);
-            let summary = save::save(
-                &connection.endpoints,
-                connection.request_timeout,
-                &arguments.file,
-            )
-            .await?;
-            tell(&printer, &summary)
+    let mut cancellation = Cancellation::new()?;
+    let (format, summary) = match arguments.command {
+        SnapshotCommand::Save(SaveArguments { file, connection }) => {
+            let saving = save::save(&connection.endpoints, connection.request_timeout, &file);
+            (connection.output, cancellation.run(saving).await)
         }
-        SnapshotCommand::Status(arguments) => {
-            let mut meter = Meter::new("verified");
-            let summary = inspect_snapshot(&arguments.file, &mut |progress| meter.show(progress))
-                .map_err(|error| failure(&error))?;
-            drop(meter);
-            tell(&Printer::new(arguments.output), &summary)
+        SnapshotCommand::Status(StatusArguments { file, output }) => {
+            (output, cancellation.run(work::verify(&file)).await)
         }
-        SnapshotCommand::Restore(arguments) => {
-            let printer = Printer::new(arguments.output());
-            let summary = restore::restore(*arguments).await?;
-            tell(&printer, &summary)
-        }
-    }
+        SnapshotCommand::Restore(arguments) => (
+            arguments.output(),
+            restore::restore(*arguments, &mut cancellation).await,
+        ),
+    };
+    cancellation.ending(summary.and_then(|summary| tell(&Printer::new(format), &summary)))
 }
 
 fn tell(printer: &Printer, summary: &SnapshotSummary) -> Ending {
@@ -146,45 +139,5 @@ fn sync_parent(path: &Path) -> std::io::Result<()> {
     match path.canonicalize()?.parent() {
         Some(parent) => File::open(parent)?.sync_all(),
         None => Ok(()),
-    }
-}
-
-/// Tells a person at a terminal how far something long is, on a line of its own.
-struct Meter {
-    what: &'static str,
-    shown: Option<Instant>,
-    began: Instant,
-    live: bool,
-}
-
-impl Meter {
-    /// How long something takes before it is worth a word, and how often then.
-    const EVERY: Duration = Duration::from_millis(500);
-
-    fn new(what: &'static str) -> Self {
-        Self {
-            what,
-            shown: None,
-            began: Instant::now(),
-            live: std::io::stderr().is_terminal(),
-        }
-    }
-
-    fn show(&mut self, progress: Progress) {
-        let since = self.shown.unwrap_or(self.began);
-        if !self.live || since.elapsed() < Self::EVERY {
-            return;
-        }
-        self.shown = Some(Instant::now());
-        let percent = progress.done.saturating_mul(100) / progress.total.max(1);
-        eprint!("\r{} {}%\x1b[K", self.what, percent.min(100));
-    }
-}
-
-impl Drop for Meter {
-    fn drop(&mut self) {
-        if self.shown.is_some() {
-            eprint!("\r\x1b[K");
-        }
     }
 }

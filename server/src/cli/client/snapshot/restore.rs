@@ -3,10 +3,13 @@
 use std::path::PathBuf;
 
 use clap::Args;
-use quorate_store::snapshot::{RevisionBump, SnapshotSummary, inspect_snapshot, restore_snapshot};
+use quorate_store::snapshot::{RevisionBump, SnapshotSummary, restore_snapshot};
+use tokio::runtime::Handle;
+use tokio::task::block_in_place;
 
 use super::super::output::Format;
-use super::{Meter, failure};
+use super::failure;
+use super::work::{self, Cancellation};
 use crate::bootstrap::InitialCluster;
 use crate::config::{Config, InitialMember, PeerUrl, ServeArguments};
 use crate::data_dir::{self, Identity};
@@ -83,7 +86,10 @@ impl RestoreArguments {
 }
 
 /// Fills the directory: whole, or not at all.
-pub(super) async fn restore(arguments: RestoreArguments) -> Result<SnapshotSummary, Failure> {
+pub(super) async fn restore(
+    arguments: RestoreArguments,
+    cancellation: &mut Cancellation,
+) -> Result<SnapshotSummary, Failure> {
     let (file, path) = (arguments.file.clone(), arguments.data_dir.clone());
     let bump = RevisionBump {
         amount: arguments.bump_revision.unwrap_or(0),
@@ -91,15 +97,20 @@ pub(super) async fn restore(arguments: RestoreArguments) -> Result<SnapshotSumma
     };
     data_dir::restore::require_empty(&path)?;
     // Checked before anything is made; and the new cluster's token is made of what it is.
-    let mut meter = Meter::new("verified");
-    let summary = inspect_snapshot(&file, &mut |progress| meter.show(progress))
-        .map_err(|error| failure(&error))?;
-    drop(meter);
-    let identity = identity(arguments, &summary, bump).await?;
-    let mut meter = Meter::new("restored");
+    let summary = cancellation.run(work::verify(&file)).await?;
+    let identity = cancellation
+        .run(identity(arguments, &summary, bump))
+        .await?;
+    // A signal fails the filling, after which `create` removes what was written.
     data_dir::restore::create(&path, identity, |store| {
-        restore_snapshot(&file, store, bump, &mut |progress| meter.show(progress))
-            .map_err(|error| failure(&error))
+        let store = store.to_owned();
+        let restoring = cancellation.run(async {
+            let restored = work::blocking("restoring", move |report| {
+                restore_snapshot(&file, &store, bump, report)
+            });
+            restored.await.map_err(|error| failure(&error))
+        });
+        block_in_place(|| Handle::current().block_on(restoring))
     })
 }
 

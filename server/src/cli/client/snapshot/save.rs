@@ -1,5 +1,6 @@
 //! Saving: through the same call that `etcdctl snapshot save` makes.
 
+use std::cell::Cell;
 use std::fs::{self, File, OpenOptions};
 use std::io::Write;
 use std::os::unix::fs::OpenOptionsExt;
@@ -8,12 +9,13 @@ use std::time::Duration;
 
 use quorate_proto::etcdserverpb::maintenance_client::MaintenanceClient;
 use quorate_proto::etcdserverpb::{SnapshotRequest, SnapshotResponse};
-use quorate_store::snapshot::{Progress, SnapshotSummary, inspect_snapshot};
+use quorate_store::snapshot::{Progress, SnapshotSummary};
 use tonic::transport::Channel;
 use tonic::{Code, Status, Streaming};
 
+use super::super::progress;
 use super::super::reach::first;
-use super::{Meter, failure, io_failure};
+use super::{io_failure, work};
 use crate::failure::{Exit, Failure};
 
 /// How long the next piece may take, once there was a first one.
@@ -28,8 +30,10 @@ pub(super) async fn save(
 ) -> Result<SnapshotSummary, Failure> {
     let pieces = first(endpoints, timeout, begin).await?;
     let mut unfinished = Unfinished::create(file)?;
-    receive(pieces, &mut unfinished).await?;
-    unfinished.finish(file)
+    let latest = Cell::new(None);
+    let receiving = receive(pieces, &mut unfinished, &latest);
+    progress::during(|| work::describe("saving", latest.get()), receiving).await?;
+    unfinished.finish(file).await
 }
 
 async fn begin(channel: Channel) -> Result<Streaming<SnapshotResponse>, String> {
@@ -42,8 +46,8 @@ async fn begin(channel: Channel) -> Result<Streaming<SnapshotResponse>, String> 
 async fn receive(
     mut pieces: Streaming<SnapshotResponse>,
     to: &mut Unfinished,
+    latest: &Cell<Option<Progress>>,
 ) -> Result<(), Failure> {
-    let mut meter = Meter::new("saved");
     let mut done = 0;
     loop {
         let next = tokio::time::timeout(STALLED, pieces.message()).await;
@@ -57,10 +61,10 @@ async fn receive(
         };
         to.write(&piece.blob)?;
         done += piece.blob.len() as u64;
-        meter.show(Progress {
-            done,
-            total: done.saturating_add(piece.remaining_bytes),
-        });
+        let total = done.saturating_add(piece.remaining_bytes);
+        latest.set(Some(Progress { done, total }));
+        // A fast server keeps this loop ready, which would hold back the progress line and signals.
+        tokio::task::yield_now().await;
     }
 }
 
@@ -103,12 +107,11 @@ impl Unfinished {
     }
 
     /// Checks it, and puts it where it is wanted.
-    fn finish(self, wanted: &Path) -> Result<SnapshotSummary, Failure> {
-        let synced = self.file.sync_all();
+    async fn finish(self, wanted: &Path) -> Result<SnapshotSummary, Failure> {
+        let file = self.file.try_clone();
+        let synced = work::blocking("flushing to disk", |_| file?.sync_all()).await;
         synced.map_err(|error| io_failure("write", &self.path, &error))?;
-        let mut meter = Meter::new("verified");
-        let summary = inspect_snapshot(&self.path, &mut |progress| meter.show(progress))
-            .map_err(|error| failure(&error))?;
+        let summary = work::verify(&self.path).await?;
         fs::rename(&self.path, wanted)
             .and_then(|()| super::sync_parent(wanted))
             .map_err(|error| io_failure("write", wanted, &error))?;

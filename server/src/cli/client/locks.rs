@@ -1,0 +1,197 @@
+//! `quorate locks`: who holds each lock or leads each election, and who waits.
+//!
+//! Both have the layout of etcd's `concurrency` package. A contender is the key `<name>/<lease ID in hexadecimal>`,
+//! attached to that lease, and the oldest key under `<name>/` wins, whether or not it is a contender for that name.
+
+use bytes::Bytes;
+use clap::Args;
+use futures::{StreamExt, TryStreamExt, stream};
+use quorate::kv::{KeyValue, RangeOptions};
+use quorate_types::input;
+use serde_json::Value;
+
+use super::output::bytes;
+use super::readable::lease_id;
+use super::scan::Scan;
+use super::{Context, Ending};
+use crate::failure::{Exit, Failure, warn};
+
+pub(super) const EXAMPLES: &str = "\
+Examples:
+  quorate locks
+      List the holders and waiters of all locks and elections
+  quorate locks nightly
+      List those of one lock, in the order in which they get it
+  quorate locks --prefix jobs/
+
+The holder of an election is its leader. Locks and elections of etcdctl and of etcd's concurrency package are \
+listed too. BLOCKED BY names the key that a lock's waiters wait for when the lock has no holder: any older key under \
+NAME/ blocks it. To take a lock from its holder, pass its lease ID to 'quorate lease revoke'.
+
+Locks are ordinary keys, so the command reads the name of every key that could belong to one: without NAME, all keys.";
+
+/// Rows whose lease and value are being read at a time.
+const CONCURRENCY: usize = 32;
+
+#[derive(Args, Debug)]
+pub(crate) struct LocksArguments {
+    /// Lock or election name; exits with 6 if nobody holds it or waits for it [default: all names]
+    name: Option<String>,
+    /// List all locks and elections whose name starts with NAME
+    #[arg(long, requires = "name")]
+    prefix: bool,
+    /// Maximum number of holders and waiters to list; 0 for no limit
+    #[arg(long, value_name = "COUNT", default_value = "1000", value_parser = input::count::<usize>)]
+    limit: usize,
+    /// Fail instead of searching more keys than this
+    #[arg(long, value_name = "COUNT", default_value = "1000000", value_parser = input::count::<u64>)]
+    max_keys: u64,
+}
+
+/// A key, without what this command does not need.
+struct Key {
+    key: Bytes,
+    created: i64,
+    lease: i64,
+}
+
+impl Key {
+    /// The name of the lock that this key contends for, if it does.
+    fn lock_name(&self) -> Option<&[u8]> {
+        if self.lease == 0 {
+            return None;
+        }
+        let sign = if self.lease < 0 { "-" } else { "" };
+        let suffix = format!("/{sign}{:x}", self.lease.unsigned_abs());
+        self.key.strip_suffix(suffix.as_bytes())
+    }
+}
+
+impl From<KeyValue> for Key {
+    fn from(kv: KeyValue) -> Self {
+        Self {
+            key: kv.key,
+            created: kv.create_revision,
+            lease: kv.lease,
+        }
+    }
+}
+
+/// A holder or a waiter.
+struct Contender<'a> {
+    name: &'a [u8],
+    key: &'a Key,
+    /// The oldest key under the lock's prefix.
+    oldest: &'a Key,
+}
+
+pub(super) async fn run(context: &Context, arguments: LocksArguments) -> Ending {
+    let name = arguments.name.as_deref().unwrap_or_default();
+    let is_exact = arguments.name.is_some() && !arguments.prefix;
+    let prefix = format!("{name}{}", if is_exact { "/" } else { "" });
+    let (keys, revision) = read_keys(context, &prefix, arguments.max_keys).await?;
+    let mut contenders = contenders(&keys, |found| match found.strip_prefix(name.as_bytes()) {
+        Some(rest) => rest.is_empty() || !is_exact,
+        None => false,
+    });
+    if contenders.is_empty() && is_exact {
+        return Err(Failure::new(
+            Exit::NotFound,
+            format!(
+                "nobody holds or waits for {name:?}; for all names that start with it, add --prefix"
+            ),
+        ));
+    }
+    let total = contenders.len();
+    if arguments.limit > 0 {
+        contenders.truncate(arguments.limit);
+    }
+    let rows = stream::iter(&contenders).map(|contender| row(context, contender, revision));
+    let rows = rows.buffered(CONCURRENCY).try_collect().await?;
+    context.printer.rows(&COLUMNS, rows)?;
+    if contenders.len() < total {
+        warn(format!(
+            "listed {} of {total} holders and waiters; name a lock, or raise --limit",
+            contenders.len()
+        ));
+    }
+    Ok(0.into())
+}
+
+/// All keys with a prefix, in order, and the revision at which they were read.
+async fn read_keys(context: &Context, prefix: &str, max: u64) -> Result<(Vec<Key>, i64), Failure> {
+    let mut scan = Scan::new(RangeOptions::prefix(prefix));
+    scan.keys_only = true;
+    let mut keys = Vec::new();
+    while let Some(page) = scan.next(context).await? {
+        keys.extend(page.into_iter().map(Key::from));
+        // Searching only a part could report a waiter as the holder.
+        let total = keys.len() as u64 + scan.remaining.unwrap_or(0);
+        if total > max {
+            return Err(Failure::new(
+                Exit::Failed,
+                format!(
+                    "there are {total} keys to search, more than {max}; name a lock or a longer prefix, or raise --max-keys"
+                ),
+            ));
+        }
+    }
+    Ok((keys, scan.revision))
+}
+
+/// The contenders among keys that are in order, by name and then by age.
+fn contenders(keys: &[Key], is_wanted: impl Fn(&[u8]) -> bool) -> Vec<Contender<'_>> {
+    let named = keys.iter().filter_map(|key| Some((key.lock_name()?, key)));
+    let mut named: Vec<_> = named.filter(|(name, _)| is_wanted(name)).collect();
+    named.sort_by_key(|&(name, key)| (name, key.created));
+    let mut contenders = Vec::new();
+    for queue in named.chunk_by(|a, b| a.0 == b.0) {
+        let (name, first) = queue[0];
+        let prefix = [name, b"/"].concat();
+        let start = keys.partition_point(|key| key.key[..] < prefix[..]);
+        let within = keys[start..].iter();
+        let within = within.take_while(|key| key.key.starts_with(&prefix));
+        let oldest = within.min_by_key(|key| key.created).unwrap_or(first);
+        contenders.extend(
+            queue
+                .iter()
+                .map(|&(_, key)| Contender { name, key, oldest }),
+        );
+    }
+    contenders
+}
+
+const COLUMNS: [&str; 7] = [
+    "name",
+    "state",
+    "token",
+    "lease_id",
+    "remaining_seconds",
+    "value",
+    "blocked_by",
+];
+
+async fn row(
+    context: &Context,
+    contender: &Contender<'_>,
+    revision: i64,
+) -> Result<Vec<Value>, Failure> {
+    let Contender { name, key, oldest } = *contender;
+    let own = RangeOptions::key(&key.key[..]).revision(revision);
+    let (own, lease) = tokio::try_join!(
+        context.call(context.client.range(own)),
+        context.call(context.client.lease_time_to_live(key.lease)),
+    )?;
+    let value = own.kvs.first().filter(|kv| !kv.value.is_empty());
+    let is_holder = key.created == oldest.created;
+    let is_blocked = !is_holder && oldest.lock_name() != Some(name);
+    Ok(vec![
+        bytes(name),
+        if is_holder { "holder" } else { "waiter" }.into(),
+        key.created.into(),
+        lease_id(key.lease).into(),
+        lease.map(|lease| lease.remaining.as_secs()).into(),
+        value.map(|kv| bytes(&kv.value)).into(),
+        is_blocked.then(|| bytes(&oldest.key)).into(),
+    ])
+}

@@ -1,0 +1,39 @@
+//! Finds environment variables that look like misspelt connection settings, which would be ignored silently.
+
+use clap::{Args, Command};
+
+use super::Connection;
+use crate::config::near_misses;
+
+/// One warning for each of these variable names that is close to a client command's variable.
+pub(super) fn misspelt(names: impl IntoIterator<Item = String>) -> Vec<String> {
+    let connection = Connection::augment_args(Command::new("connection"));
+    let flags = connection
+        .get_arguments()
+        .filter_map(|flag| flag.get_long());
+    let flags: Vec<String> = flags.map(str::to_owned).collect();
+    let warning = |name: String| {
+        let upper = name.to_uppercase();
+        let near = near_misses(upper.strip_prefix("QUORATE_")?, &flags);
+        let meant = format!("QUORATE_{}", near.first()?.to_uppercase().replace('-', "_"));
+        (meant != name)
+            .then(|| format!("ignoring unknown environment variable {name}; did you mean {meant}?"))
+    };
+    names.into_iter().filter_map(warning).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::config::ServeArguments;
+
+    #[test]
+    fn variables_of_the_server_and_of_wrapped_commands_are_no_mistakes() {
+        let others = "ENDPOINTS NAMESPACE OUTPUT REQUEST_TIMEOUT CONFIG LOCK_NAME LOCK_TOKEN ELECTION_NAME \
+                      ELECTION_TOKEN INSTANCE_ID PORT PORT_2379_TCP SERVICE_HOST SERVICE_PORT";
+        let mut names = ServeArguments::setting_names();
+        names.extend(others.split(' ').map(str::to_owned));
+        let variable = |name: &String| format!("QUORATE_{}", name.to_uppercase().replace('-', "_"));
+        assert_eq!(misspelt(names.iter().map(variable)), [""; 0]);
+    }
+}
