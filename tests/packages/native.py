@@ -4,10 +4,8 @@ import contextlib
 import json
 import re
 import subprocess
-import time
-from pathlib import Path
 
-ARCHES = ["x86_64", "aarch64"]
+from sdk_user import wait_until
 
 
 def run(*command, timeout=300, **options):
@@ -34,16 +32,14 @@ def serving(command, directory):
     flags += ["--listen-client", "127.0.0.1:0", "--listen-peer", "127.0.0.1:0"]
     with log.open("ab") as output, subprocess.Popen([*command, "serve", *flags], stderr=output, env={}) as server:
         try:
-            deadline = time.monotonic() + 120
-            while not ready.exists():
-                assert server.poll() is None and time.monotonic() < deadline, log.read_text()
-                time.sleep(0.01)
+            wait_until(lambda: ready.exists() or server.poll() is not None)
+            assert ready.exists(), log.read_text()
             yield json.loads(ready.read_text())["client"][0]
         finally:
             server.kill()
 
 
-def readme_block(readme: Path, language, address="127.0.0.1:2379"):
+def readme_block(readme, language, address="127.0.0.1:2379"):
     """The first code block in a language, for the server at this address."""
     return re.search(rf"^```{language}\n(.*?)^```", readme.read_text(), re.M | re.S)[1].replace(
         "127.0.0.1:2379", address

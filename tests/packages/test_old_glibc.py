@@ -8,14 +8,14 @@ import sys
 from pathlib import Path
 
 import pytest
-from native import ARCHES, assert_example_ran, readme_block, run, serving, unpack
+from native import assert_example_ran, readme_block, run, serving, unpack
 
 pytestmark = pytest.mark.full
 
 GLIBC = "2.17"
 
 
-@pytest.fixture(scope="module", params=ARCHES)
+@pytest.fixture(scope="module", params=["x86_64", "aarch64"])
 def arch(request):
     return request.param
 
