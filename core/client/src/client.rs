@@ -128,7 +128,7 @@ impl Client {
             let mut maintenance = MaintenanceClient::new(connection.channel());
             async move { maintenance.status(timed(StatusRequest {}, time)).await }
         };
-        let operation = Operation::plain("connect");
+        let operation = Operation::plain("connect").without_quorum();
         self.inner
             .calls
             .call(operation, Repeat::Safe, attempt)

@@ -17,22 +17,41 @@ const MAX_RETRY_AFTER: Duration = Duration::from_secs(300);
 /// An etcd learner rejects requests with this text before it handles them. The gRPC code depends on the release.
 const LEARNER: &str = "etcdserver: rpc not supported for learner";
 
+/// etcd's text for a request that a server rejects because it has no leader.
+pub(crate) const NO_LEADER: &str = "etcdserver: no leader";
+/// The meaning of [`NO_LEADER`] once it has lasted until a deadline.
+pub(crate) const NO_QUORUM: &str = "no quorum: the server cannot reach a majority of the voters";
+
 /// What a call does to what, for messages: `put "config/a"`.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Operation<'a> {
     verb: &'static str,
     subject: &'a [u8],
+    /// Whether a missing leader explains a failure.
+    pub(crate) needs_quorum: bool,
 }
 
 impl<'a> Operation<'a> {
     /// An operation on a key or a name.
     pub(crate) fn on(verb: &'static str, subject: &'a [u8]) -> Self {
-        Self { verb, subject }
+        Self {
+            verb,
+            subject,
+            needs_quorum: true,
+        }
     }
 
     /// An operation that needs no subject.
     pub(crate) fn plain(verb: &'static str) -> Self {
-        Self { verb, subject: &[] }
+        Self::on(verb, &[])
+    }
+
+    /// The same, for an operation that a server completes on its own.
+    pub(crate) fn without_quorum(self) -> Self {
+        Self {
+            needs_quorum: false,
+            ..self
+        }
     }
 }
 
@@ -111,6 +130,15 @@ impl Failure {
             reach: Reach::Unknown,
             cause: format!("no response within {} ms", waited.as_millis()),
             retry_after: None,
+        }
+    }
+
+    /// The same failure, explained by its server having no leader.
+    pub(crate) fn for_lack_of_quorum(self) -> Self {
+        Self {
+            code: ErrorCode::Unavailable,
+            cause: format!("{NO_LEADER}; {NO_QUORUM}"),
+            ..self
         }
     }
 

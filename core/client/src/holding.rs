@@ -14,10 +14,11 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 
 use crate::client::Inner;
 use crate::driver::call::{Repeat, closed};
+use crate::driver::leader_check;
 use crate::engine::backoff::Backoff;
 use crate::engine::ticket::{Step, Ticket, oldest, prefix_of};
 use crate::engine::watches::WatchSpec;
-use crate::error::Operation;
+use crate::error::{NO_LEADER, NO_QUORUM, Operation};
 use crate::kv::{RangeResult, range, txn_call};
 use crate::lease::{Lease, grant};
 use crate::watch::{EventKind, KeyWatch, watch};
@@ -74,13 +75,26 @@ impl Wanted {
         let Some(timeout) = self.timeout else {
             return turn.await;
         };
-        if let Ok(result) = tokio::time::timeout(timeout, turn).await {
-            return result;
+        let mut cause = String::new();
+        let check = Box::pin(async {
+            tokio::time::sleep(timeout - leader_check::interval(timeout)).await;
+            let (_, connection) = inner.calls.servers().connection_now();
+            if connection.has_leader().await == Some(false) {
+                cause = format!(": {NO_LEADER}; {NO_QUORUM}");
+            }
+            std::future::pending::<()>().await;
+        });
+        tokio::select! {
+            biased;
+            result = tokio::time::timeout(timeout, turn) => if let Ok(result) = result {
+                return result;
+            },
+            () = check => {}
         }
         withdraw(lease).await;
         let waited = timeout.as_millis();
         let message = format!(
-            "{} \"{}\": not acquired within {waited} ms",
+            "{} \"{}\": not acquired within {waited} ms{cause}",
             self.kind, self.name
         );
         Err(Error::new(ErrorCode::Timeout, message))

@@ -70,7 +70,7 @@ codes! {
     /// An argument is invalid, whatever the state of the cluster.
     InvalidArgument = 1, "invalid_argument", retry false, "correct the arguments";
     /// No server is reachable, or the cluster has no leader; a write may or may not have taken effect.
-    Unavailable = 2, "unavailable", retry true, "check the server addresses and that a server is up, then retry";
+    Unavailable = 2, "unavailable", retry true, "check the server addresses, that a server is up and that the cluster has a quorum, then retry";
     /// The caller's deadline passed; the call may or may not have taken effect.
     Timeout = 3, "timeout", retry true, "retry with a longer timeout";
     /// The request conflicts with another client, for example over a held lock or an id that is in use.
@@ -98,7 +98,7 @@ codes! {
     /// The service has no instance to pick.
     NoEndpoints = 15, "no_endpoints", retry true, "wait for an instance, or check the service name";
     /// The server does not support the operation.
-    Unimplemented = 16, "unimplemented", retry false, "use a newer server";
+    Unimplemented = 16, "unimplemented", retry false, "check that the address is a server's client port, or use a newer server";
     /// The operation is not allowed in the current state.
     FailedPrecondition = 17, "failed_precondition", retry false, "resolve the condition in the message, then retry";
     /// Stored data is damaged.

@@ -153,7 +153,7 @@ impl Client {
             let page = self
                 .inner
                 .calls
-                .call(operation, Repeat::Safe, attempt)
+                .call(operation.without_quorum(), Repeat::Safe, attempt)
                 .await?;
             after = page.services.last().and_then(|last| last.service.clone());
             for summary in page.services {

@@ -8,6 +8,7 @@
 //!   ([`Repeat::Safe`]); otherwise the caller gets the error, which says that the outcome is unknown;
 //! - an answer, good or bad, ends the call.
 
+use std::convert::Infallible;
 use std::future::Future;
 use std::pin::{Pin, pin};
 use std::sync::Arc;
@@ -19,11 +20,11 @@ use tonic::Status;
 
 use super::cluster::revision_request;
 use super::connection::{Access, Connection, Request};
-use super::now;
 use super::servers::{ServerId, Servers};
 use super::watch_starts::{PinnedStart, WatchStarts};
+use super::{leader_check, now};
 use crate::engine::watches::WatchKey;
-use crate::error::{Failure, Operation, Reach};
+use crate::error::{Failure, NO_LEADER, Operation, Reach};
 use crate::metrics::{Counters, count};
 
 /// The largest answer that is accepted, in bytes.
@@ -101,6 +102,10 @@ impl Calls {
         repeat: Repeat,
         request: &R,
     ) -> Result<R::Answer, Error> {
+        let operation = match request.access() {
+            Access::StaleRead => operation.without_quorum(),
+            Access::Read | Access::Write => operation,
+        };
         let call = async {
             let deadline = now() + self.timeout;
             if request.access() == Access::Write
@@ -196,16 +201,34 @@ impl Calls {
         };
         let mut tries = 1u32;
         let mut previous: Option<Failure> = None;
+        // A server without a leader explains the failure better than the dead ones that are tried after it.
+        let mut leaderless: Option<ServerId> = None;
         loop {
             let time = self.attempt_time(deadline, repeat);
             let outcome = {
-                let mut first = pin!(attempt(connection, time));
-                let hedges = repeat == Repeat::Safe && self.servers.len() == 1;
-                let wait = if hedges { time / 2 } else { time };
-                match tokio::time::timeout(wait, &mut first).await {
-                    Err(_) if hedges => {
-                        let hedged = self.hedge(&mut server, first, &mut attempt, time - wait);
-                        tokio::time::timeout(time - wait, Box::pin(hedged)).await
+                let mut first = pin!(attempt(Arc::clone(&connection), time));
+                let interval = leader_check::interval(time);
+                match tokio::time::timeout(interval, &mut first).await {
+                    Err(_) => {
+                        let check = watch_leader(&connection, server, interval, &mut leaderless);
+                        let hedges = repeat == Repeat::Safe && self.servers.len() == 1;
+                        let wait = if hedges { time / 2 } else { time };
+                        let rest = async {
+                            match tokio::time::timeout(wait - interval, &mut first).await {
+                                Err(_) if hedges => {
+                                    let left = time - wait;
+                                    let hedged = self.hedge(&mut server, first, &mut attempt, left);
+                                    tokio::time::timeout(left, hedged).await
+                                }
+                                outcome => outcome,
+                            }
+                        };
+                        let (rest, check) = (Box::pin(rest), Box::pin(check));
+                        tokio::select! {
+                            biased;
+                            outcome = rest => outcome,
+                            never = check, if operation.needs_quorum => match never {},
+                        }
                     }
                     outcome => outcome,
                 }
@@ -231,6 +254,9 @@ impl Calls {
             } else {
                 self.servers.failed(server, failure.retry_after);
             }
+            if failure.cause == NO_LEADER {
+                leaderless = Some(server);
+            }
             let left = deadline.saturating_duration_since(now());
             let too_late = left < SHORTEST_ATTEMPT
                 || self
@@ -239,6 +265,12 @@ impl Calls {
                     .is_some_and(|until| until >= deadline);
             if !may_repeat(repeat, failure.reach) || too_late {
                 let writes = repeat == Repeat::IfNotTaken;
+                let (server, failure) = match leaderless {
+                    Some(server) if failure.reach != Reach::Answered => {
+                        (server, failure.for_lack_of_quorum())
+                    }
+                    _ => (server, failure),
+                };
                 let address = &self.servers.address(server);
                 let error = failure.into_error(operation, address, writes);
                 return Err(after_attempts(error, tries));
@@ -292,6 +324,21 @@ impl Calls {
         } else {
             left
         }
+    }
+}
+
+/// Keeps `leaderless` up to date while an attempt on this server is slow.
+async fn watch_leader(
+    connection: &Connection,
+    server: ServerId,
+    interval: Duration,
+    leaderless: &mut Option<ServerId>,
+) -> Infallible {
+    loop {
+        if let Some(has_leader) = connection.has_leader().await {
+            *leaderless = (!has_leader).then_some(server);
+        }
+        tokio::time::sleep(interval).await;
     }
 }
 

@@ -18,6 +18,7 @@ use tonic::{Response, Status};
 
 use super::call::{MAX_ANSWER, timed};
 use super::cluster::{Cluster, HasHeader};
+use super::leader_check::LeaderCheck;
 use super::multiplex::{LARGEST_CALL, Multiplex};
 
 /// An answer that may have more keys than this would hold up those behind it.
@@ -29,6 +30,7 @@ pub(crate) struct Connection {
     channel: Channel,
     multiplex: Multiplex,
     cluster: Arc<Cluster>,
+    leader_check: LeaderCheck,
 }
 
 impl Connection {
@@ -37,12 +39,18 @@ impl Connection {
             channel,
             multiplex: Multiplex::new(),
             cluster,
+            leader_check: LeaderCheck::default(),
         }
     }
 
     /// For any call or stream of gRPC's.
     pub(crate) fn channel(&self) -> Channel {
         self.channel.clone()
+    }
+
+    /// Whether the server has a leader; `None` if that cannot be found out.
+    pub(crate) async fn has_leader(&self) -> Option<bool> {
+        self.leader_check.has_leader(self.channel()).await
     }
 
     /// Sends a request, and tells the server that its answer is awaited for this time.

@@ -7,6 +7,7 @@ pub(crate) mod connection;
 pub(crate) mod connector;
 pub(crate) mod disk;
 pub(crate) mod duplex;
+pub(crate) mod leader_check;
 pub(crate) mod leases;
 mod multiplex;
 pub(crate) mod servers;
