@@ -35,6 +35,8 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         .bytes(".quorate.snapshot.v1.Row.record")
         .bytes(".quorate.v1.SessionOpen.resume_token")
         .bytes(".quorate.v1.SessionOpened.resume_token")
+        // Rare and large: it must not grow every peer response.
+        .boxed(".quorate.v1.PeerAnswer.body.report")
         .btree_map(".quorate.v1.Instance.metadata")
         .btree_map(".quorate.v1.MetadataUpdate.entries")
         .compile_fds(descriptors)?;

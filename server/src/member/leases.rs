@@ -276,6 +276,7 @@ mod tests {
             quota_bytes: 0,
             suffrage: quorate_raft::Suffrage::OnceInSync,
             auto_promote: false,
+            auto_compaction: false,
             lease_reads: false,
             timing: quorate_raft::Timing::default(),
             watch_progress_interval: Duration::from_secs(600),

@@ -6,6 +6,7 @@ pub(crate) mod hash_check;
 mod leases;
 pub(crate) mod limits;
 pub(crate) mod quota;
+mod report;
 pub(crate) mod stall;
 pub(crate) mod versions;
 
@@ -62,6 +63,8 @@ pub(crate) struct MemberOptions {
     pub(crate) suffrage: Suffrage,
     /// Whether it promotes learners by itself while it leads.
     pub(crate) auto_promote: bool,
+    /// Whether it compacts the history while it leads.
+    pub(crate) auto_compaction: bool,
     pub(crate) lease_reads: bool,
     pub(crate) timing: Timing,
     /// How often watchers that asked for it are told that nothing happened.
@@ -92,6 +95,7 @@ struct Inner {
     options: MemberOptions,
     /// Ends what would otherwise wait for long: watches, keep-alives, queues for a lock.
     stopping: CancellationToken,
+    draining: CancellationToken,
     pulse: Pulse,
     next_lease_id: AtomicI64,
     /// Held while it is written to the log how much time leases have left.
@@ -132,6 +136,7 @@ impl Member {
             peers,
             options,
             stopping,
+            draining: CancellationToken::new(),
             pulse: Pulse::new(),
             next_lease_id: AtomicI64::new(fastrand::i64(1..1 << 62)),
             lease_checkpoints: tokio::sync::Mutex::default(),
@@ -397,6 +402,11 @@ impl Member {
     /// different threads shares no lock.
     pub(crate) fn stopping(&self) -> CancellationToken {
         self.0.stopping.child_token()
+    }
+
+    /// Cancelled at the start of a shutdown, while requests are still served: before [`stopping`](Self::stopping).
+    pub(crate) fn draining(&self) -> &CancellationToken {
+        &self.0.draining
     }
 
     /// Does something whose caller may go away meanwhile, or has gone.

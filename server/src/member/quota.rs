@@ -8,7 +8,7 @@ use quorate_store::Store;
 use crate::member::Member;
 
 /// What the disk must have left: for the log's next segments, and for what the store writes before it frees anything.
-const DISK_RESERVE: u64 = 256 << 20;
+pub(crate) const DISK_RESERVE: u64 = 256 << 20;
 
 /// The next step for an operator whose store is near its quota, or at it.
 pub(crate) const QUOTA_ADVICE: &str = "delete unneeded keys and run 'quorate compact', set \

@@ -1,13 +1,45 @@
 //! `grpc.health.v1`: whether this server wants calls. Load balancers ask it, and watch it.
 
 use std::pin::Pin;
+use std::time::Duration;
 
 use futures::{Stream, StreamExt};
+use quorate_proto::v1::registry_server::SERVICE_NAME as REGISTRY;
+use quorate_registry::Registry;
 use tokio_util::sync::CancellationToken;
 use tonic::{Request, Response, Status};
+use tonic_health::ServingStatus;
 use tonic_health::pb::health_server::{Health, HealthServer};
 use tonic_health::pb::{HealthCheckRequest, HealthCheckResponse};
 use tonic_health::server::{HealthReporter, HealthService};
+
+use super::health::registry_checks;
+use crate::member::Member;
+
+/// How often the registry's readiness is checked.
+const INTERVAL: Duration = Duration::from_millis(500);
+
+/// Keeps the status of the service `quorate.v1.Registry` equal to `/readyz/registry`.
+pub(crate) async fn report_registry(reporter: HealthReporter, member: Member, registry: Registry) {
+    let mut reported = None;
+    loop {
+        let is_last = member.draining().is_cancelled();
+        let checks = registry_checks(&member, &registry);
+        let status = if checks.iter().all(|(_, outcome)| outcome.is_ok()) {
+            ServingStatus::Serving
+        } else {
+            ServingStatus::NotServing
+        };
+        // Each call sends a message to every watcher.
+        if reported.replace(status) != Some(status) {
+            reporter.set_service_status(REGISTRY, status).await;
+        }
+        if is_last {
+            return;
+        }
+        let _ = tokio::time::timeout(INTERVAL, member.draining().cancelled()).await;
+    }
+}
 
 /// tonic's service, whose watches end when the server stops; they would hold the drain up.
 struct HealthDoor {

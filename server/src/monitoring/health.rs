@@ -1,7 +1,7 @@
 //! Whether this server is alive, and whether it is of use. For load balancers and for whoever restarts processes.
 //!
 //! Alive is one that answers from its own state: restarting it would help nobody who waits for a leader. Ready is one
-//! that also reaches a majority.
+//! that also reaches a majority. The registry has a readiness of its own, because it works without one.
 
 use std::time::Duration;
 
@@ -9,10 +9,12 @@ use axum::Json;
 use axum::extract::{RawQuery, State};
 use http::StatusCode;
 use quorate_proto::etcdserverpb::{AlarmMember, AlarmType};
+use quorate_registry::Registry;
 use serde_json::{Value, json};
 use tonic::Status;
 
 use super::Watched;
+use crate::member::Member;
 use crate::status;
 
 /// How long a majority may take to answer. Who asks has rarely more patience.
@@ -53,18 +55,60 @@ pub(super) async fn livez(
     State(watched): State<Watched>,
     RawQuery(query): RawQuery,
 ) -> (StatusCode, String) {
-    told(&[("serializable_read", own_state(&watched))], query)
+    Options::parse(query).respond(&[("serializable_read", own_state(&watched))])
 }
 
 pub(super) async fn readyz(
     State(watched): State<Watched>,
     RawQuery(query): RawQuery,
 ) -> (StatusCode, String) {
-    let checks = [
+    const LINEARIZABLE: &str = "linearizable_read";
+    let options = Options::parse(query);
+    // Excluded, it must not cost its timeout either.
+    let linearizable = if options.excludes(LINEARIZABLE) {
+        Ok(())
+    } else {
+        majority(&watched).await
+    };
+    options.respond(&[
         ("serializable_read", own_state(&watched)),
-        ("linearizable_read", majority(&watched).await),
-    ];
-    told(&checks, query)
+        (LINEARIZABLE, linearizable),
+    ])
+}
+
+pub(super) async fn readyz_registry(
+    State(watched): State<Watched>,
+    RawQuery(query): RawQuery,
+) -> (StatusCode, String) {
+    Options::parse(query).respond(&registry_checks(&watched.member, &watched.registry))
+}
+
+/// The conditions for serving registration and discovery.
+///
+/// The warm-up is not among them: it waits for clients to register again, and behind a load balancer they can reach
+/// only nodes that are ready.
+pub(super) fn registry_checks(member: &Member, registry: &Registry) -> [Check; 3] {
+    let own = member.options().member_id;
+    let members = member.node().status().members;
+    let is_member = members.iter().any(|known| known.id == own);
+    let own = registry.members().into_iter().find(|seen| seen.id == own);
+    let own = own.and_then(|own| own.node).unwrap_or_default();
+    let is_running = !member.draining().is_cancelled();
+    [
+        (
+            "membership",
+            is_member,
+            "this node has not joined its cluster yet",
+        ),
+        ("data_nodes", !own.is_cut_off, "no data node is reachable"),
+        ("shutdown", is_running, "the server is shutting down"),
+    ]
+    .map(|(name, holds, why)| {
+        (
+            name,
+            holds.then_some(()).ok_or_else(|| Status::unavailable(why)),
+        )
+    })
 }
 
 fn own_state(watched: &Watched) -> Result<(), Status> {
@@ -90,23 +134,50 @@ async fn majority(watched: &Watched) -> Result<(), Status> {
     answered.await.unwrap_or_else(too_late)
 }
 
-/// `ok`, or what failed; with `?verbose` every check.
-fn told(checks: &[Check], query: Option<String>) -> (StatusCode, String) {
-    let healthy = checks.iter().all(|(_, outcome)| outcome.is_ok());
-    let verbose = query.is_some_and(|query| query.contains("verbose"));
-    if healthy && !verbose {
-        return (StatusCode::OK, "ok\n".to_owned());
+/// The query of `/livez` and `/readyz`: `verbose`, and `exclude=CHECK` any number of times.
+struct Options {
+    verbose: bool,
+    excluded: Vec<String>,
+}
+
+impl Options {
+    fn parse(query: Option<String>) -> Self {
+        let query = query.unwrap_or_default();
+        let mut pairs = url::form_urlencoded::parse(query.as_bytes());
+        let mut excluded = Vec::new();
+        for (_, names) in pairs.filter(|(key, _)| key == "exclude") {
+            excluded.extend(names.split(',').map(|name| name.trim().to_owned()));
+        }
+        Self {
+            verbose: pairs.any(|(key, _)| key == "verbose"),
+            excluded,
+        }
     }
-    let lines = checks.iter().map(|(name, outcome)| match outcome {
-        Ok(()) => format!("[+]{name} ok\n"),
-        Err(status) => format!("[-]{name} failed: {}\n", status.message()),
-    });
-    let (status, last) = if healthy {
-        (StatusCode::OK, "ok\n")
-    } else {
-        (StatusCode::SERVICE_UNAVAILABLE, "not ok\n")
-    };
-    (status, lines.chain([last.to_owned()]).collect())
+
+    /// An unknown name excludes nothing and is no error, so that probes written for etcd's checks work.
+    fn excludes(&self, check: &str) -> bool {
+        self.excluded.iter().any(|name| name == check)
+    }
+
+    /// `ok`, or a line for each check if one fails or the caller wants them.
+    fn respond(&self, checks: &[Check]) -> (StatusCode, String) {
+        let passes = |(name, outcome): &Check| outcome.is_ok() || self.excludes(name);
+        let healthy = checks.iter().all(passes);
+        if healthy && !self.verbose {
+            return (StatusCode::OK, "ok\n".to_owned());
+        }
+        let lines = checks.iter().map(|(name, outcome)| match outcome {
+            _ if self.excludes(name) => format!("[+]{name} excluded\n"),
+            Ok(()) => format!("[+]{name} ok\n"),
+            Err(status) => format!("[-]{name} failed: {}\n", status.message()),
+        });
+        let (status, last) = if healthy {
+            (StatusCode::OK, "ok\n")
+        } else {
+            (StatusCode::SERVICE_UNAVAILABLE, "not ok\n")
+        };
+        (status, lines.chain([last.to_owned()]).collect())
+    }
 }
 
 #[cfg(test)]
@@ -114,17 +185,20 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_fails_is_told_and_the_rest_on_request() {
-        let good: Check = ("serializable_read", Ok(()));
-        let bad: Check = ("linearizable_read", Err(status::no_leader()));
-        let verbose = || Some("verbose".to_owned());
-        let good = [good];
-        assert_eq!(told(&good, None), (StatusCode::OK, "ok\n".to_owned()));
-        let (_, text) = told(&good, verbose());
-        assert_eq!(text, "[+]serializable_read ok\nok\n");
-        let (status, text) = told(&[bad], None);
-        assert_eq!(status, StatusCode::SERVICE_UNAVAILABLE);
-        assert!(text.contains("failed: etcdserver: no leader"), "{text}");
+    fn a_failed_check_counts_unless_it_is_excluded() {
+        let checks = [("a", Ok(())), ("b", Err(status::no_leader()))];
+        let failed = "[+]a ok\n[-]b failed: etcdserver: no leader\nnot ok\n";
+        for (query, code, text) in [
+            ("", 503, failed),
+            ("exclude=bb&exclude=", 503, failed),
+            ("exclude=b", 200, "ok\n"),
+            ("exclude=data_corruption&exclude=b", 200, "ok\n"),
+            ("exclude=a%2C+b", 200, "ok\n"),
+            ("verbose&exclude=b", 200, "[+]a ok\n[+]b excluded\nok\n"),
+        ] {
+            let (status, body) = Options::parse(Some(query.to_owned())).respond(&checks);
+            assert_eq!((status.as_u16(), &*body), (code, text), "{query}");
+        }
     }
 
     #[test]

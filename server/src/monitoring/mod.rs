@@ -38,6 +38,7 @@ pub(crate) fn router(
         .route("/health", get(health::health))
         .route("/livez", get(health::livez))
         .route("/readyz", get(health::readyz))
+        .route("/readyz/registry", get(health::readyz_registry))
         .route("/version", get(version))
         .with_state(Watched {
             member: member.clone(),

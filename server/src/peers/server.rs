@@ -18,6 +18,7 @@ use quorate_registry::Registry;
 use quorate_store::StoreFault;
 use tokio::sync::watch;
 use tokio_util::task::AbortOnDropHandle;
+use tonic::service::Routes;
 use tonic::{Request, Response, Status, Streaming};
 
 use crate::member::Member;
@@ -45,12 +46,13 @@ struct PeerDoor {
     receiving: Arc<tokio::sync::Mutex<()>>,
 }
 
-/// The service, for the peer listener.
-pub(crate) fn service(
+/// The routes of the peer listener: this service, beside `others`.
+pub(crate) fn routes(
+    others: Routes,
     member: Member,
     registry: Registry,
     admission: Arc<Admission>,
-) -> PeerServer<impl Peer> {
+) -> Routes {
     let party = Party::of(member.options());
     let door = PeerDoor {
         member,
@@ -60,9 +62,19 @@ pub(crate) fn service(
         strangers: Arc::default(),
         receiving: Arc::default(),
     };
-    PeerServer::new(door)
+    let service = PeerServer::new(door)
         .max_decoding_message_size(LARGEST_MESSAGE)
-        .max_encoding_message_size(LARGEST_MESSAGE)
+        .max_encoding_message_size(LARGEST_MESSAGE);
+    let routes = others.add_service(service).into_axum_router();
+    routes.fallback(wrong_port).into()
+}
+
+/// The response to any other service, whose caller takes this port for the client port.
+async fn wrong_port() -> http::Response<axum::body::Body> {
+    Status::failed_precondition(
+        "this is the server's peer port; connect to its client port (--listen-client, 2379 by default)",
+    )
+    .into_http()
 }
 
 #[tonic::async_trait]
@@ -293,6 +305,7 @@ impl PeerDoor {
             }
             Some(Body::Hash(request)) => self.member.answer_hash(request.revision).await,
             Some(Body::Version(_)) => peer_answer::Body::Version(self.member.version_support()),
+            Some(Body::Report(_)) => self.member.answer_report().await,
             Some(Body::Registry(request)) => {
                 peer_answer::Body::Registry(self.registry.answer(from, request))
             }

@@ -38,6 +38,7 @@ const RPCS: &[&str] = &[
     "quorate.v1.RegistryAdmin/Decide",
     "quorate.v1.RegistryAdmin/Decisions",
     "quorate.v1.RegistryAdmin/ClusterVersion",
+    "quorate.v1.RegistryAdmin/ClusterStatus",
     "etcdserverpb.Cluster/MemberAdd",
     "etcdserverpb.Cluster/MemberRemove",
     "etcdserverpb.Cluster/MemberUpdate",

@@ -209,6 +209,11 @@ impl Server {
         }
 
         let health = HealthReporter::new();
+        keepers.spawn(monitoring::grpc_health::report_registry(
+            health.clone(),
+            member.clone(),
+            registry.clone(),
+        ));
         let base = Routes::new(monitoring::grpc_health::service(&health, &stopping));
         let origins = Origins::new(config.cors.iter().map(config::Origin::header));
         let connections = descriptors::connections(config.max_connections, config.client_threads);
@@ -224,11 +229,12 @@ impl Server {
             &stopping,
         )
         .map_err(no_resources)?;
-        let peer_routes = base.add_service(peers::server::service(
+        let peer_routes = peers::server::routes(
+            base,
             member.clone(),
             registry.clone(),
             Arc::clone(&admission),
-        ));
+        );
         let trusted = corruption_check::until_trusted(member.clone(), Arc::clone(&admission));
         let accepting =
             listeners.accept(trusted, &threads.dealer(), peer_routes, &peers_runtime)?;
@@ -312,6 +318,7 @@ impl Server {
 
     /// Ends in order: the leadership first, then newcomers, then who waits, then who is being answered, then the log.
     async fn drain(mut self, drain_timeout: Duration) -> Result<(), Failure> {
+        self.member.draining().cancel();
         set_health(&self.health, ServingStatus::NotServing).await;
         let handed_over = self.member.node().hand_over();
         if tokio::time::timeout(HANDED_OVER_WITHIN, handed_over)
@@ -378,6 +385,7 @@ fn member_options(config: &Config, addresses: &Addresses, data_dir: &DataDir) ->
             Role::Proxy | Role::ReadOnlyProxy => Suffrage::Never,
         },
         auto_promote: config.auto_promote,
+        auto_compaction: config.auto_compaction.is_some(),
         lease_reads: config.lease_reads,
         timing: config.timing.clone(),
         watch_progress_interval: config.watch_progress_interval,

@@ -1,6 +1,6 @@
 //! `quorate.v1.RegistryAdmin`: what operators decide, into the catalog.
 
-use std::time::{SystemTime, UNIX_EPOCH};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use quorate_proto::log::Amendment;
 use quorate_proto::v1;
@@ -12,10 +12,12 @@ use tonic::Status;
 
 use super::{Caller, Service};
 use crate::member::{Member, catalog};
-use crate::status::from_error;
+use crate::status::{from_error, no_leader};
 
 /// How often a change is tried while others come first.
 const ATTEMPTS: usize = 32;
+/// The longest wait for the reports of other members.
+const MAX_REPORT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Applies operators' changes to the catalog.
 pub(super) struct Admin {
@@ -40,7 +42,11 @@ impl Admin {
         change: impl Fn(&Catalog) -> Result<Amendment, Error>,
     ) -> Result<(), Status> {
         let _turn = self.turn.lock().await;
-        self.member.read_barrier().await?;
+        match self.member.read_barrier().await {
+            // The barrier reports only that it timed out.
+            Err(_) if !self.member.has_leader() => return Err(no_leader()),
+            passed => passed?,
+        }
         for _ in 0..ATTEMPTS {
             let amendment = change(&self.member.catalog()).map_err(from_error)?;
             if self.member.amend(amendment).await? {
@@ -88,6 +94,21 @@ impl Service {
         Ok(v1::ClusterVersionResponse {
             members: member.member_versions().await,
             cluster_version: member.options().cluster_version.get(),
+        })
+    }
+
+    pub(crate) async fn cluster_status(
+        &self,
+        caller: &Caller,
+        request: v1::ClusterStatusRequest,
+    ) -> Result<v1::ClusterStatusResponse, Status> {
+        let member = &self.admit_operator(caller).member;
+        let timeout = match request.timeout_ms {
+            0 => MAX_REPORT_TIMEOUT,
+            ms => Duration::from_millis(ms.into()).min(MAX_REPORT_TIMEOUT),
+        };
+        Ok(v1::ClusterStatusResponse {
+            members: member.member_statuses(timeout).await,
         })
     }
 

@@ -6,9 +6,9 @@ mod snapshot;
 use futures::StreamExt as _;
 use quorate_proto::etcdserverpb::alarm_request::AlarmAction;
 use quorate_proto::etcdserverpb::{
-    AlarmMember, AlarmRequest, AlarmResponse, AlarmType, DefragmentRequest, DefragmentResponse,
-    HashKvRequest, HashKvResponse, HashRequest, HashResponse, MoveLeaderRequest,
-    MoveLeaderResponse, SnapshotRequest, SnapshotResponse, StatusRequest, StatusResponse,
+    AlarmRequest, AlarmResponse, AlarmType, DefragmentRequest, DefragmentResponse, HashKvRequest,
+    HashKvResponse, HashRequest, HashResponse, MoveLeaderRequest, MoveLeaderResponse,
+    SnapshotRequest, SnapshotResponse, StatusRequest, StatusResponse,
 };
 use quorate_raft::MemberChange;
 use tokio::sync::Mutex;
@@ -17,13 +17,8 @@ use tonic::Status;
 use self::defragment::Defragmenter;
 use self::snapshot::Snapshots;
 use super::{Caller, Responses, Service};
-use crate::member::ETCD_VERSION;
 use crate::member::blocking::away;
-use crate::member::quota::Space;
 use crate::status::refused;
-
-/// As `ETCD_VERSION`, of what is stored.
-const STORAGE_VERSION: &str = "3.6.0";
 
 /// Bounds how many long maintenance operations run at once.
 #[derive(Default)]
@@ -40,32 +35,7 @@ impl Service {
         caller: &Caller,
         _request: StatusRequest,
     ) -> Result<StatusResponse, Status> {
-        let member = self.admit(caller)?;
-        let node = member.node().status();
-        let size = i64::try_from(member.store().size_bytes()).unwrap_or(i64::MAX);
-        let in_use = i64::try_from(Space::of(member).used()).unwrap_or(i64::MAX);
-        let own = node.members.iter().find(|known| known.id == node.member_id);
-        let is_learner = own.is_some_and(|known| known.is_learner);
-        let mut errors = Vec::new();
-        if node.leader.is_none() {
-            errors.push("etcdserver: no leader".to_owned());
-        }
-        errors.extend(member.store().alarms().iter().map(told));
-        Ok(StatusResponse {
-            header: Some(member.header()),
-            version: ETCD_VERSION.to_owned(),
-            // etcd's tools subtract the one from the other, and the index is not in the file.
-            db_size: size.max(in_use),
-            leader: node.leader.unwrap_or(0),
-            raft_index: node.committed,
-            raft_term: node.term,
-            raft_applied_index: node.applied,
-            errors,
-            db_size_in_use: in_use,
-            is_learner,
-            storage_version: STORAGE_VERSION.to_owned(),
-            db_size_quota: i64::try_from(member.options().quota_bytes).unwrap_or(i64::MAX),
-        })
+        Ok(self.admit(caller)?.status())
     }
 
     /// Those of one kind, or of all. A member that has turned its own on turns it off again by itself.
@@ -161,10 +131,4 @@ impl Service {
             header: Some(member.header()),
         })
     }
-}
-
-/// An alarm as etcd has it among a member's errors.
-fn told(alarm: &AlarmMember) -> String {
-    let kind = alarm.alarm().as_str_name();
-    format!("memberID:{} alarm:{kind}", alarm.member_id)
 }
