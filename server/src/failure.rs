@@ -31,6 +31,8 @@ pub(crate) enum Exit {
     NotAcquired = 8,
     /// A lock or leadership was lost while its command ran.
     Lost = 9,
+    /// `quorate doctor` found a problem.
+    Unhealthy = 10,
     /// The command to run cannot be run; the number is the one shells use.
     CannotRun = 127,
 }

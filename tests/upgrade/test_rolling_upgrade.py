@@ -70,6 +70,13 @@ class Member:
         rows = json.loads(subprocess.run(command, stdout=subprocess.PIPE, timeout=TIMEOUT, check=True).stdout)
         return rows[0]["cluster_version"], {row["name"]: row["supported"] for row in rows}
 
+    def reports(self):
+        """By name, the members that `quorate status` shows as up, and whether it knows their release."""
+        command = [NEW, "status", "--endpoints", self.client, "--output", "json"]
+        rows = json.loads(subprocess.run(command, stdout=subprocess.PIPE, timeout=TIMEOUT, check=True).stdout)
+        members = (rows[0]["cluster"] or {}).get("members", [])
+        return {row["name"]: bool(row["quorate_version"]) for row in members if row["state"] == "up"}
+
 
 class Load:
     """Clients that write, lock and subscribe until they are stopped. No call may fail."""
@@ -157,6 +164,8 @@ def test_three_members_are_replaced_under_load_and_one_goes_back_first(tmp_path,
     replace(one, NEW, *HOLD)
     replace(two, NEW)
     assert one.versions(three) == (1, {"one": 2, "two": 2, "three": 1})
+    shown = {"one": True, "two": True, "three": False}
+    until("status works through either release", lambda: one.reports() == three.reports() == shown)
     replace(three, NEW)
     until("the leader has seen the hold", lambda: any("holds it with" in each.log.read_text() for each in members))
     replace(two, OLD)

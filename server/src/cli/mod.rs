@@ -74,6 +74,7 @@ Exit codes of client commands:
   7  No server is reachable, or the cluster has no leader
   8  A lock or leadership was not acquired, or a request or wait timed out
   9  The lock or leadership was lost while the wrapped command ran, or a kept-alive lease ended
+ 10  'quorate doctor' found a problem
 127  The wrapped command could not be started
 
 Once 'quorate lock', 'quorate elect' or 'quorate register' has started a command, it exits with that command's \

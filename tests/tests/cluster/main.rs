@@ -8,6 +8,7 @@ mod discovery;
 mod failover;
 mod faults;
 mod groups;
+mod health;
 mod histories;
 mod leases;
 mod maintenance;

@@ -13,7 +13,7 @@ use tonic::transport::Channel;
 use tonic::{Code, Response, Status};
 
 use super::output::Printer;
-use super::reach::first;
+use super::reach::{first, no_quorum, reports_no_leader};
 use super::{Connection, Ending};
 use crate::failure::{Exit, Failure};
 
@@ -127,6 +127,9 @@ pub(super) async fn reach(
 /// A call's answer, or its failure as the command line tells it.
 pub(super) fn answer<T>(result: Result<Response<T>, Status>) -> Result<T, Failure> {
     result.map(Response::into_inner).map_err(|status| {
+        if reports_no_leader(status.message()) {
+            return no_quorum("the server");
+        }
         let (exit, advice) = match status.code() {
             Code::InvalidArgument => (Exit::Usage, ""),
             Code::NotFound => (Exit::NotFound, ""),

@@ -1,6 +1,8 @@
 //! `quorate member`: who is in the cluster, and changing that while it runs. Over etcd's own calls, so it works with an
 //! etcd, too.
 
+use std::time::Duration;
+
 use clap::{Args, Subcommand};
 use quorate_proto::etcdserverpb::cluster_client::ClusterClient;
 use quorate_proto::etcdserverpb::maintenance_client::MaintenanceClient;
@@ -9,11 +11,14 @@ use quorate_proto::etcdserverpb::{
     MemberUpdateRequest, MoveLeaderRequest, StatusRequest,
 };
 use serde_json::Value;
+use tokio::time::timeout;
 use tonic::transport::Channel;
 use tonic::{Code, Status};
 
 use super::output::{Format, Printer};
-use super::{Connection, Ending, reach};
+use super::reach::{self, Unanswered};
+use super::survey::member_statuses;
+use super::{Connection, Ending};
 use crate::address;
 use crate::config::PeerUrl;
 use crate::failure::{Exit, Failure, MAX_MESSAGE};
@@ -40,7 +45,7 @@ pub(crate) struct MemberArguments {
 
 #[derive(Debug, Subcommand)]
 enum MemberCommand {
-    /// List the members
+    /// List the members; without a quorum, list the last known ones and exit with 7
     List {
         #[command(flatten)]
         connection: Connection,
@@ -101,9 +106,18 @@ enum MemberCommand {
 
 pub(super) async fn run(arguments: MemberArguments) -> Ending {
     match arguments.command {
-        MemberCommand::List { connection } => {
-            Cluster::reach(&connection).await?.show().await?;
-        }
+        MemberCommand::List { connection } => match Cluster::try_reach(&connection).await {
+            Ok(cluster) => cluster.print().await?,
+            Err(unanswered) => {
+                if let Some(channel) = unanswered.leaderless
+                    && let Ok(Ok(members)) =
+                        timeout(connection.request_timeout, list(&channel, false)).await
+                {
+                    Cluster::new(channel, members, &connection).print().await?;
+                }
+                return Err(unanswered.failure);
+            }
+        },
         MemberCommand::Add {
             peer_urls,
             learner,
@@ -191,23 +205,33 @@ struct Cluster {
     calls: ClusterClient<Channel>,
     /// As they were when last asked for.
     members: Vec<Member>,
+    timeout: Duration,
     printer: Printer,
 }
 
 impl Cluster {
-    async fn reach(connection: &Connection) -> Result<Self, Failure> {
-        let timeout = connection.request_timeout;
-        let (channel, members) = reach::first(&connection.endpoints, timeout, |channel| async {
-            let members = list(&channel).await?;
-            Ok((channel, members))
-        })
-        .await?;
-        Ok(Self {
+    fn new(channel: Channel, members: Vec<Member>, connection: &Connection) -> Self {
+        Self {
             calls: ClusterClient::new(channel.clone()),
             channel,
             members,
+            timeout: connection.request_timeout,
             printer: Printer::new(connection.output),
+        }
+    }
+
+    async fn reach(connection: &Connection) -> Result<Self, Failure> {
+        let reached = Self::try_reach(connection).await;
+        reached.map_err(|unanswered| unanswered.failure)
+    }
+
+    async fn try_reach(connection: &Connection) -> Result<Self, Unanswered> {
+        let timeout = connection.request_timeout;
+        reach::try_each(&connection.endpoints, timeout, |channel| async {
+            let members = list(&channel, true).await?;
+            Ok(Self::new(channel, members, connection))
         })
+        .await
     }
 
     /// The id of a member by its name or id.
@@ -267,15 +291,37 @@ impl Cluster {
         Ok(())
     }
 
-    /// Prints the members, and what their number risks.
+    /// Prints the members after a change.
     async fn show(&mut self) -> Result<(), Failure> {
-        let mut maintenance = MaintenanceClient::new(self.channel.clone());
-        let status = maintenance.status(StatusRequest {}).await;
-        let leader = status.map_or(0, |status| status.into_inner().leader);
-        let members = list(&self.channel).await;
+        let members = list(&self.channel, true).await;
         self.members = members.map_err(|error| Failure::new(Exit::Unavailable, error))?;
-        let rows = self.members.iter().map(|member| row(member, leader));
-        let columns = ["id", "name", "role", "started", "peer_urls", "client_urls"];
+        self.print().await
+    }
+
+    /// Prints the members, and what their number risks.
+    async fn print(&self) -> Result<(), Failure> {
+        let mut maintenance = MaintenanceClient::new(self.channel.clone());
+        // An older server names its last leader even without a quorum, unless the request requires one.
+        let status = maintenance.status(reach::requiring_leader(StatusRequest {}));
+        let (status, seen) = tokio::join!(
+            timeout(self.timeout, status),
+            member_statuses(self.channel.clone(), self.timeout / 2)
+        );
+        let status = status.ok().and_then(Result::ok);
+        let leader = status.map_or(0, |status| status.into_inner().leader);
+        let rows = self.members.iter().map(|member| {
+            let seen = seen.iter().flatten().find(|seen| seen.id == member.id);
+            row(member, leader, seen.map(|seen| seen.responded))
+        });
+        let columns = [
+            "id",
+            "name",
+            "role",
+            "started",
+            "peer_urls",
+            "client_urls",
+            "state",
+        ];
         self.printer.rows(&columns, rows.collect())?;
         self.warn_of_unreachable_peers();
         let voters = self.members.iter().filter(|member| !member.is_learner);
@@ -308,8 +354,8 @@ impl Cluster {
     }
 }
 
-async fn list(channel: &Channel) -> Result<Vec<Member>, String> {
-    let request = MemberListRequest { linearizable: true };
+async fn list(channel: &Channel, linearizable: bool) -> Result<Vec<Member>, String> {
+    let request = MemberListRequest { linearizable };
     let listed = ClusterClient::new(channel.clone())
         .member_list(request)
         .await;
@@ -317,7 +363,7 @@ async fn list(channel: &Channel) -> Result<Vec<Member>, String> {
     Ok(listed.into_inner().members)
 }
 
-fn row(member: &Member, leader: u64) -> Vec<Value> {
+fn row(member: &Member, leader: u64, is_up: Option<bool>) -> Vec<Value> {
     let role = match member {
         member if member.id == leader => "leader",
         member if member.is_learner => "learner",
@@ -331,6 +377,7 @@ fn row(member: &Member, leader: u64) -> Vec<Value> {
         has_started.into(),
         member.peer_ur_ls.clone().into(),
         member.client_ur_ls.clone().into(),
+        is_up.map(|is_up| if is_up { "up" } else { "down" }).into(),
     ]
 }
 
@@ -360,6 +407,11 @@ fn refused(status: &Status) -> Failure {
             "another member uses that address; see 'quorate member list'",
         ),
         ("bad leader", "only a voter can become the leader"),
+        ("no leader", reach::QUORUM_ADVICE),
+        (
+            "timed out",
+            "the change may still take effect, but needs a quorum; check 'quorate status'",
+        ),
     ];
     let next = next.iter().find(|(part, _)| why.contains(part));
     let next = next.map_or("check 'quorate member list', then retry", |(_, next)| next);

@@ -8,6 +8,7 @@ mod command;
 mod compact;
 mod defrag;
 mod deregister;
+mod doctor;
 mod elect;
 mod held;
 mod kv;
@@ -29,6 +30,7 @@ mod services;
 mod slots;
 mod snapshot;
 mod status;
+mod survey;
 mod variables;
 mod wait;
 mod why;
@@ -170,8 +172,12 @@ pub(crate) enum ClientCommand {
     /// Defragment the servers' stores to release free space to the file system
     #[command(after_help = defrag::EXAMPLES)]
     Defrag(Connection),
-    /// Show the status of each server in --endpoints
+    /// Show each member's role, version, health, lag and storage
+    #[command(after_help = status::EXAMPLES)]
     Status(With<Nothing>),
+    /// Check the cluster for common faults, and show how to fix them
+    #[command(after_help = doctor::EXAMPLES)]
+    Doctor(With<doctor::DoctorArguments>),
     /// Manage cluster membership, or transfer Raft leadership
     #[command(after_help = member::EXAMPLES)]
     Member(member::MemberArguments),
@@ -237,6 +243,7 @@ async fn answer(command: ClientCommand) -> Ending {
         ClientCommand::Compact(with) => with.run(compact::run).await,
         ClientCommand::Defrag(connection) => defrag::run(connection).await,
         ClientCommand::Status(with) => with.run(status::run).await,
+        ClientCommand::Doctor(with) => with.run(doctor::run).await,
         ClientCommand::Slots(arguments) => slots::run(arguments).await,
         ClientCommand::Resize(arguments) => resize::run(arguments).await,
         ClientCommand::Wait(arguments) => wait::run(arguments).await,
@@ -305,6 +312,8 @@ fn failure(error: &Error) -> Failure {
     };
     let next_step = if is(error, EtcdError::NoSpace) {
         "delete keys and run 'quorate compact', raise --quota, or free disk space on the servers"
+    } else if reach::reports_no_leader(error.message()) {
+        reach::QUORUM_ADVICE
     } else {
         code.next_step()
     };

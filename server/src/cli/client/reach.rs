@@ -3,33 +3,110 @@
 use std::future::Future;
 use std::time::Duration;
 
+use quorate_proto::etcdserverpb::StatusRequest;
+use quorate_proto::etcdserverpb::maintenance_client::MaintenanceClient;
+use tonic::Request;
+use tonic::metadata::MetadataValue;
 use tonic::transport::Channel;
 
 use crate::dial::dial;
 use crate::failure::{Exit, Failure};
+use crate::status::no_leader;
+
+/// The next step when a server has no leader.
+pub(super) const QUORUM_ADVICE: &str = "see which voters are down with 'quorate status' and start them; 'quorate doctor' has more advice";
+/// How long a server may take to report whether it has a leader, after a request to it has failed.
+const LEADER_CHECK_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// Why no server completed a request.
+pub(super) struct Unanswered {
+    pub(super) failure: Failure,
+    /// A server that is up, but has no leader.
+    pub(super) leaderless: Option<Channel>,
+}
 
 /// Asks servers in turn, each for at most this long, until one answers. For what does no harm if it is asked twice.
 ///
 /// # Errors
-/// If none does, with the last one's reason.
+/// If none does: that one has no leader, or else the last one's reason.
 pub(super) async fn first<T, Answer: Future<Output = Result<T, String>>>(
     endpoints: &[String],
     timeout: Duration,
     ask: impl Fn(Channel) -> Answer,
 ) -> Result<T, Failure> {
-    let mut last = "no endpoint given".to_owned();
+    let answer = try_each(endpoints, timeout, ask).await;
+    answer.map_err(|unanswered| unanswered.failure)
+}
+
+/// As [`first`], for a caller that can make use of a server without a leader.
+pub(super) async fn try_each<T, Answer: Future<Output = Result<T, String>>>(
+    endpoints: &[String],
+    timeout: Duration,
+    ask: impl Fn(Channel) -> Answer,
+) -> Result<T, Unanswered> {
+    let mut unanswered = Unanswered {
+        failure: no_server("no endpoint given"),
+        leaderless: None,
+    };
     for endpoint in endpoints {
-        let asked = async { ask(connect(endpoint).await?).await };
-        match tokio::time::timeout(timeout, asked).await {
+        let mut connected = None;
+        let asked = async { ask(connected.insert(connect(endpoint).await?).clone()).await };
+        let error = match tokio::time::timeout(timeout, asked).await {
             Ok(Ok(answer)) => return Ok(answer),
-            Ok(Err(error)) => last = format!("{endpoint}: {error}"),
-            Err(_) => last = format!("{endpoint}: no response within {timeout:?}"),
+            // The response of older releases to a service that the port does not have.
+            Ok(Err(error)) if error.is_empty() => "not a client port".to_owned(),
+            Ok(Err(error)) => error,
+            Err(_) => format!("no response within {timeout:?}"),
+        };
+        if unanswered.leaderless.is_some() {
+            continue;
+        }
+        unanswered.failure = no_server(&format!("{endpoint}: {error}"));
+        if let Some(channel) = connected
+            && lacks_leader(channel.clone()).await
+        {
+            unanswered.failure = no_quorum(endpoint);
+            unanswered.leaderless = Some(channel);
         }
     }
-    Err(Failure::new(
+    Err(unanswered)
+}
+
+pub(super) fn no_server(why: &str) -> Failure {
+    Failure::new(
         Exit::Unavailable,
-        format!("no server is reachable: {last}; check --endpoints and that a server is running"),
-    ))
+        format!("no server is reachable: {why}; check --endpoints and that a server is running"),
+    )
+}
+
+pub(super) fn no_quorum(server: &str) -> Failure {
+    Failure::new(
+        Exit::Unavailable,
+        format!(
+            "no quorum: {server} has no leader, because it cannot reach a majority of the voters; {QUORUM_ADVICE}"
+        ),
+    )
+}
+
+/// Whether an error message contains the server's report that it has no leader.
+pub(super) fn reports_no_leader(message: &str) -> bool {
+    message.contains(no_leader().message())
+}
+
+/// Whether the server responds, and has no leader.
+async fn lacks_leader(channel: Channel) -> bool {
+    let mut server = MaintenanceClient::new(channel);
+    let status = server.status(requiring_leader(StatusRequest {}));
+    let status = tokio::time::timeout(LEADER_CHECK_TIMEOUT, status).await;
+    matches!(status, Ok(Err(status)) if reports_no_leader(status.message()))
+}
+
+/// A request that a server without a leader rejects at once.
+pub(super) fn requiring_leader<T>(message: T) -> Request<T> {
+    let mut request = Request::new(message);
+    let yes = MetadataValue::from_static("true");
+    request.metadata_mut().insert("hasleader", yes);
+    request
 }
 
 /// Connects to one server. The error is a clause for people.

@@ -1,0 +1,183 @@
+//! Each check on both sides of its threshold.
+
+use quorate_proto::etcdserverpb::StatusResponse;
+use quorate_proto::v1::MemberReport;
+
+use super::super::survey::{ClusterView, MemberView};
+use super::checks::{Finding, Severity, diagnose};
+
+fn healthy(voters: u64) -> ClusterView {
+    let members = (1..=voters).map(|id| MemberView {
+        id,
+        name: format!("m{id}"),
+        peer_urls: vec![format!("http://10.0.0.{id}:2380")],
+        client_urls: vec![format!("http://10.0.0.{id}:2379")],
+        is_up: true,
+        status: Some(StatusResponse {
+            leader: 1,
+            raft_index: 5_000,
+            raft_applied_index: 5_000,
+            db_size_quota: 1_000,
+            ..StatusResponse::default()
+        }),
+        report: Some(MemberReport {
+            version: "1.0.0".to_owned(),
+            auto_compaction: true,
+            ..MemberReport::default()
+        }),
+        clock_offset_ms: Some((-1, 1)),
+        ..MemberView::default()
+    });
+    ClusterView {
+        id: 7,
+        has_quorum: true,
+        leader: Some(1),
+        members: members.collect(),
+    }
+}
+
+/// The codes in one line, with `!` behind errors. The manual must explain each.
+fn codes(findings: &[Finding]) -> String {
+    let manual = include_str!("../../../../../docs/operations/health.md");
+    let codes = findings.iter().map(|finding| {
+        let (code, severity) = (finding.code, finding.severity);
+        assert!(
+            manual.contains(&format!("| `{code}` | {} |", severity.name())),
+            "{code}"
+        );
+        format!(
+            "{code}{}",
+            if severity == Severity::Error { "!" } else { "" }
+        )
+    });
+    codes.collect::<Vec<_>>().join(" ")
+}
+
+fn report(member: &mut MemberView) -> &mut MemberReport {
+    member.report.as_mut().unwrap()
+}
+
+fn status(member: &mut MemberView) -> &mut StatusResponse {
+    member.status.as_mut().unwrap()
+}
+
+fn refused() -> Vec<(String, String)> {
+    vec![("x".to_owned(), "connection refused".to_owned())]
+}
+
+fn kill(member: &mut MemberView) {
+    (member.is_up, member.status, member.report) = (false, None, None);
+    (member.peer_errors, member.client_errors) = (refused(), refused());
+}
+
+#[test]
+fn a_fault_of_one_member_has_its_finding_and_no_other() {
+    type Fault = fn(&mut MemberView);
+    fn fsyncs(member: &mut MemberView, fast: usize, slow: usize, slow_micros: u64) {
+        report(member).fsync_micros = [vec![500; fast], vec![slow_micros; slow]].concat();
+    }
+    let cases: &[(&str, Fault)] = &[
+        ("", |_| {}),
+        ("member_down!", kill),
+        ("peer_address_unreachable!", |m| m.peer_errors = refused()),
+        ("client_address_unreachable", |m| {
+            m.client_errors = refused()
+        }),
+        ("peer_address_unusable", |m| {
+            m.peer_urls[0] = "http://localhost:1".into()
+        }),
+        ("client_address_unusable", |m| {
+            m.client_urls[0] = "http://127.0.0.1:1".into()
+        }),
+        ("client_address_unusable", |m| {
+            m.client_urls[0] = "http://0.0.0.0:1".into()
+        }),
+        ("member_without_leader!", |m| status(m).leader = 0),
+        ("", |m| status(m).raft_applied_index = 4_000),
+        ("member_lagging", |m| status(m).raft_applied_index = 3_999),
+        ("", |m| status(m).db_size_in_use = 749),
+        ("quota_nearly_full", |m| status(m).db_size_in_use = 750),
+        ("", |m| report(m).disk_free_bytes = Some(1 << 30)),
+        ("disk_nearly_full", |m| {
+            report(m).disk_free_bytes = Some((1 << 30) - 1)
+        }),
+        ("alarm_nospace!", |m| m.alarms = vec!["NOSPACE".into()]),
+        ("alarm_corrupt!", |m| m.alarms = vec!["CORRUPT".into()]),
+        ("alarm!", |m| m.alarms = vec!["NEW".into()]),
+        ("", |m| fsyncs(m, 0, 100, 10_000)),
+        ("slow_fsync", |m| fsyncs(m, 40, 60, 10_001)),
+        ("slow_fsync", |m| fsyncs(m, 85, 15, 100_001)),
+        ("", |m| fsyncs(m, 9, 1, 5_000_000)),
+        ("", |m| fsyncs(m, 0, 9, 5_000_000)),
+        ("clock_skew", |m| m.clock_offset_ms = Some((1_002, 1_004))),
+        ("clock_skew", |m| {
+            m.clock_offset_ms = Some((i64::MIN, i64::MIN))
+        }),
+        // A slow response is no evidence of skew.
+        ("", |m| m.clock_offset_ms = Some((900, 4_900))),
+        ("compaction_off", |m| report(m).auto_compaction = false),
+        ("mixed_versions", |m| report(m).version = "1.1.0".into()),
+        ("mixed_versions not_checked", |m| m.report = None),
+    ];
+    for (number, (expected, fault)) in cases.iter().enumerate() {
+        let mut cluster = healthy(3);
+        fault(&mut cluster.members[2]);
+        let findings = diagnose(&[cluster], &[]);
+        assert_eq!(codes(&findings), *expected, "case {number}");
+        assert!(
+            findings.iter().all(|one| one.problem.contains("m3")),
+            "{findings:?}"
+        );
+    }
+}
+
+#[test]
+fn only_voters_count_and_need_compaction() {
+    let with = |voters: u64| {
+        let mut cluster = healthy(voters + 1);
+        cluster.members[voters as usize].is_learner = true;
+        report(&mut cluster.members[voters as usize]).auto_compaction = false;
+        codes(&diagnose(&[cluster], &[]))
+    };
+    let expected = [
+        "single_voter",
+        "even_voters",
+        "",
+        "even_voters",
+        "",
+        "too_many_voters",
+    ];
+    assert_eq!([1, 2, 3, 4, 7, 9].map(with), expected);
+}
+
+#[test]
+fn the_advice_without_a_quorum_depends_on_who_is_up() {
+    let mut cluster = healthy(3);
+    cluster.has_quorum = false;
+    let findings = diagnose(std::slice::from_ref(&cluster), &[]);
+    assert_eq!(codes(&findings), "no_quorum!");
+    assert!(!findings[0].advice.contains("--force-new-cluster"));
+
+    cluster.members[1..].iter_mut().for_each(kill);
+    let findings = diagnose(&[cluster], &[]);
+    assert_eq!(codes(&findings), "no_quorum! member_down! member_down!");
+    assert!(findings[0].advice.contains("(m2, m3)"));
+    assert!(!findings[1].advice.contains("quorate member remove"));
+}
+
+#[test]
+fn loopback_addresses_are_fine_on_one_machine() {
+    let mut cluster = healthy(3);
+    for member in &mut cluster.members {
+        member.peer_urls = vec![format!("http://127.0.0.1:{}", member.id)];
+        member.client_urls = member.peer_urls.clone();
+    }
+    assert_eq!(codes(&diagnose(&[cluster], &[])), "");
+}
+
+#[test]
+fn stray_endpoints_are_found() {
+    let failed = [("10.0.0.1:2379", "refused"), ("10.0.0.9:2379", "refused")];
+    let findings = diagnose(&[healthy(3), healthy(3)], &failed);
+    assert_eq!(codes(&findings), "several_clusters! endpoint_unreachable");
+}

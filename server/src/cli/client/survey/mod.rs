@@ -1,0 +1,160 @@
+//! Collects the state of a whole cluster through any of its members, for `status` and `doctor`.
+//!
+//! A member relays the reports of the others, so their client addresses need not be reachable from here. After the
+//! endpoints' own status there are two rounds of half a request timeout each: the endpoints, then other members.
+
+mod view;
+
+use std::time::Duration;
+
+use futures::future::join_all;
+use quorate::ServerStatus;
+use quorate_proto::etcdserverpb::cluster_client::ClusterClient;
+use quorate_proto::etcdserverpb::maintenance_client::MaintenanceClient;
+use quorate_proto::etcdserverpb::{self as pb, MemberListRequest, StatusRequest};
+use quorate_proto::v1::registry_admin_client::RegistryAdminClient;
+use quorate_proto::v1::{ClusterStatusRequest, MemberStatus};
+use tokio::time::{Instant, timeout_at};
+use tonic::transport::Channel;
+use tonic::{Response, Status};
+
+pub(super) use self::view::{ClusterView, MemberView, Observation, Probe, authority};
+use super::Context;
+use super::reach::{connect, requiring_leader};
+use crate::address;
+
+/// The most client addresses that are tried for one member.
+const MAX_ADDRESSES: usize = 4;
+
+/// Which members are also queried at their advertised client addresses.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Direct {
+    /// Those that the endpoints know nothing about; all, if the endpoints see no quorum.
+    IfNeeded,
+    All,
+}
+
+pub(super) struct Survey {
+    /// In the order of `--endpoints`.
+    pub(super) endpoints: Vec<ServerStatus>,
+    /// One, unless the endpoints belong to different clusters or none responds.
+    pub(super) clusters: Vec<ClusterView>,
+}
+
+pub(super) async fn survey(context: &Context, direct: Direct) -> Survey {
+    let endpoints = context.client.server_status().await;
+    let round = context.timeout / 2;
+    let mut probes = join_all(endpoints.iter().map(|endpoint| async {
+        Probe {
+            address: endpoint.address.clone(),
+            result: match &endpoint.result {
+                Ok(_) => observe(&endpoint.address, round).await,
+                Err(error) => Err(error.message().to_owned()),
+            },
+        }
+    }))
+    .await;
+    let known = ClusterView::all(&probes);
+    let mut addresses: Vec<&str> = known
+        .iter()
+        .flat_map(|cluster| client_addresses(cluster, direct))
+        .filter(|address| probes.iter().all(|probe| probe.address != *address))
+        .collect();
+    addresses.sort_unstable();
+    addresses.dedup();
+    let others = join_all(addresses.into_iter().map(|address| async move {
+        Probe {
+            address: address.to_owned(),
+            result: observe(address, round).await,
+        }
+    }));
+    probes.extend(others.await);
+    // An advertised address may lead to a server of an unrelated cluster.
+    let mut clusters = ClusterView::all(&probes);
+    clusters.retain(|cluster| known.iter().any(|known| known.id == cluster.id));
+    Survey {
+        endpoints,
+        clusters,
+    }
+}
+
+fn client_addresses(cluster: &ClusterView, direct: Direct) -> impl Iterator<Item = &str> {
+    let wants_all = direct == Direct::All || !cluster.has_quorum;
+    let members = cluster.members.iter();
+    members
+        .filter(move |member| wants_all || member.status.is_none())
+        .flat_map(|member| member.client_urls.iter().take(MAX_ADDRESSES))
+        .filter(|url| address::defect(url, cluster.spans_machines()).is_none())
+        .map(|url| authority(url))
+}
+
+/// Queries one server for its view of the cluster.
+async fn observe(address: &str, timeout: Duration) -> Result<Observation, String> {
+    let deadline = Instant::now() + timeout;
+    let late = || format!("no response within {timeout:?}");
+    let channel = timeout_at(deadline, connect(address)).await;
+    let channel = channel.map_err(|_| late())??;
+    let list = |linearizable| {
+        let (mut server, request) = (
+            ClusterClient::new(channel.clone()),
+            MemberListRequest { linearizable },
+        );
+        async move {
+            if linearizable {
+                server.member_list(requiring_leader(request)).await
+            } else {
+                server.member_list(request).await
+            }
+        }
+    };
+    let mut maintenance = MaintenanceClient::new(channel.clone());
+    let (status, local_list, confirmed_list, relayed) = tokio::join!(
+        timeout_at(deadline, maintenance.status(StatusRequest {})),
+        timeout_at(deadline, list(false)),
+        timeout_at(deadline, list(true)),
+        member_statuses(channel.clone(), timeout),
+    );
+    let members = match relayed {
+        Some(members) => members,
+        None => {
+            let listed = body(local_list.map_err(|_| late())?)?;
+            listed.members.into_iter().map(unqueried).collect()
+        }
+    };
+    Ok(Observation {
+        status: body(status.map_err(|_| late())?)?,
+        has_quorum: matches!(confirmed_list, Ok(Ok(_))),
+        members,
+    })
+}
+
+fn body<T>(result: Result<Response<T>, Status>) -> Result<T, String> {
+    let result = result.map(Response::into_inner);
+    result.map_err(|status| status.message().to_owned())
+}
+
+/// The members as one server sees them; `None` if it does not report that within `timeout`, like etcd and older releases.
+pub(super) async fn member_statuses(
+    channel: Channel,
+    timeout: Duration,
+) -> Option<Vec<MemberStatus>> {
+    // The server must stop waiting for its peers before this side stops waiting for the server.
+    let timeout_ms = (timeout.as_millis() * 2 / 3).max(1);
+    let request = ClusterStatusRequest {
+        timeout_ms: timeout_ms.try_into().unwrap_or(u32::MAX),
+    };
+    let mut admin = RegistryAdminClient::new(channel);
+    let response = tokio::time::timeout(timeout, admin.cluster_status(request)).await;
+    Some(response.ok()?.ok()?.into_inner().members)
+}
+
+fn unqueried(member: pb::Member) -> MemberStatus {
+    MemberStatus {
+        id: member.id,
+        name: member.name,
+        peer_urls: member.peer_ur_ls,
+        client_urls: member.client_ur_ls,
+        is_learner: member.is_learner,
+        ..MemberStatus::default()
+    }
+}
