@@ -137,7 +137,7 @@ fn quorum(cluster: &ClusterView) -> Option<Finding> {
             .to_owned()
     };
     let problem = format!(
-        "the cluster has no quorum ({}): keys, locks and leases are unavailable, but discovery continues",
+        "the cluster has no quorum ({}): keys, locks and leases are unavailable, and members cannot be changed",
         cluster.voters_summary()
     );
     (!cluster.has_quorum).then(|| error("no_quorum", problem, advice))
