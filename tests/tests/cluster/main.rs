@@ -17,6 +17,7 @@ mod operators;
 mod recovery;
 mod registry;
 mod versions;
+mod views;
 
 use anyhow::{Context, Result, ensure};
 use quorate_proto::etcdserverpb::cluster_client::ClusterClient;

@@ -1,5 +1,6 @@
 //! The command line as scripts use it: output, exit codes, and commands that run under something.
 
+mod deregister;
 mod help;
 mod instances;
 mod jobs;
@@ -8,6 +9,7 @@ mod locks;
 mod long_work;
 mod output;
 mod running;
+mod selecting;
 
 use std::process::{Command, Output, Stdio};
 
