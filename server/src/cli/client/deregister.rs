@@ -60,7 +60,10 @@ pub(super) async fn run(arguments: DeregisterArguments) -> Ending {
         rows.push(vec![service.as_str().into(), id.into(), address.into()]);
     }
     Printer::new(connection.output).rows(&["service", "id", "address"], rows)?;
-    if targets.len() >= MAX_STORIES {
+    // A server of an earlier release names only the newest instance at an address.
+    let may_be_partial =
+        targets[0].owner() == InstanceOwner::Unspecified && targets[0].id != arguments.instance;
+    if may_be_partial || targets.len() >= MAX_STORIES {
         warn("more instances may have this address; run the command again");
     }
     let is_session = |target: &InstanceStory| target.owner() == InstanceOwner::Session;
@@ -100,7 +103,7 @@ async fn find(arguments: &DeregisterArguments) -> Result<Vec<InstanceStory>, Fai
     // A port alone matches on every host, and is too easily another machine's.
     let has_other_address = |one| address(one).is_some_and(|found| found != input::address(name));
     if found.iter().any(has_other_address) {
-        let example = &found[0].id;
+        let example = found.iter().find_map(address).unwrap_or_default();
         return Err(Failure::new(
             Exit::Usage,
             format!(

@@ -217,7 +217,7 @@ fn overrides(story: &InstanceStory) -> impl Iterator<Item = Entry> {
 fn told(event: &InstanceEvent) -> (&'static str, &'static str) {
     use quorate_proto::v1::RemovalReason as Reason;
     match event.kind() {
-        InstanceEventKind::Registered => ("registered", "registered by a client"),
+        InstanceEventKind::Registered => ("registered", "the instance was registered"),
         InstanceEventKind::Replaced => ("replaced", "another client registered the same ID"),
         InstanceEventKind::Removed => {
             let meaning = match event.reason() {
