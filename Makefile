@@ -131,6 +131,7 @@ BIOME_VERSION := 2.6.11
 lint-node: node_modules/.biome-$(BIOME_VERSION) $(NODE_MODULES)
 	node_modules/.bin/biome check --error-on-warnings
 	$(NODE)/node_modules/.bin/tsc --project $(NODE) --noEmit
+	$(NODE)/node_modules/.bin/tsc --project packages/npm --noEmit
 
 lint-c: $(VENV)/created
 	$(call sources,-regex '.*\.[ch]\(pp\)?') | xargs $(VENV)/bin/clang-format --dry-run --Werror
@@ -305,7 +306,7 @@ target/debug/lib_quorate.so target/debug/libquorate_node.so: workspace ;
 $(VENV)/quorate-installed-dev: target/debug/lib_quorate.so $(PYTHON_SOURCES) | $(VENV_PYTHON)
 	$(STEP) "Installing the Python SDK into $(VENV)"
 	@site=$$($(VENV_PYTHON) -c 'import sysconfig; print(sysconfig.get_path("platlib"))'); \
-		rm -rf $(VENV)/quorate-installed-* "$$site"/quorate "$$site"/quorate-*.dist-info; \
+		rm -rf $(VENV)/quorate-installed-* "$$site"/quorate "$$site"/quorate{,_sdk}-*.dist-info; \
 		cp -r bindings/python/python/quorate "$$site"; \
 		cp $< "$$site"/quorate/_quorate.abi3.so
 	@touch $@
@@ -331,6 +332,8 @@ c-library:
 $(VENV)/quorate-installed-$(PROFILE): $(VENV)/created $(PYTHON_SOURCES)
 	$(STEP) "Compiling the Python SDK and installing it into $(VENV) ($(PROFILE) profile)"
 	rm -f $(VENV)/quorate-installed-*
+	@# A .venv of release $(RELEASE) has the same files under the distribution name `quorate`.
+	@$(VENV_PYTHON) -m pip uninstall -qq -y quorate
 	MAKEFLAGS= $(VENV_PYTHON) -m pip install -q --force-reinstall --no-deps \
 		--config-settings=build-args="--profile $(PROFILE)" ./bindings/python
 	touch $@

@@ -12,7 +12,7 @@ TOOLS := $(CURDIR)/target/tools
 WITH_TOOLS := PATH="$(TOOLS)/bin:$(CURDIR)/$(VENV)/bin:$$PATH"
 ASSEMBLE := $(VENV_PYTHON) -m packages.assemble
 
-package: $(ARCHES:%=package-binaries-%) $(NODE)/dist/built-dev ## Build every package for x86-64 and ARM Linux into dist/ (needs micromamba and Go)
+package: $(ARCHES:%=package-binaries-%) $(NODE_MODULES) ## Build every package for x86-64 and ARM Linux into dist/ (needs micromamba and Go)
 	$(WITH_TOOLS) $(ASSEMBLE) --out dist --glibc $(GLIBC) $(foreach arch,$(ARCHES),$(arch)=$(BINARIES)/$(arch))
 
 test-packages: package ## Install and run every package in dist/
@@ -48,6 +48,9 @@ $(TOOLS)/installed: packages/tools.yml
 	$(STEP) "Installing the packaging tools into target/tools"
 	rm -rf $(TOOLS)
 	micromamba create -q -y -p $(TOOLS) -f $<
+	@# The tests run the binaries on the oldest glibc, which conflicts with the tools' own.
+	micromamba create -q -y -p $(TOOLS)/glibc-$(GLIBC) --override-channels -c conda-forge \
+		sysroot_linux-64=$(GLIBC) sysroot_linux-aarch64=$(GLIBC)
 	GOBIN=$(TOOLS)/bin go install github.com/goreleaser/nfpm/v2/cmd/nfpm@v$(NFPM_VERSION)
 	touch $@
 
