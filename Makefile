@@ -119,12 +119,12 @@ lint-features:
 # $(call sources,FIND EXPRESSION) finds the project's own files, with or without git.
 sources = find . \( -name '.?*' -o -name target -o -name node_modules \) -prune -o \( $(1) \) -type f -print
 
-# mypy checks source only. install.py predates the check.
+# mypy checks source only.
 lint-python: $(VENV)/created
 	$(VENV_PYTHON) -m ruff check
 	$(VENV_PYTHON) -m ruff format --check
 	$(VENV_PYTHON) -m mypy --strict \
-		$$($(call sources,-regex '.*\.pyi?' ! -path '*/tests/*' ! -path ./bindings/c/install.py) | \
+		$$($(call sources,-regex '.*\.pyi?' ! -path '*/tests/*') | \
 			sed -E 's|^(./bindings/python/python/quorate)/.*|\1|' | sort -u)
 
 BIOME_VERSION := 2.6.11

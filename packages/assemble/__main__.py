@@ -2,14 +2,22 @@
 
 import argparse
 import hashlib
-import importlib
 import shutil
 import tempfile
 from pathlib import Path
 
+from . import c_archive, chart, image, linux_packages, npm, server_archive, wheels
 from .build import Binaries, Build, workspace_version
 
-KINDS = ("wheels", "npm", "c_archive", "server_archive", "linux_packages", "image", "chart")
+KINDS = {
+    "wheels": wheels.assemble,
+    "npm": npm.assemble,
+    "c_archive": c_archive.assemble,
+    "server_archive": server_archive.assemble,
+    "linux_packages": linux_packages.assemble,
+    "image": image.assemble,
+    "chart": chart.assemble,
+}
 
 
 def binaries(text: str) -> Binaries:
@@ -46,7 +54,7 @@ def main() -> None:
         build = Build(workspace_version(), tuple(options.binaries), options.glibc, options.quick, Path(scratch, "out"))
         build.out.mkdir()
         for kind in options.only or KINDS:
-            importlib.import_module(f".{kind}", __package__).assemble(build)
+            KINDS[kind](build)
         write_checksums(build.out)
         if out.exists():
             shutil.rmtree(out)
