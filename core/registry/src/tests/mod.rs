@@ -21,6 +21,7 @@ mod resume;
 mod selecting;
 mod stopping;
 mod unary;
+mod views;
 mod warm_up;
 
 pub(crate) use clients::{FakeClock, World, instance, key, register, request, subscribe};
