@@ -130,7 +130,7 @@ pub(crate) fn decide(
                 return Err(Error::new(
                     ErrorCode::NotFound,
                     format!(
-                        "no override has exactly the target {target}; 'quorate override' lists them"
+                        "no override has exactly this target: {target}; 'quorate override' lists them"
                     ),
                 ));
             }

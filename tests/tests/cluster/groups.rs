@@ -82,6 +82,9 @@ async fn a_group_shrinks_and_grows_again_on_its_old_directories() -> Result<()> 
         ensure!(run(&cluster.members()[0], line, 2).await?.contains(error));
     }
 
+    let mistyped = run(&cluster.members()[0], "resize nod=1", 6).await?;
+    ensure!(mistyped.contains("nod-NUMBER"), "{mistyped}");
+
     // The last member is down, so it learns of its removal only at its next start.
     cluster.member(2).terminate()?;
     let progress = run(
@@ -144,7 +147,12 @@ async fn a_first_server_that_lost_its_data_bootstraps_no_second_cluster() -> Res
 
     // There is no quorum.
     let survivor = &cluster.members()[1];
-    run(survivor, "wait --timeout 0.2", 8).await?;
+    eventually(async || {
+        let error = run(survivor, "wait --timeout 0.2", 8).await?;
+        ensure!(error.contains("no quorum"), "{error}");
+        Ok(())
+    })
+    .await?;
     run(survivor, &once, 0).await?;
     run(survivor, "resize node=3 --request-timeout 0.5", 0).await?;
     run(

@@ -62,6 +62,8 @@ async fn an_id_of_digits_is_read_in_the_base_that_names_a_lease() -> Result<()> 
     }
     let (code, message) = line.fails(&["lease", "revoke", text])?;
     ensure!(code == 2 && message.contains("ambiguous"), "{message}");
+    let (_, message) = line.fails(&["put", "k", "v", "--lease", "60"])?;
+    ensure!(message.contains("quorate lease grant 60"), "{message}");
     line.ok(&["lease", "revoke", "0x1234567890123456"])?;
     ensure!(line.json(&["lease", "show", text])?["id"] == "000462d53c8abac0");
     Ok(())

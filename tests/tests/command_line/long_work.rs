@@ -40,6 +40,10 @@ async fn an_interrupted_save_or_restore_leaves_nothing() -> Result<()> {
         Running::start(command.current_dir(directory.path()))
     };
 
+    let place = directory.path().to_str().context("not UTF-8")?;
+    let (code, message) = line.fails(&["snapshot", "save", place])?;
+    ensure!(code == 5 && message.contains("a directory"), "{message}");
+
     let save = ["snapshot", "save", "backup.db"];
     let mut saving = command(&save)?;
     until(|| !is_empty(directory.path()))?;

@@ -171,7 +171,10 @@ pub(super) async fn run(arguments: MemberArguments) -> Ending {
             let moved = MaintenanceClient::new(cluster.channel.clone())
                 .move_leader(MoveLeaderRequest { target_id })
                 .await;
-            moved.map_err(|status| refused(&status))?;
+            moved.map_err(|status| {
+                let why = format!("cannot make '{member}' the leader: {}", status.message());
+                refused(&Status::new(status.code(), why))
+            })?;
             cluster.show().await?;
         }
     }

@@ -94,7 +94,7 @@ pub(super) fn reports_no_leader(message: &str) -> bool {
 }
 
 /// Whether the server responds, and has no leader.
-async fn lacks_leader(channel: Channel) -> bool {
+pub(super) async fn lacks_leader(channel: Channel) -> bool {
     let mut server = MaintenanceClient::new(channel);
     let status = server.status(requiring_leader(StatusRequest {}));
     let status = tokio::time::timeout(LEADER_CHECK_TIMEOUT, status).await;

@@ -35,8 +35,8 @@ Run it before a supervisor stops the surplus servers, with --endpoints of member
 When a group shrinks, its size is recorded in the key /_quorate/group-size/GROUP, and a server with \
 --join-or-bootstrap does not join while its number is beyond that size.
 
-The command is safe to repeat. If there is nothing to change, it succeeds even without a quorum. It exits with 8 at \
-the timeout.";
+The command is safe to repeat. If there is nothing to change, it succeeds even without a quorum. It prints only its \
+progress, on stderr. It exits with 6 if none of the groups exists, and with 8 at the timeout.";
 
 /// Pause while slots move, or after an error.
 const RETRY_INTERVAL: Duration = Duration::from_millis(250);
@@ -125,10 +125,22 @@ impl Resize {
                 }
             };
             had_quorum = Instant::now();
+            if state.knows_no_group() {
+                let names: Vec<_> = self
+                    .sizes
+                    .keys()
+                    .map(|name| format!("{name}-NUMBER"))
+                    .collect();
+                let why = format!(
+                    "no member is named {}; see 'quorate member list'",
+                    names.join(" or ")
+                );
+                return Err(Failure::new(Exit::NotFound, why));
+            }
             let step = state.next_step();
             let step = step.map_err(|why| Failure::new(Exit::Usage, why))?;
             if step == Step::Done {
-                self.report("no member is beyond the counts".to_owned());
+                self.report("done: no member is beyond the counts".to_owned());
                 return Ok(());
             }
             match timeout(request_timeout, self.take(&step, channel)).await {

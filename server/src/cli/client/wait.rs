@@ -24,6 +24,8 @@ and exits with 8 at the timeout.";
 
 /// Pause between two checks.
 const RETRY_INTERVAL: Duration = Duration::from_millis(100);
+/// How long to try, after the timeout, to connect and find out its cause.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 
 #[derive(Args, Debug)]
 pub(crate) struct WaitArguments {
@@ -44,8 +46,10 @@ pub(crate) struct WaitArguments {
 pub(super) async fn run(arguments: WaitArguments) -> Ending {
     let has_passed = arguments.once.as_ref().is_some_and(|file| file.exists());
     let mut why = String::new();
+    let mut awaited = "";
     let waiting = async {
         for endpoint in &arguments.connection.endpoints {
+            awaited = endpoint;
             why = format!("{endpoint}: no response");
             loop {
                 let checking = check(endpoint, !has_passed, arguments.voter && !has_passed);
@@ -59,6 +63,11 @@ pub(super) async fn run(arguments: WaitArguments) -> Ending {
         }
     };
     if timeout(arguments.timeout, waiting).await.is_err() {
+        if let Ok(Ok(channel)) = timeout(CONNECT_TIMEOUT, reach::connect(awaited)).await
+            && reach::lacks_leader(channel).await
+        {
+            why = format!("no quorum: {awaited} has no leader");
+        }
         return Err(Failure::new(
             Exit::NotAcquired,
             format!(

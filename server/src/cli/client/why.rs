@@ -60,7 +60,8 @@ pub(super) async fn run(arguments: WhyArguments) -> Ending {
     let answer = explain(&connection, &arguments.service, &arguments.id).await?;
     if answer.stories.is_empty() {
         let but = if answer.complete {
-            "it was never registered, or its history has expired"
+            "it was never registered, or its history has expired. Give an ID, HOST:PORT or a port; \
+             'quorate instances SERVICE' lists them"
         } else {
             "the server's view is incomplete, as after a restart: retry shortly, or query another server with \
              --endpoints"
@@ -204,12 +205,17 @@ fn overrides(story: &InstanceStory) -> impl Iterator<Item = Entry> {
             effect_text(one.effect),
             target_text(&one.target.unwrap_or_default()),
         );
+        let signed: String = [(", by ", by), (": ", why)]
+            .iter()
+            .filter(|(_, text)| !text.is_empty())
+            .map(|(label, text)| format!("{label}{text:?}"))
+            .collect();
         Entry {
             at_ms,
             event: "override",
             reason: Some("operator"),
             status: None,
-            meaning: format!("consumers see: {effect} ({target}, by {by:?}: {why:?})"),
+            meaning: format!("consumers see: {effect} ({target}{signed})"),
         }
     })
 }
@@ -221,7 +227,9 @@ fn told(event: &InstanceEvent) -> (&'static str, &'static str) {
         InstanceEventKind::Replaced => ("replaced", "another client registered the same ID"),
         InstanceEventKind::Removed => {
             let meaning = match event.reason() {
-                Reason::Deregistered => "its client deregistered it or closed the session",
+                Reason::Deregistered => {
+                    "its client or an operator deregistered it, or its client closed the session"
+                }
                 Reason::LeaseExpired => "no heartbeat within the TTL",
                 Reason::SessionLost => "its client's session had no heartbeat within the TTL",
                 Reason::Operator => "removed by an operator",

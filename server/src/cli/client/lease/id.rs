@@ -34,7 +34,10 @@ impl LeaseId {
         match (read(16), decimal) {
             (Some(hexadecimal), Some(decimal)) if hexadecimal != decimal => {
                 if digits.len() <= SHORT {
-                    return Err(ambiguous(hexadecimal, decimal));
+                    let ambiguous = ambiguous(hexadecimal, decimal);
+                    return Err(format!(
+                        "{ambiguous}. If it is a TTL, 'quorate lease grant {text}' prints the ID of a new lease"
+                    ));
                 }
                 Ok(Self::Either {
                     hexadecimal,

@@ -51,6 +51,17 @@ impl fmt::Display for Step<'_> {
 }
 
 impl State {
+    /// Whether none of the groups has a member, a recorded size or servers, as when its name is mistyped.
+    pub(super) fn knows_no_group(&self) -> bool {
+        let mut named = self
+            .members
+            .iter()
+            .filter_map(|one| group::split(&one.name));
+        let mut groups = self.groups.values();
+        !named.any(|(name, _)| self.groups.contains_key(name))
+            && groups.all(|group| group.recorded.is_none() && group.deployed.is_none())
+    }
+
     /// All drains finish before the first removal, which is the first step that cannot be undone.
     ///
     /// # Errors

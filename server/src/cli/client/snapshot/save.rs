@@ -2,7 +2,7 @@
 
 use std::cell::Cell;
 use std::fs::{self, File, OpenOptions};
-use std::io::Write;
+use std::io::{ErrorKind, Write};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -29,6 +29,9 @@ pub(super) async fn save(
     file: &Path,
 ) -> Result<SnapshotSummary, Failure> {
     let pieces = first(endpoints, timeout, begin).await?;
+    if file.is_dir() {
+        return Err(io_failure("write", file, &ErrorKind::IsADirectory.into()));
+    }
     let mut unfinished = Unfinished::create(file)?;
     let latest = Cell::new(None);
     let receiving = receive(pieces, &mut unfinished, &latest);
