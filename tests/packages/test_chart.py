@@ -257,6 +257,10 @@ def test_discovery_survives_a_lost_quorum_and_the_cluster_recovers(release):
     write_data(release)
     assert_data(release)
 
+    # A member records that an entry is committed with a later write, and without a quorum it applies no others.
+    for _ in range(2):
+        release.quorate("put", "later", "write", pod="quorate-0")
+
     # A power cut, after which one voter returns. The session pod is even replaced.
     release.fault("down", *VOTERS, "quorate-session-0")
     release.fault("", "quorate-0", "quorate-session-0")
