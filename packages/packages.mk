@@ -36,7 +36,7 @@ package-binaries-dev: workspace
 ZIGBUILD = MAKEFLAGS= $(WITH_TOOLS) $(if $(filter aarch64,$*),AARCH64_UNKNOWN_LINUX_GNU_JEMALLOC_SYS_WITH_LG_PAGE=16) \
 	cargo zigbuild --locked --profile packaged --target-dir target/cross --target $*-unknown-linux-gnu.$(GLIBC)
 package-binaries-%: $(TOOLS)/installed $(VENV)/package-tools
-	$(STEP) "Compiling the server and the SDKs for $* (optimized; the first build takes a quarter of an hour)"
+	$(STEP) "Compiling the server and the SDKs for $* (optimized; the first build takes about half an hour of CPU)"
 	$(ZIGBUILD) -p quorate-server
 	PYO3_NO_PYTHON=1 PYO3_BUILD_EXTENSION_MODULE=1 $(ZIGBUILD) -p quorate-python -p quorate-node -p quorate-c
 	$(call stage,target/cross/$*-unknown-linux-gnu/packaged,$*)

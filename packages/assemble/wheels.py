@@ -46,7 +46,9 @@ def _wheel(build: Build, project: Path, package: Path, tag: str, binary: Path, b
         root = Path(scratch)
         _run(project, "maturin", "pep517", "write-dist-info", "--metadata-directory", root, "-i", sys.executable)
         (info,) = root.glob("*.dist-info")
-        (info / "WHEEL").write_text(f"Wheel-Version: 1.0\nGenerator: quorate\nRoot-Is-Purelib: false\nTag: {tag}\n")
+        # `pip install --platform manylinux2014_ARCH` matches only the older name of that platform.
+        tags = "".join(f"Tag: {each}\n" for each in sorted({tag, tag.replace("manylinux_2_17", "manylinux2014")}))
+        (info / "WHEEL").write_text(f"Wheel-Version: 1.0\nGenerator: quorate\nRoot-Is-Purelib: false\n{tags}")
         shutil.copytree(package, root / package.name, ignore=shutil.ignore_patterns("__pycache__", "*.so"))
         (root / binary_name).parent.mkdir(parents=True, exist_ok=True)
         shutil.copyfile(binary, root / binary_name)

@@ -40,6 +40,9 @@ class Image:
             (self.root / "qemu").mkdir()
             for path in [qemu, *re.findall(r"(/\S+) \(0x", subprocess.check_output(["ldd", qemu], text=True))]:
                 shutil.copy(path, self.root / "qemu")
+            # qemu ends a thread with pthread_exit, which loads this library.
+            libgcc = subprocess.check_output(["cc", "-print-file-name=libgcc_s.so.1"], text=True).strip()
+            shutil.copy(libgcc, self.root / "qemu")
             self.emulator = ["/qemu/ld-linux-x86-64.so.2", "--library-path", "/qemu", "/qemu/qemu-execve-aarch64"]
 
 
