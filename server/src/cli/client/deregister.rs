@@ -16,8 +16,9 @@ Examples:
   quorate deregister web 10.0.0.5:8080
       Remove the instance with this ID or, if there is none, every instance at this address
 
-An SDK client or 'quorate register' is notified, and keeps running without its instance. A provider that registers \
-again, for example when it restarts or repeats its HTTP PUT, is listed again; 'quorate override out' keeps it out. \
+A connected SDK client or 'quorate register' is notified, and keeps running without its instance. A provider that \
+registers again is listed again: when it restarts or repeats its HTTP PUT, and possibly when it reconnects. \
+'quorate override out' keeps it out. \
 A persistent instance is removed with 'quorate persistent remove'. Exits with 6 if no instance matches.";
 
 /// The stories in one response.
@@ -68,7 +69,8 @@ pub(super) async fn run(arguments: DeregisterArguments) -> Ending {
     }
     let is_session = |target: &InstanceStory| target.owner() == InstanceOwner::Session;
     warn(if targets.iter().all(is_session) {
-        "the client is notified, and is listed again if it restarts; to keep it out, use 'quorate override out'"
+        "a connected client is notified; one that restarts or is disconnected now may register again. To keep it out, \
+         use 'quorate override out'"
     } else {
         "a provider that is still running may register again; to keep it out, use 'quorate override out'"
     });
