@@ -26,11 +26,11 @@ PYTHON ?= python3
 VENV := .venv
 VENV_PYTHON := $(VENV)/bin/python
 # Sources of the Python package: a change in one of them rebuilds it.
-PYTHON_SOURCES := $(shell find core/types core/proto core/balance core/client core/bridge bindings/python \
+PYTHON_SOURCES := $(shell find core/types core/proto core/balance core/tls core/client core/bridge bindings/python \
 	-path '*/tests/*' -prune -o \( -name '*.rs' -o -name '*.proto' -o -name '*.py' -o -name '*.pyi' -o -name '*.toml' \) -print 2>/dev/null)
 NODE := bindings/node
 # The same for the Node package.
-NODE_SOURCES := $(shell find core/types core/proto core/balance core/client core/bridge $(NODE) \
+NODE_SOURCES := $(shell find core/types core/proto core/balance core/tls core/client core/bridge $(NODE) \
 	\( -path '*/tests/*' -o -path '*/node_modules' -o -path '$(NODE)/dist' -o -path '$(NODE)/test' \) -prune \
 	-o \( -name '*.rs' -o -name '*.proto' -o -name '*.ts' -o -name '*.mts' -o -name '*.js' -o -name '*.mjs' \
 	-o -name '*.toml' -o -name '*.json' \) -print 2>/dev/null)

@@ -1,0 +1,1 @@
+//! Users, roles and their rights. No I/O, no clock.

@@ -1,0 +1,1 @@
+//! TLS as both the SDK and the server use it.
