@@ -23,6 +23,10 @@ use crate::session::{Session, SessionEnd};
 use crate::view::Tombstone;
 use crate::watch::ServiceWatch;
 
+/// The warning for the removal of a session's instance. The record of a removal is in memory, and expires.
+const MAY_RETURN: &str = "the instance belongs to an SDK client, which registers it again if it restarts, or if it is \
+    disconnected until the servers have forgotten this removal; to keep it out, use 'quorate override out'";
+
 /// The available plane of one node. Cloning is cheap; all clones are the same registry.
 #[derive(Clone)]
 pub struct Registry {
@@ -159,8 +163,12 @@ impl Registry {
                 format!("this server cannot reach a replica of service {key}"),
             ));
         }
+        let had_session = removed
+            .as_ref()
+            .is_some_and(|(_, owner)| !owner.keeper(&self.plane.runs.me).leased);
         let response = v1::DeregisterResponse {
             removed: removed.is_some(),
+            warning: if had_session { MAY_RETURN } else { "" }.to_owned(),
         };
         if let Some((tombstone, Owner::Session(session))) = removed {
             self.plane.displace(&session, &Arc::new(key), tombstone);

@@ -61,6 +61,13 @@ pub(crate) struct Freshness {
 // === impl Tombstone ===
 
 impl Tombstone {
+    /// Whether the instance was deregistered after `revision`, and not by its own session.
+    pub(crate) fn is_deregistration_since(&self, revision: u64) -> bool {
+        // An owner's own removal keeps its earlier claim. That may be the program that a session has replaced.
+        let is_by_another = self.claim == self.revision;
+        self.reason == RemovalReason::Deregistered && is_by_another && self.revision > revision
+    }
+
     /// For who held an instance that another has registered since. It is there, so this is told to
     /// nobody else.
     pub(crate) fn replaced(by: &Record, moment: Moment) -> Self {

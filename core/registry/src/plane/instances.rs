@@ -209,10 +209,20 @@ impl Plane {
     ) -> Option<Tombstone> {
         let slot = self.slots.lock(key);
         let gone = slot.get(key)?.tombstone(id)?;
-        // An owner's own removal keeps its earlier claim. That may be the program that this session has replaced.
-        let is_by_another = gone.claim == gone.revision;
-        (gone.reason == RemovalReason::Deregistered && is_by_another && gone.revision > revision)
-            .then(|| gone.clone())
+        gone.is_deregistration_since(revision).then(|| gone.clone())
+    }
+
+    /// Undoes a registration that a session resumed at `revision`, because a replica has a later deregistration.
+    pub(crate) fn undo_resumption(&self, key: &ServiceKey, id: &[u8], revision: u64) {
+        let is_resumed = |record: &Record, owner: &Owner| {
+            let resumed = matches!(owner, Owner::Session(session) if session.has_resumed(revision));
+            resumed && record.revision() == revision
+        };
+        let reason = RemovalReason::Deregistered;
+        let removed = self.remove_as(Remover::Anyone, key, id, reason, is_resumed);
+        if let Some((tombstone, Owner::Session(session))) = removed {
+            self.displace(&session, &Arc::new(key.clone()), tombstone);
+        }
     }
 
     fn remove_as(

@@ -115,6 +115,7 @@ impl Plane {
                     }
                 }
                 Merged::Doubted(known) => {
+                    let deregistered = matches!(&known, Some(Fact::Removal(gone)) if gone.is_deregistration_since(stamp.revision));
                     if let Some((keeper, known)) = fact.keeper().zip(known) {
                         self.relay.tell(keeper, &key, known);
                     }
@@ -122,6 +123,7 @@ impl Plane {
                         service: Some((&*key).into()),
                         id: fact.id().to_vec(),
                         revision: stamp.revision,
+                        deregistered,
                     });
                 }
                 Merged::Defended(fact) => {

@@ -137,6 +137,9 @@ impl Plane {
         let mut doubted = HashSet::new();
         for doubt in objections.doubts {
             if let Ok(key) = convert::service_key(doubt.service.as_ref()) {
+                if doubt.deregistered {
+                    self.undo_resumption(&key, &doubt.id, doubt.revision);
+                }
                 self.renew(&key, &doubt.id, doubt.revision);
                 doubted.insert((Arc::new(key), doubt.id));
             }

@@ -170,6 +170,7 @@ impl Session {
                 format!("instance limit reached ({limit} per session)"),
             ));
         }
+        self.state.note_resumed(register.resumes);
         let standing = self
             .plane
             .register(key, instance, register.resumes, Some(&self.state))?;

@@ -44,6 +44,8 @@ pub(crate) struct SessionState {
     attached: AtomicBool,
     /// What it registered may not all stand, and it was not told.
     is_out_of_step: AtomicBool,
+    /// The newest revision from an earlier session at which it has registered an instance again.
+    resumed_up_to: AtomicU64,
     /// Locked before any slot.
     held: Mutex<Held>,
 }
@@ -110,6 +112,15 @@ impl SessionState {
     /// On the lease clock.
     pub(crate) fn last_sign(&self) -> u64 {
         self.last_sign.load(Ordering::Acquire)
+    }
+
+    fn note_resumed(&self, revision: u64) {
+        self.resumed_up_to.fetch_max(revision, Ordering::AcqRel);
+    }
+
+    /// Whether a record at this revision can come from an earlier session of the same client.
+    pub(crate) fn has_resumed(&self, revision: u64) -> bool {
+        revision <= self.resumed_up_to.load(Ordering::Acquire)
     }
 
     pub(crate) fn is_attached(&self) -> bool {

@@ -188,6 +188,7 @@ impl Session {
             last_sign: AtomicU64::new(now),
             attached: AtomicBool::new(true),
             is_out_of_step: AtomicBool::new(false),
+            resumed_up_to: AtomicU64::new(0),
             held: Mutex::new(Held::new()),
         });
         known.by_token.insert(state.token, state.clone());

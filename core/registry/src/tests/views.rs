@@ -173,6 +173,40 @@ fn a_client_that_was_away_does_not_undo_a_deregistration() {
 }
 
 #[test]
+fn a_client_that_returns_to_a_node_without_the_service_does_not_undo_a_deregistration() {
+    // Nodes 4 and 5 are session nodes, and so no replicas.
+    let mut cluster = Cluster::divided(4, 2, 1);
+    let revision_at = |cluster: &mut Cluster, node: usize, command| {
+        let client = cluster.world(node).open("a");
+        client.session.handle(request([(1, command)])).unwrap();
+        cluster.talk();
+        let mut events = client.take().into_iter();
+        let was_evicted = |event: &Event| matches!(event, Event::Evicted(_));
+        let evicted = events.as_slice().iter().any(was_evicted);
+        let revision = events.find_map(|event| match event {
+            Event::Ack(ack) => Some(ack.revision),
+            _ => None,
+        });
+        (revision.unwrap(), evicted)
+    };
+    let (revision, _) = revision_at(&mut cluster, 4, register("web", instance("i", 3)));
+    let request = v1::DeregisterRequest {
+        service: key("web"),
+        id: "i".into(),
+    };
+    let response = cluster.call(0, async |registry| registry.deregister(&request).await);
+    assert!(response.unwrap().warning.contains("override out"));
+    cluster.pass(60_000);
+
+    let (_, evicted) = revision_at(&mut cluster, 5, resume(revision));
+    assert!(evicted);
+    assert!(cluster.agreed("web").is_empty());
+    let (_, evicted) = revision_at(&mut cluster, 5, register("web", instance("i", 3)));
+    assert!(!evicted);
+    assert_eq!(cluster.agreed("web").len(), 1);
+}
+
+#[test]
 fn a_client_resumes_after_its_predecessor_has_deregistered() {
     let world = World::new();
     let predecessor = world.open("a");

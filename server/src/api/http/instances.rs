@@ -47,6 +47,8 @@ pub(super) struct Alive {
 #[derive(Serialize)]
 pub(super) struct Removed {
     removed: bool,
+    #[serde(skip_serializing_if = "String::is_empty")]
+    warning: String,
 }
 
 type ServiceAndInstance = Names<(String, String)>;
@@ -97,8 +99,9 @@ pub(super) async fn deregister(
 ) -> Result<Json<Removed>, HttpError> {
     let service = Some(key(&place.namespace, &service));
     let request = v1::DeregisterRequest { service, id };
-    let v1::DeregisterResponse { removed } = api.registry.deregister(&caller, request).await?;
-    Ok(Json(Removed { removed }))
+    let v1::DeregisterResponse { removed, warning } =
+        api.registry.deregister(&caller, request).await?;
+    Ok(Json(Removed { removed, warning }))
 }
 
 /// One instance; of one that is gone, why.
