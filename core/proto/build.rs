@@ -9,6 +9,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
             "etcd/election.proto",
             "quorate/registry.proto",
             "quorate/admin.proto",
+            "quorate/access.proto",
             "quorate/calls.proto",
             "quorate/peer.proto",
             "quorate/log.proto",

@@ -69,6 +69,7 @@ impl Plane {
         Ok(v1::ExplainResponse {
             stories: by_service.into_values().flatten().take(MOST).collect(),
             complete: responses.iter().all(|response| response.complete),
+            filtered: false,
         })
     }
 
@@ -164,6 +165,7 @@ impl Plane {
         Ok(v1::ExplainResponse {
             stories: stories.take(MOST).collect(),
             complete: self.slots.filling().is_empty(),
+            filtered: false,
         })
     }
 

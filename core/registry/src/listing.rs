@@ -90,6 +90,7 @@ impl Plane {
         Ok(v1::ListServicesResponse {
             more: more || all.len() > limit(request),
             services: all.into_values().take(limit(request)).collect(),
+            filtered: false,
         })
     }
 
@@ -123,6 +124,7 @@ impl Plane {
         Ok(v1::ListServicesResponse {
             services: services.collect(),
             more,
+            filtered: false,
         })
     }
 

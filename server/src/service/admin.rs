@@ -139,6 +139,7 @@ impl Service {
             overrides: catalog::overrides(&catalog),
             instances: catalog::persistent_instances(&catalog),
             audit: catalog::audit(&catalog),
+            ..Default::default()
         })
     }
 

@@ -11,9 +11,9 @@ use quorate_registry::Registry;
 use tokio::sync::watch;
 use tonic::Status;
 
-use super::Caller;
 use super::admin::Admin;
 use super::maintenance::Maintenance;
+use super::{Caller, RegistryService};
 use crate::member::{MESSAGE_OVERHEAD, Member};
 use crate::status;
 
@@ -88,20 +88,5 @@ impl Service {
 
     pub(super) fn maintenance(&self) -> &Maintenance {
         &self.0.maintenance
-    }
-}
-
-/// Registration and discovery; cheap to clone. It holds no member, so it cannot wait for a quorum.
-#[derive(Clone)]
-pub(crate) struct RegistryService(Registry);
-
-impl RegistryService {
-    pub(crate) fn new(registry: Registry) -> Self {
-        Self(registry)
-    }
-
-    /// Admits a registry request. It is open to every caller, with or without a leader.
-    pub(super) fn admit(&self, _caller: &Caller) -> &Registry {
-        &self.0
     }
 }

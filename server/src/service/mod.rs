@@ -18,6 +18,7 @@ mod lease;
 mod lock;
 mod maintenance;
 mod registry;
+mod registry_admission;
 mod session;
 mod wait_queue;
 mod watch;
@@ -27,8 +28,9 @@ use futures::stream::BoxStream;
 pub(crate) use quorate_registry::ServiceWatch;
 use tonic::Status;
 
-pub(crate) use self::admission::{RegistryService, Service};
+pub(crate) use self::admission::Service;
 pub(crate) use self::caller::Caller;
+pub(crate) use self::registry_admission::RegistryService;
 
 /// The decoded requests of a stream, from any protocol.
 pub(crate) trait Requests<T>:

@@ -39,7 +39,7 @@ impl From<Signing> for Signature {
         Self {
             by: signing.by.unwrap_or_default(),
             why: signing.why.unwrap_or_default(),
-            at_ms: 0,
+            ..Self::default()
         }
     }
 }
@@ -49,7 +49,7 @@ pub(super) const SIGNED: [&str; 4] = ["seconds_ago", "at_ms", "by", "why"];
 
 /// A row with these at its end.
 pub(super) fn signed(mut row: Vec<Value>, signature: Option<Signature>) -> Vec<Value> {
-    let Signature { by, why, at_ms } = signature.unwrap_or_default();
+    let Signature { by, why, at_ms, .. } = signature.unwrap_or_default();
     let now = SystemTime::now()
         .duration_since(UNIX_EPOCH)
         .unwrap_or_default();

@@ -200,7 +200,7 @@ fn probe(failure: &ProbeFailure) -> Entry {
 
 fn overrides(story: &InstanceStory) -> impl Iterator<Item = Entry> {
     story.overrides.iter().cloned().map(|one| {
-        let Signature { by, why, at_ms } = one.signature.unwrap_or_default();
+        let Signature { by, why, at_ms, .. } = one.signature.unwrap_or_default();
         let (effect, target) = (
             effect_text(one.effect),
             target_text(&one.target.unwrap_or_default()),
