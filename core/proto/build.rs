@@ -11,6 +11,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
             "quorate/admin.proto",
             "quorate/access.proto",
             "quorate/calls.proto",
+            "quorate/certificates.proto",
             "quorate/peer.proto",
             "quorate/log.proto",
             "quorate/snapshot.proto",
@@ -38,6 +39,13 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         .bytes(".quorate.v1.SessionOpened.resume_token")
         // Rare and large: it must not grow every peer response.
         .boxed(".quorate.v1.PeerAnswer.body.report")
+        // They hold secrets.
+        .skip_debug([
+            ".quorate.v1.EnrollRequest",
+            ".quorate.v1.CreateJoinTokenResponse",
+            ".quorate.v1.Authority",
+            ".quorate.v1.CertificateAuthority",
+        ])
         .btree_map(".quorate.v1.Instance.metadata")
         .btree_map(".quorate.v1.MetadataUpdate.entries")
         .compile_fds(descriptors)?;

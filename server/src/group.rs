@@ -4,7 +4,7 @@
 //! restarts them until it scales down as well, and the key keeps `--join-or-bootstrap` from adding them again.
 
 use quorate_proto::etcdserverpb::kv_client::KvClient;
-use quorate_proto::etcdserverpb::{PutRequest, RangeRequest};
+use quorate_proto::etcdserverpb::{PutRequest, RangeRequest, RangeResponse};
 use tonic::Status;
 use tonic::transport::Channel;
 
@@ -29,13 +29,25 @@ pub(crate) async fn size(
     linearizable: bool,
 ) -> Result<Option<u32>, Status> {
     let request = RangeRequest {
-        key: key(group),
         serializable: !linearizable,
-        ..RangeRequest::default()
+        ..size_request(group)
     };
-    let found = KvClient::new(channel).range(request).await?.into_inner();
-    let value = found.kvs.first().map(|pair| &pair.value);
-    Ok(value.and_then(|value| std::str::from_utf8(value).ok()?.parse().ok()))
+    let found = KvClient::new(channel).range(request).await?;
+    Ok(size_in(found.get_ref()))
+}
+
+/// The request that reads a group's size.
+pub(crate) fn size_request(group: &str) -> RangeRequest {
+    RangeRequest {
+        key: key(group),
+        ..RangeRequest::default()
+    }
+}
+
+/// The size in the response to a [`size_request`].
+pub(crate) fn size_in(found: &RangeResponse) -> Option<u32> {
+    let value = &found.kvs.first()?.value;
+    std::str::from_utf8(value).ok()?.parse().ok()
 }
 
 /// Records the size of a group.

@@ -10,9 +10,9 @@ use futures::stream::{self, BoxStream, FuturesUnordered, StreamExt};
 use parking_lot::Mutex;
 use quorate_proto::v1::peer_server::{Peer, PeerServer};
 use quorate_proto::v1::{
-    Envelope, History, IdentifyRequest, IdentifyResponse, PeerAnswer, PeerAnswers, PeerRequest,
-    PeerRequests, Refusal, RefusalReason, RegistryDetour, SnapshotAnswer, SnapshotMessage,
-    peer_answer, peer_request, snapshot_message,
+    Envelope, GroupSizeRequest, GroupSizeResponse, History, IdentifyRequest, IdentifyResponse,
+    PeerAnswer, PeerAnswers, PeerRequest, PeerRequests, Refusal, RefusalReason, RegistryDetour,
+    SnapshotAnswer, SnapshotMessage, peer_answer, peer_request, snapshot_message,
 };
 use quorate_registry::Registry;
 use quorate_store::StoreFault;
@@ -21,6 +21,7 @@ use tokio_util::task::AbortOnDropHandle;
 use tonic::service::Routes;
 use tonic::{Request, Response, Status, Streaming};
 
+use crate::group;
 use crate::member::Member;
 use crate::peers::{Admission, LARGEST_MESSAGE, Outbox, Party, Refused, split};
 
@@ -95,6 +96,18 @@ impl Peer for PeerDoor {
             members: self.member.node().members(),
             cluster_version: self.party.cluster_version.get(),
         }))
+    }
+
+    async fn group_size(
+        &self,
+        request: Request<GroupSizeRequest>,
+    ) -> Result<Response<GroupSizeResponse>, Status> {
+        self.member.read_barrier().await?;
+        let found = self
+            .member
+            .range(&group::size_request(&request.get_ref().group))?;
+        let size = group::size_in(&found);
+        Ok(Response::new(GroupSizeResponse { size }))
     }
 
     async fn compare_history(
