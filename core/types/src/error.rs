@@ -77,8 +77,8 @@ codes! {
     Conflict = 4, "conflict", retry false, "read the current state before retrying";
     /// The key, lease, instance or member does not exist.
     NotFound = 5, "not_found", retry false, "check the name or id";
-    /// The caller is not authenticated.
-    Unauthenticated = 6, "unauthenticated", retry false, "authenticate again";
+    /// The credentials are missing or were rejected, or TLS failed with every server.
+    Unauthenticated = 6, "unauthenticated", retry false, "check the credentials and the TLS options";
     /// The caller lacks permission for the operation.
     PermissionDenied = 7, "permission_denied", retry false, "request the permission from an administrator";
     /// A lock or leadership is no longer held.
