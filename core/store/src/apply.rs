@@ -115,6 +115,7 @@ impl Writing<'_> {
                 self.checkpoint_leases(&request);
                 Reply::LeaseCheckpoint
             }
+            Op::Attributed(_) | Op::Auth(_) => return Err(unknown_command().into()),
             Op::Alarm(request) => Reply::Alarm(self.alarm(&request)),
             Op::Amend(amendment) => Reply::Amended(self.standing.catalog.amend(amendment)),
         })

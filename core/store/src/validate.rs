@@ -27,6 +27,7 @@ pub(crate) fn command(command: &Command, max_ops: usize) -> Result<(), EtcdError
             Some(Write::DeleteRange(request)) => delete_range(request),
             Some(Write::Txn(request)) => txn(request, max_ops),
         },
+        Some(Op::Attributed(_) | Op::Auth(_)) => Err(EtcdError::KeyNotFound),
         Some(Op::LeaseGrant(request)) => lease_grant(request),
         Some(
             Op::Compact(_)

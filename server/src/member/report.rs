@@ -67,6 +67,8 @@ impl Member {
             auto_compaction: self.options().auto_compaction,
             fsync_micros: fsyncs.map(|time| time.as_micros() as u64).collect(),
             unix_ms: unix_ms(),
+            auth_enabled: false,
+            auth_revision: 0,
         }
     }
 
