@@ -2,9 +2,15 @@
 
 use std::net::IpAddr;
 
-/// The host and port of `host:port` or of an HTTP URL. An IPv6 host keeps its brackets.
+/// The `host:port` of an HTTP or HTTPS URL.
+pub(crate) fn bare(url: &str) -> &str {
+    let rest = url.strip_prefix("https://").unwrap_or(url);
+    rest.trim_start_matches("http://").trim_end_matches('/')
+}
+
+/// The host and port of `host:port` or of a URL. An IPv6 host keeps its brackets.
 pub(crate) fn split(address: &str) -> (&str, &str) {
-    let address = address.trim_start_matches("http://").trim_end_matches('/');
+    let address = bare(address);
     address.rsplit_once(':').unwrap_or((address, ""))
 }
 

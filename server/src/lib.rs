@@ -46,6 +46,7 @@ mod service;
 pub mod settings_check;
 mod status;
 mod tasks;
+mod tls;
 mod version;
 mod voters;
 

@@ -38,7 +38,7 @@ const MAX_OUTPUT: usize = 320;
 /// `InvalidArgument` if it can't be carried out.
 pub(crate) fn check(probe: &Probe) -> Result<(), Error> {
     let why = match &probe.kind {
-        None => "has no kind",
+        None | Some(Kind::Tls(_)) => "has no kind",
         Some(Kind::HttpPath(text) | Kind::GrpcService(text)) if text.len() > 1024 => {
             "has a path or name of over 1024 bytes"
         }
@@ -74,7 +74,7 @@ pub(crate) async fn run(probe: &Probe, address: &str) -> anyhow::Result<()> {
         match &probe.kind {
             Some(Kind::HttpPath(path)) => get(address, path).await,
             Some(Kind::GrpcService(service)) => ask_health(address, service).await,
-            Some(Kind::Tcp(_)) | None => connect(address).await.map(drop),
+            Some(Kind::Tcp(_) | Kind::Tls(_)) | None => connect(address).await.map(drop),
         }
     };
     let time = Duration::from_millis(probe.timeout_ms.into());

@@ -29,6 +29,8 @@ pub(crate) struct Account {
     task: Mutex<Option<AbortHandle>>,
     /// The client's address. Handlers find it here, because a request extension would allocate for each call.
     pub(crate) source: OnceLock<IpAddr>,
+    /// Set before the first request, if the connection uses TLS.
+    pub(crate) tls: OnceLock<crate::tls::Session>,
 }
 
 impl Account {
@@ -43,6 +45,7 @@ impl Account {
             sent: AtomicU64::new(0),
             task: Mutex::default(),
             source: OnceLock::new(),
+            tls: OnceLock::new(),
         }
     }
 

@@ -61,6 +61,21 @@ impl Scope {
         CURRENT.with_borrow(|scope| scope.account.as_ref()?.source.get().copied())
     }
 
+    /// The user that the client certificate of the current request names, under `--client-cert-auth`.
+    #[allow(dead_code)]
+    pub(in crate::api) fn certificate_user() -> Option<Arc<str>> {
+        CURRENT.with_borrow(|scope| scope.account.as_ref()?.tls.get()?.user.clone())
+    }
+
+    /// Whether the current request arrived over TLS.
+    #[allow(dead_code)]
+    pub(in crate::api) fn is_tls() -> bool {
+        CURRENT.with_borrow(|scope| {
+            let account = scope.account.as_ref();
+            account.is_some_and(|account| account.tls.get().is_some())
+        })
+    }
+
     /// Keeps room taken until the next bytes of the current response are sent.
     pub(super) fn attach(hold: Hold) {
         if hold.bytes() > 0 {

@@ -175,6 +175,7 @@ fn row(one: v1::PersistentInstance) -> Vec<Value> {
         .probe
         .and_then(|probe| probe.kind)
         .map(|kind| match kind {
+            Kind::Tls(_) => "tls".to_owned(),
             Kind::Tcp(_) => "tcp".to_owned(),
             Kind::HttpPath(path) => format!("http:{path}"),
             Kind::GrpcService(service) => format!("grpc:{service}"),
