@@ -5,6 +5,16 @@ use std::sync::Arc;
 /// What a handshake has established about a client.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Session {
-    /// The common name of its verified certificate, under `--client-cert-auth`.
-    pub(crate) user: Option<Arc<str>>,
+    /// Set under `--client-cert-auth`, if the verified certificate has a common name.
+    pub(crate) certificate: Option<Arc<UserCertificate>>,
+}
+
+/// A verified client certificate that stands for a user.
+#[derive(Debug)]
+#[allow(dead_code)]
+pub(crate) struct UserCertificate {
+    /// The common name; never empty.
+    pub(crate) user: String,
+    /// Big-endian, without leading zeros.
+    pub(crate) serial: Vec<u8>,
 }

@@ -61,10 +61,10 @@ impl Scope {
         CURRENT.with_borrow(|scope| scope.account.as_ref()?.source.get().copied())
     }
 
-    /// The user that the client certificate of the current request names, under `--client-cert-auth`.
+    /// The client certificate of the current request, if it names a user under `--client-cert-auth`.
     #[allow(dead_code)]
-    pub(in crate::api) fn certificate_user() -> Option<Arc<str>> {
-        CURRENT.with_borrow(|scope| scope.account.as_ref()?.tls.get()?.user.clone())
+    pub(in crate::api) fn certificate() -> Option<Arc<crate::tls::UserCertificate>> {
+        CURRENT.with_borrow(|scope| scope.account.as_ref()?.tls.get()?.certificate.clone())
     }
 
     /// Whether the current request arrived over TLS.
