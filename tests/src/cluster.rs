@@ -11,9 +11,11 @@ use quorate_proto::etcdserverpb::{
     Member, MemberListRequest, MemberRemoveRequest, StatusRequest, StatusResponse,
 };
 use socket2::{Domain, Socket, Type};
-use tonic::transport::{Channel, Endpoint};
+use tonic::transport::Channel;
 
 use crate::accidents::wipe;
+use crate::credentials::{Authorized, Credentials};
+use crate::pki::{Pki, Tls};
 use crate::server::{Host, Server, binary};
 
 /// How long a cluster may take to elect a leader on a busy machine.
@@ -64,6 +66,39 @@ impl Cluster {
         let mut cluster = Self::prepare(binary, ports, &reached, extra)?;
         cluster.start_all()?;
         Ok(cluster)
+    }
+
+    /// As [`start_with`](Self::start_with), with TLS towards clients and mutual TLS between members.
+    ///
+    /// # Errors
+    /// When one does not start; with what it printed.
+    pub fn start_tls(size: usize, pki: &Pki, tls: Tls, extra: &[&str]) -> Result<Self> {
+        let flags = [&pki.client_flags(tls), &pki.peer_flags(), extra].concat();
+        let mut cluster = Self::start_with(size, &flags)?;
+        cluster.set_credentials(&pki.credentials(tls));
+        Ok(cluster)
+    }
+
+    /// Sets the credentials that the harness uses for every member, also for those added later.
+    pub fn set_credentials(&mut self, credentials: &Credentials) {
+        for member in &mut self.members {
+            member.set_credentials(credentials.clone());
+        }
+    }
+
+    /// Enables authentication, and waits until every running member has applied that. The harness logs in as `root`
+    /// from then on.
+    ///
+    /// # Errors
+    /// When that does not succeed in time.
+    pub async fn enable_auth(&mut self) -> Result<()> {
+        let leader = self.leader().await?;
+        self.members[leader].enable_auth().await?;
+        self.set_credentials(&self.members[leader].credentials().clone());
+        for member in self.members.iter().filter(|member| member.is_running()) {
+            eventually(async || status(member).await).await?;
+        }
+        Ok(())
     }
 
     /// As [`start_with`](Self::start_with), but no member runs yet.
@@ -175,7 +210,7 @@ impl Cluster {
     /// When a step does not succeed in time.
     pub async fn replace(&mut self, number: usize) -> Result<()> {
         wipe(&mut self.members[number])?;
-        let url = format!("http://{}", self.members[number].peer_address());
+        let address = format!("://{}", self.members[number].peer_address());
         let others = self.members.iter().filter(|member| member.is_running());
         let others: Vec<&Server> = others.collect();
         // Any of them may be the one that the new member asks, so all must have applied the removal.
@@ -184,9 +219,9 @@ impl Cluster {
                 let members = member_list(other).await?;
                 if let Some(old) = members
                     .iter()
-                    .find(|member| member.peer_ur_ls.contains(&url))
+                    .find(|member| member.peer_ur_ls.iter().any(|url| url.ends_with(&address)))
                 {
-                    let mut client = ClusterClient::new(connect(other).await?);
+                    let mut client = ClusterClient::new(authorized(other)?);
                     client
                         .member_remove(MemberRemoveRequest { id: old.id })
                         .await?;
@@ -252,7 +287,10 @@ impl Cluster {
         let flags = flags(&format!("{name}={address}"));
         let mut flags: Vec<&str> = flags.iter().map(String::as_str).collect();
         flags.extend(["--name", &name]);
-        let member = Server::prepare(&self.binary, &address.to_string(), &flags)?;
+        let mut member = Server::prepare(&self.binary, &address.to_string(), &flags)?;
+        if let Some(first) = self.members.first() {
+            member.set_credentials(first.credentials().clone());
+        }
         self.members.push(member);
         self._ports.push(socket);
         Ok(number)
@@ -337,19 +375,25 @@ pub async fn eventually<T>(mut attempt: impl AsyncFnMut() -> Result<T>) -> Resul
 
 /// The current members, read through this one.
 async fn member_list(member: &Server) -> Result<Vec<Member>> {
-    let mut client = ClusterClient::new(connect(member).await?);
+    let mut client = ClusterClient::new(authorized(member)?);
     let request = MemberListRequest { linearizable: true };
     Ok(client.member_list(request).await?.into_inner().members)
 }
 
-/// A connection to a member.
+/// A connection to a member, which sends no token.
 ///
 /// # Errors
 /// When it cannot be made.
 pub async fn connect(member: &Server) -> Result<Channel> {
-    let endpoint = Endpoint::from_shared(member.url())?;
-    let endpoint = endpoint.connect_timeout(Duration::from_secs(5));
-    endpoint.connect().await.context("connecting to a member")
+    member.credentials().channel(member.address()).await
+}
+
+/// A channel to a member, which logs in if the harness has a password for it.
+///
+/// # Errors
+/// When the member's address is invalid.
+pub fn authorized(member: &Server) -> Result<Authorized> {
+    member.credentials().authorized(member.address())
 }
 
 /// How a member is.
@@ -358,7 +402,7 @@ pub async fn connect(member: &Server) -> Result<Channel> {
 /// When it does not say.
 pub async fn status(member: &Server) -> Result<StatusResponse> {
     let asked = async {
-        let mut client = MaintenanceClient::new(connect(member).await?);
+        let mut client = MaintenanceClient::new(authorized(member)?);
         let answer = client.status(StatusRequest {}).await?;
         anyhow::Ok(answer.into_inner())
     };

@@ -3,6 +3,8 @@
 //! - [`server`]: a `quorate serve` process on a data directory of its own, to be killed and
 //!   restarted;
 //! - [`cluster`]: several of them that found a cluster;
+//! - [`pki`]: certificate authorities, certificates and revocation lists;
+//! - [`credentials`]: connecting with TLS, a certificate or a password;
 //! - [`accidents`]: wiping, rolling back and damaging a member's data directory;
 //! - [`process`]: CPU time and memory of a process, and ending it without leaving it behind;
 //! - [`proxy`]: a network between client and server that can be cut;
@@ -12,7 +14,9 @@
 pub mod accidents;
 pub mod cluster;
 pub mod conformance;
+pub mod credentials;
 pub mod linearizability;
+pub mod pki;
 pub mod process;
 pub mod proxy;
 pub mod server;

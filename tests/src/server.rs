@@ -12,6 +12,8 @@ use serde_json::Value;
 use tempfile::TempDir;
 
 use crate::cluster::reserve;
+use crate::credentials::{Credentials, ROOT_PASSWORD};
+use crate::pki::{Pki, Tls};
 use crate::process::{OwnedChild, Usage};
 
 /// How long a server may take to start or to stop on a busy machine.
@@ -42,6 +44,8 @@ pub struct Server {
     ports: Vec<socket2::Socket>,
     peer: String,
     child: Option<OwnedChild>,
+    /// What the harness connects with.
+    credentials: Credentials,
 }
 
 impl Server {
@@ -66,10 +70,33 @@ impl Server {
     /// # Errors
     /// When it does not start; with what it printed.
     pub fn start_binary(binary: &Path, extra: &[&str]) -> Result<Self> {
+        let mut server = Self::prepare_alone(binary, extra)?;
+        server.restart()?;
+        Ok(server)
+    }
+
+    /// Starts a server that serves clients over TLS, with more flags.
+    ///
+    /// # Errors
+    /// When it does not start; with what it printed.
+    pub fn start_tls(pki: &Pki, tls: Tls, extra: &[&str]) -> Result<Self> {
+        let mut server = Self::start_with(&[&pki.client_flags(tls), extra].concat())?;
+        server.credentials = pki.credentials(tls);
+        Ok(server)
+    }
+
+    /// As [`start_with`](Self::start_with), but the server does not run yet.
+    ///
+    /// # Errors
+    /// When there is no port or directory for it.
+    pub fn prepare_stopped(extra: &[&str]) -> Result<Self> {
+        Self::prepare_alone(&binary()?, extra)
+    }
+
+    fn prepare_alone(binary: &Path, extra: &[&str]) -> Result<Self> {
         let (port, peer) = reserve()?;
         let mut server = Self::prepare(binary, &peer.to_string(), extra)?;
         server.ports.push(port);
-        server.restart()?;
         Ok(server)
     }
 
@@ -86,6 +113,7 @@ impl Server {
             client: client.to_string(),
             peer: peer.to_owned(),
             child: None,
+            credentials: Credentials::default(),
         })
     }
 
@@ -189,7 +217,29 @@ impl Server {
     /// The address for clients as a URL.
     #[must_use]
     pub fn url(&self) -> String {
-        format!("http://{}", self.client)
+        self.credentials.url(&self.client)
+    }
+
+    /// The credentials that the harness uses for this server.
+    #[must_use]
+    pub fn credentials(&self) -> &Credentials {
+        &self.credentials
+    }
+
+    /// Sets the credentials that the harness uses for this server.
+    pub fn set_credentials(&mut self, credentials: Credentials) {
+        self.credentials = credentials;
+    }
+
+    /// Enables authentication. The harness logs in as `root` from then on.
+    ///
+    /// # Errors
+    /// When that does not succeed in time.
+    pub async fn enable_auth(&mut self) -> Result<()> {
+        let enabled = self.credentials.enable_auth(&self.client).await;
+        enabled.with_context(|| self.log())?;
+        self.credentials = self.credentials.with_login("root", ROOT_PASSWORD);
+        Ok(())
     }
 
     /// Where it keeps its data.
@@ -270,6 +320,7 @@ impl Server {
     /// When it fails, or takes too long.
     pub async fn command(&self, line: &str) -> Result<serde_json::Value> {
         let mut command = tokio::process::Command::new(binary()?);
+        command.envs(self.credentials.variables());
         command.args(line.split(' ')).args([
             "--endpoints",
             self.address(),
