@@ -229,6 +229,19 @@ impl Store {
         Ok(standing.mark)
     }
 
+    /// The catalog as of the last checkpoint of the store in `directory`; empty if there is no store.
+    ///
+    /// # Errors
+    /// As [`open`](Self::open).
+    pub fn durable_catalog_in(directory: &Path) -> Result<Catalog, StoreFault> {
+        let directory = Directory::open(directory).map_err(io_fault("opening the directory"))?;
+        if !draft::is_store_there(&directory)? {
+            return Ok(Catalog::default());
+        }
+        let (_, standing) = tables::open(&directory, FILE, 0)?;
+        Ok(standing.catalog)
+    }
+
     /// Applies committed commands, without sync; answers in order.
     /// When it returns, readers and watchers can see all of it.
     ///
