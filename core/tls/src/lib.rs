@@ -1,1 +1,36 @@
 //! TLS as both the SDK and the server use it.
+//!
+//! - `files`: certificates, keys and CAs from PEM files, checked so that a mistake shows before any connection;
+//! - `reloading`: a value that follows its files;
+//! - `connector`, `verifier`, `stream`: the client's side of a connection;
+//! - `explain`: the cause and the fix of a failure.
+//!
+//! Nothing here is global or takes a lock, so a process that uses it can fork.
+
+mod connector;
+mod explain;
+mod files;
+mod reloading;
+mod stream;
+mod verifier;
+
+use std::sync::Arc;
+
+use rustls::crypto::CryptoProvider;
+
+pub use self::connector::{ClientOptions, Connector};
+pub use self::explain::{TLS_REQUIRED, certificate_defect, explain};
+pub use self::files::{Usage, read_certificates, read_key, read_roots};
+pub use self::reloading::Reloading;
+pub use self::stream::Stream;
+pub use self::verifier::has_uri_prefix;
+
+/// The cryptography of every connection.
+#[must_use]
+#[allow(
+    deprecated,
+    reason = "ring has no post-quantum key exchange, but unlike aws-lc it is safe across a fork"
+)]
+pub fn provider() -> Arc<CryptoProvider> {
+    Arc::new(rustls::crypto::ring::default_provider())
+}
