@@ -36,7 +36,7 @@ abi=$(echo "$version" | cut -d . -f 1,2)
 # has no static form.
 if [ -f "$library.dylib" ]; then
   extension=dylib file=libquorate.$version.dylib soname=libquorate.$abi.dylib
-  system_libraries="-liconv -lm"
+  system_libraries="-framework Security -framework CoreFoundation -liconv -lm"
 else
   extension=so file=libquorate.so.$version soname=libquorate.so.$abi
   system_libraries="-lutil -lrt -lpthread -lm -ldl"

@@ -5,6 +5,7 @@ These tests build with the dev profile, and keep their dependencies in target/. 
 
 import os
 import re
+import sys
 import tarfile
 from pathlib import Path
 
@@ -23,10 +24,10 @@ def target(repository):
 
 @pytest.fixture
 def cargo(target, repository):
-    def cargo(*arguments, cwd=repository, **variables):
+    def cargo(*arguments, cwd=repository, program="cargo", **variables):
         settings = {"CARGO_TARGET_DIR": str(target), "CARGO_INCREMENTAL": "0", "CARGO_PROFILE_DEV_DEBUG": "false"}
         return run(
-            "cargo", *arguments, cwd=cwd, env=os.environ | settings | {"MAKEFLAGS": ""} | variables, timeout=3600
+            program, *arguments, cwd=cwd, env=os.environ | settings | {"MAKEFLAGS": ""} | variables, timeout=3600
         )
 
     return cargo
@@ -70,14 +71,15 @@ def test_the_rust_example_builds_from_git(cargo, artifact, repository, tmp_path)
 
 
 def test_the_server_and_the_sdks_compile_for_macos(cargo, repository):
-    """Nothing is linked or run. jemalloc is left out, because it needs Apple's C headers."""
+    """Nothing is linked or run. zig compiles ring's C. jemalloc is left out, because it needs Apple's SDK."""
     packages = [
         f"--package={name}" for name in ("quorate-server", "quorate", "quorate-c", "quorate-node", "quorate-python")
     ]
     cargo(
         *("check", "--locked", "--target=aarch64-apple-darwin", "--no-default-features", *packages),
         "--features=quorate/reqwest,quorate/tonic,quorate/tower",
-        PATH=f"{Path(os.environ['QUORATE_TOOLS'], 'bin')}:{os.environ['PATH']}",
+        program="cargo-zigbuild",
+        PATH=f"{Path(os.environ['QUORATE_TOOLS'], 'bin')}:{Path(sys.executable).parent}:{os.environ['PATH']}",
         CARGO_TARGET_DIR=str(repository / "target/macos"),
         RUSTFLAGS="-Dwarnings",
         PYO3_NO_PYTHON="1",
