@@ -8,6 +8,8 @@ use quorate_balance::{Algorithm, BalancerConfig};
 use quorate_types::{DEFAULT_NAMESPACE, Error, ErrorCode, Instance, Selector, ServiceKey, input};
 
 use crate::Client;
+use crate::driver::dialer::Dialer;
+use crate::security::{Authentication, Security};
 
 /// Longest time an option may ask for.
 const MAX_TIMEOUT: Duration = Duration::from_secs(3600);
@@ -19,6 +21,7 @@ const MAX_ENDPOINTS: usize = 64;
 #[must_use = "a builder does nothing until build()"]
 pub struct Builder {
     options: Options,
+    pub(crate) security: Security,
     /// Whether the program has set the namespace.
     has_namespace: bool,
     /// Changes to the balancer by name, checked when the client is made.
@@ -45,6 +48,9 @@ pub(crate) struct Options {
     pub(crate) balancer: BalancerConfig,
     /// What this program calls itself: in the servers' logs and in `user-agent`.
     pub(crate) client_name: String,
+    /// `None` if no TLS option is set; an `https://` endpoint still turns TLS on.
+    pub(crate) tls: Option<quorate_tls::ClientOptions>,
+    pub(crate) authentication: Authentication,
 }
 
 impl Default for Builder {
@@ -61,7 +67,10 @@ impl Default for Builder {
                 connect_timeout: Self::CONNECT_TIMEOUT,
                 balancer: BalancerConfig::default(),
                 client_name: concat!("quorate/", env!("CARGO_PKG_VERSION")).to_owned(),
+                tls: None,
+                authentication: Authentication::None,
             },
+            security: Security::default(),
             has_namespace: false,
             balancer_settings: Vec::new(),
         }
@@ -75,7 +84,7 @@ impl Builder {
     /// says otherwise.
     pub const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 
-    /// The servers, as `host:port` or `http://host:port`; all of one cluster, in any order. An entry may be a
+    /// The servers, as `host:port` or an `http://` or `https://` URL; all of one cluster, in any order. An entry may be a
     /// comma-separated list. Without any, the client reads the environment variable `QUORATE_ENDPOINTS`, and defaults to
     /// `127.0.0.1:2379`. A client that registers or discovers learns of the other session nodes, if the address it was
     /// given is one that the server advertises.
@@ -190,15 +199,32 @@ impl Builder {
     /// Makes the client. Does not connect: see [`Client::connected`].
     ///
     /// # Errors
-    /// [`ErrorCode::InvalidArgument`] naming the option that is wrong;
+    /// [`ErrorCode::InvalidArgument`] naming the option or file that is wrong;
     /// [`ErrorCode::FailedPrecondition`] outside a tokio runtime.
     pub fn build(self) -> Result<Client, Error> {
-        Client::start(self.resolve(|name| std::env::var(name).ok())?)
+        let options = self.resolve(variable)?;
+        let dialer = Dialer::new(&options)?;
+        Client::start(options, dialer)
+    }
+
+    /// The connection options alone, for the command line.
+    #[doc(hidden)]
+    pub fn dialer(self) -> Result<Dialer, Error> {
+        let mut options = self.options;
+        (options.tls, options.authentication) = self.security.resolve(variable)?;
+        Dialer::new(&options)
+    }
+
+    /// A client that shares the connection options and the login of a [`dialer`](Self::dialer).
+    #[doc(hidden)]
+    pub fn build_with(self, dialer: Dialer) -> Result<Client, Error> {
+        Client::start(self.ignore_security_variables().resolve(variable)?, dialer)
     }
 
     /// The checked options, given a function that reads an environment variable.
     fn resolve(self, variable: impl Fn(&str) -> Option<String>) -> Result<Options, Error> {
         let mut options = self.options;
+        (options.tls, options.authentication) = self.security.resolve(&variable)?;
         let variable = |name| {
             let value = input::trim(&variable(name)?).to_owned();
             (!value.is_empty()).then_some(value)
@@ -228,6 +254,11 @@ impl Builder {
         options.check()?;
         Ok(options)
     }
+}
+
+/// A value that is not UTF-8 must fail later, and not count as unset: it may be the one that turns TLS on.
+fn variable(name: &str) -> Option<String> {
+    Some(std::env::var_os(name)?.to_string_lossy().into_owned())
 }
 
 impl Options {
@@ -292,7 +323,11 @@ mod tests {
         assert!(refused(builder().client_name("a\nb")).contains("client_name"));
         assert!(refused(builder().namespace("a b")).contains("namespace"));
         assert!(refused(builder().endpoints(["nowhere"])).contains("nowhere"));
-        assert!(refused(builder().endpoints(["https://a:1"])).contains("https"));
+        assert!(refused(builder().endpoints(["ftp://a:1"])).contains("ftp"));
+        assert!(!refused(builder().endpoints(["https://u:s3cret@a:1"])).contains("s3cret"));
+        assert!(refused(builder().tls_ca("/no/ca.pem")).contains("/no/ca.pem"));
+        assert!(refused(builder().user("u").password_file("/no/file")).contains("/no/file"));
+        assert!(refused(builder().token("a\nb")).contains("token"));
         assert!(refused(builder().balancer_setting("panic", 1.0)).contains("panic_threshold"));
         assert!(refused(builder().balancer_setting("outlier_jitter", 7.0)).contains('7'));
         let many = (0..65).map(|n| format!("h{n}:1"));

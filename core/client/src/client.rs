@@ -19,6 +19,7 @@ use tokio_util::task::TaskTracker;
 use crate::builder::{Builder, Options};
 use crate::driver::call::{Calls, Repeat, timed};
 use crate::driver::connection::Connection;
+use crate::driver::dialer::Dialer;
 use crate::driver::leases::LeaseKeeper;
 use crate::driver::servers::Servers;
 use crate::driver::session::SessionDriver;
@@ -67,10 +68,10 @@ impl Client {
         Builder::default()
     }
 
-    pub(crate) fn start(options: Options) -> Result<Self, Error> {
+    pub(crate) fn start(options: Options, dialer: Dialer) -> Result<Self, Error> {
         let counters = Arc::new(Counters::default());
         let mut rng = fastrand::Rng::with_seed(seed());
-        let servers = Servers::new(&options, rng.fork(), counters.clone())?;
+        let servers = Servers::new(&options, dialer, rng.fork(), counters.clone())?;
         let runtime = Handle::try_current().map_err(|_| {
             Error::new(
                 ErrorCode::FailedPrecondition,
@@ -122,18 +123,20 @@ impl Client {
     /// no other call needs it.
     ///
     /// # Errors
-    /// [`ErrorCode::Unavailable`] or [`ErrorCode::Timeout`] if none answers in time.
+    /// [`ErrorCode::Unavailable`] or [`ErrorCode::Timeout`] if none answers in time;
+    /// [`ErrorCode::Unauthenticated`] if TLS or the login fails.
     pub async fn connected(&self) -> Result<(), Error> {
         let attempt = |connection: Arc<Connection>, time| {
             let mut maintenance = MaintenanceClient::new(connection.channel());
             async move { maintenance.status(timed(StatusRequest {}, time)).await }
         };
         let operation = Operation::plain("connect").without_quorum();
-        self.inner
-            .calls
-            .call(operation, Repeat::Safe, attempt)
-            .await?;
-        Ok(())
+        let calls = &self.inner.calls;
+        match calls.call(operation, Repeat::Safe, attempt).await {
+            // Some etcd releases show their status only to root.
+            Err(error) if error.code() != ErrorCode::PermissionDenied => Err(error),
+            _ => Ok(()),
+        }
     }
 
     /// Ends everything this client does for the program, within the request timeout: locks are

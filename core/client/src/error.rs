@@ -22,6 +22,9 @@ pub(crate) const NO_LEADER: &str = "etcdserver: no leader";
 /// The meaning of [`NO_LEADER`] once it has lasted until a deadline.
 pub(crate) const NO_QUORUM: &str = "no quorum: the server cannot reach a majority of the voters";
 
+/// etcd's text for a request without credentials.
+const NO_USER: &str = "user name is empty";
+
 /// What a call does to what, for messages: `put "config/a"`.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Operation<'a> {
@@ -81,6 +84,23 @@ pub(crate) enum Reach {
     Answered,
 }
 
+/// Why a client is not authenticated, which decides whether watches, locks and registrations wait for it to pass.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("not authenticated")]
+pub(crate) enum Rejection {
+    /// TLS failed. This may be a server's fault, such as an expired certificate, so it counts as an outage.
+    Tls,
+    /// The password was rejected a short while ago, and its file may still be updated.
+    PasswordFile,
+    /// Nothing that the client can do will help.
+    Final,
+}
+
+/// A failed TLS handshake: its cause and fix.
+#[derive(Clone, Debug, thiserror::Error)]
+#[error("{0}")]
+pub(crate) struct TlsFailure(pub(crate) String);
+
 /// One failed attempt at a call.
 #[derive(Clone, Debug)]
 pub(crate) struct Failure {
@@ -90,11 +110,25 @@ pub(crate) struct Failure {
     pub(crate) cause: String,
     /// How long the server asks to be left alone.
     pub(crate) retry_after: Option<Duration>,
+    /// Set if the code is [`ErrorCode::Unauthenticated`].
+    pub(crate) rejection: Option<Rejection>,
 }
 
 impl Failure {
     /// Reads a status, telling what a server said from what the connection did.
     pub(crate) fn from_status(status: &Status) -> Self {
+        if let Some((rejection, cause)) = rejection(status) {
+            return Self {
+                code: ErrorCode::Unauthenticated,
+                reach: match rejection {
+                    Rejection::Tls => Reach::NotTaken,
+                    _ => Reach::Answered,
+                },
+                cause,
+                retry_after: None,
+                rejection: Some(rejection),
+            };
+        }
         let transport = transport_failure(status);
         let (code, reach) = match transport {
             Some(broken) => broken,
@@ -117,9 +151,19 @@ impl Failure {
             cause: if transport.is_some() {
                 root_cause(status)
             } else {
-                status.message().to_owned()
+                explained(status.message())
             },
             retry_after: retry_after(status),
+            rejection: (code == ErrorCode::Unauthenticated).then_some(Rejection::Final),
+        }
+    }
+
+    /// The same failure, where another server or another login may succeed.
+    pub(crate) fn retryable(self) -> Self {
+        Self {
+            code: ErrorCode::Unavailable,
+            rejection: None,
+            ..self
         }
     }
 
@@ -130,6 +174,7 @@ impl Failure {
             reach: Reach::Unknown,
             cause: format!("no response within {} ms", waited.as_millis()),
             retry_after: None,
+            rejection: None,
         }
     }
 
@@ -156,6 +201,43 @@ impl Failure {
     }
 }
 
+/// The error of a status that rejects the client's certificate or credentials, or denies a permission.
+#[must_use]
+pub fn denial(status: &Status) -> Option<Error> {
+    let Failure { code, cause, .. } = Failure::from_status(status);
+    Some(Error::new(code, cause)).filter(is_denial)
+}
+
+pub(crate) fn is_denial(error: &Error) -> bool {
+    matches!(
+        error.code(),
+        ErrorCode::Unauthenticated | ErrorCode::PermissionDenied
+    )
+}
+
+/// The kind and cause of a TLS failure or a rejected login.
+fn rejection(status: &Status) -> Option<(Rejection, String)> {
+    if status.message().starts_with(quorate_tls::TLS_REQUIRED) {
+        return Some((Rejection::Tls, status.message().to_owned()));
+    }
+    std::iter::successors(status.source(), |&error| error.source()).find_map(|error| {
+        match error.downcast_ref::<TlsFailure>() {
+            Some(failure) => Some((Rejection::Tls, failure.0.clone())),
+            None => Some((*error.downcast_ref()?, status.message().to_owned())),
+        }
+    })
+}
+
+/// A server's message, with its meaning where etcd's text hides that.
+pub(crate) fn explained(message: &str) -> String {
+    if message.ends_with(NO_USER) {
+        return format!(
+            "{message}; the server requires a user and password, a token or a client certificate"
+        );
+    }
+    message.to_owned()
+}
+
 /// The code of what a server said. etcd's clients match on its strings; where a string says more
 /// than the gRPC code, the string decides.
 pub(crate) fn code_of(code: Code, message: &str) -> ErrorCode {
@@ -171,7 +253,7 @@ pub(crate) fn code_of(code: Code, message: &str) -> ErrorCode {
         Code::InvalidArgument if text.starts_with("authentication failed") => {
             ErrorCode::Unauthenticated
         }
-        Code::InvalidArgument if text == "user name is empty" => ErrorCode::Unauthenticated,
+        Code::InvalidArgument if text == NO_USER => ErrorCode::Unauthenticated,
         Code::InvalidArgument if text.starts_with("revision of auth store is old") => {
             ErrorCode::Unauthenticated
         }
@@ -197,10 +279,15 @@ pub(crate) fn code_of(code: Code, message: &str) -> ErrorCode {
 
 /// The code of a message that came without a telling gRPC code, as a watch's cancel reason does.
 pub(crate) fn code_of_text(text: &str) -> Option<ErrorCode> {
-    let text = text.strip_prefix("etcdserver: ").unwrap_or(text);
+    // etcd puts `rpc error: code = ... desc = ` in front of a watch's denial.
+    let text = text
+        .split_once("etcdserver: ")
+        .map_or(text, |(_, text)| text);
     Some(match text {
-        "permission denied" => ErrorCode::PermissionDenied,
-        "invalid auth token" | "revision of auth store is old" => ErrorCode::Unauthenticated,
+        text if text.starts_with("permission denied") => ErrorCode::PermissionDenied,
+        NO_USER | "invalid auth token" | "revision of auth store is old" => {
+            ErrorCode::Unauthenticated
+        }
         "requested lease not found" => ErrorCode::NotFound,
         "mvcc: required revision has been compacted"
         | "mvcc: required revision is a future revision" => ErrorCode::OutOfRange,

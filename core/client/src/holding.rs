@@ -18,7 +18,7 @@ use crate::driver::leader_check;
 use crate::engine::backoff::Backoff;
 use crate::engine::ticket::{Step, Ticket, oldest, prefix_of};
 use crate::engine::watches::WatchSpec;
-use crate::error::{NO_LEADER, NO_QUORUM, Operation};
+use crate::error::{NO_LEADER, NO_QUORUM, Operation, is_denial};
 use crate::kv::{RangeResult, range, txn_call};
 use crate::lease::{Lease, grant};
 use crate::watch::{EventKind, KeyWatch, watch};
@@ -329,12 +329,14 @@ impl Holding {
 pub(crate) fn lost_before(what: &str) -> Error {
     Error::new(
         ErrorCode::LockLost,
-        format!("{what} was already lost: its lease ended or its key was deleted"),
+        format!(
+            "{what} was already lost: its lease ended, its key was deleted or its permission was revoked"
+        ),
     )
 }
 
 /// Tells the holder when its key goes although its lease lives: somebody deleted it, and the next
-/// in line holds now.
+/// in line holds now. The lock also counts as lost if the user may no longer watch the key.
 async fn watch_over(
     inner: Arc<Inner>,
     key: Vec<u8>,
@@ -347,6 +349,7 @@ async fn watch_over(
         loop {
             match deletion(&inner, key.clone(), from).await {
                 Ok(()) => {}
+                Err(error) if is_denial(&error) => return error.to_string(),
                 Err(error) => {
                     tracing::debug!(%error, "cannot watch the key of a held lock");
                     return std::future::pending().await;
@@ -361,7 +364,8 @@ async fn watch_over(
                 Ok(result) if result.kvs.iter().any(|kv| kv.create_revision == token) => {
                     from = result.revision + 1;
                 }
-                Ok(_) => return,
+                Ok(_) => return "its key was deleted".to_owned(),
+                Err(error) if is_denial(&error) => return error.to_string(),
                 Err(_) => return std::future::pending().await,
             }
         }
@@ -370,8 +374,8 @@ async fn watch_over(
         () = released.cancelled() => {}
         () = lost.cancelled() => {}
         () = inner.closing.cancelled() => {}
-        () = gone => {
-            tracing::warn!(key = %key.escape_ascii(), "the key of a held lock was deleted");
+        cause = gone => {
+            tracing::warn!(key = %key.escape_ascii(), cause, "a held lock was lost");
             lost.cancel();
         }
     }

@@ -41,8 +41,17 @@ pub mod lease;
 pub mod lock;
 mod metrics;
 mod registration;
+mod security;
 mod status;
 pub mod watch;
+
+/// Authenticated gRPC channels for the `quorate` command line. Not a stable API.
+#[doc(hidden)]
+pub mod raw {
+    pub use crate::driver::channel::Channel;
+    pub use crate::driver::dialer::Dialer;
+    pub use crate::error::denial;
+}
 
 pub use builder::Builder;
 pub use client::Client;

@@ -245,8 +245,8 @@ impl Registered {
         self.standing.revision.load(Ordering::Relaxed)
     }
 
-    /// Why somebody else took it away for good, if so: an operator, a deregistration from
-    /// elsewhere, or another registration of the same id. Such a one is not put back; register
+    /// Why somebody else took it away for good, if so: an operator (also by revoking the right to register), a
+    /// deregistration from elsewhere, or another registration of the same id. Such a one is not put back; register
     /// again if that is wanted.
     #[must_use]
     pub fn evicted(&self) -> Option<RemovalReason> {

@@ -6,10 +6,10 @@ use futures::future::join_all;
 use quorate_proto::etcdserverpb::StatusRequest;
 use quorate_proto::etcdserverpb::maintenance_client::MaintenanceClient;
 use quorate_types::Error;
-use tonic::transport::Channel;
 
 use crate::Client;
 use crate::driver::call::{closed, timed};
+use crate::driver::channel::Channel;
 use crate::error::{Failure, Operation};
 
 /// One server's answer, or why there is none.

@@ -60,7 +60,8 @@ impl Client {
     ///
     /// # Errors
     /// [`ErrorCode::InvalidArgument`]; [`ErrorCode::Unavailable`] or [`ErrorCode::Timeout`] if
-    /// nothing at all is known within the request timeout; what the server says;
+    /// nothing at all is known within the request timeout; [`ErrorCode::PermissionDenied`] or
+    /// [`ErrorCode::Unauthenticated`], even if picks continue from the cache; what the server says;
     /// [`ErrorCode::Closed`].
     pub async fn discover(&self, service: &str) -> Result<ServiceView, Error> {
         let service = self.follow(service)?;
@@ -224,6 +225,9 @@ fn enough(published: &Published) -> Option<Result<(), Error>> {
     if published.closed {
         let closed = Error::new(ErrorCode::Closed, "the client was closed");
         return Some(Err(closed));
+    }
+    if let Some(denial) = published.denial() {
+        return Some(Err(denial.clone()));
     }
     match published.state {
         Some(CacheState::Live | CacheState::Stale) => Some(Ok(())),

@@ -14,6 +14,7 @@ use tokio::sync::watch;
 use super::host::Spellings;
 use super::view::{Freshness, ServiceView};
 use crate::engine::view::{CacheState, Departed, Version};
+use crate::error::is_denial;
 
 /// How the state of a service is kept for picks.
 const CLOSED: u8 = u8::MAX;
@@ -109,6 +110,11 @@ pub(crate) struct Published {
 }
 
 impl Published {
+    /// Why the client may not discover the service.
+    pub(crate) fn denial(&self) -> Option<&Error> {
+        self.refused.as_ref().filter(|error| is_denial(error))
+    }
+
     fn unknown() -> Self {
         Self {
             instances: Arc::new([]),

@@ -8,8 +8,8 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 
-use futures::{Stream, StreamExt, stream};
-use quorate_types::{Instance, RemovalReason};
+use futures::{Stream, StreamExt, future, stream};
+use quorate_types::{Error, Instance, RemovalReason};
 use tokio_stream::wrappers::WatchStream;
 
 use super::service::{Published, Service};
@@ -47,6 +47,12 @@ pub enum ServiceEvent {
         /// The freshness now.
         freshness: Freshness,
     },
+    /// The client may not discover the service. It keeps what it has, picks continue from that, and the watch resumes
+    /// if access is granted.
+    Denied {
+        /// `permission_denied` or `unauthenticated`.
+        error: Error,
+    },
 }
 
 /// An instance that is no longer there.
@@ -66,7 +72,8 @@ pub struct ServiceWatch {
     publications: WatchStream<u64>,
     /// What the program was last told of.
     told: Option<Arc<Published>>,
-    /// At most two: a change, and the state after it.
+    is_denied: bool,
+    /// At most three: a change, the state after it, and a denial.
     ready: VecDeque<ServiceEvent>,
     /// Keeps the client's background work alive.
     _client: Arc<Inner>,
@@ -78,17 +85,39 @@ impl ServiceWatch {
             publications: WatchStream::new(service.publications()),
             service,
             told: None,
-            ready: VecDeque::with_capacity(2),
+            is_denied: false,
+            ready: VecDeque::with_capacity(3),
             _client: client,
         }
     }
 
     /// The events, each with the view after it: one that tells only of the freshness goes with
-    /// the instances told of before.
+    /// the instances told of before. [`ServiceEvent::Denied`] is left out.
     pub fn with_views(self) -> impl Stream<Item = (ServiceEvent, ServiceView)> + Send + 'static {
+        self.views().filter_map(|item| future::ready(item.ok()))
+    }
+
+    /// As [`with_views`](Self::with_views), but a denial is an error that ends the stream.
+    pub fn try_with_views(
+        self,
+    ) -> impl Stream<Item = Result<(ServiceEvent, ServiceView), Error>> + Send + 'static {
+        stream::unfold(Some(self.views().boxed()), |views| async move {
+            let mut views = views?;
+            let item = views.next().await?;
+            let rest = item.is_ok().then_some(views);
+            Some((item, rest))
+        })
+    }
+
+    fn views(
+        self,
+    ) -> impl Stream<Item = Result<(ServiceEvent, ServiceView), Error>> + Send + 'static {
         stream::unfold((self, None), |(mut watch, before)| async move {
             let event = watch.next().await?;
             let view = match (&event, before) {
+                (ServiceEvent::Denied { error }, before) => {
+                    return Some((Err(error.clone()), (watch, before)));
+                }
                 (
                     ServiceEvent::Snapshot { view }
                     | ServiceEvent::Changed { view, .. }
@@ -102,18 +131,26 @@ impl ServiceWatch {
                 // The first event is a snapshot.
                 (ServiceEvent::State { .. }, None) => return None,
             };
-            Some(((event, view.clone()), (watch, Some(view))))
+            Some((Ok((event, view.clone())), (watch, Some(view))))
         })
     }
 
-    /// Compares the newest view with the one last told of.
     fn catch_up(&mut self) {
         let newest = self.service.published();
+        self.compare(&newest);
+        let was_denied = std::mem::replace(&mut self.is_denied, newest.denial().is_some());
+        if let Some(error) = newest.denial().filter(|_| !was_denied).cloned() {
+            self.ready.push_back(ServiceEvent::Denied { error });
+        }
+    }
+
+    /// Compares the newest view with the one last told of.
+    fn compare(&mut self, newest: &Arc<Published>) {
         if newest.state.is_none() {
             return;
         }
-        let view = || self.service.view(&newest);
-        let Some(told) = self.told.replace(Arc::clone(&newest)) else {
+        let view = || self.service.view(newest);
+        let Some(told) = self.told.replace(Arc::clone(newest)) else {
             self.ready
                 .push_back(ServiceEvent::Snapshot { view: view() });
             return;

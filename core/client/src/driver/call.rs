@@ -6,7 +6,7 @@
 //! - a request whose outcome is unknown (the connection broke, the server lost its leader, no
 //!   answer in time) is repeated only if doing it twice is the same as doing it once
 //!   ([`Repeat::Safe`]); otherwise the caller gets the error, which says that the outcome is unknown;
-//! - an answer, good or bad, ends the call.
+//! - an answer, good or bad, ends the call, and so does a TLS failure once it has happened with every server.
 
 use std::convert::Infallible;
 use std::future::Future;
@@ -18,13 +18,12 @@ use quorate_types::{Error, ErrorCode};
 use tokio_util::sync::CancellationToken;
 use tonic::Status;
 
-use super::cluster::revision_request;
 use super::connection::{Access, Connection, Request};
 use super::servers::{ServerId, Servers};
 use super::watch_starts::{PinnedStart, WatchStarts};
 use super::{leader_check, now};
 use crate::engine::watches::WatchKey;
-use crate::error::{Failure, NO_LEADER, Operation, Reach};
+use crate::error::{Failure, NO_LEADER, Operation, Reach, Rejection};
 use crate::metrics::{Counters, count};
 
 /// The largest answer that is accepted, in bytes.
@@ -135,7 +134,7 @@ impl Calls {
         let read = async {
             tokio::time::sleep(WATCH_CONFIRMATION_WAIT.min(self.timeout / 4)).await;
             let attempt = |connection: Arc<Connection>, time| async move {
-                connection.send(&revision_request(), time).await
+                connection.read_revision(time).await
             };
             self.attempts(operation, Repeat::Safe, deadline, attempt)
                 .await
@@ -146,7 +145,7 @@ impl Calls {
             response = read => response?,
         };
         let start = PinnedStart {
-            revision: response.header.unwrap_or_default().revision + 1,
+            revision: response.revision + 1,
             replaced: self.servers.cluster_replaced(),
         };
         self.watch_starts.pin(newest, &start);
@@ -203,6 +202,8 @@ impl Calls {
         let mut previous: Option<Failure> = None;
         // A server without a leader explains the failure better than the dead ones that are tried after it.
         let mut leaderless: Option<ServerId> = None;
+        // So does one with which TLS fails.
+        let mut untrusted: Option<(ServerId, String)> = None;
         loop {
             let time = self.attempt_time(deadline, repeat);
             let outcome = {
@@ -238,7 +239,13 @@ impl Calls {
                     self.servers.succeeded(server);
                     return Ok(response.into_inner());
                 }
-                Ok(Err(status)) => Failure::from_status(&status),
+                Ok(Err(status)) => {
+                    let failure = self.servers.failure(server, &status);
+                    if Failure::from_status(&status).rejection == Some(Rejection::Tls) {
+                        untrusted = Some((server, failure.cause.clone()));
+                    }
+                    failure
+                }
                 Err(_) => match previous.take() {
                     // The attempt only got the last moments of the call, so the failure before it is the cause.
                     Some(previous) if time < self.timeout / 8 => Failure {
@@ -263,11 +270,13 @@ impl Calls {
                     .servers
                     .asked_until()
                     .is_some_and(|until| until >= deadline);
-            if !may_repeat(repeat, failure.reach) || too_late {
+            if !may_repeat(repeat, failure.reach) || too_late || failure.rejection.is_some() {
                 let writes = repeat == Repeat::IfNotTaken;
-                let (server, failure) = match leaderless {
-                    Some(server) if failure.reach != Reach::Answered => {
-                        (server, failure.for_lack_of_quorum())
+                let (server, failure) = match (leaderless, untrusted) {
+                    _ if failure.reach == Reach::Answered => (server, failure),
+                    (Some(server), _) => (server, failure.for_lack_of_quorum()),
+                    (_, Some((server, cause))) if failure.reach == Reach::NotTaken => {
+                        (server, Failure { cause, ..failure })
                     }
                     _ => (server, failure),
                 };

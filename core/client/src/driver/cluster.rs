@@ -4,20 +4,30 @@ use std::sync::Arc;
 
 use antidote::Mutex;
 use futures::{StreamExt, TryStreamExt};
+use quorate_proto::etcdserverpb::cluster_client::ClusterClient;
 use quorate_proto::etcdserverpb::kv_client::KvClient;
+use quorate_proto::etcdserverpb::lease_client::LeaseClient;
 use quorate_proto::etcdserverpb::{
     DeleteRangeResponse, LeaseGrantResponse, LeaseKeepAliveResponse, LeaseRevokeResponse,
-    PutResponse, RangeRequest, RangeResponse, ResponseHeader, TxnResponse, WatchResponse,
+    LeaseTimeToLiveRequest, MemberListRequest, PutResponse, RangeRequest, RangeResponse,
+    ResponseHeader, TxnResponse, WatchResponse,
 };
 use tokio_util::sync::CancellationToken;
-use tonic::transport::Channel;
+use tonic::{Code, Response, Status};
 
+use super::channel::Channel;
 use super::duplex::{Inbound, requiring_leader};
 use crate::engine::cluster::{KnownCluster, Verdict};
 
 /// A response with etcd's header.
 pub(crate) trait HasHeader {
     fn header(&self) -> Option<&ResponseHeader>;
+}
+
+impl HasHeader for ResponseHeader {
+    fn header(&self) -> Option<&ResponseHeader> {
+        Some(self)
+    }
 }
 
 macro_rules! has_header {
@@ -101,8 +111,9 @@ impl Cluster {
             let verification = first.take().filter(|_| behind).map(|(cluster, channel)| {
                 Box::pin(async move {
                     let request = requiring_leader(revision_request());
-                    let read = KvClient::new(channel).range(request).await;
-                    read.map(|read| cluster.observe(baseline, read.get_ref(), true))
+                    let read = KvClient::new(channel.clone()).range(request).await;
+                    let header = or_without_keys(read, channel).await;
+                    header.map(|header| cluster.observe(baseline, &header, true))
                 })
             });
             async move {
@@ -114,6 +125,27 @@ impl Cluster {
         };
         responses.and_then(check).boxed()
     }
+}
+
+/// The header of the response to [`revision_request`]. If the user may not read that key, any user can get the same from
+/// two calls: a linearizable member list brings the server up to date, but has no revision, and a lease query has one.
+pub(super) async fn or_without_keys(
+    read: Result<Response<RangeResponse>, Status>,
+    channel: Channel,
+) -> Result<ResponseHeader, Status> {
+    let header = match read {
+        Err(status) if status.code() == Code::PermissionDenied => {
+            let request = requiring_leader(MemberListRequest { linearizable: true });
+            ClusterClient::new(channel.clone())
+                .member_list(request)
+                .await?;
+            let no_lease = LeaseTimeToLiveRequest::default();
+            let lease = LeaseClient::new(channel).lease_time_to_live(no_lease).await;
+            lease?.into_inner().header
+        }
+        read => read?.into_inner().header,
+    };
+    header.ok_or_else(|| Status::internal("the server's response has no header"))
 }
 
 /// The cheapest linearizable read, for the revision in its header.

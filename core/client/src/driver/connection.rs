@@ -10,14 +10,14 @@ use quorate_proto::etcdserverpb::lease_client::LeaseClient;
 use quorate_proto::etcdserverpb::{
     DeleteRangeRequest, DeleteRangeResponse, LeaseGrantRequest, LeaseGrantResponse,
     LeaseRevokeRequest, LeaseRevokeResponse, PutRequest, PutResponse, RangeRequest, RangeResponse,
-    TxnRequest, TxnResponse, request_op,
+    ResponseHeader, TxnRequest, TxnResponse, request_op,
 };
 use quorate_proto::v1::{call_answer, call_request};
-use tonic::transport::Channel;
 use tonic::{Response, Status};
 
 use super::call::{MAX_ANSWER, timed};
-use super::cluster::{Cluster, HasHeader};
+use super::channel::Channel;
+use super::cluster::{Cluster, HasHeader, or_without_keys, revision_request};
 use super::leader_check::LeaderCheck;
 use super::multiplex::{LARGEST_CALL, Multiplex};
 
@@ -51,6 +51,18 @@ impl Connection {
     /// Whether the server has a leader; `None` if that cannot be found out.
     pub(crate) async fn has_leader(&self) -> Option<bool> {
         self.leader_check.has_leader(self.channel()).await
+    }
+
+    /// A header with the cluster's current revision.
+    pub(crate) async fn read_revision(
+        &self,
+        time: Duration,
+    ) -> Result<Response<ResponseHeader>, Status> {
+        let baseline = self.cluster.known();
+        let read = self.send(&revision_request(), time).await;
+        let header = or_without_keys(read, self.channel()).await?;
+        self.cluster.observe(baseline, &header, true);
+        Ok(Response::new(header))
     }
 
     /// Sends a request, and tells the server that its answer is awaited for this time.

@@ -1,10 +1,10 @@
-//! Opens the TCP connections to one endpoint. If its name has several addresses, each connection starts at the next.
+//! Opens the TCP and TLS connections to one endpoint. If its name has several addresses, each connection starts at the next.
 
 use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::task::{Context, Poll};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use antidote::Mutex;
 use futures::future::BoxFuture;
@@ -12,8 +12,18 @@ use http::Uri;
 use hyper_util::client::legacy::connect::HttpConnector;
 use hyper_util::client::legacy::connect::dns::{GaiResolver, Name};
 use hyper_util::rt::TokioIo;
+use quorate_tls::Stream;
+use quorate_types::ErrorCode;
 use tokio::net::TcpStream;
 use tonic::codegen::Service;
+
+use super::now;
+use crate::error::TlsFailure;
+
+/// A failed handshake is not repeated for this long, so that a loop of failing calls costs the server little.
+const HANDSHAKE_PAUSE: Duration = Duration::from_millis(250);
+
+type BoxError = Box<dyn std::error::Error + Send + Sync>;
 
 /// Both ends of a connection to a server.
 #[derive(Clone, Copy, Debug)]
@@ -28,28 +38,69 @@ pub(super) struct Connector {
     tcp: HttpConnector<Resolver>,
     resolver: Resolver,
     route: Arc<Mutex<Option<Route>>>,
+    tls: Option<Handshaker>,
+}
+
+#[derive(Clone, Debug)]
+struct Handshaker {
+    connector: quorate_tls::Connector,
+    timeout: Option<Duration>,
+    failed: Arc<Mutex<Option<(Instant, TlsFailure)>>>,
+}
+
+impl Handshaker {
+    fn recent_failure(&self) -> Option<TlsFailure> {
+        let (at, failure) = self.failed.lock().clone()?;
+        (now() < at + HANDSHAKE_PAUSE).then_some(failure)
+    }
+
+    async fn handshake(&self, host: &str, socket: TcpStream) -> Result<Stream, BoxError> {
+        let handshake = Box::pin(self.connector.connect(host, socket));
+        let result = tokio::time::timeout(self.timeout.unwrap_or(Duration::MAX), handshake).await;
+        let error = match result.map_err(|_| "the TLS handshake timed out")? {
+            Ok(stream) => return Ok(stream),
+            Err(error) if error.code() == ErrorCode::Unavailable => return Err(error.into()),
+            Err(error) => error,
+        };
+        let failure = TlsFailure(error.message().to_owned());
+        let previous = self.failed.lock().replace((now(), failure.clone()));
+        if previous.is_none_or(|(_, previous)| previous.0 != failure.0) {
+            tracing::warn!(host, %error, "TLS handshake failed");
+        }
+        Err(failure.into())
+    }
 }
 
 impl Connector {
-    /// `timeout` is divided among the addresses. `route` is set by each connection that opens.
-    pub(super) fn new(timeout: Duration, route: Arc<Mutex<Option<Route>>>) -> Self {
+    /// `timeout` is divided among the addresses, and applies again to the handshake. `route` is set by each connection
+    /// that opens.
+    pub(super) fn new(
+        timeout: Option<Duration>,
+        tls: Option<quorate_tls::Connector>,
+        route: Arc<Mutex<Option<Route>>>,
+    ) -> Self {
         let resolver = Resolver {
             previous: Arc::default(),
         };
         let mut tcp = HttpConnector::new_with_resolver(resolver.clone());
         tcp.set_nodelay(true);
-        tcp.set_connect_timeout(Some(timeout));
+        tcp.set_connect_timeout(timeout);
         Self {
             tcp,
             resolver,
             route,
+            tls: tls.map(|connector| Handshaker {
+                connector,
+                timeout,
+                failed: Arc::default(),
+            }),
         }
     }
 }
 
 impl Service<Uri> for Connector {
-    type Response = TokioIo<TcpStream>;
-    type Error = Box<dyn std::error::Error + Send + Sync>;
+    type Response = TokioIo<Stream>;
+    type Error = BoxError;
     type Future = BoxFuture<'static, Result<Self::Response, Self::Error>>;
 
     fn poll_ready(&mut self, context: &mut Context<'_>) -> Poll<Result<(), Self::Error>> {
@@ -57,14 +108,23 @@ impl Service<Uri> for Connector {
     }
 
     fn call(&mut self, uri: Uri) -> Self::Future {
-        let connecting = self.tcp.call(uri);
+        if let Some(failure) = self.tls.as_ref().and_then(Handshaker::recent_failure) {
+            return Box::pin(std::future::ready(Err(failure.into())));
+        }
+        let (connecting, tls) = (self.tcp.call(uri.clone()), self.tls.clone());
         let (previous, route) = (self.resolver.previous.clone(), self.route.clone());
         Box::pin(async move {
-            let stream = connecting.await?;
-            let (local, peer) = (stream.inner().local_addr()?, stream.inner().peer_addr()?);
+            let socket = connecting.await?.into_inner();
+            let (local, peer) = (socket.local_addr()?, socket.peer_addr()?);
             *previous.lock() = Some(peer.ip());
             *route.lock() = Some(Route { local, peer });
-            Ok(stream)
+            Ok(TokioIo::new(match tls {
+                Some(tls) => {
+                    tls.handshake(uri.host().unwrap_or_default(), socket)
+                        .await?
+                }
+                None => socket.into(),
+            }))
         })
     }
 }

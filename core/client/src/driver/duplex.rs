@@ -10,9 +10,9 @@ use quorate_types::ErrorCode;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::UnboundedReceiverStream;
 use tokio_util::sync::CancellationToken;
-use tonic::transport::Channel;
 use tonic::{Request, Response, Status, Streaming};
 
+use super::channel::{Channel, StreamLogin};
 use super::cluster::HasHeader;
 use super::servers::{ServerId, Servers};
 use crate::error::{Failure, Reach};
@@ -53,6 +53,7 @@ enum State<O, I> {
         server: ServerId,
         outbound: mpsc::UnboundedSender<O>,
         inbound: Inbound<I>,
+        login: StreamLogin,
         answered: bool,
         /// Cancelled when the stream's cluster is replaced; no response is passed on after that.
         replaced: CancellationToken,
@@ -79,10 +80,14 @@ impl<O: Send + 'static, I: HasHeader + Send + 'static> Duplex<O, I> {
     /// Begins to open the stream, unless that is done or under way.
     pub(crate) fn open(&mut self) {
         if matches!(self.state, State::Closed) {
-            let (servers, longest) = (self.servers.clone(), self.longest_wait);
-            let wait = async move { servers.channel_after_backoff(longest).await };
-            self.state = State::Waiting(wait.boxed());
+            self.wait(self.longest_wait);
         }
+    }
+
+    fn wait(&mut self, longest: Duration) {
+        let servers = self.servers.clone();
+        let wait = async move { servers.channel_after_backoff(longest).await };
+        self.state = State::Waiting(wait.boxed());
     }
 
     /// Closes it: nothing is wrong, it is not needed.
@@ -98,6 +103,20 @@ impl<O: Send + 'static, I: HasHeader + Send + 'static> Duplex<O, I> {
         }
         self.state = State::Closed;
         self.broken_before = true;
+    }
+
+    /// Closes it because the server has rejected its token in a message. Returns whether the next one logs in again.
+    pub(crate) fn reject(&mut self) -> bool {
+        let logs_in = matches!(&self.state, State::Open { login, .. } if login.rejected());
+        self.give_up();
+        logs_in
+    }
+
+    /// Cuts a pause before the next attempt short.
+    pub(crate) fn hurry(&mut self) {
+        if matches!(self.state, State::Waiting(_)) {
+            self.wait(Duration::ZERO);
+        }
     }
 
     /// Sends if the stream is open; otherwise the message is for nobody, as
@@ -116,7 +135,8 @@ impl<O: Send + 'static, I: HasHeader + Send + 'static> Duplex<O, I> {
             State::Waiting(wait) => {
                 let (server, channel) = wait.await;
                 let (outbound, receiver) = mpsc::unbounded_channel();
-                let inbound = (self.start)(channel.clone(), UnboundedReceiverStream::new(receiver));
+                let (for_stream, login) = channel.for_stream();
+                let inbound = (self.start)(for_stream, UnboundedReceiverStream::new(receiver));
                 let cluster = self.servers.cluster();
                 let replaced = cluster.replaced();
                 let inbound = Arc::clone(cluster).observe_stream(channel, inbound);
@@ -124,6 +144,7 @@ impl<O: Send + 'static, I: HasHeader + Send + 'static> Duplex<O, I> {
                     server,
                     outbound,
                     inbound,
+                    login,
                     answered: false,
                     replaced,
                 };
@@ -135,6 +156,7 @@ impl<O: Send + 'static, I: HasHeader + Send + 'static> Duplex<O, I> {
             State::Open {
                 server,
                 inbound,
+                login,
                 answered,
                 replaced,
                 ..
@@ -148,12 +170,13 @@ impl<O: Send + 'static, I: HasHeader + Send + 'static> Duplex<O, I> {
                 }
                 end => {
                     let failure = match end {
-                        Some(Err(status)) => Failure::from_status(&status),
+                        Some(Err(status)) => self.servers.stream_failure(*server, login, &status),
                         _ => Failure {
                             code: ErrorCode::Unavailable,
                             reach: Reach::Unknown,
                             cause: "the stream ended".to_owned(),
                             retry_after: None,
+                            rejection: None,
                         },
                     };
                     if !replaced.is_cancelled() {

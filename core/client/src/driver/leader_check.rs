@@ -8,8 +8,8 @@ use std::time::{Duration, Instant};
 use quorate_proto::etcdserverpb::StatusRequest;
 use quorate_proto::etcdserverpb::maintenance_client::MaintenanceClient;
 use tokio::sync::Mutex;
-use tonic::transport::Channel;
 
+use super::channel::Channel;
 use super::duplex::requiring_leader;
 use super::now;
 use crate::error::NO_LEADER;

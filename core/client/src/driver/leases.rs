@@ -16,12 +16,13 @@ use quorate_proto::etcdserverpb::{
 use quorate_types::{Error, ErrorCode};
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
-use tonic::transport::Channel;
 
 pub(crate) use self::status::{LeaseStatus, boot_time};
 use super::call::{Calls, Repeat};
+use super::channel::Channel;
 use super::duplex::{Duplex, Event, Inbound, Outbound, inbound, requiring_leader};
 use super::servers::Servers;
+use crate::engine::denied_lease::DenialSearch;
 use crate::engine::leases::{BootTime, Command, LeaseBook, Loss};
 use crate::error::Operation;
 use crate::metrics::{Counters, count};
@@ -130,6 +131,7 @@ impl LeaseQueues {
         let renewal = Renewal {
             asked: HashSet::new(),
             book: LeaseBook::default(),
+            denials: DenialSearch::default(),
             statuses: HashMap::new(),
             servers: calls.servers().clone(),
             stream: Duplex::new(
@@ -150,6 +152,7 @@ struct Renewal {
     /// Leases that a server may have granted already, and nobody has yet.
     asked: HashSet<i64>,
     book: LeaseBook,
+    denials: DenialSearch,
     statuses: HashMap<i64, Arc<LeaseStatus>>,
     servers: Servers,
     stream: Duplex<LeaseKeepAliveRequest, LeaseKeepAliveResponse>,
@@ -224,6 +227,7 @@ impl Renewal {
                 self.remove_if_lost(id, Loss::NotRenewed);
                 self.asked.remove(&id);
                 self.book.remove(id);
+                self.denials.forget(id);
                 self.statuses.remove(&id);
             }
         }
@@ -231,9 +235,21 @@ impl Renewal {
 
     fn happened(&mut self, event: Event<LeaseKeepAliveResponse>) {
         match event {
-            Event::Opened => self.book.connected(),
-            Event::Broken(_) => self.book.disconnected(),
+            Event::Opened => {
+                self.book.connected();
+                self.denials.connected(|id| self.statuses.contains_key(&id));
+            }
+            Event::Broken(failure) => {
+                if failure.code == ErrorCode::PermissionDenied
+                    && let Some(id) = self.denials.denied(self.book.awaiting())
+                    && self.book.remove(id)
+                {
+                    self.carry_out(Command::Lost(id, Loss::Denied));
+                }
+                self.book.disconnected();
+            }
             Event::Message(answer) => {
+                self.denials.accepted(answer.id);
                 let ttl = u64::try_from(answer.ttl).ok().filter(|&ttl| ttl > 0);
                 let lost = self.book.renewed(answer.id, ttl.map(Duration::from_secs));
                 if let Some(command) = lost {
@@ -250,6 +266,13 @@ impl Renewal {
     fn act(&mut self) {
         for command in self.book.poll(boot_time()) {
             self.carry_out(command);
+        }
+        while let Some(id) = self.denials.next() {
+            if self.statuses.contains_key(&id) {
+                self.stream.send(LeaseKeepAliveRequest { id });
+            } else {
+                self.denials.accepted(id);
+            }
         }
         if self.book.is_empty() {
             self.stream.close();
@@ -275,7 +298,7 @@ impl Renewal {
     fn carry_out(&mut self, command: Command) {
         match command {
             Command::Renew(id) => {
-                if !self.remove_if_lost(id, Loss::NotRenewed) {
+                if !self.remove_if_lost(id, Loss::NotRenewed) && self.denials.admits(id) {
                     self.stream.send(LeaseKeepAliveRequest { id });
                 }
             }

@@ -2,13 +2,16 @@
 
 mod cache_file;
 pub(crate) mod call;
+pub(crate) mod channel;
 mod cluster;
 pub(crate) mod connection;
 pub(crate) mod connector;
+pub(crate) mod dialer;
 pub(crate) mod disk;
 pub(crate) mod duplex;
 pub(crate) mod leader_check;
 pub(crate) mod leases;
+mod login;
 mod multiplex;
 pub(crate) mod servers;
 pub(crate) mod session;

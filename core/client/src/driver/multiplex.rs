@@ -20,12 +20,12 @@ use quorate_proto::v1::calls_client::CallsClient;
 use quorate_proto::v1::{CallAnswers, CallRequest, CallRequests};
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
 use tokio_stream::wrappers::UnboundedReceiverStream;
-use tonic::transport::Channel;
 use tonic::{Code, Status, Streaming};
 
 use super::call::MAX_ANSWER;
+use super::channel::{Channel, StreamLogin};
 use super::now;
-use crate::error::root_cause;
+use crate::error::{Failure, Rejection, root_cause};
 
 /// Largest call, in bytes. A larger one gains nothing here, and would hold up the others.
 pub(super) const LARGEST_CALL: usize = 8 << 10;
@@ -183,6 +183,7 @@ async fn run(
     somebody_left: Arc<Notify>,
 ) {
     let (messages, outbound) = mpsc::unbounded_channel();
+    let (channel, login) = channel.for_stream();
     let mut client = CallsClient::new(channel).max_decoding_message_size(MAX_ANSWER);
     let mut unsent = None;
     let opening = client.exchange(UnboundedReceiverStream::new(outbound));
@@ -196,6 +197,7 @@ async fn run(
                 messages,
                 sent: HashMap::new(),
                 last_number: 0,
+                login,
             };
             let ended = open
                 .serve(&mut queue, answers.into_inner(), &somebody_left)
@@ -205,11 +207,21 @@ async fn run(
                 open.fail(&status);
             }
         }
+        Ok(Err(status)) if Failure::from_status(&status).rejection.is_some() => {
+            // With a token that a login can replace, each call goes by itself, and does that.
+            if Failure::from_status(&status).rejection != Some(Rejection::Final)
+                || !login.rejected()
+            {
+                unsent = Some(Err(status));
+            }
+        }
         Ok(Err(status)) if status.source().is_some() => {
             unsent = Some(Err(nothing_done(Status::unavailable(root_cause(&status)))));
         }
+        // The login failed.
+        Ok(Err(status)) if !login.was_sent() => unsent = Some(Err(status)),
         // Each call hears for itself what there is to say.
-        Ok(Err(status)) if status.code() == Code::Unavailable => {}
+        Ok(Err(status)) if matches!(status.code(), Code::Unavailable | Code::PermissionDenied) => {}
         Ok(Err(_)) => *refused.lock() = Some(now()),
     }
     queue.close();
@@ -223,6 +235,7 @@ struct Open {
     messages: mpsc::UnboundedSender<CallRequests>,
     sent: HashMap<u64, Caller>,
     last_number: u64,
+    login: StreamLogin,
 }
 
 impl Open {
@@ -242,7 +255,11 @@ impl Open {
                 // Nothing is sent into a stream that is known to have ended.
                 biased;
                 message = answers.message() => {
-                    self.hand_out(message?.ok_or_else(|| Status::unavailable("the server ended the stream"))?);
+                    let message = message?.ok_or_else(|| Status::unavailable("the server ended the stream"))?;
+                    if !self.hand_out(message) {
+                        // Later calls open a stream with the new identity.
+                        queue.close();
+                    }
                 }
                 () = somebody_left.notified() => self.withdraw(),
                 count = queue.recv_many(&mut taken, MOST_AT_ONCE), if takes_more => match count {
@@ -296,21 +313,36 @@ impl Open {
         }
     }
 
-    fn hand_out(&mut self, message: CallAnswers) {
+    /// Returns whether the server still accepts the stream's identity.
+    fn hand_out(&mut self, message: CallAnswers) -> bool {
+        let mut is_accepted = true;
         for answer in message.answers {
-            if let Some(caller) = self.sent.remove(&answer.number) {
-                caller.tell(Some(match answer.body {
-                    Some(Answer::Failure(failure)) => Err(failure.into()),
-                    Some(body) => Ok(body),
-                    None => Err(Status::internal("the server returned an empty response")),
-                }));
-            }
+            let Some(caller) = self.sent.remove(&answer.number) else {
+                continue;
+            };
+            caller.tell(match answer.body {
+                Some(Answer::Failure(failure)) => {
+                    let status = Status::from(failure);
+                    let is_rejected = self.login.is_rejected_by(&status);
+                    is_accepted &= !is_rejected;
+                    // The call then goes by itself, after a new login.
+                    (!(is_rejected && self.login.rejected())).then_some(Err(status))
+                }
+                Some(body) => Some(Ok(body)),
+                None => Some(Err(Status::internal(
+                    "the server returned an empty response",
+                ))),
+            });
         }
+        is_accepted
     }
 
     /// Tells those without an answer. What the transport says of the stream says nothing of the calls on it: only the
     /// server can know that they were not begun.
     fn fail(self, status: &Status) {
+        if self.login.is_rejected_by(status) {
+            self.login.rejected();
+        }
         let mut told = Status::unavailable(root_cause(status));
         if has_done_nothing(status) {
             told = nothing_done(told);

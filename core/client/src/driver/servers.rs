@@ -14,15 +14,19 @@ use quorate_proto::v1;
 use quorate_types::{Error, ErrorCode};
 use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
-use tonic::transport::{Channel, Endpoint};
+use tonic::Status;
+use tonic::transport::Endpoint;
 
+use super::channel::{Channel, StreamLogin};
 use super::cluster::Cluster;
 use super::connection::Connection;
 use super::connector::{Connector, Route};
+use super::dialer::{self, Dialer};
 use super::now;
 use crate::builder::Options;
 pub(crate) use crate::engine::servers::ServerId;
 use crate::engine::servers::ServerSet;
+use crate::error::{Failure, Rejection};
 use crate::metrics::{Counters, count};
 
 /// A ping when a connection with open calls was silent this long. etcd closes connections that are
@@ -30,12 +34,6 @@ use crate::metrics::{Counters, count};
 const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(6);
 /// A ping unanswered this long ends the connection.
 const KEEPALIVE_TIMEOUT: Duration = Duration::from_secs(3);
-
-/// Flow control window of one stream, in bytes.
-const STREAM_WINDOW: u32 = 2 << 20;
-/// h2 charges each unread message up to 256 bytes, and closes the connection when the charges pass half of this window.
-/// With this ratio, the backlog of a paused process runs into its stream's window first.
-const CONNECTION_WINDOW: u32 = 128 * STREAM_WINDOW;
 
 /// A younger connection is not replaced, so that a server that fails every request at once is not flooded with new ones.
 const MIN_CONNECTION_AGE: Duration = Duration::from_millis(50);
@@ -66,6 +64,7 @@ struct Server {
     address: String,
     endpoint: Endpoint,
     connector: Connector,
+    dialer: Dialer,
     cluster: Arc<Cluster>,
     current: Mutex<Option<Current>>,
 }
@@ -81,6 +80,7 @@ struct Current {
 /// What all connections share.
 #[derive(Debug)]
 struct Dialling {
+    dialer: Dialer,
     client_name: String,
     connect_timeout: Duration,
     cluster: Arc<Cluster>,
@@ -94,10 +94,12 @@ impl Servers {
     /// [`ErrorCode::InvalidArgument`] naming the address.
     pub(crate) fn new(
         options: &Options,
+        dialer: Dialer,
         rng: fastrand::Rng,
         counters: Arc<Counters>,
     ) -> Result<Self, Error> {
         let dialling = Dialling {
+            dialer,
             client_name: options.client_name.clone(),
             connect_timeout: options.connect_timeout,
             cluster: Arc::default(),
@@ -177,6 +179,31 @@ impl Servers {
     pub(crate) async fn channel_after_backoff(&self, longest: Duration) -> (ServerId, Channel) {
         let (server, connection) = self.connection_after_backoff(longest).await;
         (server, connection.channel())
+    }
+
+    /// Reads the status of a call to this server. A TLS failure is final only once it has happened with every server.
+    pub(crate) fn failure(&self, server: ServerId, status: &Status) -> Failure {
+        let failure = Failure::from_status(status);
+        if failure.rejection == Some(Rejection::Tls)
+            && !self.shared.set.lock().tls_failed(server, now())
+        {
+            return failure.retryable();
+        }
+        failure
+    }
+
+    /// The same for the status that ended a stream. A rejected token is not final if a new login can replace it.
+    pub(crate) fn stream_failure(
+        &self,
+        server: ServerId,
+        login: &StreamLogin,
+        status: &Status,
+    ) -> Failure {
+        let failure = self.failure(server, status);
+        if failure.rejection == Some(Rejection::Final) && login.rejected() {
+            return failure.retryable();
+        }
+        failure
     }
 
     /// A call or stream on this server failed; `retry_after` is what the server asked for.
@@ -328,10 +355,11 @@ impl Server {
                 format!("server address {address:?} {why}; expected host:port"),
             )
         };
-        if address.starts_with("https://") {
-            return Err(invalid("requires TLS, which this version does not support"));
+        let (is_https, authority) = dialer::split(address);
+        let uses_tls = options.dialer.uses_tls();
+        if is_https && !uses_tls {
+            return Err(invalid("requires TLS"));
         }
-        let authority = quorate_types::input::address(address);
         let uri: http::Uri = format!("http://{authority}")
             .parse()
             .map_err(|_| invalid("cannot be parsed"))?;
@@ -341,13 +369,9 @@ impl Server {
         if uri.path_and_query().is_some_and(|path| path != "/") {
             return Err(invalid("has a path"));
         }
-        let endpoint = Endpoint::from(uri)
+        let endpoint = dialer::configured(Endpoint::from(uri), uses_tls)
             .user_agent(options.client_name.as_str())
             .map_err(|_| invalid("cannot be used with this client_name"))?
-            .initial_stream_window_size(STREAM_WINDOW)
-            .initial_connection_window_size(CONNECTION_WINDOW)
-            // h2 counts every late response to a cancelled request, over the whole life of the connection.
-            .http2_max_local_error_reset_streams(None)
             .http2_keep_alive_interval(KEEPALIVE_INTERVAL)
             .keep_alive_timeout(KEEPALIVE_TIMEOUT)
             .keep_alive_while_idle(false);
@@ -355,7 +379,10 @@ impl Server {
             address: authority.to_owned(),
             endpoint,
             // Not the endpoint's connect timeout: tonic does not report that one as a failure to connect.
-            connector: Connector::new(options.connect_timeout, options.route.clone()),
+            connector: options
+                .dialer
+                .connector(options.connect_timeout, options.route.clone()),
+            dialer: options.dialer.clone(),
             cluster: options.cluster.clone(),
             current: Mutex::default(),
         })
@@ -375,6 +402,7 @@ impl Server {
     fn connect(&self, server: ServerId) -> Current {
         let connector = self.connector.clone();
         let channel = self.endpoint.connect_with_connector_lazy(connector);
+        let channel = self.dialer.authenticated(channel);
         Current {
             connection: Arc::new(Connection::new(channel, self.cluster.clone())),
             opened_for: server,

@@ -15,16 +15,16 @@ use tokio::sync::mpsc;
 use tokio::time::{MissedTickBehavior, interval_at};
 use tokio_util::sync::CancellationToken;
 use tonic::metadata::MetadataValue;
-use tonic::transport::Channel;
 
 use super::call::{Calls, MAX_ANSWER, closed};
+use super::channel::Channel;
 use super::duplex::{Duplex, Event, Inbound, Outbound, inbound, requiring_leader};
 use super::now;
 use super::servers::Servers;
 use super::watch_buffer::WatchBuffer;
 use super::watch_starts::WatchStarts;
 use crate::engine::watches::{Command, End, WatchKey, WatchSet, WatchSpec};
-use crate::error::Operation;
+use crate::error::{Operation, Rejection};
 use crate::watch::WatchBatch;
 
 /// The longest wait before another attempt while something is watched.
@@ -72,6 +72,7 @@ impl WatchHub {
         };
         let task = Task {
             set: WatchSet::default(),
+            is_rejected: false,
             buffers: HashMap::new(),
             starts: calls.watch_starts().clone(),
             servers: calls.servers().clone(),
@@ -134,6 +135,8 @@ fn end_of_client() -> End {
 
 struct Task {
     set: WatchSet,
+    /// Whether the last stream failed for TLS or the login.
+    is_rejected: bool,
     buffers: HashMap<WatchKey, Arc<WatchBuffer>>,
     starts: WatchStarts,
     servers: Servers,
@@ -236,6 +239,10 @@ impl Task {
                 buffer,
             } => {
                 self.buffers.insert(watch, buffer);
+                if std::mem::take(&mut self.is_rejected) {
+                    // The new watch fails at once, unless the cause is gone.
+                    self.stream.hurry();
+                }
                 self.set.add(watch, spec, revision, now())
             }
             Message::Remove(watch) => {
@@ -253,14 +260,13 @@ impl Task {
             Event::Message(response) => self.set.received(response),
             Event::Broken(failure) => {
                 self.set.disconnected();
-                match failure.code {
+                self.is_rejected = failure.rejection.is_some();
+                let error = Error::new(failure.code, format!("watch: {}", failure.cause));
+                match (failure.code, failure.rejection) {
+                    (_, Some(Rejection::Tls | Rejection::PasswordFile)) => self.set.end_new(&error),
                     // Asking again would be refused again.
-                    ErrorCode::Unimplemented
-                    | ErrorCode::PermissionDenied
-                    | ErrorCode::Unauthenticated => {
-                        let message = format!("watch: {}", failure.cause);
-                        self.set.end_all(&Error::new(failure.code, message))
-                    }
+                    (ErrorCode::Unimplemented | ErrorCode::PermissionDenied, _)
+                    | (_, Some(Rejection::Final)) => self.set.end_all(&error),
                     _ => Vec::new(),
                 }
             }
@@ -309,6 +315,14 @@ impl Task {
             Command::Reconnect => {
                 self.stream.give_up();
                 self.set.disconnected();
+            }
+            Command::Rejected(error) => {
+                self.set.disconnected();
+                if !self.stream.reject() {
+                    for end in self.set.end_all(&error) {
+                        self.carry_out(end);
+                    }
+                }
             }
         }
     }

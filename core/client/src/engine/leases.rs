@@ -41,6 +41,8 @@ pub(crate) enum Loss {
     NotRenewed,
     /// The cluster that granted it was restored or replaced.
     ClusterReplaced,
+    /// The user may no longer write all of its keys.
+    Denied,
 }
 
 /// All leases of a client.
@@ -87,6 +89,12 @@ impl LeaseBook {
 
     pub(crate) fn ids(&self) -> impl Iterator<Item = i64> {
         self.leases.keys().copied()
+    }
+
+    /// The leases whose renewal has no response yet.
+    pub(crate) fn awaiting(&self) -> impl Iterator<Item = i64> {
+        let awaiting = self.leases.iter().filter(|(_, held)| held.asked.is_some());
+        awaiting.map(|(&id, _)| id)
     }
 
     /// When the lease is lost, unless it is renewed before.

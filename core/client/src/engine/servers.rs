@@ -11,6 +11,9 @@ use std::time::{Duration, Instant};
 
 use super::backoff::Backoff;
 
+/// How long a TLS failure counts against a server that has not been tried since.
+const TLS_FAILURE_COUNTS_FOR: Duration = Duration::from_secs(60);
+
 /// One use of a server: which one, and since which of its failures. A failure that many calls
 /// notice at once counts once.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -48,6 +51,7 @@ struct Server {
     quarantined_until: Option<Instant>,
     /// Asked for by the server; survives when quarantines are lifted.
     asked_until: Option<Instant>,
+    tls_failed_at: Option<Instant>,
 }
 
 impl Server {
@@ -173,6 +177,16 @@ impl ServerSet {
         true
     }
 
+    /// Notes that TLS failed with `server`. Returns whether it now fails with all of them.
+    pub(crate) fn tls_failed(&mut self, server: ServerId, now: Instant) -> bool {
+        if let Some(state) = self.servers.get_mut(server.index) {
+            state.tls_failed_at = Some(now);
+        }
+        let is_recent = |at| now < at + TLS_FAILURE_COUNTS_FOR;
+        self.in_use()
+            .all(|server| server.tls_failed_at.is_some_and(is_recent))
+    }
+
     /// Moves on to the next server, though this one works.
     pub(crate) fn leave(&mut self, server: ServerId) {
         if self.order[self.current] == server.index {
@@ -192,6 +206,7 @@ impl ServerSet {
         state.backoff.reset();
         state.quarantined_until = None;
         state.asked_until = None;
+        state.tls_failed_at = None;
         self.backoff.reset();
         self.pause_until.take().is_some()
     }

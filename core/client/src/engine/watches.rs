@@ -15,7 +15,7 @@ use quorate_proto::etcdserverpb::{WatchCreateRequest, WatchResponse};
 use quorate_proto::mvccpb::Event;
 use quorate_types::{Error, ErrorCode};
 
-use crate::error::code_of_text;
+use crate::error::{code_of_text, explained};
 
 /// How long the server may take to confirm a watch before the stream is suspect.
 const PATIENCE: Duration = Duration::from_secs(5);
@@ -50,6 +50,8 @@ pub(crate) enum Command {
     End(WatchKey, End),
     /// The stream cannot be trusted: use another.
     Reconnect,
+    /// The server rejects the stream's token, which etcd checks for each new watch.
+    Rejected(Error),
 }
 
 /// Why a watch ended.
@@ -80,6 +82,8 @@ struct Watch {
     /// Its id on the stream, if it was asked for.
     id: Option<i64>,
     parked: bool,
+    /// Whether any server has confirmed it.
+    established: bool,
     /// Events of a revision that is not complete yet.
     incomplete: Vec<Event>,
     /// The revision of the stream's last progress response, or 0 if the watch has had a response of its own since.
@@ -112,6 +116,7 @@ impl WatchSet {
                 next_revision: revision,
                 id: None,
                 parked: false,
+                established: false,
                 incomplete: Vec::new(),
                 progress: None,
             },
@@ -187,9 +192,18 @@ impl WatchSet {
 
     /// No stream will ever be had: ends every watch.
     pub(crate) fn end_all(&mut self, error: &Error) -> Vec<Command> {
+        self.end(error, |_| true)
+    }
+
+    /// Ends the watches that no server has confirmed yet. The others wait for the next stream.
+    pub(crate) fn end_new(&mut self, error: &Error) -> Vec<Command> {
+        self.end(error, |watch| !watch.established)
+    }
+
+    fn end(&mut self, error: &Error, ends: impl Fn(&Watch) -> bool) -> Vec<Command> {
         self.disconnected();
         self.watches
-            .drain()
+            .extract_if(|_, watch| ends(watch))
             .map(|(watch, _)| {
                 let end = End {
                     error: error.clone(),
@@ -243,6 +257,7 @@ impl WatchSet {
             .get_mut(&watch)
             .expect("every active id belongs to a watch of the set");
         state.progress = Some(0);
+        state.established = true;
         let mut commands = Vec::new();
         if response.created {
             if state.next_revision == 0 {
@@ -283,6 +298,9 @@ impl WatchSet {
         if code == ErrorCode::Unavailable {
             // No fault of the watch: another server, or the same one later, can go on with it.
             return Command::Reconnect;
+        }
+        if code == ErrorCode::Unauthenticated {
+            return Command::Rejected(Error::new(code, format!("watch: {}", explained(reason))));
         }
         self.active.remove(&id);
         let next = self.watches.remove(&watch).map_or(0, |w| w.next_revision);

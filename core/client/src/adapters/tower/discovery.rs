@@ -104,7 +104,7 @@ where
                     | ServiceEvent::Changed { view, .. }
                     | ServiceEvent::Resync { view },
                 ) => self.take(&view),
-                Some(ServiceEvent::State { .. }) => {}
+                Some(ServiceEvent::State { .. } | ServiceEvent::Denied { .. }) => {}
                 None => return Poll::Ready(None),
             }
         }

@@ -12,9 +12,9 @@ use quorate_proto::v1::registry_client::RegistryClient;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::Status;
-use tonic::transport::Channel;
 
 use crate::driver::call::MAX_ANSWER;
+use crate::driver::channel::{Channel, StreamLogin};
 use crate::driver::servers::{ServerId, Servers};
 
 /// Messages that may wait for HTTP/2 to take them. What else is to be said waits in the engine,
@@ -34,6 +34,7 @@ pub(super) enum Link {
     Searching(Search),
     Open {
         server: ServerId,
+        login: StreamLogin,
         outgoing: mpsc::Sender<v1::SessionRequest>,
         incoming: BoxStream<'static, Result<v1::SessionResponse, Status>>,
     },
@@ -50,7 +51,11 @@ pub(super) enum LinkEvent {
 impl Link {
     /// Looks for a server: pauses first if the last ones failed.
     pub(super) fn search(servers: Servers, random: &mut fastrand::Rng) -> Self {
-        let longest = Duration::from_millis(random.u64(LONGEST_PAUSE_MS));
+        Self::search_within(servers, Duration::from_millis(random.u64(LONGEST_PAUSE_MS)))
+    }
+
+    /// The same, with a pause of at most `longest`.
+    pub(super) fn search_within(servers: Servers, longest: Duration) -> Self {
         Self::Searching(Box::pin(async move {
             servers.channel_after_backoff(longest).await
         }))
@@ -58,6 +63,7 @@ impl Link {
 
     fn open(server: ServerId, channel: Channel) -> Self {
         let (outgoing, requests) = mpsc::channel(ROOM);
+        let (channel, login) = channel.for_stream();
         let mut client = RegistryClient::new(channel).max_decoding_message_size(MAX_ANSWER);
         let call = async move {
             let response = client.session(ReceiverStream::new(requests)).await?;
@@ -65,6 +71,7 @@ impl Link {
         };
         Self::Open {
             server,
+            login,
             outgoing,
             incoming: futures::stream::once(call).try_flatten().boxed(),
         }

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
-use quorate_types::ServiceKey;
+use quorate_types::{Error, ErrorCode, ServiceKey};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep, sleep_until};
 use tokio_util::sync::CancellationToken;
@@ -18,7 +18,7 @@ use crate::driver::now;
 use crate::driver::servers::Servers;
 use crate::engine::session::{Output, Parting};
 use crate::engine::view::CacheState;
-use crate::error::Failure;
+use crate::error::Rejection;
 
 /// Between two looks at what only time changes: breakers, warm-up, the disk, idle services.
 const TICK: Duration = Duration::from_secs(1);
@@ -168,6 +168,11 @@ impl Task {
     fn carry_out(&mut self, output: Output) {
         match output {
             Output::Connect => self.link = Link::search(self.servers.clone(), &mut self.random),
+            Output::Hurry => {
+                if matches!(self.link, Link::Searching(_)) {
+                    self.link = Link::search_within(self.servers.clone(), Duration::ZERO);
+                }
+            }
             Output::Opened => {
                 if let Some(server) = self.link.server() {
                     self.servers.succeeded(server);
@@ -222,11 +227,27 @@ impl Task {
                     .server()
                     .map(|server| self.servers.address(server));
                 let address = address.as_deref().unwrap_or("the server");
-                let why = match status {
-                    Some(status) => Failure::from_status(&status).cause,
-                    None => "the server ended the session".to_owned(),
+                let failure = match (&self.link, status) {
+                    (Link::Open { server, login, .. }, Some(status)) => {
+                        Some(self.servers.stream_failure(*server, login, &status))
+                    }
+                    _ => None,
                 };
-                core.engine.ended(now(), &format!("{address}: {why}"));
+                let why = failure
+                    .as_ref()
+                    .map_or("the server ended the session", |failure| &failure.cause);
+                let why = format!("{address}: {why}");
+                match failure.map(|failure| (failure.code, failure.rejection)) {
+                    Some((
+                        code @ (ErrorCode::Unauthenticated | ErrorCode::PermissionDenied),
+                        rejection,
+                    )) => {
+                        let is_final = rejection.is_none_or(|kind| kind == Rejection::Final);
+                        core.engine
+                            .rejected(now(), &Error::new(code, why), is_final);
+                    }
+                    _ => core.engine.ended(now(), &why),
+                }
             }
             LinkEvent::Room => {}
         }

@@ -12,6 +12,7 @@ use tokio_util::sync::CancellationToken;
 use super::task::Task;
 use super::{Servers, SessionDriver, now};
 use crate::builder::Options;
+use crate::driver::dialer::Dialer;
 
 /// Of a client whose server nobody runs.
 pub(super) fn options() -> Options {
@@ -26,13 +27,16 @@ pub(super) fn options() -> Options {
         connect_timeout: Duration::from_secs(2),
         balancer: BalancerConfig::default(),
         client_name: "test".to_owned(),
+        tls: None,
+        authentication: Default::default(),
     }
 }
 
 /// A session whose task does not run.
 pub(super) fn start(options: &Options) -> (SessionDriver, Task) {
     let random = || fastrand::Rng::with_seed(7);
-    let servers = Servers::new(options, random(), Arc::default()).unwrap();
+    let dialer = Dialer::new(options).unwrap();
+    let servers = Servers::new(options, dialer, random(), Arc::default()).unwrap();
     SessionDriver::start(options, &servers, random(), CancellationToken::new()).unwrap()
 }
 

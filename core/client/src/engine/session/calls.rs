@@ -117,6 +117,7 @@ impl Session {
             deadline: now + patience,
             said: false,
         });
+        self.retry_rejected();
         if !matches!(self.phase, Phase::Live(_)) && !self.registrations.any_sent() {
             self.finish();
         }

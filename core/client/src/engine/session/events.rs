@@ -80,6 +80,7 @@ impl Session {
         self.cluster = Some(opened.cluster_id);
         self.member_id = opened.member_id;
         self.last_failure = None;
+        self.is_rejected = false;
         self.registrations.session_opened(opened.resumed);
         self.subscriptions.session_opened(opened.cluster_id);
         self.outputs.push(Output::Opened);

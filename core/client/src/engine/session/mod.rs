@@ -95,6 +95,8 @@ pub(crate) enum Parting {
 pub(crate) enum Output {
     /// Find a server, then call [`Session::dialled`].
     Connect,
+    /// A caller waits: end the search's pause.
+    Hurry,
     /// Drop the stream, or the search for one.
     Disconnect(Parting),
     /// Something for callers or handles.
@@ -159,6 +161,8 @@ pub(crate) struct Session {
     subscriptions: Subscriptions,
     closing: Option<Closing>,
     last_failure: Option<String>,
+    /// Whether the last stream was rejected, and no caller has come since.
+    is_rejected: bool,
     outputs: Vec<Output>,
     counts: SessionCounts,
 }
@@ -182,6 +186,7 @@ impl Session {
             subscriptions: Subscriptions::default(),
             closing: None,
             last_failure: None,
+            is_rejected: false,
             outputs: Vec::new(),
             counts: SessionCounts::default(),
         }
@@ -218,6 +223,25 @@ impl Session {
             }
         }
         self.settle();
+    }
+
+    /// The stream ended for the client's credentials or rights. If it had been open, the next one shows what is still
+    /// allowed. Otherwise callers get the error at once, and if it `is_final`, registrations end.
+    pub(crate) fn rejected(&mut self, now: Instant, error: &Error, is_final: bool) {
+        if matches!(self.phase, Phase::Opening { .. }) {
+            self.is_rejected = true;
+            for ticket in self.registrations.tickets() {
+                self.fail(ticket, error.clone());
+            }
+            self.subscriptions.rejected(error, is_final);
+            if is_final {
+                self.registrations.revoke_all(error);
+            }
+            if self.closing.is_some() {
+                self.finish();
+            }
+        }
+        self.ended(now, error.message());
     }
 
     /// The server said something.
@@ -272,10 +296,7 @@ impl Session {
             }
         }
         while let Some(ticket) = self.callers_due.pop_due(now) {
-            self.registrations.abandon(ticket);
-            let error = self.timed_out();
-            self.outputs
-                .push(Output::Notice(Notice::Answer(ticket, Err(error))));
+            self.fail(ticket, self.timed_out());
         }
         self.registrations.retry_due(now);
         self.subscriptions.fetch_due(now);
@@ -426,9 +447,25 @@ impl Session {
     fn await_answer(&mut self, now: Instant, ticket: Ticket) {
         self.callers_due
             .set(ticket, now + self.settings.request_timeout);
+        self.retry_rejected();
+    }
+
+    fn fail(&mut self, ticket: Ticket, error: Error) {
+        self.callers_due.clear(&ticket);
+        self.registrations.abandon(ticket);
+        self.outputs
+            .push(Output::Notice(Notice::Answer(ticket, Err(error))));
+    }
+
+    /// Lets a new caller find out at once whether the client is still rejected.
+    fn retry_rejected(&mut self) {
+        if std::mem::take(&mut self.is_rejected) && matches!(self.phase, Phase::Connecting) {
+            self.outputs.push(Output::Hurry);
+        }
     }
 
     fn need_server(&mut self) {
+        self.retry_rejected();
         if matches!(self.phase, Phase::Idle) && self.closing.is_none() {
             self.connect();
         }

@@ -183,7 +183,9 @@ impl Subscriptions {
         };
         match answer {
             Ok(revision) => {
-                subscription.refused = None;
+                if subscription.refused.take().is_some() {
+                    self.changed.insert(service.clone());
+                }
                 // Unless the server stands where we do, its view is still to come, perhaps behind
                 // many others, and speaks for itself.
                 let version = subscription.view.version();
@@ -195,11 +197,26 @@ impl Subscriptions {
                 }
             }
             Err(error) => {
-                tracing::warn!(%service, %error, "the server rejected a subscription; retrying");
+                if subscription.refused.as_ref() != Some(&error) {
+                    tracing::warn!(%service, %error, "the server rejected a subscription; retrying");
+                }
                 subscription.refused = Some(error);
                 subscription.in_contact = false;
                 self.fetches
                     .set(service.clone(), now + subscription.backoff.next(random));
+                self.changed.insert(service.clone());
+            }
+        }
+    }
+
+    /// The servers reject the client itself. Unless that `is_final`, views that have data continue as in an outage.
+    pub(crate) fn rejected(&mut self, error: &Error, is_final: bool) {
+        for (service, subscription) in &mut self.services {
+            // What the disk has is not known yet.
+            let may_have_data = subscription.standing == Standing::Loading
+                || subscription.view.state(false).is_some();
+            if (is_final || !may_have_data) && subscription.refused.as_ref() != Some(error) {
+                subscription.refused = Some(error.clone());
                 self.changed.insert(service.clone());
             }
         }

@@ -316,6 +316,11 @@ impl Registrations {
         self.retries.next()
     }
 
+    /// The callers that wait for an answer.
+    pub(crate) fn tickets(&self) -> Vec<Ticket> {
+        self.tickets.keys().copied().collect()
+    }
+
     /// Takes out what there is to say.
     pub(crate) fn take_notices(&mut self) -> Vec<Notice> {
         std::mem::take(&mut self.notices)

@@ -40,6 +40,10 @@ impl Registrations {
             // The server does not know it: as good as gone.
             (Ok(_), None) => self.gone(name, version),
             (Err(error), None) if error.code() == ErrorCode::NotFound => self.gone(name, version),
+            // Nothing of it is left on the server, and nothing can be put there.
+            (Err(error), _) if error.code() == ErrorCode::PermissionDenied => {
+                self.revoke(name, &error);
+            }
             (Err(error), _) => self.refused(now, name, version, &error, random),
         }
         if self
@@ -49,6 +53,33 @@ impl Registrations {
         {
             self.enqueue(name);
         }
+    }
+
+    /// Ends all registrations, because the servers no longer accept the client.
+    pub(crate) fn revoke_all(&mut self, error: &Error) {
+        let names: Vec<_> = self.entries.keys().cloned().collect();
+        for name in names {
+            self.revoke(&name, error);
+        }
+    }
+
+    /// Ends a registration that the user has no right to, and tells its owner.
+    fn revoke(&mut self, name: &Name, error: &Error) {
+        let accepted = self
+            .entries
+            .get(name)
+            .and_then(|entry| entry.accepted.as_ref());
+        if let Some(&(_, owner, _)) = accepted
+            && self.confirmed.contains(&owner)
+        {
+            tracing::warn!(
+                service = %name.0, instance = name.1, %error,
+                "the right to register an instance was revoked; not registering it again"
+            );
+            self.notices
+                .push(Notice::Evicted(owner, RemovalReason::Operator));
+        }
+        self.remove(name, error);
     }
 
     fn gone(&mut self, name: &Name, version: u64) {

@@ -1,0 +1,134 @@
+//! What all connections of a client have in common: flow control, TLS or plaintext, and the identity.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use antidote::Mutex;
+use quorate_tls::ClientOptions;
+use quorate_types::{Error, ErrorCode, input};
+use secrecy::ExposeSecret;
+use tonic::Status;
+use tonic::transport::Endpoint;
+
+use super::channel::{Channel, Identity};
+use super::connector::{Connector, Route};
+use super::login::{self, Login};
+use crate::builder::Options;
+use crate::error::{denial, root_cause};
+use crate::security::Authentication;
+
+/// Flow control window of one stream, in bytes.
+const STREAM_WINDOW: u32 = 2 << 20;
+/// h2 charges each unread message up to 256 bytes, and closes the connection when the charges pass half of this window.
+/// With this ratio, the backlog of a paused process runs into its stream's window first.
+const CONNECTION_WINDOW: u32 = 128 * STREAM_WINDOW;
+
+/// Opens connections with a client's TLS options and credentials; cheap to clone. Clones share their login.
+#[derive(Clone, Debug)]
+pub struct Dialer {
+    tls: Option<quorate_tls::Connector>,
+    identity: Identity,
+}
+
+impl Dialer {
+    /// Reads the files that the options name.
+    pub(crate) fn new(options: &Options) -> Result<Self, Error> {
+        if options.endpoints.iter().any(|one| one.contains('@')) {
+            let message =
+                "a server address contains a user or password; set them as options instead";
+            return Err(Error::new(ErrorCode::InvalidArgument, message));
+        }
+        let has_https = options.endpoints.iter().any(|one| split(one).0);
+        let tls = options.tls.clone();
+        let tls = tls.or_else(|| has_https.then(ClientOptions::default));
+        let identity = match &options.authentication {
+            Authentication::None => Identity::Anonymous,
+            Authentication::Token(token) => {
+                let header = login::header(input::trim(token.expose_secret()));
+                Identity::Token(header.ok_or_else(|| {
+                    let message = "the token has a line break or another control character";
+                    Error::new(ErrorCode::InvalidArgument, message)
+                })?)
+            }
+            Authentication::Password(user, password) => {
+                let login = Login::new(user, password, options.request_timeout)?;
+                Identity::Login(Arc::new(login))
+            }
+        };
+        Ok(Self {
+            tls: tls.as_ref().map(quorate_tls::Connector::new).transpose()?,
+            identity,
+        })
+    }
+
+    /// Whether connections use TLS.
+    #[must_use]
+    pub fn uses_tls(&self) -> bool {
+        self.tls.is_some()
+    }
+
+    /// Connects to any server of the cluster, such as one at an advertised address. With TLS on, the address's scheme is
+    /// ignored. `configure` sets the timeouts that suit the connection's use.
+    ///
+    /// # Errors
+    /// [`ErrorCode::Unauthenticated`] if TLS fails, or else [`ErrorCode::Unavailable`]. The message is the cause alone.
+    pub async fn connect(
+        &self,
+        address: &str,
+        configure: impl FnOnce(Endpoint) -> Endpoint,
+    ) -> Result<Channel, Error> {
+        let (is_https, authority) = split(address);
+        let tls = match &self.tls {
+            None if is_https => Some(quorate_tls::Connector::new(&ClientOptions::default())?),
+            tls => tls.clone(),
+        };
+        let endpoint = Endpoint::from_shared(format!("http://{authority}"))
+            .map_err(|_| Error::new(ErrorCode::Unavailable, "invalid address"))?;
+        let endpoint = configure(configured(endpoint, tls.is_some()));
+        let connector = Connector::new(None, tls, Arc::default());
+        let connected = endpoint.connect_with_connector(connector).await;
+        let transport = connected.map_err(|error| {
+            let status = Status::from_error(error.into());
+            denial(&status)
+                .unwrap_or_else(|| Error::new(ErrorCode::Unavailable, root_cause(&status)))
+        })?;
+        Ok(self.authenticated(transport))
+    }
+
+    pub(super) fn connector(
+        &self,
+        timeout: Duration,
+        route: Arc<Mutex<Option<Route>>>,
+    ) -> Connector {
+        Connector::new(Some(timeout), self.tls.clone(), route)
+    }
+
+    pub(super) fn authenticated(&self, transport: tonic::transport::Channel) -> Channel {
+        Channel::new(transport, self.identity.clone())
+    }
+}
+
+/// Sets the flow control, and the scheme that requests name, which proxies check. The endpoint itself stays `http`,
+/// because the connector does the TLS handshake, not tonic.
+pub(super) fn configured(endpoint: Endpoint, uses_tls: bool) -> Endpoint {
+    let endpoint = endpoint
+        .initial_stream_window_size(STREAM_WINDOW)
+        .initial_connection_window_size(CONNECTION_WINDOW)
+        // h2 counts every late response to a cancelled request, over the whole life of the connection.
+        .http2_max_local_error_reset_streams(None);
+    let mut origin = endpoint.uri().clone().into_parts();
+    origin.scheme = Some(http::uri::Scheme::HTTPS);
+    match http::Uri::from_parts(origin) {
+        Ok(origin) if uses_tls => endpoint.origin(origin),
+        _ => endpoint,
+    }
+}
+
+/// Whether an address starts with `https://`, and the address without that or `http://`.
+pub(super) fn split(address: &str) -> (bool, &str) {
+    let address = input::address(address);
+    match address.split_once("://") {
+        Some((scheme, authority)) if scheme.eq_ignore_ascii_case("https") => (true, authority),
+        _ => (false, address),
+    }
+}

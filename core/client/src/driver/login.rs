@@ -1,0 +1,246 @@
+//! The token that all connections of a client share, and the login that replaces it.
+
+use std::io::Read;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use antidote::Mutex;
+use http::HeaderValue;
+use quorate_proto::calls::nothing_done;
+use quorate_proto::etcdserverpb::AuthenticateRequest;
+use quorate_proto::etcdserverpb::auth_client::AuthClient;
+use quorate_types::{Error, ErrorCode};
+use secrecy::{ExposeSecret, SecretString};
+use tonic::Status;
+use tonic::metadata::MetadataValue;
+
+use super::call::timed;
+use super::channel::Channel;
+use super::now;
+use crate::error::{Failure, Reach, Rejection};
+use crate::security::{Password, without_line_break};
+
+/// A rejected password is not sent again for this long; the pause doubles up to the maximum.
+const FIRST_PAUSE: Duration = Duration::from_millis(500);
+const MAX_PAUSE: Duration = Duration::from_secs(10);
+/// How long watches, locks and registrations wait for a rejected password file to be updated. Kubernetes takes up to
+/// about a minute and a half to update a mounted secret.
+const PASSWORD_FILE_GRACE: Duration = Duration::from_secs(120);
+/// If this many tokens in a row are rejected within [`FIRST_PAUSE`] of their login, further logins wait that long. Members
+/// with different signing keys would otherwise get a login for every attempt to open a stream.
+const MAX_SHORT_LIVED: u32 = 3;
+const MAX_PASSWORD_BYTES: u64 = 4096;
+
+/// The result of a login.
+#[derive(Debug)]
+pub(super) struct Token {
+    /// `None` if the server has authentication off.
+    pub(super) header: Option<HeaderValue>,
+    pub(super) issued: Instant,
+}
+
+#[derive(Debug)]
+pub(super) struct Login {
+    user: String,
+    file: Option<PathBuf>,
+    timeout: Duration,
+    state: Mutex<State>,
+}
+
+#[derive(Debug)]
+struct State {
+    password: SecretString,
+    token: Option<Arc<Token>>,
+    short_lived: u32,
+    /// Set while the servers reject `password`.
+    rejected: Option<Rejected>,
+}
+
+#[derive(Debug)]
+struct Rejected {
+    cause: String,
+    since: Instant,
+    pause: Duration,
+    retry_at: Instant,
+}
+
+impl Login {
+    /// Fails if the password file cannot be read.
+    pub(super) fn new(user: &str, password: &Password, timeout: Duration) -> Result<Self, Error> {
+        let (password, file) = match password {
+            Password::Given(password) => (password.clone(), None),
+            // A pipe can be read only once.
+            Password::File(file) => (read_password(file)?, file.is_file().then(|| file.clone())),
+        };
+        Ok(Self {
+            user: user.to_owned(),
+            file,
+            timeout,
+            state: Mutex::new(State {
+                password,
+                token: None,
+                short_lived: 0,
+                rejected: None,
+            }),
+        })
+    }
+
+    pub(super) fn token(&self) -> Option<Arc<Token>> {
+        self.state.lock().token.clone()
+    }
+
+    /// Discards a token, unless another caller has already replaced it.
+    pub(super) fn discard(&self, token: &Arc<Token>) {
+        let mut state = self.state.lock();
+        if state
+            .token
+            .take_if(|current| Arc::ptr_eq(current, token))
+            .is_some()
+        {
+            let is_new = now() < token.issued + FIRST_PAUSE;
+            state.short_lived = if is_new {
+                state.short_lived.saturating_add(1)
+            } else {
+                0
+            };
+        }
+    }
+
+    /// Logs in over a channel that sends no token. The error is for the request that waits for the token, and has not
+    /// been sent.
+    pub(super) async fn log_in(&self, channel: Channel) -> Result<Arc<Token>, Status> {
+        let is_futile = {
+            let state = self.state.lock();
+            state.short_lived >= MAX_SHORT_LIVED && state.rejected.is_none()
+        };
+        if is_futile {
+            tokio::time::sleep(FIRST_PAUSE).await;
+        }
+        self.reload_password().await;
+        let password = {
+            let state = self.state.lock();
+            match &state.rejected {
+                Some(rejected) if now() < rejected.retry_at => return Err(self.status(rejected)),
+                _ => state.password.expose_secret().to_owned(),
+            }
+        };
+        let name = self.user.clone();
+        let mut request = timed(AuthenticateRequest { name, password }, self.timeout);
+        // A Quorate server then checks its own copy of the users, which needs no quorum.
+        let local = MetadataValue::from_static("local");
+        request.metadata_mut().insert("quorate-login", local);
+        let header = match AuthClient::new(channel).authenticate(request).await {
+            Ok(response) => Some(
+                header(&response.get_ref().token)
+                    .ok_or_else(|| Status::internal("the server returned a malformed token"))?,
+            ),
+            Err(status) if has_authentication_off(&status) => None,
+            Err(status) => return Err(self.failed(status)),
+        };
+        let token = Arc::new(Token {
+            header,
+            issued: now(),
+        });
+        let mut state = self.state.lock();
+        (state.token, state.rejected) = (Some(Arc::clone(&token)), None);
+        Ok(token)
+    }
+
+    /// Keeps the previous password if the file cannot be read, as while it is being replaced.
+    async fn reload_password(&self) {
+        let Some(file) = self.file.clone() else {
+            return;
+        };
+        match tokio::task::spawn_blocking(move || read_password(&file)).await {
+            Ok(Ok(password)) => {
+                let mut state = self.state.lock();
+                if password.expose_secret() != state.password.expose_secret() {
+                    state.password = password;
+                    if let Some(rejected) = &mut state.rejected {
+                        (rejected.retry_at, rejected.pause) = (now(), Duration::ZERO);
+                    }
+                }
+            }
+            Ok(Err(error)) => tracing::debug!(%error, "using the previous password"),
+            Err(_) => {}
+        }
+    }
+
+    fn failed(&self, status: Status) -> Status {
+        let failure = Failure::from_status(&status);
+        if failure.rejection == Some(Rejection::Tls) {
+            return status;
+        }
+        let cause = format!("cannot log in as {:?}: {}", self.user, failure.cause);
+        let mut state = self.state.lock();
+        let is_throttled = failure.code == ErrorCode::ResourceExhausted;
+        // etcd has no code for a user who has no password.
+        let is_rejected = failure.code == ErrorCode::Unauthenticated
+            || failure.cause.contains("authentication failed");
+        if is_rejected || is_throttled && state.rejected.is_some() {
+            let previous = state.rejected.take();
+            if previous.is_none() {
+                tracing::warn!(user = self.user, "the server rejected the login");
+            }
+            let pause = previous.as_ref().map_or(Duration::ZERO, |one| one.pause);
+            let pause = (pause * 2).clamp(FIRST_PAUSE, MAX_PAUSE);
+            let rejected = Rejected {
+                since: previous.as_ref().map_or_else(now, |one| one.since),
+                cause: match previous {
+                    Some(previous) if is_throttled => previous.cause,
+                    _ => cause,
+                },
+                pause,
+                retry_at: now() + pause,
+            };
+            return self.status(state.rejected.insert(rejected));
+        }
+        if failure.reach == Reach::Answered && !is_throttled {
+            return Status::new(status.code(), cause);
+        }
+        nothing_done(Status::unavailable(cause))
+    }
+
+    fn status(&self, rejected: &Rejected) -> Status {
+        let rejection = if self.file.is_some() && now() < rejected.since + PASSWORD_FILE_GRACE {
+            Rejection::PasswordFile
+        } else {
+            Rejection::Final
+        };
+        let mut status = Status::unauthenticated(&rejected.cause);
+        status.set_source(Arc::new(rejection));
+        status
+    }
+}
+
+/// Releases without authentication do not have the call.
+fn has_authentication_off(status: &Status) -> bool {
+    status.code() == tonic::Code::Unimplemented
+        || status.message() == "etcdserver: authentication is not enabled"
+}
+
+/// A token as the value of a header; `None` if it has characters that no token has.
+pub(super) fn header(token: &str) -> Option<HeaderValue> {
+    let mut header = HeaderValue::from_str(token).ok()?;
+    header.set_sensitive(true);
+    Some(header)
+}
+
+fn read_password(file: &Path) -> Result<SecretString, Error> {
+    let invalid = |why: &dyn std::fmt::Display| {
+        let message = format!("cannot use the password file {}: {why}", file.display());
+        Error::new(ErrorCode::InvalidArgument, message)
+    };
+    let mut text = String::new();
+    std::fs::File::open(file)
+        .and_then(|file| file.take(MAX_PASSWORD_BYTES + 1).read_to_string(&mut text))
+        .map_err(|error| invalid(&error))?;
+    match without_line_break(text.trim_start_matches('\u{feff}')) {
+        "" => Err(invalid(&"it is empty")),
+        _ if text.len() as u64 > MAX_PASSWORD_BYTES => {
+            Err(invalid(&format!("it has over {MAX_PASSWORD_BYTES} bytes")))
+        }
+        password => Ok(password.into()),
+    }
+}
