@@ -50,17 +50,13 @@ pub(crate) fn size_in(found: &RangeResponse) -> Option<u32> {
     std::str::from_utf8(value).ok()?.parse().ok()
 }
 
-/// Records the size of a group.
-///
-/// # Errors
-/// The request's.
-pub(crate) async fn set_size(channel: Channel, group: &str, size: u32) -> Result<(), Status> {
-    let request = PutRequest {
+/// The request that records the size of a group.
+pub(crate) fn set_size_request(group: &str, size: u32) -> PutRequest {
+    PutRequest {
         key: key(group),
         value: size.to_string().into(),
         ..PutRequest::default()
-    };
-    KvClient::new(channel).put(request).await.map(drop)
+    }
 }
 
 #[cfg(test)]

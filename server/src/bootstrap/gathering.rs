@@ -58,6 +58,7 @@ pub(super) async fn gather(
     let client = Client::builder()
         .endpoints(discovery.endpoints.iter().map(PeerUrl::as_str))
         .client_name("quorate-bootstrap")
+        .ignore_security_variables()
         .request_timeout(ANSWERS_WITHIN)
         .build()
         .map_err(|error| format!("invalid 'discovery-endpoints': {error}"))?;

@@ -65,7 +65,8 @@ impl Line {
                 continue;
             }
             let is_value = |next: &OsString| {
-                argument.get_action().takes_values() && !next.as_encoded_bytes().starts_with(b"-")
+                argument.get_action().takes_values()
+                    && (next == "-" || !next.as_encoded_bytes().starts_with(b"-"))
             };
             let value = line.next_if(is_value).map(|value| match value.to_str() {
                 Some(text) => canonical(argument, text).into(),

@@ -5,28 +5,21 @@ use std::env::consts::{ARCH, OS};
 use clap::Args;
 use serde_json::json;
 
-use super::client::output::{Format, Printer};
+use super::client::output::{Format, Output, Printer};
 use crate::failure::Failure;
 use crate::member::ETCD_VERSION;
 use crate::version::SUPPORTED;
 
 #[derive(Args, Debug)]
 pub(super) struct VersionArguments {
-    /// Output format
-    #[arg(
-        long,
-        env = "QUORATE_OUTPUT",
-        value_name = "FORMAT",
-        value_enum,
-        default_value_t = Format::Table
-    )]
-    output: Format,
+    #[command(flatten)]
+    output: Output,
 }
 
 pub(super) fn run(arguments: &VersionArguments) -> Result<(), Failure> {
     let version = env!("CARGO_PKG_VERSION");
     let printer = Printer::new(arguments.output);
-    match arguments.output {
+    match printer.format() {
         // The first line is that of `quorate --version`.
         Format::Table => printer.raw(
             format!(

@@ -9,11 +9,10 @@ use quorate_proto::v1::{
     Decision, DecisionsRequest, DecisionsResponse, Signature, SlotsRequest, SlotsResponse,
 };
 use serde_json::Value;
-use tonic::transport::Channel;
 use tonic::{Code, Response, Status};
 
 use super::output::Printer;
-use super::reach::{first, no_quorum, reports_no_leader};
+use super::reach::{Channel, first, no_quorum, reports_no_leader};
 use super::{Connection, Ending};
 use crate::failure::{Exit, Failure};
 
@@ -109,24 +108,23 @@ pub(super) async fn audit(connection: Connection) -> Ending {
 pub(super) async fn reach(
     connection: &Connection,
 ) -> Result<(RegistryAdminClient<Channel>, SlotsResponse), Failure> {
-    first(
-        &connection.endpoints,
-        connection.request_timeout,
-        |channel| async {
-            let mut admin = RegistryAdminClient::new(channel).max_decoding_message_size(64 << 20);
-            let slots = admin
-                .slots(SlotsRequest {})
-                .await
-                .map_err(|status| status.message().to_owned())?;
-            Ok((admin, slots.into_inner()))
-        },
-    )
+    first(connection, connection.request_timeout, |channel| async {
+        let mut admin = RegistryAdminClient::new(channel).max_decoding_message_size(64 << 20);
+        let slots = admin
+            .slots(SlotsRequest {})
+            .await
+            .map_err(|status| status.message().to_owned())?;
+        Ok((admin, slots.into_inner()))
+    })
     .await
 }
 
 /// A call's answer, or its failure as the command line tells it.
 pub(super) fn answer<T>(result: Result<Response<T>, Status>) -> Result<T, Failure> {
     result.map(Response::into_inner).map_err(|status| {
+        if let Some(failure) = super::denied(&status) {
+            return failure;
+        }
         if reports_no_leader(status.message()) {
             return no_quorum("the server");
         }

@@ -23,7 +23,7 @@ pub(super) async fn run(connection: Connection) -> Ending {
             _ => status.message().to_owned(),
         })
     };
-    let response = first(&connection.endpoints, connection.request_timeout, query).await?;
+    let response = first(&connection, connection.request_timeout, query).await?;
     let response = response.into_inner();
     let rows = response.members.into_iter().map(|member| {
         let state = match member.support {

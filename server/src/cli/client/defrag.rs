@@ -1,7 +1,5 @@
 //! `quorate defrag`: gives the system back the space that deleted data has left in the servers' files.
 
-use std::time::Duration;
-
 use quorate_proto::etcdserverpb::maintenance_client::MaintenanceClient;
 use quorate_proto::etcdserverpb::{DefragmentRequest, StatusRequest};
 use serde_json::Value;
@@ -26,13 +24,14 @@ A new store file has some spare room, so a small store, or one without free spac
 command is interrupted, the current server finishes by itself.";
 
 pub(super) async fn run(connection: Connection) -> Ending {
+    connection.dialer()?;
     let mut rows = Vec::new();
     let mut all_done = true;
     let count = connection.endpoints.len();
     for (number, endpoint) in (1..).zip(&connection.endpoints) {
         let place = format!("server {number} of {count}");
         let mut row = vec![Value::from(endpoint.as_str())];
-        match defragment(endpoint, &place, connection.request_timeout).await {
+        match defragment(&connection, endpoint, &place).await {
             Ok((before, now)) => {
                 let freed = (before - now).max(0);
                 row.extend([before.into(), now.into(), freed.into(), Value::Null]);
@@ -51,9 +50,14 @@ pub(super) async fn run(connection: Connection) -> Ending {
 }
 
 /// The size of a server's file before and after.
-async fn defragment(endpoint: &str, place: &str, within: Duration) -> Result<(i64, i64), String> {
+async fn defragment(
+    connection: &Connection,
+    endpoint: &str,
+    place: &str,
+) -> Result<(i64, i64), String> {
+    let within = connection.request_timeout;
     let asked = async {
-        let mut server = MaintenanceClient::new(connect(endpoint).await?);
+        let mut server = MaintenanceClient::new(connect(connection, endpoint).await?);
         let status = server.status(StatusRequest {}).await;
         let status = status.map_err(|status| status.message().to_owned())?;
         Ok((server, status.into_inner().db_size))

@@ -12,11 +12,10 @@ use quorate_proto::etcdserverpb::{
 };
 use serde_json::Value;
 use tokio::time::timeout;
-use tonic::transport::Channel;
 use tonic::{Code, Status};
 
 use super::output::{Format, Printer};
-use super::reach::{self, Unanswered};
+use super::reach::{self, Channel, Unanswered};
 use super::survey::member_statuses;
 use super::{Connection, Ending};
 use crate::address;
@@ -230,7 +229,7 @@ impl Cluster {
 
     async fn try_reach(connection: &Connection) -> Result<Self, Unanswered> {
         let timeout = connection.request_timeout;
-        reach::try_each(&connection.endpoints, timeout, |channel| async {
+        reach::try_each(connection, timeout, |channel| async {
             let members = list(&channel, true).await?;
             Ok(Self::new(channel, members, connection))
         })
@@ -276,7 +275,7 @@ impl Cluster {
         let others = self.members.iter().filter(|member| member.id != id);
         let started = others.filter(|member| !member.client_ur_ls.is_empty());
         let known = started.flat_map(|member| &member.peer_ur_ls).next();
-        let known = known.map_or("HOST:PORT", |url| url.trim_start_matches("http://"));
+        let known = known.map_or("HOST:PORT", |url| address::bare(url));
         let own: Vec<&str> = peer_urls.iter().map(PeerUrl::address).collect();
         let vote = if learner {
             format!("Once it has caught up, promote it with 'quorate member promote {id:x}'.")
@@ -390,6 +389,9 @@ fn texts(urls: &[PeerUrl]) -> Vec<String> {
 
 /// Why the cluster did not do it, and what helps.
 fn refused(status: &Status) -> Failure {
+    if let Some(failure) = super::denied(status) {
+        return failure;
+    }
     let why = status.message();
     let next = [
         (

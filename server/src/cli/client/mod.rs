@@ -26,6 +26,7 @@ mod register;
 mod registry_calls;
 mod resize;
 mod scan;
+mod security;
 mod services;
 mod slots;
 mod snapshot;
@@ -37,14 +38,17 @@ mod why;
 
 use std::future::Future;
 use std::process::ExitCode;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
+use quorate::raw::Dialer;
 use quorate::{Client, Error, ErrorCode};
 use quorate_store::EtcdError;
 use quorate_types::input;
 
-use self::output::{Format, Printer};
+use self::output::{Output, Printer};
+use self::security::Security;
 use crate::failure::{Exit, Failure, warn};
 
 /// How to reach a server, and what the answer looks like: common to all client commands.
@@ -81,16 +85,26 @@ pub(crate) struct Connection {
         value_parser = seconds
     )]
     request_timeout: Duration,
-    /// Output format
-    #[arg(
-        long,
-        global = true,
-        env = "QUORATE_OUTPUT",
-        value_name = "FORMAT",
-        value_enum,
-        default_value_t = Format::Table
-    )]
-    output: Format,
+    #[command(flatten)]
+    output: Output,
+    #[command(flatten)]
+    security: Box<Security>,
+    /// Made once, so that a command prompts and logs in once.
+    #[arg(skip)]
+    dialer: Arc<OnceLock<Result<Dialer, Error>>>,
+}
+
+impl Connection {
+    /// The TLS options and the credentials, from their files or a prompt.
+    fn dialer(&self) -> Result<&Dialer, Failure> {
+        let dialer = self.dialer.get_or_init(|| {
+            let builder = Client::builder()
+                .endpoints(self.endpoints.clone())
+                .request_timeout(self.request_timeout);
+            self.security.apply(builder)?.dialer()
+        });
+        dialer.as_ref().map_err(failure)
+    }
 }
 
 /// Parses a duration that is not 0. A number alone is seconds.
@@ -266,16 +280,16 @@ impl<A: Args> With<A> {
     ) -> Ending {
         let client = configure(Client::builder())
             .endpoints(self.connection.endpoints.clone())
-            .namespace(self.connection.namespace)
+            .namespace(&self.connection.namespace)
             .request_timeout(self.connection.request_timeout)
             .client_name(concat!("quorate-cli/", env!("CARGO_PKG_VERSION")))
-            .build()
+            .build_with(self.connection.dialer()?.clone())
             .map_err(|error| failure(&error))?;
         let context = Context {
             client,
-            endpoints: self.connection.endpoints,
             timeout: self.connection.request_timeout,
             printer: Printer::new(self.connection.output),
+            connection: self.connection,
         };
         let ending = command(&context, self.arguments).await;
         context.client.close().await;
@@ -287,7 +301,7 @@ impl<A: Args> With<A> {
 pub(crate) struct Context {
     client: Client,
     /// For requests that the SDK does not offer.
-    endpoints: Vec<String>,
+    connection: Connection,
     timeout: Duration,
     printer: Printer,
 }
@@ -318,6 +332,11 @@ fn failure(error: &Error) -> Failure {
         code.next_step()
     };
     Failure::new(exit, format!("{} ({code}): {next_step}", error.message()))
+}
+
+/// The failure of a status that rejects the credentials or denies a permission. Repeating the request does not help.
+fn denied(status: &tonic::Status) -> Option<Failure> {
+    quorate::raw::denial(status).as_ref().map(failure)
 }
 
 /// Whether the server returned this error. Several of etcd's errors share a code, and differ only in their text.

@@ -2,7 +2,7 @@
 
 use std::io::Write;
 
-use clap::ValueEnum;
+use clap::{Args, ValueEnum};
 use comfy_table::{Table, presets};
 use serde_json::{Map, Value};
 
@@ -22,14 +22,38 @@ pub(crate) enum Format {
     Json,
 }
 
+/// The `--output` flag.
+#[derive(Args, Clone, Copy, Debug)]
+#[group(id = "output-flag")]
+pub(crate) struct Output {
+    /// Output format
+    #[arg(
+        long,
+        global = true,
+        env = "QUORATE_OUTPUT",
+        value_name = "FORMAT",
+        value_enum,
+        default_value_t = Format::Table
+    )]
+    output: Format,
+}
+
+impl From<Output> for Format {
+    fn from(flag: Output) -> Self {
+        flag.output
+    }
+}
+
 /// Prints rows in the format asked for.
 pub(crate) struct Printer {
     format: Format,
 }
 
 impl Printer {
-    pub(crate) fn new(format: Format) -> Self {
-        Self { format }
+    pub(crate) fn new(format: impl Into<Format>) -> Self {
+        Self {
+            format: format.into(),
+        }
     }
 
     pub(crate) fn format(&self) -> Format {

@@ -3,13 +3,15 @@
 use std::future::Future;
 use std::time::Duration;
 
+pub(super) use quorate::raw::Channel;
+use quorate::raw::Dialer;
+use quorate::{Error, ErrorCode};
 use quorate_proto::etcdserverpb::StatusRequest;
 use quorate_proto::etcdserverpb::maintenance_client::MaintenanceClient;
 use tonic::Request;
 use tonic::metadata::MetadataValue;
-use tonic::transport::Channel;
 
-use crate::dial::dial;
+use super::{Connection, failure};
 use crate::failure::{Exit, Failure};
 use crate::status::no_leader;
 
@@ -28,19 +30,20 @@ pub(super) struct Unanswered {
 /// Asks servers in turn, each for at most this long, until one answers. For what does no harm if it is asked twice.
 ///
 /// # Errors
-/// If none does: that one has no leader, or else the last one's reason.
+/// If none does: that one has no leader, that TLS failed with one, or else the last one's reason. A rejected login or a
+/// denial ends it at once.
 pub(super) async fn first<T, Answer: Future<Output = Result<T, String>>>(
-    endpoints: &[String],
+    connection: &Connection,
     timeout: Duration,
     ask: impl Fn(Channel) -> Answer,
 ) -> Result<T, Failure> {
-    let answer = try_each(endpoints, timeout, ask).await;
+    let answer = try_each(connection, timeout, ask).await;
     answer.map_err(|unanswered| unanswered.failure)
 }
 
 /// As [`first`], for a caller that can make use of a server without a leader.
 pub(super) async fn try_each<T, Answer: Future<Output = Result<T, String>>>(
-    endpoints: &[String],
+    connection: &Connection,
     timeout: Duration,
     ask: impl Fn(Channel) -> Answer,
 ) -> Result<T, Unanswered> {
@@ -48,9 +51,23 @@ pub(super) async fn try_each<T, Answer: Future<Output = Result<T, String>>>(
         failure: no_server("no endpoint given"),
         leaderless: None,
     };
-    for endpoint in endpoints {
+    let at_once = |failure| Unanswered {
+        failure,
+        leaderless: None,
+    };
+    let dialer = connection.dialer().map_err(at_once)?;
+    let mut untrusted = None;
+    for endpoint in &connection.endpoints {
         let mut connected = None;
-        let asked = async { ask(connected.insert(connect(endpoint).await?).clone()).await };
+        let asked = async {
+            let channel = dial(dialer, endpoint).await.map_err(|error| {
+                if error.code() == ErrorCode::Unauthenticated {
+                    untrusted = Some(rejected_by(endpoint, &error));
+                }
+                error.to_string()
+            })?;
+            ask(connected.insert(channel).clone()).await
+        };
         let error = match tokio::time::timeout(timeout, asked).await {
             Ok(Ok(answer)) => return Ok(answer),
             // The response of older releases to a service that the port does not have.
@@ -58,6 +75,9 @@ pub(super) async fn try_each<T, Answer: Future<Output = Result<T, String>>>(
             Ok(Err(error)) => error,
             Err(_) => format!("no response within {timeout:?}"),
         };
+        if let Some(error) = connected.as_ref().and_then(Channel::denial) {
+            return Err(at_once(rejected_by(endpoint, &error)));
+        }
         if unanswered.leaderless.is_some() {
             continue;
         }
@@ -69,7 +89,10 @@ pub(super) async fn try_each<T, Answer: Future<Output = Result<T, String>>>(
             unanswered.leaderless = Some(channel);
         }
     }
-    Err(unanswered)
+    match untrusted {
+        Some(failure) if unanswered.leaderless.is_none() => Err(at_once(failure)),
+        _ => Err(unanswered),
+    }
 }
 
 pub(super) fn no_server(why: &str) -> Failure {
@@ -109,13 +132,25 @@ pub(super) fn requiring_leader<T>(message: T) -> Request<T> {
     request
 }
 
-/// Connects to one server. The error is a clause for people.
-pub(super) async fn connect(endpoint: &str) -> Result<Channel, String> {
+/// Connects to one server, with TLS and the credentials of the command line. The error is a clause for people.
+pub(super) async fn connect(connection: &Connection, address: &str) -> Result<Channel, String> {
+    let dialer = connection.dialer().map_err(|failure| failure.to_string())?;
+    let connected = dial(dialer, address).await;
+    connected.map_err(|error| error.to_string())
+}
+
+/// As [`connect`], for a caller that tells a TLS failure from a server that is down.
+pub(super) async fn dial(dialer: &Dialer, address: &str) -> Result<Channel, Error> {
     // Some requests take long, but a server that is gone must not be waited for.
-    dial(endpoint, |endpoint| {
+    let connecting = dialer.connect(address, |endpoint| {
         endpoint
             .http2_keep_alive_interval(Duration::from_secs(10))
             .keep_alive_timeout(Duration::from_secs(20))
-    })
-    .await
+    });
+    Box::pin(connecting).await
+}
+
+/// The failure of a server that rejected the client's certificate or credentials, or denied a permission.
+pub(super) fn rejected_by(server: &str, error: &Error) -> Failure {
+    failure(&Error::new(error.code(), format!("{server}: {error}")))
 }

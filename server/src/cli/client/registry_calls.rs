@@ -4,12 +4,11 @@ use quorate_proto::v1::registry_client::RegistryClient;
 use quorate_proto::v1::{
     DiscoverRequest, ExplainRequest, ExplainResponse, RemovalReason, ServiceKey, ServiceSnapshot,
 };
-use tonic::transport::Channel;
 use tonic::{Code, Response, Status};
 
 use super::Connection;
 use super::admin::answer;
-use super::reach::first;
+use super::reach::{Channel, first};
 use crate::failure::Failure;
 
 pub(super) type Registry = RegistryClient<Channel>;
@@ -43,7 +42,7 @@ pub(super) async fn call<T, F: Future<Output = Result<Response<T>, Status>>>(
             }
         }
     };
-    answer(first(&connection.endpoints, connection.request_timeout, attempt).await?)
+    answer(first(connection, connection.request_timeout, attempt).await?)
 }
 
 /// A service in the command's namespace.

@@ -9,17 +9,18 @@ use std::time::Duration;
 
 use clap::Args;
 use quorate_proto::etcdserverpb::cluster_client::ClusterClient;
-use quorate_proto::etcdserverpb::{MemberListRequest, MemberRemoveRequest};
+use quorate_proto::etcdserverpb::kv_client::KvClient;
+use quorate_proto::etcdserverpb::{MemberListRequest, MemberRemoveRequest, RangeRequest};
 use quorate_proto::v1::change_slots_request::Change;
 use quorate_proto::v1::registry_admin_client::RegistryAdminClient;
 use quorate_proto::v1::{ChangeSlotsRequest, Signature, SlotsRequest};
 use quorate_types::input;
 use tokio::time::{Instant, sleep, timeout};
 use tonic::Status;
-use tonic::transport::Channel;
 
 use self::plan::{Group, State, Step};
 use super::admin::Signing;
+use super::reach::Channel;
 use super::{Connection, Ending, reach, seconds};
 use crate::failure::{Exit, Failure, warn};
 use crate::group;
@@ -113,6 +114,7 @@ impl Resize {
         loop {
             let (channel, state) = match self.read(true).await {
                 Ok(read) => read,
+                Err(failure) if failure.exit() != Exit::Unavailable => return Err(failure),
                 Err(failure) => {
                     // An election is waited for, because one member's view can be out of date.
                     if had_quorum.elapsed() > request_timeout && self.is_done_without_quorum().await
@@ -147,6 +149,9 @@ impl Resize {
                 Ok(Ok(())) if matches!(step, Step::Wait(_)) => self.pause(step.to_string()).await,
                 Ok(Ok(())) => self.report(step.to_string()),
                 Ok(Err(status)) => {
+                    if let Some(failure) = super::denied(&status) {
+                        return Err(failure);
+                    }
                     self.pause(format!("{step}: {}; retrying", status.message()))
                         .await
                 }
@@ -166,7 +171,7 @@ impl Resize {
     async fn read(&self, linearizable: bool) -> Result<(Channel, State), Failure> {
         let connection = &self.connection;
         reach::first(
-            &connection.endpoints,
+            connection,
             connection.request_timeout,
             |channel| async move {
                 let state = self.read_from(&channel, linearizable).await;
@@ -182,7 +187,12 @@ impl Resize {
     async fn read_from(&self, channel: &Channel, linearizable: bool) -> Result<State, Status> {
         let mut groups = BTreeMap::new();
         for (name, &wanted) in &self.sizes {
-            let recorded = group::size(channel.clone(), name, linearizable).await?;
+            let request = RangeRequest {
+                serializable: !linearizable,
+                ..group::size_request(name)
+            };
+            let found = KvClient::new(channel.clone()).range(request).await?;
+            let recorded = group::size_in(found.get_ref());
             let deployed = self.deployed.get(name).copied();
             groups.insert(
                 name.clone(),
@@ -210,7 +220,10 @@ impl Resize {
     async fn take(&self, step: &Step<'_>, channel: Channel) -> Result<(), Status> {
         let change = match *step {
             Step::Done | Step::Wait(_) => return Ok(()),
-            Step::Record(name, size) => return group::set_size(channel, name, size).await,
+            Step::Record(name, size) => {
+                let request = group::set_size_request(name, size);
+                return KvClient::new(channel).put(request).await.map(drop);
+            }
             Step::Remove(member) => {
                 let request = MemberRemoveRequest { id: member.id };
                 return ClusterClient::new(channel)

@@ -173,6 +173,7 @@ fn show(context: &Context, event: &ServiceEvent) -> Result<(), Failure> {
             }
             Ok(())
         }
+        ServiceEvent::Denied { error } => Err(super::failure(error)),
         // A kind of event that this version does not know how to show.
         _ => Ok(()),
     }

@@ -31,6 +31,7 @@ const COLUMNS: [&str; 11] = [
 
 pub(super) async fn run(context: &Context, _: Nothing) -> Ending {
     let survey = Box::pin(survey(context, Direct::IfNeeded)).await;
+    survey.require_access()?;
     match context.printer.format() {
         Format::Table => context.printer.rows(&COLUMNS, rows(&survey))?,
         Format::Json => {

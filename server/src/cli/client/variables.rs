@@ -3,6 +3,7 @@
 use clap::{Args, Command};
 
 use super::Connection;
+use super::security::SECRET_SETTINGS;
 use crate::config::near_misses;
 
 /// One warning for each of these variable names that is close to a client command's variable.
@@ -11,7 +12,7 @@ pub(super) fn misspelt(names: impl IntoIterator<Item = String>) -> Vec<String> {
     let flags = connection
         .get_arguments()
         .filter_map(|flag| flag.get_long());
-    let flags: Vec<String> = flags.map(str::to_owned).collect();
+    let flags: Vec<String> = flags.chain(SECRET_SETTINGS).map(str::to_owned).collect();
     let warning = |name: String| {
         let upper = name.to_uppercase();
         let near = near_misses(upper.strip_prefix("QUORATE_")?, &flags);
@@ -30,7 +31,8 @@ mod tests {
     #[test]
     fn variables_of_the_server_and_of_wrapped_commands_are_no_mistakes() {
         let others = "ENDPOINTS NAMESPACE OUTPUT REQUEST_TIMEOUT CONFIG LOCK_NAME LOCK_TOKEN ELECTION_NAME \
-                      ELECTION_TOKEN INSTANCE_ID PORT PORT_2379_TCP SERVICE_HOST SERVICE_PORT";
+                      ELECTION_TOKEN INSTANCE_ID PORT PORT_2379_TCP SERVICE_HOST SERVICE_PORT USER PASSWORD \
+                      PASSWORD_FILE TOKEN CREDENTIALS TLS_CA TLS_CERT TLS_KEY TLS_SERVER_NAME";
         let mut names = ServeArguments::setting_names();
         names.extend(others.split(' ').map(str::to_owned));
         let variable = |name: &String| format!("QUORATE_{}", name.to_uppercase().replace('-', "_"));

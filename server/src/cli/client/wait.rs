@@ -5,6 +5,8 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Args;
+use quorate::raw::{Dialer, denial};
+use quorate::{Error, ErrorCode};
 use quorate_proto::etcdserverpb::MemberListRequest;
 use quorate_proto::etcdserverpb::cluster_client::ClusterClient;
 use tokio::time::{sleep, timeout};
@@ -45,6 +47,7 @@ pub(crate) struct WaitArguments {
 
 pub(super) async fn run(arguments: WaitArguments) -> Ending {
     let has_passed = arguments.once.as_ref().is_some_and(|file| file.exists());
+    let dialer = arguments.connection.dialer()?;
     let mut why = String::new();
     let mut awaited = "";
     let waiting = async {
@@ -52,18 +55,28 @@ pub(super) async fn run(arguments: WaitArguments) -> Ending {
             awaited = endpoint;
             why = format!("{endpoint}: no response");
             loop {
-                let checking = check(endpoint, !has_passed, arguments.voter && !has_passed);
+                let checking = check(
+                    dialer,
+                    endpoint,
+                    !has_passed,
+                    arguments.voter && !has_passed,
+                );
                 match timeout(arguments.connection.request_timeout, checking).await {
                     Ok(Ok(())) => break,
+                    Ok(Err(error)) if error.code() != ErrorCode::Unavailable => {
+                        return Err(reach::rejected_by(endpoint, &error));
+                    }
                     Ok(Err(error)) => why = format!("{endpoint}: {error}"),
                     Err(_) => why = format!("{endpoint}: no response"),
                 }
                 sleep(RETRY_INTERVAL).await;
             }
         }
+        Ok(())
     };
-    if timeout(arguments.timeout, waiting).await.is_err() {
-        if let Ok(Ok(channel)) = timeout(CONNECT_TIMEOUT, reach::connect(awaited)).await
+    let waited = timeout(arguments.timeout, waiting).await;
+    if waited.ok().transpose()?.is_none() {
+        if let Ok(Ok(channel)) = timeout(CONNECT_TIMEOUT, reach::dial(dialer, awaited)).await
             && reach::lacks_leader(channel).await
         {
             why = format!("no quorum: {awaited} has no leader");
@@ -87,15 +100,23 @@ pub(super) async fn run(arguments: WaitArguments) -> Ending {
 }
 
 /// A server responds to a linearizable request only after it has applied all that was committed before.
-async fn check(endpoint: &str, linearizable: bool, as_voter: bool) -> Result<(), String> {
-    let mut cluster = ClusterClient::new(reach::connect(endpoint).await?);
+async fn check(
+    dialer: &Dialer,
+    endpoint: &str,
+    linearizable: bool,
+    as_voter: bool,
+) -> Result<(), Error> {
+    let not_yet = |why: &str| Error::new(ErrorCode::Unavailable, why);
+    let mut cluster = ClusterClient::new(reach::dial(dialer, endpoint).await?);
     let listed = cluster.member_list(MemberListRequest { linearizable });
-    let listed = listed.await.map_err(|status| status.message().to_owned())?;
+    let listed = listed
+        .await
+        .map_err(|status| denial(&status).unwrap_or_else(|| not_yet(status.message())))?;
     let listed = listed.into_inner();
     let own = listed.header.map_or(0, |header| header.member_id);
     match listed.members.iter().find(|member| member.id == own) {
-        None => Err("it is not a member of a cluster".to_owned()),
-        Some(member) if as_voter && member.is_learner => Err("it is not a voter".to_owned()),
+        None => Err(not_yet("it is not a member of a cluster")),
+        Some(member) if as_voter && member.is_learner => Err(not_yet("it is not a voter")),
         Some(_) => Ok(()),
     }
 }

@@ -35,6 +35,7 @@ pub(crate) struct DoctorArguments {
 
 pub(super) async fn run(context: &Context, arguments: DoctorArguments) -> Ending {
     let survey = Box::pin(survey(context, Direct::All)).await;
+    survey.require_access()?;
     let failed = survey.endpoints.iter().filter_map(|endpoint| {
         let error = endpoint.result.as_ref().err()?;
         Some((endpoint.address.as_str(), error.message()))

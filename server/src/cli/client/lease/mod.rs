@@ -18,13 +18,12 @@ use quorate_proto::etcdserverpb::{
 use quorate_types::input;
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep_until};
-use tonic::transport::Channel;
 use tonic::{Code, Status};
 
 pub(super) use self::id::LeaseId;
 use super::command::Signals;
 use super::output::{Format, bytes};
-use super::reach::first;
+use super::reach::{Channel, first};
 use super::readable::{duration, lease_id};
 use super::{Context, Ending, failure, seconds};
 use crate::failure::{Exit, Failure, warn};
@@ -275,7 +274,7 @@ async fn call<T, Response: Future<Output = Result<T, Status>>>(
     timeout: Duration,
     request: impl Fn(LeaseClient<Channel>) -> Response,
 ) -> Result<T, Failure> {
-    let outcome = first(&context.endpoints, timeout, |channel| {
+    let outcome = first(&context.connection, timeout, |channel| {
         let response = request(LeaseClient::new(channel).max_decoding_message_size(MAX_RESPONSE));
         async move {
             match response.await {

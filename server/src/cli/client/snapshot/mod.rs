@@ -12,7 +12,7 @@ use quorate_store::snapshot::{SnapshotError, SnapshotSummary};
 use quorate_types::ErrorCode;
 
 use self::work::Cancellation;
-use super::output::{Format, Printer};
+use super::output::{Output, Printer};
 use super::{Connection, Ending};
 use crate::failure::{Exit, Failure};
 
@@ -62,22 +62,15 @@ struct SaveArguments {
 struct StatusArguments {
     /// Snapshot file
     file: PathBuf,
-    /// Output format
-    #[arg(
-        long,
-        env = "QUORATE_OUTPUT",
-        value_name = "FORMAT",
-        value_enum,
-        default_value_t = Format::Table
-    )]
-    output: Format,
+    #[command(flatten)]
+    output: Output,
 }
 
 pub(super) async fn run(arguments: SnapshotArguments) -> Ending {
     let mut cancellation = Cancellation::new()?;
     let (format, summary) = match arguments.command {
         SnapshotCommand::Save(SaveArguments { file, connection }) => {
-            let saving = save::save(&connection.endpoints, connection.request_timeout, &file);
+            let saving = save::save(&connection, &file);
             (connection.output, cancellation.run(saving).await)
         }
         SnapshotCommand::Status(StatusArguments { file, output }) => {

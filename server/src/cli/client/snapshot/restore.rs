@@ -7,7 +7,7 @@ use quorate_store::snapshot::{RevisionBump, SnapshotSummary, restore_snapshot};
 use tokio::runtime::Handle;
 use tokio::task::block_in_place;
 
-use super::super::output::Format;
+use super::super::output::Output;
 use super::failure;
 use super::work::{self, Cancellation};
 use crate::bootstrap::InitialCluster;
@@ -58,15 +58,8 @@ pub(super) struct RestoreArguments {
     /// again. Requires --bump-revision. Must be the same on every member
     #[arg(long, requires = "bump_revision")]
     mark_compacted: bool,
-    /// Output format
-    #[arg(
-        long,
-        env = "QUORATE_OUTPUT",
-        value_name = "FORMAT",
-        value_enum,
-        default_value_t = Format::Table
-    )]
-    output: Format,
+    #[command(flatten)]
+    output: Output,
 }
 
 /// Reads a large count as people write it: `1000000000`, `1_000_000_000` or `1e9`.
@@ -80,7 +73,7 @@ fn parse_bump(text: &str) -> Result<i64, String> {
 }
 
 impl RestoreArguments {
-    pub(super) fn output(&self) -> Format {
+    pub(super) fn output(&self) -> Output {
         self.output
     }
 }

@@ -10,11 +10,11 @@ use std::time::Duration;
 use quorate_proto::etcdserverpb::maintenance_client::MaintenanceClient;
 use quorate_proto::etcdserverpb::{SnapshotRequest, SnapshotResponse};
 use quorate_store::snapshot::{Progress, SnapshotSummary};
-use tonic::transport::Channel;
 use tonic::{Code, Status, Streaming};
 
+use super::super::Connection;
 use super::super::progress;
-use super::super::reach::first;
+use super::super::reach::{Channel, first};
 use super::{io_failure, work};
 use crate::failure::{Exit, Failure};
 
@@ -23,12 +23,8 @@ const STALLED: Duration = Duration::from_secs(60);
 
 /// Saves the state of the first server that answers; the file is there whole, and checked, or not
 /// at all.
-pub(super) async fn save(
-    endpoints: &[String],
-    timeout: Duration,
-    file: &Path,
-) -> Result<SnapshotSummary, Failure> {
-    let pieces = first(endpoints, timeout, begin).await?;
+pub(super) async fn save(connection: &Connection, file: &Path) -> Result<SnapshotSummary, Failure> {
+    let pieces = first(connection, connection.request_timeout, begin).await?;
     if file.is_dir() {
         return Err(io_failure("write", file, &ErrorKind::IsADirectory.into()));
     }

@@ -8,20 +8,20 @@ mod view;
 use std::time::Duration;
 
 use futures::future::join_all;
-use quorate::ServerStatus;
+use quorate::{ErrorCode, ServerStatus};
 use quorate_proto::etcdserverpb::cluster_client::ClusterClient;
 use quorate_proto::etcdserverpb::maintenance_client::MaintenanceClient;
 use quorate_proto::etcdserverpb::{self as pb, MemberListRequest, StatusRequest};
 use quorate_proto::v1::registry_admin_client::RegistryAdminClient;
 use quorate_proto::v1::{ClusterStatusRequest, MemberStatus};
 use tokio::time::{Instant, timeout_at};
-use tonic::transport::Channel;
 use tonic::{Response, Status};
 
 pub(super) use self::view::{ClusterView, MemberView, Observation, Probe, authority};
-use super::Context;
-use super::reach::{connect, requiring_leader};
+use super::reach::{Channel, connect, requiring_leader};
+use super::{Context, failure};
 use crate::address;
+use crate::failure::Failure;
 
 /// The most client addresses that are tried for one member.
 const MAX_ADDRESSES: usize = 4;
@@ -41,6 +41,17 @@ pub(super) struct Survey {
     pub(super) clusters: Vec<ClusterView>,
 }
 
+impl Survey {
+    /// Fails if no endpoint has responded, and one has rejected the client's certificate or credentials.
+    pub(super) fn require_access(&self) -> Result<(), Failure> {
+        let errors = self.endpoints.iter().map(|one| one.result.as_ref().err());
+        let errors = errors.collect::<Option<Vec<_>>>().unwrap_or_default();
+        let denials = [ErrorCode::Unauthenticated, ErrorCode::PermissionDenied];
+        let denial = errors.iter().find(|error| denials.contains(&error.code()));
+        denial.map_or(Ok(()), |error| Err(failure(error)))
+    }
+}
+
 pub(super) async fn survey(context: &Context, direct: Direct) -> Survey {
     let endpoints = context.client.server_status().await;
     let round = context.timeout / 2;
@@ -48,7 +59,7 @@ pub(super) async fn survey(context: &Context, direct: Direct) -> Survey {
         Probe {
             address: endpoint.address.clone(),
             result: match &endpoint.result {
-                Ok(_) => observe(&endpoint.address, round).await,
+                Ok(_) => observe(context, &endpoint.address, round).await,
                 Err(error) => Err(error.message().to_owned()),
             },
         }
@@ -65,7 +76,7 @@ pub(super) async fn survey(context: &Context, direct: Direct) -> Survey {
     let others = join_all(addresses.into_iter().map(|address| async move {
         Probe {
             address: address.to_owned(),
-            result: observe(address, round).await,
+            result: observe(context, address, round).await,
         }
     }));
     probes.extend(others.await);
@@ -89,10 +100,14 @@ fn client_addresses(cluster: &ClusterView, direct: Direct) -> impl Iterator<Item
 }
 
 /// Queries one server for its view of the cluster.
-async fn observe(address: &str, timeout: Duration) -> Result<Observation, String> {
+async fn observe(
+    context: &Context,
+    address: &str,
+    timeout: Duration,
+) -> Result<Observation, String> {
     let deadline = Instant::now() + timeout;
     let late = || format!("no response within {timeout:?}");
-    let channel = timeout_at(deadline, connect(address)).await;
+    let channel = timeout_at(deadline, connect(&context.connection, address)).await;
     let channel = channel.map_err(|_| late())??;
     let list = |linearizable| {
         let (mut server, request) = (

@@ -72,7 +72,7 @@ pub(crate) struct MemberView {
 
 /// The `host:port` of a URL.
 pub(crate) fn authority(url: &str) -> &str {
-    url.trim_start_matches("http://").trim_end_matches('/')
+    crate::address::bare(url)
 }
 
 impl ClusterView {
