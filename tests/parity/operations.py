@@ -67,6 +67,10 @@ GROUPS: dict[str, list[Row]] = {
         row("open.static_instances", "Builder::static_instances", "Client(static_instances)", "Client(staticInstances)", "quorate_client_options_t.static_instances"),
         row("open.selectors", "Builder::selector", "Client(selectors)", "Client(selectors)", "quorate_client_options_t.selectors"),
         row("open.majority", "Builder::majority", "Client(majority)", "Client(majority)", "quorate_client_options_t.majority"),
+        *(
+            row(f"open.{name}", f"Builder::{name}", f"Client({name})", f"Client({node or name})", f"quorate_client_options_t.{name}")
+            for name, node in (("tls_ca", "tlsCa"), ("tls_cert", "tlsCert"), ("tls_key", "tlsKey"), ("tls_server_name", "tlsServerName"), ("credentials", ""), ("user", ""), ("password", ""), ("password_file", "passwordFile"), ("token", ""))
+        ),
         row("connected", "Client::connected", "Client.connected", "Client.connected", "quorate_client_connected"),
         row("close", "Client::close", "Client.close", "Client.close", "quorate_client_close"),
         row("metrics", "Client::metrics Metrics::named", "Client.metrics", "Client.metrics", "quorate_metrics"),
@@ -97,7 +101,7 @@ GROUPS: dict[str, list[Row]] = {
         row("deregister", "Registered::deregister", "Registration.deregister", "Registration.deregister", "quorate_registration_deregister"),
         row("discover", "Client::discover ServiceHandle::discover", "Client.discover", "Client.discover", "quorate_discover"),
         row("discover.timeout", "Client::discover_within", "Client.discover(timeout)", "Client.discover(timeoutMs)", "quorate_discover(timeout_ms)"),
-        row("watch_service", "Client::watch_service ServiceWatch::with_views", "Client.watch_service", "Client.watchService", "quorate_watch_service"),
+        row("watch_service", "Client::watch_service ServiceWatch::with_views ServiceWatch::try_with_views", "Client.watch_service", "Client.watchService", "quorate_watch_service"),
         row("list_services", "Client::list_services", "Client.list_services", "Client.listServices", "quorate_list_services"),
         row("list_services.namespace", "Client::list_services", "Client.list_services(namespace)", "Client.listServices(namespace)", "quorate_list_services(of_namespace)"),
     ],

@@ -881,8 +881,8 @@ typedef struct quorate_client_options_t {
    */
   size_t struct_size;
   /**
-   * The servers, as `host:port` or `http://host:port`, all of one cluster, in any order. An
-   * entry may be a comma-separated list.
+   * The servers, as `host:port` or an `http://` or `https://` URL, all of one cluster, in any
+   * order. An entry may be a comma-separated list.
    */
   const char *const *endpoints;
   /**
@@ -943,6 +943,45 @@ typedef struct quorate_client_options_t {
    * Not 0: registering returns when most replicas have the instance, not when the first has.
    */
   int32_t majority;
+  /**
+   * The following options default to their variables, such as QUORATE_TLS_CA, if they are NULL;
+   * "" means none. Files are read again when they change.
+   *
+   * PEM file with the CAs that sign the servers' certificates. Any TLS option turns TLS on.
+   */
+  const char *tls_ca;
+  /**
+   * PEM file with the client's certificate, for mutual TLS.
+   */
+  const char *tls_cert;
+  /**
+   * PEM file with the private key of that certificate.
+   */
+  const char *tls_key;
+  /**
+   * The name that the servers' certificates must have, instead of each address's host.
+   */
+  const char *tls_server_name;
+  /**
+   * One PEM file with a key, its certificate and the CA: the default of those three.
+   */
+  const char *credentials;
+  /**
+   * The user to log in as.
+   */
+  const char *user;
+  /**
+   * The user's password.
+   */
+  const char *password;
+  /**
+   * A file with the user's password; it is read again for each login.
+   */
+  const char *password_file;
+  /**
+   * A JWT to send instead of logging in.
+   */
+  const char *token;
 } quorate_client_options_t;
 
 /**
@@ -1232,6 +1271,10 @@ typedef struct quorate_summary_t {
    * The slot it belongs to.
    */
   uint32_t slot;
+  /**
+   * How many of its instances an operator's override hides from consumers.
+   */
+  uint32_t out_of_service;
 } quorate_summary_t;
 
 /**
@@ -2803,7 +2846,8 @@ void quorate_txn_result_free(struct quorate_txn_result_t **result);
 /**
  * Follows a service: puts QUORATE_EVENT_SERVICE with `user_data` into the queue, a snapshot first,
  * then what changes. One who takes them slowly is told of several changes as one. When the client
- * is closed, QUORATE_EVENT_END. Free the watch with quorate_watch_free().
+ * is closed, QUORATE_EVENT_END; with an error if the client may not discover the service. Free the
+ * watch with quorate_watch_free().
  *
  * Errors: QUORATE_INVALID_ARGUMENT, QUORATE_CLOSED.
  */

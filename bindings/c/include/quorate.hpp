@@ -458,6 +458,7 @@ class Service {
 struct Summary {
   std::string service_namespace, service;
   std::uint32_t instances, up, subscribers, slot;
+  std::uint32_t out_of_service = 0;
 };
 
 /* Locks, elections, leases */
@@ -787,6 +788,9 @@ struct Options {
   std::optional<quorate_algorithm_t> algorithm;
   std::map<std::string, std::string> selectors;
   bool majority = false;
+  std::optional<std::string> tls_ca = {}, tls_cert = {}, tls_key = {}, tls_server_name = {};
+  std::optional<std::string> credentials = {}, user = {}, password = {}, password_file = {};
+  std::optional<std::string> token = {};
 };
 
 struct ServerStatus {
@@ -817,6 +821,15 @@ class Client {
     options.selectors = selectors.data();
     options.selector_count = selectors.size();
     options.majority = given.majority;
+    options.tls_ca = detail::optional_text(given.tls_ca);
+    options.tls_cert = detail::optional_text(given.tls_cert);
+    options.tls_key = detail::optional_text(given.tls_key);
+    options.tls_server_name = detail::optional_text(given.tls_server_name);
+    options.credentials = detail::optional_text(given.credentials);
+    options.user = detail::optional_text(given.user);
+    options.password = detail::optional_text(given.password);
+    options.password_file = detail::optional_text(given.password_file);
+    options.token = detail::optional_text(given.token);
     std::vector<quorate_setting_t> settings;
     for (const auto &[name, value] : given.balancer) settings.push_back({detail::text(name), value});
     options.balancer = settings.data();
@@ -929,7 +942,7 @@ class Client {
     for (std::size_t i = 0; i < list->service_count; i++) {
       const quorate_summary_t &one = *list->services[i];
       all.push_back({one.service_namespace, one.service, one.instances, one.up, one.subscribers,
-                     one.slot});
+                     one.slot, one.out_of_service});
     }
     return all;
   }

@@ -148,6 +148,8 @@ pub struct quorate_summary_t {
     pub subscribers: u32,
     /// The slot it belongs to.
     pub slot: u32,
+    /// How many of its instances an operator's override hides from consumers.
+    pub out_of_service: u32,
 }
 
 /// Services, by name.
@@ -200,6 +202,7 @@ fn summary(memory: &bumpalo::Bump, summary: &ServiceSummary) -> quorate_summary_
         up: summary.up,
         subscribers: summary.subscribers,
         slot: summary.slot,
+        out_of_service: summary.out_of_service,
     }
 }
 

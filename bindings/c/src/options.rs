@@ -147,8 +147,8 @@ pub struct quorate_setting_t {
 pub struct quorate_client_options_t {
     /// The size of this struct, as the program knows it.
     pub struct_size: usize,
-    /// The servers, as `host:port` or `http://host:port`, all of one cluster, in any order. An
-    /// entry may be a comma-separated list.
+    /// The servers, as `host:port` or an `http://` or `https://` URL, all of one cluster, in any
+    /// order. An entry may be a comma-separated list.
     pub endpoints: *const *const c_char,
     /// How many entries there are. Without any: QUORATE_ENDPOINTS, or else 127.0.0.1:2379.
     pub endpoint_count: usize,
@@ -180,6 +180,27 @@ pub struct quorate_client_options_t {
     pub selector_count: usize,
     /// Not 0: registering returns when most replicas have the instance, not when the first has.
     pub majority: i32,
+    /// The following options default to their variables, such as QUORATE_TLS_CA, if they are NULL;
+    /// "" means none. Files are read again when they change.
+    ///
+    /// PEM file with the CAs that sign the servers' certificates. Any TLS option turns TLS on.
+    pub tls_ca: *const c_char,
+    /// PEM file with the client's certificate, for mutual TLS.
+    pub tls_cert: *const c_char,
+    /// PEM file with the private key of that certificate.
+    pub tls_key: *const c_char,
+    /// The name that the servers' certificates must have, instead of each address's host.
+    pub tls_server_name: *const c_char,
+    /// One PEM file with a key, its certificate and the CA: the default of those three.
+    pub credentials: *const c_char,
+    /// The user to log in as.
+    pub user: *const c_char,
+    /// The user's password.
+    pub password: *const c_char,
+    /// A file with the user's password; it is read again for each login.
+    pub password_file: *const c_char,
+    /// A JWT to send instead of logging in.
+    pub token: *const c_char,
 }
 
 // SAFETY: pointers and numbers, any bytes are a value; it starts with its size.
@@ -203,6 +224,15 @@ unsafe impl Options for quorate_client_options_t {
             selectors: ptr::null(),
             selector_count: 0,
             majority: 0,
+            tls_ca: ptr::null(),
+            tls_cert: ptr::null(),
+            tls_key: ptr::null(),
+            tls_server_name: ptr::null(),
+            credentials: ptr::null(),
+            user: ptr::null(),
+            password: ptr::null(),
+            password_file: ptr::null(),
+            token: ptr::null(),
             algorithm: quorate_algorithm_t::QUORATE_P2C as i32,
         }
     }
@@ -248,10 +278,35 @@ pub(crate) unsafe fn builder(options: *const quorate_client_options_t) -> Result
         if let Some(namespace) = optional_text(options.default_namespace, "default_namespace")? {
             builder = builder.namespace(namespace);
         }
-        if !options.cache_dir.is_null() {
-            // A path is any bytes.
-            let directory = CStr::from_ptr(options.cache_dir).to_bytes();
-            builder = builder.cache_dir(OsStr::from_bytes(directory));
+        if let Some(directory) = optional_path(options.cache_dir) {
+            builder = builder.cache_dir(directory);
+        }
+        if let Some(file) = optional_path(options.tls_ca) {
+            builder = builder.tls_ca(file);
+        }
+        if let Some(file) = optional_path(options.tls_cert) {
+            builder = builder.tls_cert(file);
+        }
+        if let Some(file) = optional_path(options.tls_key) {
+            builder = builder.tls_key(file);
+        }
+        if let Some(value) = optional_text(options.tls_server_name, "tls_server_name")? {
+            builder = builder.tls_server_name(value);
+        }
+        if let Some(file) = optional_path(options.credentials) {
+            builder = builder.credentials(file);
+        }
+        if let Some(value) = optional_text(options.user, "user")? {
+            builder = builder.user(value);
+        }
+        if let Some(value) = optional_text(options.password, "password")? {
+            builder = builder.password(value);
+        }
+        if let Some(file) = optional_path(options.password_file) {
+            builder = builder.password_file(file);
+        }
+        if let Some(value) = optional_text(options.token, "token")? {
+            builder = builder.token(value);
         }
         if let Some(name) = optional_text(options.client_name, "client_name")? {
             builder = builder.client_name(name);
@@ -275,6 +330,12 @@ pub(crate) unsafe fn builder(options: *const quorate_client_options_t) -> Result
         }
         Ok(builder)
     }
+}
+
+/// A path, which is any bytes.
+unsafe fn optional_path<'a>(path: *const c_char) -> Option<&'a OsStr> {
+    // SAFETY: as the caller of `builder` promises.
+    (!path.is_null()).then(|| OsStr::from_bytes(unsafe { CStr::from_ptr(path) }.to_bytes()))
 }
 
 fn algorithm(number: i32) -> Result<Algorithm, Error> {

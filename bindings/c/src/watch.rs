@@ -138,7 +138,8 @@ async fn pump(
 
 /// Follows a service: puts QUORATE_EVENT_SERVICE with `user_data` into the queue, a snapshot first,
 /// then what changes. One who takes them slowly is told of several changes as one. When the client
-/// is closed, QUORATE_EVENT_END. Free the watch with quorate_watch_free().
+/// is closed, QUORATE_EVENT_END; with an error if the client may not discover the service. Free the
+/// watch with quorate_watch_free().
 ///
 /// Errors: QUORATE_INVALID_ARGUMENT, QUORATE_CLOSED.
 #[unsafe(no_mangle)]
@@ -159,8 +160,8 @@ pub unsafe extern "C" fn quorate_watch_service(
             let queue = queue::queue(queue)?;
             let runtime = runtime::handle()?;
             let _inside = runtime.enter();
-            let events = client.watch_service(service)?.with_views();
-            let events = events.map(|(event, view)| Ok(Event::Service(event, view)));
+            let events = client.watch_service(service)?.try_with_views();
+            let events = events.map(|item| item.map(|(event, view)| Event::Service(event, view)));
             place.put(give(Source::follow(queue, user_data, events)?));
             Ok(())
         })

@@ -53,7 +53,46 @@ export interface ClientOptions {
   selectors?: Record<string, string> | undefined;
   /** Registering returns when most replicas have the instance, not when the first has. */
   majority?: boolean | string | undefined;
+  /** PEM file with the CAs that sign the servers' certificates. Any TLS option turns TLS on.
+   * Default: `QUORATE_TLS_CA`. */
+  tlsCa?: string | undefined;
+  /** PEM file with the client's certificate, for mutual TLS.
+   * Default: `QUORATE_TLS_CERT`. */
+  tlsCert?: string | undefined;
+  /** PEM file with the private key of that certificate.
+   * Default: `QUORATE_TLS_KEY`. */
+  tlsKey?: string | undefined;
+  /** The name that the servers' certificates must have, instead of each address's host.
+   * Default: `QUORATE_TLS_SERVER_NAME`. */
+  tlsServerName?: string | undefined;
+  /** One PEM file with a key, its certificate and the CA: the default of those three.
+   * Default: `QUORATE_CREDENTIALS`. */
+  credentials?: string | undefined;
+  /** The user to log in as.
+   * Default: `QUORATE_USER`. */
+  user?: string | undefined;
+  /** The user's password.
+   * Default: `QUORATE_PASSWORD`. */
+  password?: string | undefined;
+  /** A file with the user's password; it is read again for each login.
+   * Default: `QUORATE_PASSWORD_FILE`. */
+  passwordFile?: string | undefined;
+  /** A JWT to send instead of logging in.
+   * Default: `QUORATE_TOKEN`. */
+  token?: string | undefined;
 }
+
+const SECURITY = [
+  'tlsCa',
+  'tlsCert',
+  'tlsKey',
+  'tlsServerName',
+  'credentials',
+  'user',
+  'password',
+  'passwordFile',
+  'token',
+] as const;
 
 const OPTIONS = [
   'namespace',
@@ -66,6 +105,7 @@ const OPTIONS = [
   'staticInstances',
   'selectors',
   'majority',
+  ...SECURITY,
 ] as const;
 
 /** What callers of an instance should know. */
@@ -129,6 +169,9 @@ export class Client implements AsyncDisposable {
     }
     const endpoints = typeof servers === 'string' ? [servers] : [...servers];
     const given = known(options, OPTIONS) as Partial<native.CoreOptions>;
+    // The native module's own error would quote the value, which may be a secret.
+    const wrong = SECURITY.find((name) => given[name] !== undefined && typeof given[name] !== 'string');
+    if (wrong !== undefined) throw new TypeError(`the option ${wrong} must be a string`);
     this.#core = call(() => new native.Core({ ...given, endpoints }));
     this.#picks = new Picks(this.#core);
     opened(this);

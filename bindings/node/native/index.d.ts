@@ -262,6 +262,24 @@ export interface CoreOptions {
   selectors?: Record<string, string>
   /** Registering returns when most replicas have the instance, not when the first has. */
   majority?: boolean
+  /** PEM file with the CAs that sign the servers' certificates. Any TLS option turns TLS on. */
+  tlsCa?: string
+  /** PEM file with the client's certificate, for mutual TLS. */
+  tlsCert?: string
+  /** PEM file with the private key of that certificate. */
+  tlsKey?: string
+  /** The name that the servers' certificates must have, instead of each address's host. */
+  tlsServerName?: string
+  /** One PEM file with a key, its certificate and the CA: the default of those three. */
+  credentials?: string
+  /** The user to log in as. */
+  user?: string
+  /** The user's password. */
+  password?: string
+  /** A file with the user's password; it is read again for each login. */
+  passwordFile?: string
+  /** A JWT to send instead of logging in. */
+  token?: string
 }
 
 /** Deletes a key. */
@@ -589,6 +607,8 @@ export interface ServiceSummary {
   up: number
   /** How many clients follow it. */
   subscribers: number
+  /** The instances that an operator's override hides from consumers. */
+  outOfService: number
 }
 
 /** The instances of a service, as this client knows them. */

@@ -36,6 +36,24 @@ pub struct CoreOptions {
     pub selectors: Option<HashMap<String, String>>,
     /// Registering returns when most replicas have the instance, not when the first has.
     pub majority: Option<bool>,
+    /// PEM file with the CAs that sign the servers' certificates. Any TLS option turns TLS on.
+    pub tls_ca: Option<String>,
+    /// PEM file with the client's certificate, for mutual TLS.
+    pub tls_cert: Option<String>,
+    /// PEM file with the private key of that certificate.
+    pub tls_key: Option<String>,
+    /// The name that the servers' certificates must have, instead of each address's host.
+    pub tls_server_name: Option<String>,
+    /// One PEM file with a key, its certificate and the CA: the default of those three.
+    pub credentials: Option<String>,
+    /// The user to log in as.
+    pub user: Option<String>,
+    /// The user's password.
+    pub password: Option<String>,
+    /// A file with the user's password; it is read again for each login.
+    pub password_file: Option<String>,
+    /// A JWT to send instead of logging in.
+    pub token: Option<String>,
 }
 
 impl CoreOptions {
@@ -43,6 +61,33 @@ impl CoreOptions {
         let mut builder = Client::builder()
             .endpoints(self.endpoints)
             .majority(self.majority.unwrap_or_default());
+        if let Some(value) = self.tls_ca {
+            builder = builder.tls_ca(value);
+        }
+        if let Some(value) = self.tls_cert {
+            builder = builder.tls_cert(value);
+        }
+        if let Some(value) = self.tls_key {
+            builder = builder.tls_key(value);
+        }
+        if let Some(value) = self.tls_server_name {
+            builder = builder.tls_server_name(value);
+        }
+        if let Some(value) = self.credentials {
+            builder = builder.credentials(value);
+        }
+        if let Some(value) = self.user {
+            builder = builder.user(value);
+        }
+        if let Some(value) = self.password {
+            builder = builder.password(value);
+        }
+        if let Some(value) = self.password_file {
+            builder = builder.password_file(value);
+        }
+        if let Some(value) = self.token {
+            builder = builder.token(value);
+        }
         for (service, selector) in self.selectors.unwrap_or_default() {
             builder = builder.selector(service, selector);
         }

@@ -6,7 +6,6 @@ use std::future::Future;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use futures::StreamExt;
 use pyo3::prelude::*;
 use pyo3::types::{PyDict, PyString};
 use quorate::kv::RangeOptions;
@@ -21,6 +20,7 @@ use crate::locks::{Guard, Leadership, Lease};
 use crate::operation::Operation;
 use crate::pick::{Pick, Service};
 use crate::registration::Registration;
+use crate::security::Security;
 use crate::stream::Stream;
 use crate::txn::{self, Compare, Op};
 use crate::{runtime, values};
@@ -70,8 +70,10 @@ impl Core {
         static_instances: HashMap<String, Vec<StaticInstance>>,
         selectors: HashMap<String, String>,
         majority: &Bound<'_, PyAny>,
+        security: Security<'_>,
     ) -> PyResult<Self> {
-        let mut builder = Client::builder()
+        let mut builder = security
+            .apply(Client::builder())?
             .endpoints(endpoints)
             .majority(arguments::boolean("majority", majority)?)
             .request_timeout(duration(request_timeout)?)
@@ -193,7 +195,7 @@ impl Core {
             .client()?
             .watch_service(service)
             .map_err(|error| raise(&error))?;
-        let events = watch.with_views().map(Ok);
+        let events = watch.try_with_views();
         Ok(Stream::new(events, values::service_event))
     }
 

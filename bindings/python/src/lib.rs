@@ -25,6 +25,7 @@ mod operation;
 mod pick;
 mod registration;
 mod runtime;
+mod security;
 mod stream;
 mod txn;
 mod values;

@@ -164,6 +164,7 @@ pub(crate) fn service_summaries(py: Python<'_>, all: Vec<ServiceSummary>) -> Obj
                     summary.instances,
                     summary.up,
                     summary.subscribers,
+                    summary.out_of_service,
                 ),
             )
         }),

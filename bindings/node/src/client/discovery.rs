@@ -1,6 +1,5 @@
 //! Registering, discovering, picking.
 
-use futures::StreamExt;
 use napi::Env;
 use napi::bindgen_prelude::PromiseRaw;
 use napi_derive::napi;
@@ -58,8 +57,8 @@ impl Core {
         let runtime = runtime::handle()?;
         let _inside = runtime.enter();
         let watch = self.client.watch_service(&service.0);
-        let events = watch.map_err(|error| raise(&error))?.with_views();
-        Ok(Stream::new(&self.deliveries, events.map(Ok)))
+        let events = watch.map_err(|error| raise(&error))?.try_with_views();
+        Ok(Stream::new(&self.deliveries, events))
     }
 
     /// A handle for those who pick often from one service.

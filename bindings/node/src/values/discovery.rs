@@ -191,6 +191,8 @@ pub struct ServiceSummary {
     pub up: u32,
     /// How many clients follow it.
     pub subscribers: u32,
+    /// The instances that an operator's override hides from consumers.
+    pub out_of_service: u32,
 }
 
 impl IntoJs for Vec<quorate::ServiceSummary> {
@@ -201,6 +203,7 @@ impl IntoJs for Vec<quorate::ServiceSummary> {
             instances: summary.instances,
             up: summary.up,
             subscribers: summary.subscribers,
+            out_of_service: summary.out_of_service,
         });
         give(env, all.collect::<Vec<_>>())
     }

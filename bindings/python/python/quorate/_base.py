@@ -31,6 +31,15 @@ class BaseClient:
         static_instances: Mapping[str, Iterable[Instance]] | None = None,
         selectors: Mapping[str, str] | None = None,
         majority: bool | str = False,
+        tls_ca: str | os.PathLike[str] | None = None,
+        tls_cert: str | os.PathLike[str] | None = None,
+        tls_key: str | os.PathLike[str] | None = None,
+        tls_server_name: str | None = None,
+        credentials: str | os.PathLike[str] | None = None,
+        user: str | None = None,
+        password: str | None = None,
+        password_file: str | os.PathLike[str] | None = None,
+        token: str | None = None,
     ) -> None:
         """Does not connect yet: see ``connected``.
 
@@ -51,6 +60,17 @@ class BaseClient:
         ``selectors``: by service, which of its instances the servers are to send, such as
         ``{"web": "zone=fra-1,version=2,metadata.tier=gold,subset=20"}``.
         ``majority``: registering returns when most replicas have the instance, not the first.
+
+        The options for TLS and authentication default to their variables, such as
+        ``QUORATE_TLS_CA``; an empty string means none. Any TLS option, or an ``https://`` address,
+        turns TLS on. Files are read again when they change.
+
+        ``tls_ca``: PEM file with the CAs of the servers' certificates. Default: the system's roots.
+        ``tls_cert``, ``tls_key``: PEM files with the client's certificate and key, for mutual TLS.
+        ``tls_server_name``: the name in the servers' certificates. Default: each address's host.
+        ``credentials``: one PEM file with a key, its certificate and the CA.
+        ``user``, with ``password`` or ``password_file``: the client logs in whenever it needs to.
+        ``token``: a JWT to send instead of logging in.
         """
         static = static_instances or {}
         self._core = _quorate.Core(
@@ -68,6 +88,17 @@ class BaseClient:
             {service: list(instances) for service, instances in static.items()},
             dict(selectors or {}),
             majority,
+            {
+                "tls_ca": tls_ca,
+                "tls_cert": tls_cert,
+                "tls_key": tls_key,
+                "tls_server_name": tls_server_name,
+                "credentials": credentials,
+                "user": user,
+                "password": password,
+                "password_file": password_file,
+                "token": token,
+            },
         )
         _logging.start()
 

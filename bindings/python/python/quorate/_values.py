@@ -111,6 +111,8 @@ class ServiceSummary:
     instances: int
     up: int
     subscribers: int
+    out_of_service: int = 0
+    """The instances that an operator's override hides from consumers."""
 
 
 @dataclass(frozen=True, slots=True)

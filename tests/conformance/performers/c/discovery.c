@@ -33,6 +33,15 @@ static void open_client(struct command *command) {
   options.default_namespace = get_text(command, "namespace");
   options.cache_dir = get_text(command, "cache_dir");
   options.client_name = get_text(command, "client_name");
+  options.tls_ca = get_text(command, "tls_ca");
+  options.tls_cert = get_text(command, "tls_cert");
+  options.tls_key = get_text(command, "tls_key");
+  options.tls_server_name = get_text(command, "tls_server_name");
+  options.credentials = get_text(command, "credentials");
+  options.user = get_text(command, "user");
+  options.password = get_text(command, "password");
+  options.password_file = get_text(command, "password_file");
+  options.token = get_text(command, "token");
   options.request_timeout_ms = get_number(command, options.request_timeout_ms, INT64_MIN, INT64_MAX,
                                           "request_timeout_ms");
   options.connect_timeout_ms = get_number(command, options.connect_timeout_ms, INT64_MIN, INT64_MAX,
@@ -327,6 +336,7 @@ static void list_services(struct command *command) {
       put_text(command, key_of("service.%zu.name", i), one->service);
       put_number(command, key_of("service.%zu.instances", i), one->instances);
       put_number(command, key_of("service.%zu.up", i), one->up);
+      put_number(command, key_of("service.%zu.out_of_service", i), one->out_of_service);
     }
   }
   quorate_summary_list_free(&list);

@@ -41,6 +41,15 @@ export async function open(args) {
     algorithm: args.text('algorithm'),
     balancer: settings && Object.fromEntries(settings),
     clientName: args.text('client_name'),
+    tlsCa: args.text('tls_ca'),
+    tlsCert: args.text('tls_cert'),
+    tlsKey: args.text('tls_key'),
+    tlsServerName: args.text('tls_server_name'),
+    credentials: args.text('credentials'),
+    user: args.text('user'),
+    password: args.text('password'),
+    passwordFile: args.text('password_file'),
+    token: args.text('token'),
     staticInstances: Object.keys(staticInstances).length > 0 ? staticInstances : undefined,
   });
   args.end();
@@ -151,8 +160,8 @@ export async function list_services(args, signal) {
   args.end();
   const services = await client.listServices({ ...options, signal });
   const fields = new Fields({ services: services.length });
-  services.forEach(({ namespace, service: name, instances, up }, number) => {
-    fields.putUnder(`service.${number}.`, new Fields({ namespace, name, instances, up }));
+  services.forEach(({ namespace, service: name, instances, up, outOfService }, number) => {
+    fields.putUnder(`service.${number}.`, new Fields({ namespace, name, instances, up, out_of_service: outOfService }));
   });
   return fields;
 }

@@ -68,6 +68,15 @@ class Operations:
             connect_timeout=arguments.seconds("connect_timeout_ms"),
             algorithm=arguments.text("algorithm"),
             client_name=arguments.text("client_name"),
+            tls_ca=arguments.text("tls_ca"),
+            tls_cert=arguments.text("tls_cert"),
+            tls_key=arguments.text("tls_key"),
+            tls_server_name=arguments.text("tls_server_name"),
+            credentials=arguments.text("credentials"),
+            user=arguments.text("user"),
+            password=arguments.text("password"),
+            password_file=arguments.text("password_file"),
+            token=arguments.text("token"),
             static_instances=static or None,
             balancer=_settings(arguments.chosen("balancer.")) or None,
         )
@@ -180,7 +189,11 @@ class Operations:
         fields = Fields(services=len(services))
         for number, one in enumerate(services):
             under = Fields(
-                namespace=one.namespace, name=one.service, instances=one.instances, up=one.up
+                namespace=one.namespace,
+                name=one.service,
+                instances=one.instances,
+                up=one.up,
+                out_of_service=one.out_of_service,
             )
             fields.put_under(f"service.{number}.", under)
         return fields

@@ -2,12 +2,14 @@
 
 use std::collections::BTreeMap;
 
-use quorate::{Client, Instance};
+use quorate::{Builder, Client, Instance};
 use quorate_tests::conformance::line::{Answer, Fields};
 
 use crate::arguments::Arguments;
 use crate::names::Thing;
 use crate::{Done, NAMES};
+
+type Setter = fn(Builder, String) -> Builder;
 
 pub(crate) fn open(arguments: &mut Arguments) -> Done {
     let name = arguments.needed("as", Arguments::text)?;
@@ -29,6 +31,22 @@ pub(crate) fn open(arguments: &mut Arguments) -> Done {
     }
     if let Some(client_name) = arguments.text("client_name")? {
         builder = builder.client_name(client_name);
+    }
+    let security: [(&str, Setter); 9] = [
+        ("tls_ca", Builder::tls_ca),
+        ("tls_cert", Builder::tls_cert),
+        ("tls_key", Builder::tls_key),
+        ("tls_server_name", Builder::tls_server_name),
+        ("credentials", Builder::credentials),
+        ("user", Builder::user),
+        ("password", Builder::password),
+        ("password_file", Builder::password_file),
+        ("token", Builder::token),
+    ];
+    for (key, set) in security {
+        if let Some(value) = arguments.text(key)? {
+            builder = set(builder, value);
+        }
     }
     if let Some(algorithm) = arguments.text("algorithm")? {
         let algorithm = algorithm

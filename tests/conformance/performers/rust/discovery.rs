@@ -126,6 +126,7 @@ pub(crate) async fn list_services(arguments: &mut Arguments) -> Done {
         fields.set(key("name"), summary.service.name());
         fields.show(key("instances"), summary.instances);
         fields.show(key("up"), summary.up);
+        fields.show(key("out_of_service"), summary.out_of_service);
     }
     Ok(fields)
 }

@@ -27,8 +27,8 @@ pub(crate) fn watch_service(arguments: &mut Arguments) -> Done {
     let name = arguments.needed("as", Arguments::text)?;
     let service = arguments.needed("service", Arguments::text)?;
     arguments.end()?;
-    let events = client.watch_service(&service)?;
-    named(name, events.map(|event| Ok(service_event(event))).boxed());
+    let events = client.watch_service(&service)?.try_with_views();
+    named(name, events.map(|item| Ok(service_event(item?.0))).boxed());
     Ok(Fields::new())
 }
 
