@@ -81,6 +81,12 @@ impl Credentials {
         self.ca.as_deref().map(Self::trusting).unwrap_or_default()
     }
 
+    /// Whether the client has a user and a password.
+    #[must_use]
+    pub fn has_login(&self) -> bool {
+        self.login.is_some()
+    }
+
     /// The URL of a `host:port` for this client.
     #[must_use]
     pub fn url(&self, address: &str) -> String {
@@ -116,6 +122,21 @@ impl Credentials {
             flags.extend(["--user".to_owned(), format!("{name}:{password}")]);
         }
         flags
+    }
+
+    /// The options of an SDK client with these credentials, for comma-separated addresses.
+    pub fn client(&self, addresses: &str) -> quorate::Builder {
+        let mut builder = quorate::Client::builder().endpoints(addresses.split(','));
+        if let Some(ca) = &self.ca {
+            builder = builder.tls_ca(ca);
+        }
+        if let Some((cert, key)) = &self.identity {
+            builder = builder.tls_cert(cert).tls_key(key);
+        }
+        if let Some(AuthenticateRequest { name, password }) = &self.login {
+            builder = builder.user(name).password(password);
+        }
+        builder
     }
 
     /// Opens a TLS connection that offers these ALPN protocols. The files are read each time.

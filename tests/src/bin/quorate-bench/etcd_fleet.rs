@@ -20,7 +20,7 @@ use crate::side::Side;
 pub(crate) async fn on_one_server(binary: &Path) -> Result<()> {
     println!("\nThe same in etcd, with a lease and one transaction for each client:");
     allow_connections(CLIENTS)?;
-    let mut side = Side::etcd(binary, 1).await?;
+    let mut side = Side::etcd(binary, 1, None).await?;
     let client = async |number: u64| {
         let channel = side.connect(1).await?.remove(0);
         let mut leases = LeaseClient::new(channel.clone());

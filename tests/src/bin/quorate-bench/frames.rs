@@ -24,6 +24,7 @@ const OUR_WINDOW: u32 = 2 << 20;
 const STATIC_FIELDS: usize = 61;
 /// So many short ones fit into the server's dynamic table.
 const MOST_FIELDS: usize = 16;
+const TOKEN: (&str, &str) = ("token", "");
 
 const DATA: u8 = 0;
 const HEADERS: u8 = 1;
@@ -56,6 +57,9 @@ pub(crate) struct Frames {
     stream_window: i64,
     /// Bytes received that were not given back yet.
     owed: u32,
+    is_tls: bool,
+    /// Sent with each call.
+    token: Option<String>,
 }
 
 #[derive(Default)]
@@ -72,7 +76,7 @@ struct Stream {
 }
 
 impl Frames {
-    pub(crate) fn new() -> Self {
+    pub(crate) fn new(is_tls: bool, token: Option<String>) -> Self {
         let mut output = PREFACE.to_vec();
         let mut settings = INITIAL_WINDOW_SIZE.to_be_bytes().to_vec();
         settings.put_u32(OUR_WINDOW);
@@ -87,31 +91,35 @@ impl Frames {
             window: FIRST_WINDOW,
             stream_window: FIRST_WINDOW,
             owed: 0,
+            is_tls,
+            token,
         }
     }
 
     /// Begins a call, and gives its stream's number.
     pub(crate) fn open(&mut self, path: &'static str) -> u32 {
-        // POST and http, from the static table.
-        let mut block = vec![0x83, 0x86];
-        for field in [
+        // POST, and https or http, from the static table.
+        let mut block = vec![0x83, if self.is_tls { 0x87 } else { 0x86 }];
+        let fields = [
             (":path", path),
             (":authority", "localhost"),
             ("te", "trailers"),
             ("content-type", "application/grpc"),
             ("user-agent", "quorate-bench"),
-        ] {
+        ];
+        // The table has the token without its value, which never changes.
+        let token = self.token.as_ref().map(|_| TOKEN);
+        for field in fields.into_iter().chain(token) {
             if let Some(age) = self.fields.iter().position(|known| *known == field) {
                 block.push(0x80 | (STATIC_FIELDS + 1 + age) as u8);
                 continue;
             }
-            assert!(self.fields.len() < MOST_FIELDS && path.len() < 0x7f);
+            assert!(self.fields.len() < MOST_FIELDS);
             self.fields.push_front(field);
             block.push(0x40);
-            for text in [field.0, field.1] {
-                block.push(text.len() as u8);
-                block.put_slice(text.as_bytes());
-            }
+            let token = self.token.as_deref().filter(|_| field == TOKEN);
+            literal(&mut block, field.0);
+            literal(&mut block, token.unwrap_or(field.1));
         }
         let id = self.next_stream;
         self.next_stream += 2;
@@ -244,6 +252,15 @@ impl Stream {
             reader.wake();
         }
     }
+}
+
+/// An HPACK string without Huffman coding. A length beyond its 7-bit prefix continues as a varint.
+fn literal(block: &mut Vec<u8>, text: &str) {
+    block.push(text.len().min(0x7f) as u8);
+    if let Some(rest) = text.len().checked_sub(0x7f) {
+        prost::encoding::encode_varint(rest as u64, block);
+    }
+    block.put_slice(text.as_bytes());
 }
 
 fn frame(output: &mut Vec<u8>, kind: u8, flags: u8, stream: u32, payload: &[u8]) {

@@ -12,16 +12,19 @@ use parking_lot::Mutex;
 use prost::Message;
 use prost::bytes::BytesMut;
 use quorate_proto::codec::Protobuf;
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use quorate_tests::credentials::Credentials;
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::sync::{Notify, mpsc};
 use tokio_stream::wrappers::UnboundedReceiverStream;
 use tonic::client::Grpc;
 use tonic::codegen::http::uri::PathAndQuery;
+use tonic::metadata::AsciiMetadataValue;
 use tonic::transport::Channel;
 use tonic::{Request, Streaming};
 
 use crate::frames::Frames;
+use crate::side::address;
 
 /// Room for each read from a socket, in bytes.
 const READ: usize = 64 << 10;
@@ -67,7 +70,8 @@ pub(crate) struct Connections(Arc<[Connection]>);
 
 /// One of [`Connections`].
 pub(crate) enum Connection {
-    Tonic(Channel),
+    /// With the token for each call.
+    Tonic(Channel, Option<AsciiMetadataValue>),
     Lean(Arc<Lean>),
 }
 
@@ -78,15 +82,28 @@ pub(crate) enum Exchange<M: Method> {
 }
 
 impl Generator {
-    /// So many connections, to these servers in turns.
-    pub(crate) async fn connect(self, urls: &[&str], count: usize) -> Result<Connections> {
+    /// So many connections, to these servers in turns. A client with a password logs in once, here.
+    pub(crate) async fn connect(
+        self,
+        urls: &[&str],
+        count: usize,
+        credentials: &Credentials,
+    ) -> Result<Connections> {
+        let token = if credentials.has_login() {
+            Some(credentials.token(address(urls[0])).await?)
+        } else {
+            None
+        };
         let mut connections = Vec::with_capacity(count);
         for &url in urls.iter().cycle().take(count) {
             connections.push(match self {
-                Self::Tonic => {
-                    Connection::Tonic(Channel::from_shared(url.to_owned())?.connect().await?)
+                Self::Tonic => Connection::Tonic(
+                    credentials.channel(address(url)).await?,
+                    token.as_deref().map(str::parse).transpose()?,
+                ),
+                Self::Lean => {
+                    Connection::Lean(Lean::connect(url, credentials, token.clone()).await?)
                 }
-                Self::Lean => Connection::Lean(Lean::connect(url).await?),
             });
         }
         Ok(Connections(connections.into()))
@@ -103,9 +120,9 @@ impl Connection {
     /// Makes a unary call, and waits for its end.
     pub(crate) async fn call<M: Method>(&self, request: M) -> Result<M::Answer> {
         match self {
-            Self::Tonic(channel) => {
+            Self::Tonic(channel, token) => {
                 let (mut client, path) = ready::<M>(channel).await?;
-                let answer = client.unary(Request::new(request), path, Protobuf::default());
+                let answer = client.unary(with_token(request, token), path, Protobuf::default());
                 Ok(answer.await?.into_inner())
             }
             Self::Lean(lean) => {
@@ -127,10 +144,10 @@ impl Connection {
     /// Opens a stream. It takes a request, since etcd says nothing before the first.
     pub(crate) async fn exchange<M: Method>(&self, first: M) -> Result<Exchange<M>> {
         match self {
-            Self::Tonic(channel) => {
+            Self::Tonic(channel, token) => {
                 let (requests, sent) = mpsc::unbounded_channel();
                 requests.send(first)?;
-                let sent = Request::new(UnboundedReceiverStream::new(sent));
+                let sent = with_token(UnboundedReceiverStream::new(sent), token);
                 let (mut client, path) = ready::<M>(channel).await?;
                 let answers = client.streaming(sent, path, Protobuf::default()).await?;
                 Ok(Exchange::Tonic(requests, Box::new(answers.into_inner())))
@@ -142,6 +159,14 @@ impl Connection {
             }
         }
     }
+}
+
+fn with_token<T>(message: T, token: &Option<AsciiMetadataValue>) -> Request<T> {
+    let mut request = Request::new(message);
+    if let Some(token) = token {
+        request.metadata_mut().insert("token", token.clone());
+    }
+    request
 }
 
 async fn ready<M: Method>(channel: &Channel) -> Result<(Grpc<Channel>, PathAndQuery)> {
@@ -176,11 +201,26 @@ pub(crate) struct Lean {
 }
 
 impl Lean {
-    async fn connect(url: &str) -> Result<Arc<Self>> {
-        let socket = TcpStream::connect(url.trim_start_matches("http://")).await?;
+    async fn connect(
+        url: &str,
+        credentials: &Credentials,
+        token: Option<String>,
+    ) -> Result<Arc<Self>> {
+        if url.starts_with("https://") {
+            let stream = credentials.tls_stream(address(url), &["h2"]).await?;
+            return Ok(Self::start(stream, Frames::new(true, token)));
+        }
+        let socket = TcpStream::connect(address(url)).await?;
         socket.set_nodelay(true)?;
+        Ok(Self::start(socket, Frames::new(false, token)))
+    }
+
+    fn start(
+        socket: impl AsyncRead + AsyncWrite + Unpin + Send + 'static,
+        frames: Frames,
+    ) -> Arc<Self> {
         let lean = Arc::new(Self {
-            frames: Mutex::new(Frames::new()),
+            frames: Mutex::new(frames),
             has_output: Notify::new(),
             failure: OnceLock::new(),
         });
@@ -190,10 +230,13 @@ impl Lean {
             driven.failure.get_or_init(|| error.to_string());
             driven.frames.lock().wake_all();
         });
-        Ok(lean)
+        lean
     }
 
-    async fn drive(&self, mut socket: TcpStream) -> Result<std::convert::Infallible> {
+    async fn drive(
+        &self,
+        mut socket: impl AsyncRead + AsyncWrite + Unpin,
+    ) -> Result<std::convert::Infallible> {
         let (mut input, mut output) = (BytesMut::new(), Vec::new());
         loop {
             {
@@ -203,6 +246,7 @@ impl Lean {
                 std::mem::swap(&mut output, &mut frames.output);
             }
             socket.write_all(&output).await?;
+            socket.flush().await?;
             output.clear();
             input.reserve(READ);
             tokio::select! {
@@ -232,15 +276,37 @@ impl Lean {
 #[cfg(test)]
 mod tests {
     use quorate_proto::etcdserverpb::{LeaseKeepAliveRequest, PutRequest, RangeRequest};
+    use quorate_tests::pki::{Pki, Tls};
     use quorate_tests::server::Server;
 
     use super::*;
 
     #[tokio::test]
+    async fn both_send_their_token_over_tls() -> Result<()> {
+        let pki = Pki::new()?;
+        let mut server = Server::start_tls(&pki, Tls::Server, &["--bcrypt-cost", "4"])?;
+        server.enable_auth().await?;
+        let (root, url) = (server.credentials(), server.url());
+        for generator in Generator::value_variants() {
+            for (credentials, is_allowed) in [(root, true), (&root.anonymous(), false)] {
+                let connections = generator.connect(&[&url], 1, credentials).await?;
+                // The second call has the token in HPACK's table.
+                for _ in 0..2 {
+                    let put = crate::kv::put_request(b"key".into());
+                    assert_eq!(connections.of(0).call(put).await.is_ok(), is_allowed);
+                }
+            }
+        }
+        Ok(())
+    }
+
+    #[tokio::test]
     async fn both_carry_more_than_a_window_and_take_no_failure_for_an_answer() -> Result<()> {
         for generator in Generator::value_variants() {
             let mut server = Server::start()?;
-            let connections = generator.connect(&[&server.url()], 1).await?;
+            let connections = generator
+                .connect(&[&server.url()], 1, server.credentials())
+                .await?;
             let connection = connections.of(0);
             for byte in 0..3 {
                 let (key, value) = (vec![byte], vec![byte; 1_200_000]);

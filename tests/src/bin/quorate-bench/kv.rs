@@ -12,6 +12,8 @@ use crate::generator::Connections;
 use crate::load::{Load, Measure, calls, closed_loop};
 use crate::side::Side;
 
+/// The start of every [`key`].
+pub(crate) const PREFIX: &str = "bench/";
 const KEYS: u64 = 10_000;
 const VALUE: usize = 256;
 
@@ -133,5 +135,5 @@ pub(crate) fn key(caller: usize, count: u64) -> Vec<u8> {
     let number = (caller as u64)
         .wrapping_mul(0x9E37_79B9_7F4A_7C15)
         .wrapping_add(count.wrapping_mul(0xD1B5_4A32_D192_ED03));
-    format!("bench/{:06}", (number >> 20) % KEYS).into_bytes()
+    format!("{PREFIX}{:06}", (number >> 20) % KEYS).into_bytes()
 }

@@ -25,10 +25,12 @@ mod state;
 mod watches;
 
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
 use clap::{Parser, Subcommand, ValueEnum};
+use quorate_tests::pki::Pki;
 
 use crate::generator::Generator;
 use crate::load::{Load, Measure};
@@ -67,7 +69,7 @@ struct Arguments {
     /// Numbers of concurrent callers, comma-separated.
     #[arg(long, value_delimiter = ',', default_values_t = [64, 256])]
     clients: Vec<usize>,
-    /// Load generator for the parts alone and three. Registration rows ignore it; SDK rows use it for etcd only.
+    /// Load generator for the parts alone, three and secure. Registration rows ignore it; SDK rows use it for etcd only.
     #[arg(long, value_enum, default_value_t = Generator::Tonic)]
     generator: Generator,
     /// Number of waiters for the contended lock.
@@ -76,7 +78,7 @@ struct Arguments {
     /// Run only these parts, comma-separated.
     #[arg(long, value_delimiter = ',')]
     only: Vec<Part>,
-    /// In the parts alone and three, run only rows whose printed name contains this text. May be repeated.
+    /// In the parts alone, three and secure, run only rows whose printed name contains this text. May be repeated.
     #[arg(long)]
     row: Vec<String>,
     #[command(subcommand)]
@@ -101,6 +103,8 @@ enum Part {
     Alone,
     /// Three servers under load, and leader failover.
     Three,
+    /// One server and three with TLS and authentication: a user with a password and a key range.
+    Secure,
     /// A million keys.
     Million,
     /// Registration throughput and propagation latency.
@@ -133,10 +137,13 @@ async fn main() -> Result<()> {
     if wanted(Part::Three) {
         three(&arguments).await?;
     }
+    if wanted(Part::Secure) {
+        secure(&arguments).await?;
+    }
     if wanted(Part::Million) {
         a_million_keys(&arguments).await?;
     }
-    let (mut ours, mut theirs) = arguments.sides(1).await?;
+    let (mut ours, mut theirs) = arguments.sides(1, None).await?;
     let programs = Programs::of(
         arguments.python.as_deref(),
         arguments.node.as_deref(),
@@ -180,13 +187,17 @@ async fn main() -> Result<()> {
 }
 
 impl Arguments {
-    /// Both sides, with so many members each.
-    async fn sides(&self, members: usize) -> Result<(Side, Side)> {
+    /// Both sides, with so many members each. With certificates, they have TLS and authentication.
+    async fn sides(&self, members: usize, pki: Option<Arc<Pki>>) -> Result<(Side, Side)> {
         let ours = self.quorate.as_deref().context("--quorate")?;
         let theirs = self.etcd.as_deref().context("--etcd")?;
         Ok((
-            Side::ours(ours, members).await?.loaded_by(self.generator),
-            Side::etcd(theirs, members).await?.loaded_by(self.generator),
+            Side::ours(ours, members, pki.clone())
+                .await?
+                .loaded_by(self.generator),
+            Side::etcd(theirs, members, pki)
+                .await?
+                .loaded_by(self.generator),
         ))
     }
 
@@ -201,7 +212,7 @@ impl Arguments {
 }
 
 async fn three(arguments: &Arguments) -> Result<()> {
-    let (mut ours, mut theirs) = arguments.sides(3).await?;
+    let (mut ours, mut theirs) = arguments.sides(3, None).await?;
     heading("Three servers, callers");
     let plan = arguments.plan()?;
     plan.measure(rows::together(), &ours, &mut theirs).await?;
@@ -226,6 +237,16 @@ async fn three(arguments: &Arguments) -> Result<()> {
     Ok(())
 }
 
+async fn secure(arguments: &Arguments) -> Result<()> {
+    let (pki, plan) = (Arc::new(Pki::new()?), arguments.plan()?);
+    for (members, what) in [(1, "One server"), (3, "Three servers")] {
+        let (ours, mut theirs) = arguments.sides(members, Some(pki.clone())).await?;
+        heading(&format!("{what}, TLS, auth, callers"));
+        plan.measure(rows::secured(), &ours, &mut theirs).await?;
+    }
+    Ok(())
+}
+
 async fn a_million_keys(arguments: &Arguments) -> Result<()> {
     println!(
         "\nA million keys of 200 bytes, ten thousand leases: load time, resident memory, restart time:"
@@ -234,7 +255,7 @@ async fn a_million_keys(arguments: &Arguments) -> Result<()> {
         if is_watched {
             println!("The same with a stalled watcher on all keys:");
         }
-        let (mut ours, mut theirs) = arguments.sides(1).await?;
+        let (mut ours, mut theirs) = arguments.sides(1, None).await?;
         for (name, side) in [("Quorate", &mut ours), ("etcd", &mut theirs)] {
             let _unread = if is_watched {
                 Some(watches::sleeper(side).await?)

@@ -89,6 +89,15 @@ pub(crate) fn together() -> impl IntoIterator<Item = Row> {
     }
 }
 
+/// For one server or three with TLS and authentication.
+pub(crate) fn secured() -> impl IntoIterator<Item = Row> {
+    rows! {
+        "put": kv::put, AsAsked;
+        "put, SDK": kv::put_by_sdk, AsAsked;
+        "linearizable get": kv::get, AsAsked;
+    }
+}
+
 /// How rows are measured.
 #[derive(Clone, Debug)]
 pub(crate) struct Plan {

@@ -1,12 +1,15 @@
 //! Who is measured: one server or three, ours or etcd's, behind the protocol both speak.
 
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail};
 use quorate_proto::etcdserverpb::StatusRequest;
 use quorate_proto::etcdserverpb::maintenance_client::MaintenanceClient;
-use quorate_tests::cluster::Cluster;
+use quorate_tests::cluster::{Cluster, eventually};
+use quorate_tests::credentials::{Credentials, ROOT_PASSWORD};
+use quorate_tests::pki::{Pki, Tls};
 use quorate_tests::process::Usage;
 use quorate_tests::server::Server;
 use tonic::transport::Channel;
@@ -28,6 +31,9 @@ pub(crate) struct Side {
     /// Which of them leads.
     leader: usize,
     generator: Generator,
+    /// The certificates, if the servers have TLS and authentication.
+    pki: Option<Arc<Pki>>,
+    credentials: Credentials,
 }
 
 enum Servers {
@@ -37,28 +43,30 @@ enum Servers {
 }
 
 impl Side {
-    /// Servers of ours, so many.
-    pub(crate) async fn ours(binary: &Path, members: usize) -> Result<Self> {
+    /// Servers of ours, so many. With certificates, they have TLS and authentication.
+    pub(crate) async fn ours(binary: &Path, members: usize, pki: Option<Arc<Pki>>) -> Result<Self> {
+        let flags = tls_flags(pki.as_deref());
         let servers = if members == 1 {
-            Servers::Ours(Server::start_binary(binary, &[])?)
+            Servers::Ours(Server::start_binary(binary, &flags)?)
         } else {
-            Servers::OurCluster(Cluster::start_binary(binary, members, &[])?)
+            Servers::OurCluster(Cluster::start_binary(binary, members, &flags)?)
         };
-        Self::of(binary, servers).await
+        Self::of(binary, servers, pki).await
     }
 
-    /// Servers of etcd's, so many.
-    pub(crate) async fn etcd(binary: &Path, members: usize) -> Result<Self> {
-        Self::of(binary, Servers::Etcd(Etcd::start(binary, members).await?)).await
+    /// The same of etcd.
+    pub(crate) async fn etcd(binary: &Path, members: usize, pki: Option<Arc<Pki>>) -> Result<Self> {
+        let members = Etcd::start(binary, members, pki.as_deref()).await?;
+        Self::of(binary, Servers::Etcd(members), pki).await
     }
 
     /// Puts new, empty servers in the place of these.
     pub(crate) async fn replace(&mut self) -> Result<()> {
         let members = self.urls.len();
         let new = if self.is_ours() {
-            Self::ours(&self.binary, members).await?
+            Self::ours(&self.binary, members, self.pki.clone()).await?
         } else {
-            Self::etcd(&self.binary, members).await?
+            Self::etcd(&self.binary, members, self.pki.clone()).await?
         };
         *self = new.loaded_by(self.generator);
         Ok(())
@@ -70,10 +78,13 @@ impl Side {
         self
     }
 
-    async fn of(binary: &Path, servers: Servers) -> Result<Self> {
+    async fn of(binary: &Path, servers: Servers, pki: Option<Arc<Pki>>) -> Result<Self> {
+        let credentials = pki.as_ref().map(|pki| pki.credentials(Tls::Server));
+        let credentials = credentials.unwrap_or_default();
+        let url = |server: &Server| credentials.url(server.address());
         let urls = match &servers {
-            Servers::Ours(server) => vec![server.url()],
-            Servers::OurCluster(cluster) => cluster.members().iter().map(Server::url).collect(),
+            Servers::Ours(server) => vec![url(server)],
+            Servers::OurCluster(cluster) => cluster.members().iter().map(url).collect(),
             Servers::Etcd(members) => members.iter().map(Etcd::url).collect(),
         };
         let mut side = Self {
@@ -82,9 +93,33 @@ impl Side {
             urls,
             leader: 0,
             generator: Generator::Tonic,
+            pki,
+            credentials,
         };
         side.find_leader().await?;
+        if side.pki.is_some() {
+            side.enable_auth().await?;
+        }
         Ok(side)
+    }
+
+    /// From here on the callers are a user who may only read and write the keys of the benchmark.
+    async fn enable_auth(&mut self) -> Result<()> {
+        let (user, password) = ("bench", "bench-password");
+        self.credentials.enable_auth(self.address()).await?;
+        let root = self.credentials.with_login("root", ROOT_PASSWORD);
+        root.add_user(self.address(), user, password, crate::kv::PREFIX)
+            .await?;
+        self.credentials = root.with_login(user, password);
+        for url in &self.urls {
+            eventually(async || self.credentials.token(address(url)).await).await?;
+        }
+        Ok(())
+    }
+
+    /// The callers' CA and password.
+    pub(crate) fn credentials(&self) -> &Credentials {
+        &self.credentials
     }
 
     pub(crate) fn is_ours(&self) -> bool {
@@ -103,7 +138,7 @@ impl Side {
 
     /// The same, without the scheme.
     pub(crate) fn address(&self) -> &str {
-        self.url().trim_start_matches("http://")
+        address(self.url())
     }
 
     /// CPU time of all members.
@@ -127,19 +162,21 @@ impl Side {
 
     /// The generator's connections to the leader.
     pub(crate) async fn at_leader(&self) -> Result<Connections> {
-        self.generator.connect(&[self.url()], CONNECTIONS).await
+        self.generator
+            .connect(&[self.url()], CONNECTIONS, &self.credentials)
+            .await
     }
 
     /// The same to the other members, in turns.
     pub(crate) async fn at_followers(&self) -> Result<Connections> {
-        self.generator.connect(&self.followers(), CONNECTIONS).await
+        self.generator
+            .connect(&self.followers(), CONNECTIONS, &self.credentials)
+            .await
     }
 
     /// A client of ours, of the leader.
     pub(crate) fn sdk(&self) -> Result<quorate::Client> {
-        Ok(quorate::Client::builder()
-            .endpoints([self.address()])
-            .build()?)
+        Ok(self.credentials.client(self.address()).build()?)
     }
 
     /// Connections to the leader, for tonic's clients.
@@ -187,7 +224,7 @@ impl Side {
             let mut known = Vec::new();
             for url in &self.urls {
                 let status = async {
-                    let channel = Channel::from_shared(url.clone())?.connect().await?;
+                    let channel = self.credentials.authorized(address(url))?;
                     let mut client = MaintenanceClient::new(channel);
                     anyhow::Ok(client.status(StatusRequest {}).await?.into_inner())
                 };
@@ -228,6 +265,17 @@ impl Drop for Side {
             Servers::Etcd(_) => {}
         }
     }
+}
+
+/// The flags for TLS towards clients and mutual TLS between members, which both servers share.
+pub(crate) fn tls_flags(pki: Option<&Pki>) -> Vec<&str> {
+    pki.map(|pki| [pki.client_flags(Tls::Server), pki.peer_flags()].concat())
+        .unwrap_or_default()
+}
+
+/// A URL without its scheme.
+pub(crate) fn address(url: &str) -> &str {
+    url.split_once("://").map_or(url, |(_, address)| address)
 }
 
 async fn connect<'a>(

@@ -46,7 +46,9 @@ pub(crate) async fn put_beside_a_sleeper(side: &Side, load: Load) -> Result<Meas
 
 /// Watches every key. With tonic, whatever the generator: the lean one reads on whether it is asked or not.
 pub(crate) async fn sleeper(side: &Side) -> Result<Exchange<WatchRequest>> {
-    let connections = Generator::Tonic.connect(&[side.url()], 1).await?;
+    let connections = Generator::Tonic
+        .connect(&[side.url()], 1, side.credentials())
+        .await?;
     open(connections.of(0), b"\0", b"\0", 1).await
 }
 
