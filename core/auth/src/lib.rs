@@ -1,1 +1,31 @@
-//! Users, roles and their rights. No I/O, no clock.
+//! Users, roles and their rights, as a pure and deterministic model.
+//!
+//! An [`AuthState`] is immutable. [`AuthState::apply`] returns the next one, with the catalog documents that differ, and
+//! [`AuthState::load`] reads those documents again. [`AuthState::rights`] says what a sender may do. Semantics and error
+//! texts are etcd's; rights on services are our own.
+//!
+//! Hashing, tokens and clocks are the server's job.
+
+mod change;
+mod error;
+mod key_set;
+mod rights;
+mod services;
+mod state;
+#[cfg(test)]
+mod tests;
+mod validate;
+
+pub use change::{
+    DocumentChanges, MAX_BYTES, MAX_PERMISSIONS_PER_ROLE, MAX_ROLES, MAX_ROLES_PER_USER, MAX_USERS,
+};
+pub use error::AuthError;
+pub use key_set::Access;
+pub use quorate_proto::log::auth_change::Change;
+pub use rights::{Actor, Rights};
+pub use services::{ServiceRight, all_services, service_role, service_user};
+pub use state::{AuthState, DIRECTORY, Role, User};
+pub use validate::{MAX_KEY_BYTES, MAX_NAME_BYTES, describe, validate};
+
+/// The user that must exist while authentication is enabled, and the role that may do everything.
+pub const ROOT: &str = "root";

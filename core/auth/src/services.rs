@@ -1,0 +1,116 @@
+//! Rights on the registry's services, and the sets of services that they apply to.
+
+use std::fmt;
+
+use quorate_proto::v1::{ServicePermission, ServiceScope};
+use quorate_types::{DEFAULT_NAMESPACE, ServiceKey};
+
+/// In a scope: every namespace.
+pub(crate) const ALL_NAMESPACES: &str = "*";
+
+/// What is done with a service. The rights are independent, except that `Operate` includes `Discover`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub enum ServiceRight {
+    /// Reading and subscribing to the instances.
+    Discover,
+    /// Registering, updating and deregistering instances.
+    Register,
+    /// Overrides, persistent instances and their probes.
+    Operate,
+}
+
+impl ServiceRight {
+    pub(crate) fn is_in(self, permission: &ServicePermission) -> bool {
+        match self {
+            Self::Discover => permission.discover || permission.operate,
+            Self::Register => permission.register,
+            Self::Operate => permission.operate,
+        }
+    }
+}
+
+impl fmt::Display for ServiceRight {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Discover => "discover",
+            Self::Register => "register",
+            Self::Operate => "operate",
+        })
+    }
+}
+
+/// A [`ServiceScope`] with the default namespace spelled out, so that equal sets compare equal.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Scope<'a> {
+    pub(crate) namespace: &'a str,
+    pub(crate) name: &'a str,
+    pub(crate) prefix: bool,
+}
+
+impl<'a> Scope<'a> {
+    pub(crate) fn new(namespace: &'a str, name: &'a str, prefix: bool) -> Self {
+        Self {
+            namespace: match namespace {
+                "" => DEFAULT_NAMESPACE,
+                named => named,
+            },
+            name,
+            prefix,
+        }
+    }
+
+    pub(crate) fn of(permission: &'a ServicePermission) -> Option<Self> {
+        permission.scope.as_ref().map(Self::from)
+    }
+
+    /// Whether every service of the other scope is in this one.
+    pub(crate) fn includes(self, other: Scope<'_>) -> bool {
+        let has_names = if self.prefix {
+            other.name.starts_with(self.name)
+        } else {
+            !other.prefix && other.name == self.name
+        };
+        has_names && (self.namespace == ALL_NAMESPACES || self.namespace == other.namespace)
+    }
+}
+
+impl<'a> From<&'a ServiceScope> for Scope<'a> {
+    fn from(scope: &'a ServiceScope) -> Self {
+        Self::new(&scope.namespace, &scope.name, scope.prefix)
+    }
+}
+
+impl From<Scope<'_>> for ServiceScope {
+    fn from(scope: Scope<'_>) -> Self {
+        Self {
+            namespace: scope.namespace.to_owned(),
+            name: scope.name.to_owned(),
+            prefix: scope.prefix,
+        }
+    }
+}
+
+impl fmt::Display for Scope<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let rest = if self.prefix { "*" } else { "" };
+        write!(f, "{}{rest} in namespace {}", self.name, self.namespace)
+    }
+}
+
+/// Every service of a namespace, or of all namespaces if it is `*`.
+#[must_use]
+pub fn all_services(namespace: &str) -> ServiceScope {
+    Scope::new(namespace, "", true).into()
+}
+
+/// The user of a service identity.
+#[must_use]
+pub fn service_user(service: &ServiceKey) -> String {
+    service.to_string()
+}
+
+/// The role of a service identity.
+#[must_use]
+pub fn service_role(service: &ServiceKey) -> String {
+    format!("service/{service}")
+}

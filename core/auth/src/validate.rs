@@ -1,0 +1,142 @@
+//! Checks the input of a change before it is proposed, and describes it for the audit log.
+
+use quorate_proto::authpb::Permission;
+use quorate_proto::authpb::permission::Type;
+use quorate_proto::convert;
+use quorate_proto::v1::ServicePermission;
+use quorate_types::{DEFAULT_NAMESPACE, Error, ErrorCode, ServiceKey};
+
+use crate::services::{ALL_NAMESPACES, Scope};
+use crate::{Change, ROOT, service_user};
+
+/// The longest name of a user or a role.
+pub const MAX_NAME_BYTES: usize = 1_024;
+/// The longest key in a permission.
+pub const MAX_KEY_BYTES: usize = 4_096;
+
+/// Checks what does not depend on the state, and has no error text in etcd.
+///
+/// # Errors
+/// `InvalidArgument`.
+pub fn validate(change: &Change) -> Result<(), Error> {
+    match change {
+        Change::AddUser(new) => check_name("user", &new.user),
+        Change::AddRole(name) => check_name("role", name),
+        Change::GrantKeys(grant) => grant.permission.iter().try_for_each(check_keys),
+        Change::GrantServices(grant) => grant.permission.iter().try_for_each(check_services),
+        Change::AddServiceIdentity(identity) => {
+            if service_user(&convert::service_key(identity.service.as_ref())?) == ROOT {
+                return invalid("the identity of a service cannot be the user root; rename the service");
+            }
+            Ok(())
+        }
+        _ => Ok(()),
+    }
+}
+
+fn check_name(kind: &str, name: &str) -> Result<(), Error> {
+    if name.len() > MAX_NAME_BYTES || name.contains(char::is_control) {
+        return invalid(format!(
+            "a {kind} name must be at most {MAX_NAME_BYTES} bytes long, without control characters"
+        ));
+    }
+    Ok(())
+}
+
+fn check_keys(permission: &Permission) -> Result<(), Error> {
+    if Type::try_from(permission.perm_type).is_err() {
+        return invalid("the type of a permission must be READ, WRITE or READWRITE");
+    }
+    if permission.key.len().max(permission.range_end.len()) > MAX_KEY_BYTES {
+        return invalid(format!(
+            "a key in a permission must be at most {MAX_KEY_BYTES} bytes long; grant a shorter prefix"
+        ));
+    }
+    Ok(())
+}
+
+fn check_services(permission: &ServicePermission) -> Result<(), Error> {
+    if rights_text(permission).is_empty() {
+        return invalid("the permission has no right; give discover, register or operate");
+    }
+    let Some(scope) = Scope::of(permission) else {
+        return invalid("the permission names no service");
+    };
+    // A prefix of a valid name is a valid name, unless it is empty.
+    let name = match scope.name {
+        "" if scope.prefix => "any",
+        name => name,
+    };
+    let namespace = match scope.namespace {
+        ALL_NAMESPACES => DEFAULT_NAMESPACE,
+        namespace => namespace,
+    };
+    ServiceKey::new(namespace, name).map(drop)
+}
+
+fn invalid(why: impl Into<String>) -> Result<(), Error> {
+    Err(Error::new(ErrorCode::InvalidArgument, why))
+}
+
+/// A short imperative, without secrets. Names are not escaped.
+#[must_use]
+pub fn describe(change: &Change) -> String {
+    let keys = |permission: &Option<Permission>| match permission {
+        Some(Permission { key, range_end, .. }) if range_end.is_empty() => {
+            format!("key {}", key.escape_ascii())
+        }
+        Some(Permission { key, range_end, .. }) => {
+            format!("keys [{}, {})", key.escape_ascii(), range_end.escape_ascii())
+        }
+        None => "no key".to_owned(),
+    };
+    let services = |permission: &Option<ServicePermission>| {
+        let scope = permission.as_ref().and_then(Scope::of);
+        scope.map_or("no service".to_owned(), |scope| format!("service {scope}"))
+    };
+    // The role comes first: a long key must not push it out of a truncated record.
+    match change {
+        Change::Enable(_) => "enable authentication".to_owned(),
+        Change::Disable(_) => "disable authentication".to_owned(),
+        Change::AddUser(new) => format!("add user {}", new.user),
+        Change::DeleteUser(name) => format!("delete user {name}"),
+        Change::ChangePassword(new) => format!("change the password of user {}", new.user),
+        Change::GrantRole(grant) => format!("grant role {} to user {}", grant.role, grant.user),
+        Change::RevokeRole(grant) => format!("revoke role {} from user {}", grant.role, grant.user),
+        Change::AddRole(name) => format!("add role {name}"),
+        Change::DeleteRole(name) => format!("delete role {name}"),
+        Change::GrantKeys(grant) => {
+            let kind = grant.permission.as_ref().map(Permission::perm_type);
+            let kind = kind.unwrap_or_default().as_str_name().to_lowercase();
+            let keys = keys(&grant.permission);
+            format!("grant role {} {kind} on {keys}", grant.role)
+        }
+        Change::RevokeKeys(grant) => {
+            let keys = keys(&grant.permission);
+            format!("revoke the permission of role {} on {keys}", grant.role)
+        }
+        Change::GrantServices(grant) => {
+            let rights = grant.permission.as_ref().map(rights_text);
+            let (rights, services) = (rights.unwrap_or_default(), services(&grant.permission));
+            format!("grant role {} {rights} on {services}", grant.role)
+        }
+        Change::RevokeServices(grant) => {
+            let services = services(&grant.permission);
+            format!("revoke the permission of role {} on {services}", grant.role)
+        }
+        Change::AddServiceIdentity(identity) => {
+            let service = convert::service_key(identity.service.as_ref());
+            let service = service.map(|service| service.to_string());
+            format!("create the identity of service {}", service.unwrap_or_default())
+        }
+    }
+}
+
+fn rights_text(permission: &ServicePermission) -> String {
+    let rights = [
+        permission.discover.then_some("discover"),
+        permission.register.then_some("register"),
+        permission.operate.then_some("operate"),
+    ];
+    rights.into_iter().flatten().collect::<Vec<_>>().join(",")
+}
