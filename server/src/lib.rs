@@ -10,6 +10,7 @@
 //!
 //! Beside them:
 //! - `serve`: startup and shutdown; `tasks`: background loops; `monitoring`: metrics and health;
+//! - `auth`: passwords, tokens, and the checks that `service` makes with them;
 //! - `request_metrics`: the durations of requests, which `listener` and `api` record and `monitoring` exports;
 //! - `peers`: member-to-member traffic; `dial`: outgoing connections; `probe`: health checks of persistent instances;
 //! - `cli`, `config`: the command line, and the server's settings (flag over environment over file over default);
@@ -23,6 +24,7 @@
 
 mod address;
 mod api;
+mod auth;
 mod bootstrap;
 mod cli;
 mod config;

@@ -1,5 +1,6 @@
 //! From what went wrong inside to what a gRPC client is told. The only place that knows both.
 
+use quorate_auth::AuthError;
 use quorate_proto::calls::nothing_done;
 use quorate_raft::ProposeError;
 use quorate_store::EtcdError;
@@ -10,6 +11,15 @@ use tonic::{Code, Status};
 /// A refusal, with etcd's code and exact text.
 pub(crate) fn refused(error: EtcdError) -> Status {
     Status::new(Code::from(error.code() as i32), error.message())
+}
+
+/// A rejected login or a missing right, with etcd's code and exact text.
+pub(crate) fn denied(error: AuthError) -> Status {
+    let status = refused(EtcdError::Auth(error));
+    if error == AuthError::NotReady {
+        return nothing_done(status);
+    }
+    status
 }
 
 /// A proposal or a linearizable read without an answer, in etcd's words.
@@ -109,7 +119,7 @@ mod tests {
 
     #[test]
     fn refusals_carry_etcds_code_and_text() {
-        for &error in EtcdError::ALL {
+        for error in EtcdError::all() {
             let status = refused(error);
             assert_eq!(status.message(), error.message());
             assert_eq!(status.code() as i32, error.code() as i32);

@@ -4,6 +4,7 @@
 //! |---|---|---|
 //! | 1 | 3 | |
 //! | 2 | 4 | the `BoundedWrite` command; `IDENTITY` format 4 |
+//! | 3 | 5 | users and roles: the `Attributed` and `AuthChange` commands, store format 2, snapshot format 3 |
 //!
 //! `tasks::cluster_version` raises it through the log once every member allows the next one. It never falls.
 
@@ -14,8 +15,10 @@ use std::sync::atomic::{AtomicU32, Ordering};
 pub(crate) const FIRST: u32 = 1;
 /// The first version in which the responses of writes are bounded.
 pub(crate) const BOUNDED_WRITES: u32 = 2;
+/// The first version with users and roles.
+pub(crate) const AUTH: u32 = 3;
 /// The newest version that this binary supports.
-pub(crate) const SUPPORTED: u32 = 2;
+pub(crate) const SUPPORTED: u32 = 3;
 
 /// The peer protocol that members speak at a cluster version.
 pub(crate) const fn protocol(version: u32) -> u32 {

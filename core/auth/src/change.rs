@@ -6,9 +6,9 @@ use std::collections::BTreeMap;
 
 use prost::Message;
 use quorate_proto::authpb::Permission;
+use quorate_proto::convert;
 use quorate_proto::log::{AuthRole, AuthSettings, AuthUser, ServiceIdentity};
 use quorate_proto::v1::ServicePermission;
-use quorate_proto::convert;
 
 use crate::services::{ALL_NAMESPACES, Scope};
 use crate::state::{ROLES, SETTINGS, USERS};

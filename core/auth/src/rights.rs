@@ -111,7 +111,11 @@ impl<'a> Rights<'a> {
 
     /// Whether all of these keys are allowed. It skips the keys within one permission, so a large lease costs little.
     #[must_use]
-    pub fn may_access_all<K: Borrow<[u8]> + Ord>(&self, access: Access, keys: &BTreeSet<K>) -> bool {
+    pub fn may_access_all<K: Borrow<[u8]> + Ord>(
+        &self,
+        access: Access,
+        keys: &BTreeSet<K>,
+    ) -> bool {
         let mut next = keys.first();
         while let Some(key) = next {
             next = match self.reach(access, key.borrow()) {

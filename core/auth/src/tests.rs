@@ -244,7 +244,10 @@ fn everything_that_grows_is_bounded() {
     let (state, count, error) = fill(&state, &|n| Change::AddRole(n.to_string()));
     assert_eq!((count, error), (MAX_ROLES, AuthError::TooManyRoles));
     let (_, count, error) = fill(&state, &|n| grant_role("0", &n.to_string()));
-    assert_eq!((count, error), (MAX_ROLES_PER_USER, AuthError::TooManyGrants));
+    assert_eq!(
+        (count, error),
+        (MAX_ROLES_PER_USER, AuthError::TooManyGrants)
+    );
     let grant = |role: usize, key| Change::GrantKeys(role_keys(&role.to_string(), 0, key, vec![]));
     let (_, count, error) = fill(&state, &|n| grant(0, n.to_be_bytes().to_vec()));
     assert_eq!(count, MAX_PERMISSIONS_PER_ROLE);

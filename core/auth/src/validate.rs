@@ -26,7 +26,9 @@ pub fn validate(change: &Change) -> Result<(), Error> {
         Change::GrantServices(grant) => grant.permission.iter().try_for_each(check_services),
         Change::AddServiceIdentity(identity) => {
             if service_user(&convert::service_key(identity.service.as_ref())?) == ROOT {
-                return invalid("the identity of a service cannot be the user root; rename the service");
+                return invalid(
+                    "the identity of a service cannot be the user root; rename the service",
+                );
             }
             Ok(())
         }
@@ -86,7 +88,11 @@ pub fn describe(change: &Change) -> String {
             format!("key {}", key.escape_ascii())
         }
         Some(Permission { key, range_end, .. }) => {
-            format!("keys [{}, {})", key.escape_ascii(), range_end.escape_ascii())
+            format!(
+                "keys [{}, {})",
+                key.escape_ascii(),
+                range_end.escape_ascii()
+            )
         }
         None => "no key".to_owned(),
     };
@@ -127,7 +133,10 @@ pub fn describe(change: &Change) -> String {
         Change::AddServiceIdentity(identity) => {
             let service = convert::service_key(identity.service.as_ref());
             let service = service.map(|service| service.to_string());
-            format!("create the identity of service {}", service.unwrap_or_default())
+            format!(
+                "create the identity of service {}",
+                service.unwrap_or_default()
+            )
         }
     }
 }

@@ -57,6 +57,11 @@ impl Machine {
         ask(queue, Request::Checkpoint).await
     }
 
+    /// Returns when everything that is queued has been applied.
+    pub(crate) async fn drain(queue: &ApplyQueue) -> Result<(), io::Error> {
+        ask(queue, Request::Applied).await.map(drop)
+    }
+
     /// Changes over to a new file of the store's. The inner error leaves the old one in use.
     pub(crate) async fn change_file(
         queue: &ApplyQueue,

@@ -62,7 +62,7 @@ pub enum Reply {
     LeaseCheckpoint,
     /// To an Alarm: what it changed.
     Alarm(AlarmResponse),
-    /// To an Amendment: whether it was made.
+    /// To an Amendment: whether it was made. Also to an AuthChange, which is always made unless it is rejected.
     Amended(bool),
 }
 
@@ -90,7 +90,8 @@ impl Writing<'_> {
     }
 
     fn operation(&mut self, op: Op) -> Result<Reply, Stop> {
-        Ok(match op {
+        let op = self.authorize(op).map_err(EtcdError::Auth)?;
+        Ok(match op.ok_or_else(unknown_command)? {
             Op::Put(mut request) => {
                 request.prev_kv &= self.responses.is_awaited();
                 self.check_space()?;
@@ -115,7 +116,13 @@ impl Writing<'_> {
                 self.checkpoint_leases(&request);
                 Reply::LeaseCheckpoint
             }
-            Op::Attributed(_) | Op::Auth(_) => return Err(unknown_command().into()),
+            Op::Auth(request) => {
+                let change = request.change.ok_or_else(unknown_command)?;
+                let changed = self.standing.catalog.change_auth(change);
+                changed.map_err(EtcdError::Auth)?;
+                Reply::Amended(true)
+            }
+            Op::Attributed(_) => return Err(unknown_command().into()),
             Op::Alarm(request) => Reply::Alarm(self.alarm(&request)),
             Op::Amend(amendment) => Reply::Amended(self.standing.catalog.amend(amendment)),
         })

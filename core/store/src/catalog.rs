@@ -7,11 +7,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound::{Excluded, Included, Unbounded};
 use std::sync::Arc;
 
+use quorate_auth::{AuthError, AuthState, Change};
 use quorate_proto::log::{Amendment, Document};
 use redb::ReadableTable;
 use rpds::RedBlackTreeMapSync;
 
 use crate::error::{StoreFault, disk};
+use crate::tables;
 
 /// How the names of documents begin that are about this cluster's members. A saved snapshot has none of them.
 const OF_CLUSTER: &str = "cluster/";
@@ -32,6 +34,8 @@ pub struct Catalog {
     usage: Arc<BTreeMap<Box<str>, (usize, usize)>>,
     /// The names that each recent version changed. Not stored.
     journal: RedBlackTreeMapSync<u64, Vec<Arc<str>>>,
+    /// The documents under `auth/`, decoded.
+    auth: Arc<AuthState>,
 }
 
 impl PartialEq for Catalog {
@@ -47,6 +51,12 @@ impl Catalog {
     #[must_use]
     pub fn version(&self) -> u64 {
         self.version
+    }
+
+    /// The users and roles.
+    #[must_use]
+    pub fn auth(&self) -> &Arc<AuthState> {
+        &self.auth
     }
 
     /// The content of a document.
@@ -96,7 +106,7 @@ impl Catalog {
         names.map(|name| &**name).filter(differs).collect()
     }
 
-    pub(crate) fn new(version: u64, documents: Vec<Document>) -> Self {
+    pub(crate) fn new(version: u64, documents: Vec<Document>) -> Result<Self, StoreFault> {
         let mut catalog = Self {
             version,
             ..Self::default()
@@ -104,7 +114,11 @@ impl Catalog {
         for document in documents {
             catalog.set(document.name.into(), Some(document.content.into()));
         }
-        catalog
+        let auth = AuthState::load(catalog.under(quorate_auth::DIRECTORY)).map_err(|name| {
+            StoreFault::damaged(format!("the catalog document {name:?} cannot be read"))
+        })?;
+        catalog.auth = Arc::new(auth);
+        Ok(catalog)
     }
 
     /// Puts a document, or removes it.
@@ -149,20 +163,35 @@ impl Catalog {
         if amendment.version != self.version {
             return false;
         }
-        self.version += 1;
         let removed = amendment.delete.into_iter().map(|name| (name, None));
         let put = amendment.put.into_iter();
-        let put = put.map(|document| (document.name, Some(document.content.into())));
+        let put = put.map(|document| (document.name, Some(document.content)));
+        self.advance(removed.chain(put));
+        true
+    }
+
+    /// Changes users or roles, and their documents.
+    pub(crate) fn change_auth(&mut self, change: Change) -> Result<(), AuthError> {
+        let (auth, documents) = self.auth.apply(change)?;
+        if !documents.is_empty() {
+            self.auth = Arc::new(auth);
+            self.advance(documents);
+        }
+        Ok(())
+    }
+
+    /// Makes the next version, in which these documents are put or removed.
+    fn advance(&mut self, changes: impl IntoIterator<Item = (String, Option<Vec<u8>>)>) {
+        self.version += 1;
         let mut names = Vec::new();
-        for (name, content) in removed.chain(put) {
+        for (name, content) in changes {
             let name: Arc<str> = name.into();
-            self.set(name.clone(), content);
+            self.set(name.clone(), content.map(Arc::from));
             names.push(name);
         }
         self.journal.insert_mut(self.version, names);
         self.journal
             .remove_mut(&self.version.saturating_sub(JOURNAL));
-        true
     }
 
     pub(crate) fn read(
@@ -175,14 +204,15 @@ impl Catalog {
         let version = version.value().try_into().map(u64::from_le_bytes);
         let version =
             version.map_err(|_| StoreFault::damaged("the catalog version has the wrong size"))?;
-        let mut catalog = Self::new(version, Vec::new());
+        let mut documents = Vec::new();
         for row in meta.iter().map_err(disk(action))? {
             let (name, content) = row.map_err(disk(action))?;
             if let Some(name) = name.value().strip_prefix(ROW) {
-                catalog.set(name.into(), Some(content.value().into()));
+                let (name, content) = (name.to_owned(), content.value().to_vec());
+                documents.push(Document { name, content });
             }
         }
-        Ok(catalog)
+        Self::new(version, documents)
     }
 
     /// Writes how it differs from the one that is on the disk; part of the caller's transaction.
@@ -192,6 +222,9 @@ impl Catalog {
         meta: &mut redb::Table<'_, &'static str, &'static [u8]>,
     ) -> Result<(), StoreFault> {
         let action = "writing the catalog";
+        if self.auth.is_configured() && !before.auth.is_configured() {
+            tables::write_schema(meta, tables::SCHEMA_WITH_AUTH)?;
+        }
         for name in self.changed_since(before) {
             let row = format!("{ROW}{name}");
             match self.get(name) {
@@ -262,7 +295,7 @@ mod tests {
                 let put = vec![Document { name, content: vec![0; size] }];
                 assert!(catalog.amend(Amendment { version: catalog.version, put, delete: vec![delete] }));
                 match event {
-                    0 => catalog = Catalog::new(catalog.version, catalog.documents()),
+                    0 => catalog = Catalog::new(catalog.version, catalog.documents()).unwrap(),
                     1 => catalog = catalog.portable(),
                     _ => {}
                 }

@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use quorate_auth::AuthError;
 use quorate_types::ErrorCode;
 
 /// A gRPC status code; the number is the one on the wire.
@@ -13,6 +14,8 @@ pub enum GrpcCode {
     InvalidArgument = 3,
     /// What the request names does not exist.
     NotFound = 5,
+    /// The user lacks the right.
+    PermissionDenied = 7,
     /// The state does not allow it.
     FailedPrecondition = 9,
     /// There is no room for it.
@@ -23,6 +26,8 @@ pub enum GrpcCode {
     Unavailable = 14,
     /// Stored data is damaged.
     DataLoss = 15,
+    /// The credentials are not valid.
+    Unauthenticated = 16,
 }
 
 macro_rules! errors {
@@ -32,28 +37,33 @@ macro_rules! errors {
         #[non_exhaustive]
         pub enum EtcdError {
             $($(#[$doc])* $variant,)*
+            /// The sender lacks a right, or a change of users or roles does not fit.
+            Auth(AuthError),
         }
 
         impl EtcdError {
             /// Every error, for tables and tests.
-            pub const ALL: &'static [Self] = &[$(Self::$variant,)*];
+            pub fn all() -> impl Iterator<Item = Self> {
+                let auth = AuthError::ALL.iter().copied().map(Self::Auth);
+                [$(Self::$variant,)*].into_iter().chain(auth)
+            }
 
             /// etcd's exact text: its clients match on it.
             #[must_use]
             pub const fn message(self) -> &'static str {
-                match self { $(Self::$variant => concat!("etcdserver: ", $message),)* }
+                match self { $(Self::$variant => concat!("etcdserver: ", $message),)* Self::Auth(error) => error.message() }
             }
 
             /// The gRPC status etcd answers with.
             #[must_use]
             pub const fn code(self) -> GrpcCode {
-                match self { $(Self::$variant => GrpcCode::$grpc,)* }
+                match self { $(Self::$variant => GrpcCode::$grpc,)* Self::Auth(error) => auth_code(error) }
             }
 
             /// The same in Quorate's own list of codes.
             #[must_use]
             pub const fn error_code(self) -> ErrorCode {
-                match self { $(Self::$variant => ErrorCode::$code,)* }
+                match self { $(Self::$variant => ErrorCode::$code,)* Self::Auth(error) => error.error_code() }
             }
         }
     };
@@ -116,6 +126,18 @@ errors! {
     TakenOver = Unavailable, Unavailable, "this member installed a snapshot from the leader during the request; try again";
     /// The local state could not be read; see [`crate::Store::fault`].
     Corrupt = DataLoss, Corrupt, "corrupt cluster";
+}
+
+const fn auth_code(error: AuthError) -> GrpcCode {
+    match (error, error.error_code()) {
+        (AuthError::UserEmpty | AuthError::OldRevision | AuthError::AuthFailed, _)
+        | (_, ErrorCode::InvalidArgument) => GrpcCode::InvalidArgument,
+        (_, ErrorCode::Unauthenticated) => GrpcCode::Unauthenticated,
+        (_, ErrorCode::PermissionDenied) => GrpcCode::PermissionDenied,
+        (_, ErrorCode::Unavailable) => GrpcCode::Unavailable,
+        (_, ErrorCode::ResourceExhausted) => GrpcCode::ResourceExhausted,
+        _ => GrpcCode::FailedPrecondition,
+    }
 }
 
 impl std::fmt::Display for EtcdError {
@@ -256,9 +278,9 @@ mod tests {
             "etcdserver: requested lease not found"
         );
         assert_eq!(EtcdError::LeaseExists.code() as i32, 9);
-        let mut texts: Vec<_> = EtcdError::ALL.iter().map(|error| error.message()).collect();
+        let mut texts: Vec<_> = EtcdError::all().map(EtcdError::message).collect();
         texts.sort_unstable();
         texts.dedup();
-        assert_eq!(texts.len(), EtcdError::ALL.len());
+        assert_eq!(texts.len(), EtcdError::all().count());
     }
 }

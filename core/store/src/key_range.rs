@@ -48,6 +48,15 @@ impl KeyRange {
         Self { start, end }
     }
 
+    /// The end as requests spell it.
+    pub(crate) fn range_end(&self) -> &[u8] {
+        match &self.end {
+            RangeEnd::Single => &[],
+            RangeEnd::Before(end) => end,
+            RangeEnd::Open => &[0],
+        }
+    }
+
     /// The one key, if the range is one.
     pub(crate) fn single(&self) -> Option<&Bytes> {
         (self.end == RangeEnd::Single).then_some(&self.start)

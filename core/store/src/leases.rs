@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use quorate_auth::{Access, Rights};
 use quorate_proto::log::{LeaseCheckpoint, LeaseRemaining};
 
 use crate::error::EtcdError;
@@ -112,6 +113,22 @@ impl Leases<'_> {
             remaining,
             keys: Vec::new(),
         })
+    }
+
+    /// Whether the rights allow writing every key of a lease; `None` if it does not exist here.
+    #[must_use]
+    pub fn is_writable(&self, id: i64, rights: &Rights<'_>) -> Option<bool> {
+        let leases = self.shared.leases.read();
+        Some(rights.may_access_all(Access::Write, &leases.get(id)?.keys))
+    }
+
+    /// Whether the rights allow reading every key of every lease.
+    #[must_use]
+    pub fn are_readable(&self, rights: &Rights<'_>) -> bool {
+        let leases = self.shared.leases.read();
+        let is_readable =
+            |(_, lease): (i64, &Lease)| rights.may_access_all(Access::Read, &lease.keys);
+        rights.is_root() || leases.iter().all(is_readable)
     }
 
     /// The number of leases.

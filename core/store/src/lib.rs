@@ -19,6 +19,8 @@
 
 mod alarms;
 mod apply;
+mod auth_feed;
+mod authorize;
 mod catalog;
 mod changed_keys;
 mod clock;
@@ -58,6 +60,8 @@ mod writing;
 mod properties;
 
 pub use apply::{AppliedMark, ApplyBatch, CommandWithTime, Outcome, Reply};
+pub use auth_feed::AuthFeed;
+pub use authorize::changes_rights;
 pub use catalog::Catalog;
 pub use clock::{Clock, MonotonicClock};
 pub use defragment::Defragmentation;
@@ -68,4 +72,4 @@ pub use leases::{DueCheckpoint, LeaseInfo, Leases};
 pub use snapshot::{Incoming, Received};
 pub use store::{Store, StoreOptions};
 pub use txn::is_read_only;
-pub use watch::{StreamOverrun, WatchLimits, WatchStream};
+pub use watch::{StreamOverrun, WatchLimits, WatchStream, watched_key};

@@ -14,6 +14,7 @@ use quorate_proto::log::Command;
 use tokio::sync::watch;
 
 use crate::apply::{AppliedMark, ApplyBatch, Outcome};
+use crate::auth_feed::AuthFeed;
 use crate::catalog::Catalog;
 use crate::clock::{Clock, MonotonicClock};
 use crate::commit::Committer;
@@ -103,6 +104,7 @@ pub(crate) struct Shared {
     on_fault: Mutex<Option<FaultHandler>>,
     pub(crate) hub: Hub,
     pub(crate) catalog: watch::Sender<Catalog>,
+    pub(crate) auth: AuthFeed,
     /// Compaction has deleted the rows up to this revision.
     pub(crate) compacted_rows: watch::Sender<i64>,
     /// While there are any, it deletes none.
@@ -204,6 +206,7 @@ impl Store {
                 compaction_holds: Holds::default(),
                 stored_bytes: AtomicU64::new(stored_bytes),
                 catalog: watch::Sender::new(standing.catalog.clone()),
+                auth: AuthFeed::of(standing.catalog.auth()),
                 hub: Hub::new(standing.revision),
                 received: AtomicU64::new(received),
                 writer: Mutex::new(Writer::new(layers, standing)),
@@ -410,6 +413,12 @@ impl Store {
     #[must_use]
     pub fn catalog(&self) -> watch::Receiver<Catalog> {
         self.shared.catalog.subscribe()
+    }
+
+    /// The users and roles as they are applied here.
+    #[must_use]
+    pub fn auth(&self) -> &AuthFeed {
+        &self.shared.auth
     }
 
     /// The alarms that are on, by member and kind.

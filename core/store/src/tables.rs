@@ -29,8 +29,12 @@ pub(crate) const META: TableDefinition<'static, &'static str, &'static [u8]> =
 /// [`META`]: what the file is, and in which format.
 const SCHEMA: &str = "schema";
 const SCHEMA_MAGIC: &[u8; 8] = b"quorstor";
-/// The newest format this version reads, and the one it writes.
-const SCHEMA_VERSION: u32 = 1;
+/// The format of a new store.
+const FIRST_SCHEMA: u32 = 1;
+/// The same layout, once it holds users or roles: a release that would not enforce them must reject it.
+pub(crate) const SCHEMA_WITH_AUTH: u32 = 2;
+/// The newest format this version reads.
+const SCHEMA_VERSION: u32 = SCHEMA_WITH_AUTH;
 /// [`META`]: a [`Standing`].
 const STANDING: &str = "standing";
 
@@ -174,6 +178,17 @@ pub(crate) fn write_received(
     Ok(())
 }
 
+/// Writes the format's number; part of the caller's transaction.
+pub(crate) fn write_schema(
+    meta: &mut redb::Table<'_, &'static str, &'static [u8]>,
+    version: u32,
+) -> Result<(), StoreFault> {
+    let schema = [&SCHEMA_MAGIC[..], &version.to_le_bytes()].concat();
+    meta.insert(SCHEMA, &schema[..])
+        .map_err(disk("writing the schema"))?;
+    Ok(())
+}
+
 /// Opens or creates a database, and reads where it stands.
 pub(crate) fn open(
     directory: &dyn Disk,
@@ -227,9 +242,7 @@ fn create(db: &Database) -> Result<Standing, StoreFault> {
         txn.open_table(LEASES)
             .map_err(disk("creating the tables"))?;
         let mut meta = txn.open_table(META).map_err(disk("creating the tables"))?;
-        let schema = [&SCHEMA_MAGIC[..], &SCHEMA_VERSION.to_le_bytes()].concat();
-        meta.insert(SCHEMA, &schema[..])
-            .map_err(disk("writing the schema"))?;
+        write_schema(&mut meta, FIRST_SCHEMA)?;
         standing.write(&mut meta)?;
     }
     txn.commit().map_err(disk("creating the database"))?;

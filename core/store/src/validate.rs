@@ -1,11 +1,12 @@
 //! Checks that need no state: made once, before a command is proposed.
 
+use quorate_auth::AuthError;
 use quorate_proto::etcdserverpb::range_request::{SortOrder, SortTarget};
 use quorate_proto::etcdserverpb::request_op::Request;
 use quorate_proto::etcdserverpb::{DeleteRangeRequest, PutRequest, RangeRequest, TxnRequest};
 use quorate_proto::log::bounded_write::Write;
 use quorate_proto::log::command::Op;
-use quorate_proto::log::{Command, LeaseGrant};
+use quorate_proto::log::{Amendment, Command, LeaseGrant};
 
 use crate::changed_keys::ChangedKeys;
 use crate::error::EtcdError;
@@ -27,14 +28,21 @@ pub(crate) fn command(command: &Command, max_ops: usize) -> Result<(), EtcdError
             Some(Write::DeleteRange(request)) => delete_range(request),
             Some(Write::Txn(request)) => txn(request, max_ops),
         },
-        Some(Op::Attributed(_) | Op::Auth(_)) => Err(EtcdError::KeyNotFound),
+        Some(Op::Attributed(attributed)) => match attributed.command.as_deref() {
+            Some(inner) if !matches!(inner.op, Some(Op::Attributed(_))) => {
+                self::command(inner, max_ops)
+            }
+            _ => Err(EtcdError::KeyNotFound),
+        },
+        Some(Op::Auth(request)) if request.change.is_none() => Err(EtcdError::KeyNotFound),
+        Some(Op::Amend(amendment)) => amend(amendment),
         Some(Op::LeaseGrant(request)) => lease_grant(request),
         Some(
             Op::Compact(_)
             | Op::LeaseRevoke(_)
             | Op::LeaseCheckpoint(_)
             | Op::Alarm(_)
-            | Op::Amend(_),
+            | Op::Auth(_),
         ) => Ok(()),
     }
 }
@@ -57,6 +65,16 @@ pub(crate) fn txn(request: &TxnRequest, max_ops: usize) -> Result<(), EtcdError>
     operations(request, max_ops, NESTED_TXNS)?;
     for branch in [&request.success, &request.failure] {
         ChangedKeys::of(branch)?;
+    }
+    Ok(())
+}
+
+/// Users and roles change only through their own command.
+fn amend(amendment: &Amendment) -> Result<(), EtcdError> {
+    let put = amendment.put.iter().map(|document| &document.name);
+    let mut names = put.chain(&amendment.delete);
+    if names.any(|name| name.starts_with(quorate_auth::DIRECTORY)) {
+        return Err(EtcdError::Auth(AuthError::InvalidManagement));
     }
     Ok(())
 }

@@ -77,6 +77,8 @@ impl Writer {
 
     /// Lets readers see what was applied.
     pub(crate) fn publish(&self, shared: &Shared) {
+        // First: see `auth_feed`.
+        shared.auth.publish(self.standing.catalog.auth());
         let view = View::of(&self.layers, &self.standing);
         // The old view is dropped after the lock: freeing it may take redb's own locks.
         let old = std::mem::replace(&mut shared.state.write().view, view);

@@ -3,11 +3,11 @@
 use std::convert::Infallible;
 
 use axum::extract::FromRequestParts;
-use http::HeaderMap;
-use http::header::FORWARDED;
 use http::request::Parts;
+use http::{HeaderMap, HeaderValue};
 
 use super::Scope;
+use crate::auth::{Identity, LoginSource};
 use crate::service::Caller;
 
 /// Splits a gRPC request into its caller and its message.
@@ -26,15 +26,45 @@ impl<S: Sync> FromRequestParts<S> for Caller {
     }
 }
 
-fn from_headers(headers: &HeaderMap) -> Caller {
-    let is_forwarded = headers.contains_key(FORWARDED) || headers.contains_key("x-forwarded-for");
-    Caller {
-        source: Scope::source().filter(|_| !is_forwarded),
-        requires_leader: headers
-            .get("hasleader")
-            .is_some_and(|value| value == "true"),
-        wants_compaction_progress: headers
-            .get("quorate-progress")
-            .is_some_and(|value| value == "compaction"),
+pub(super) fn from_headers(headers: &HeaderMap) -> Caller {
+    let address = Scope::source();
+    let known = Scope::certificate().map_or(Identity::Anonymous, Identity::Certificate);
+    let mut caller = Caller {
+        credentials: known.into(),
+        source: address,
+        login_source: LoginSource {
+            address,
+            connection: Scope::connection(),
+        },
+        ..Caller::default()
+    };
+    // One pass over a few headers costs less than a lookup of each name.
+    let (mut token, mut authorization, mut protocols) = (None, None, None);
+    for (name, value) in headers {
+        match name.as_str() {
+            "token" => token = token.or(Some(value)),
+            "authorization" => authorization = authorization.or(Some(value)),
+            "sec-websocket-protocol" => protocols = protocols.or(Some(value)),
+            "forwarded" | "x-forwarded-for" => caller.source = None,
+            "hasleader" => caller.requires_leader = value == "true",
+            "quorate-progress" => caller.wants_compaction_progress = value == "compaction",
+            "quorate-login" => caller.wants_local_login = value == "local",
+            _ => {}
+        }
     }
+    if let Some(token) = token
+        .or(authorization)
+        .cloned()
+        .or_else(|| protocol_token(protocols?))
+    {
+        caller.credentials.set_token(token);
+    }
+    caller
+}
+
+/// A browser cannot add a header to a WebSocket request, so it offers the protocols `Bearer, TOKEN`.
+fn protocol_token(protocols: &HeaderValue) -> Option<HeaderValue> {
+    let mut offered = protocols.to_str().ok()?.split(',').map(str::trim);
+    offered.find(|protocol| protocol.eq_ignore_ascii_case("bearer"))?;
+    HeaderValue::from_str(offered.next()?).ok()
 }

@@ -346,6 +346,22 @@ settings! {
           help_heading = "Limits", hide_env_values = true)]
     max_waiters: Count,
 
+    /// Kind of tokens that logins return: `simple`, or `jwt,sign-method=RS256,priv-key=FILE[,pub-key=FILE][,ttl=5m]`.
+    /// With only pub-key, tokens come from another issuer. Use the same value on every member [default: simple]
+    #[arg(long, env = "QUORATE_AUTH_TOKEN", value_name = "KIND",
+          help_heading = "Authentication", hide_env_values = true)]
+    auth_token: super::auth::TokenKind,
+
+    /// How long a simple token stays valid while it is not used; a number alone counts seconds [default: 5m]
+    #[arg(long, env = "QUORATE_AUTH_TOKEN_TTL", value_name = "DURATION", value_parser = super::auth::token_ttl,
+          help_heading = "Authentication", hide_env_values = true)]
+    auth_token_ttl: std::time::Duration,
+
+    /// Cost of the bcrypt hashes of new passwords, from 4 to 31. Each step doubles the time of a login [default: 10]
+    #[arg(long, env = "QUORATE_BCRYPT_COST", value_name = "N", value_parser = super::auth::bcrypt_cost,
+          help_heading = "Authentication", hide_env_values = true)]
+    bcrypt_cost: u32,
+
     /// Number of threads that serve client connections, from 1 to 1024 [default: one per CPU core]
     #[arg(long, env = "QUORATE_CLIENT_THREADS", value_name = "N", value_parser = input::count::<usize>,
           help_heading = "Limits", hide_env_values = true)]

@@ -1,6 +1,7 @@
 //! What `quorate serve` runs with: flag over environment over file over default.
 
 mod arguments;
+mod auth;
 mod cluster;
 mod discovery;
 mod etcd;
@@ -31,6 +32,7 @@ pub(crate) use values::{ListenAddress, LogFormat, LogLevel, Origin, canonical};
 pub(crate) use variables::misspelt_variables;
 
 use self::limits::CountLimits;
+use crate::auth::AuthOptions;
 use crate::failure::{Exit, Failure};
 
 /// All settings, decided. [`ServeArguments`] says what each is for.
@@ -89,6 +91,7 @@ pub(crate) struct Config {
     pub(crate) max_connections: usize,
     pub(crate) max_streams_per_connection: u32,
     pub(crate) limits: CountLimits,
+    pub(crate) auth: AuthOptions,
     pub(crate) client_threads: usize,
     pub(crate) log_format: LogFormat,
     pub(crate) log_level: LogLevel,
@@ -107,6 +110,7 @@ impl Config {
         };
         let settings = arguments.over(file);
         let limits = CountLimits::of(&settings);
+        let auth = auth::options(&settings);
         let auto_compaction = Retention::parse(
             settings.auto_compaction_mode.unwrap_or_default(),
             settings.auto_compaction_retention.as_deref().unwrap_or("0"),
@@ -204,6 +208,7 @@ impl Config {
             max_connections: settings.max_connections.unwrap_or(10_000),
             max_streams_per_connection: settings.max_streams_per_connection.unwrap_or(10_000),
             limits,
+            auth,
             client_threads: settings.client_threads.unwrap_or(cores),
             log_format: settings.log_format.unwrap_or(LogFormat::Text),
             log_level: settings.log_level.unwrap_or_else(|| fixed("info")),

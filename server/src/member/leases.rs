@@ -291,7 +291,10 @@ mod tests {
             id: 7,
             ttl_seconds: 100,
         };
-        member.lease_grant(grant).await.unwrap();
+        member
+            .lease_grant(quorate_auth::Actor::Server, grant)
+            .await
+            .unwrap();
         clock.0.store(90, Ordering::Relaxed);
         let term = member.node().leads_in().unwrap();
         member.lease_checkpoint(term).await.unwrap();

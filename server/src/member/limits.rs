@@ -7,6 +7,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
+use quorate_auth::Actor;
 use quorate_proto::etcdserverpb::range_request::SortTarget;
 use quorate_proto::etcdserverpb::request_op::Request;
 use quorate_proto::etcdserverpb::{LeaseGrantResponse, RangeRequest, TxnRequest, TxnResponse};
@@ -82,6 +83,7 @@ impl Member {
     /// Grants a lease, unless `--max-leases` is reached.
     pub(crate) async fn lease_grant_within_limits(
         &self,
+        by: Actor<'_>,
         grant: LeaseGrant,
     ) -> Result<LeaseGrantResponse, Status> {
         let limits = &self.options().limits;
@@ -93,16 +95,20 @@ impl Member {
             let admitted = limits.leases.check("lease", count, self.is_upgraded());
             admitted.map_err(from_error)?;
         }
-        self.lease_grant(grant).await
+        self.lease_grant(by, grant).await
     }
 
     /// Proposes a transaction, unless it joins a wait queue that has reached `--max-waiters`.
-    pub(crate) async fn txn_within_limits(&self, txn: TxnRequest) -> Result<TxnResponse, Status> {
+    pub(crate) async fn txn_within_limits(
+        &self,
+        by: Actor<'_>,
+        txn: TxnRequest,
+    ) -> Result<TxnResponse, Status> {
         let _reservation = match joined_queue(&txn) {
             Some((key, first)) => self.reserve_waiter(key, first)?,
             None => None,
         };
-        self.txn(txn).await
+        self.txn(by, txn).await
     }
 
     fn reserve_waiter(

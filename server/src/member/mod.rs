@@ -1,5 +1,6 @@
 //! What the etcd doors stand on: this member's log, its state, and who it is in every header.
 
+mod auth;
 pub(crate) mod blocking;
 pub(crate) mod catalog;
 pub(crate) mod hash_check;
@@ -17,6 +18,7 @@ use std::time::Duration;
 
 use futures::future::BoxFuture;
 use prost::Message;
+use quorate_auth::Actor;
 use quorate_proto::etcdserverpb::alarm_request::AlarmAction;
 use quorate_proto::etcdserverpb::{
     AlarmRequest, AlarmResponse, AlarmType, CompactionRequest, CompactionResponse,
@@ -26,7 +28,7 @@ use quorate_proto::etcdserverpb::{
 use quorate_proto::log::bounded_write::Write;
 use quorate_proto::log::command::Op;
 use quorate_proto::log::{Amendment, BoundedWrite, Command, LeaseGrant, LeaseRevoke};
-use quorate_proto::v1::{HashAnswer, Refusal, RefusalReason};
+use quorate_proto::v1::{HashAnswer, Refusal, RefusalReason, ServiceScope};
 use quorate_raft::{MemberChange, Node, PeerAnswer, Peers, ProposeError, Reply, Suffrage, Timing};
 use quorate_store::{Catalog, EtcdError, Store};
 use tokio_util::sync::CancellationToken;
@@ -46,6 +48,9 @@ pub(crate) const ETCD_VERSION: &str = "3.6.0";
 pub(crate) const MESSAGE_OVERHEAD: usize = 512 << 10;
 /// Leases whose time left is written to the log at a time.
 const LEASES_PER_CHECKPOINT: usize = 512;
+
+/// How long a request that needs no quorum waits for the newest state.
+const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// How a member is known, and what it allows.
 #[derive(Clone, Debug)]
@@ -109,8 +114,8 @@ struct Inner {
 macro_rules! proposals {
     ($($(#[$doc:meta])* $name:ident: $variant:ident($request:ty) -> $response:ty;)*) => {$(
         $(#[$doc])*
-        pub(crate) async fn $name(&self, request: $request) -> Result<$response, Status> {
-            match self.propose(Op::$variant(request)).await? {
+        pub(crate) async fn $name(&self, by: Actor<'_>, request: $request) -> Result<$response, Status> {
+            match self.propose(by, Vec::new(), Op::$variant(request)).await? {
                 Reply::$variant(mut response) => {
                     self.complete(&mut response.header);
                     Ok(response)
@@ -196,8 +201,9 @@ impl Member {
 
     /// Ends leases that are over, as the leader in this term; one answer for each.
     pub(crate) async fn lease_expire(&self, term: u64, ids: &[i64]) -> Vec<Result<(), Status>> {
-        let revoke = |&id| Command {
-            op: Some(Op::LeaseRevoke(LeaseRevoke { id })),
+        let revoke = |&id| {
+            let op = Some(Op::LeaseRevoke(LeaseRevoke { id }));
+            self.attribute(Actor::Server, Vec::new(), Command { op })
         };
         let commands = ids.iter().map(revoke).collect();
         let answers = self.0.node.propose_in_term(term, commands).await;
@@ -212,12 +218,9 @@ impl Member {
         self.0.store.catalog().borrow().clone()
     }
 
-    /// Changes the catalog; `false` if somebody else was first.
+    /// Changes the catalog for the server itself; `false` if somebody else was first.
     pub(crate) async fn amend(&self, amendment: Amendment) -> Result<bool, Status> {
-        match self.propose(Op::Amend(amendment)).await? {
-            Reply::Amended(done) => Ok(done),
-            other => Err(mismatch(&other)),
-        }
+        self.amend_for(Actor::Server, Vec::new(), amendment).await
     }
 
     /// Changes who is in the cluster, or who leads it.
@@ -237,7 +240,7 @@ impl Member {
                 member_id,
                 alarm: known.alarm,
             };
-            if let Err(status) = self.alarm(request).await {
+            if let Err(status) = self.alarm(Actor::Server, request).await {
                 tracing::warn!(%status, "cannot clear an alarm of a removed member; run 'etcdctl alarm disarm'");
             }
         }
@@ -250,7 +253,13 @@ impl Member {
         Ok(())
     }
 
-    async fn propose(&self, op: Op) -> Result<Reply, Status> {
+    /// `operates` is for an amendment: see [`amend_for`](Self::amend_for).
+    async fn propose(
+        &self,
+        by: Actor<'_>,
+        operates: Vec<ServiceScope>,
+        op: Op,
+    ) -> Result<Reply, Status> {
         self.ensure_writable()?;
         let command = Command { op: Some(op) };
         if command.encoded_len() > self.0.options.max_request_bytes {
@@ -258,11 +267,11 @@ impl Member {
             self.0.store.validate(&command).map_err(status::refused)?;
             return Err(status::too_large());
         }
-        let command = Command {
-            op: command.op.map(|op| self.bound_response(op)),
-        };
+        let op = command.op.map(|op| self.bound_response(op));
+        let is_bounded = matches!(op, Some(Op::Bounded(_)));
+        let command = self.attribute(by, operates, Command { op });
         executor::gather_this_turn(&self.0.node);
-        if matches!(command.op, Some(Op::Bounded(_))) {
+        if is_bounded {
             return Box::pin(self.propose_bounded(command)).await;
         }
         self.0
@@ -303,6 +312,13 @@ impl Member {
     /// Waits until the local state has everything acknowledged before this call.
     pub(crate) async fn read_barrier(&self) -> Result<(), Status> {
         self.0.node.read_barrier().await.map_err(status::unanswered)
+    }
+
+    /// As [`read_barrier`](Self::read_barrier) if there is a leader, but only briefly, and it does not fail.
+    pub(crate) async fn catch_up(&self) {
+        if self.has_leader() {
+            let _ = tokio::time::timeout(CATCH_UP_TIMEOUT, self.read_barrier()).await;
+        }
     }
 
     /// Reads the local state as it is.

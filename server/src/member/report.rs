@@ -59,6 +59,7 @@ impl Member {
     }
 
     fn report(&self) -> MemberReport {
+        let auth = self.auth_state();
         let fsyncs = self.node().recent_fsyncs().into_iter();
         MemberReport {
             version: env!("CARGO_PKG_VERSION").to_owned(),
@@ -69,8 +70,8 @@ impl Member {
             auto_compaction: self.options().auto_compaction,
             fsync_micros: fsyncs.map(|time| time.as_micros() as u64).collect(),
             unix_ms: unix_ms(),
-            auth_enabled: false,
-            auth_revision: 0,
+            auth_enabled: auth.is_enabled(),
+            auth_revision: auth.revision(),
         }
     }
 

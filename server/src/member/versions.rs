@@ -23,7 +23,27 @@ const QUERY_TIMEOUT: Duration = Duration::from_secs(2);
 pub(crate) fn recorded(catalog: &Catalog) -> u32 {
     // Content that this release cannot read is from a newer one.
     let decoded = |content| u32::decode(content).unwrap_or(u32::MAX);
-    catalog.get(VERSION).map_or(version::FIRST, decoded)
+    // A restored cluster has no record, but its users and roles must be enforced from the start.
+    let unrecorded = if catalog.auth().is_configured() {
+        version::AUTH
+    } else {
+        version::FIRST
+    };
+    catalog.get(VERSION).map_or(unrecorded, decoded)
+}
+
+/// Names the members that keep the cluster from a version, each with the reason; empty if none does.
+pub(crate) fn obstacles(members: &[MemberVersion], version: u32) -> String {
+    let obstacles = members.iter().filter_map(|member| {
+        let reason = match member.support {
+            None => "does not respond",
+            Some(support) if support.supported < version => "runs an older release",
+            Some(support) if support.allowed < version => "holds it with --max-cluster-version",
+            Some(_) => return None,
+        };
+        Some(format!("member {:x} {:?} {reason}", member.id, member.name))
+    });
+    obstacles.collect::<Vec<_>>().join("; ")
 }
 
 impl Member {
@@ -102,5 +122,31 @@ impl Member {
             delete: Vec::new(),
         })
         .await
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn any_member_that_is_silent_old_or_held_is_an_obstacle() {
+        let member = |id, versions: Option<(u32, u32)>| MemberVersion {
+            id,
+            name: format!("m{id}"),
+            support: versions.map(|(supported, allowed)| VersionSupport { supported, allowed }),
+        };
+        let ready = [member(1, Some((2, 2))), member(2, Some((3, 2)))];
+        assert_eq!(obstacles(&ready, 2), "");
+        let others = [
+            member(3, None),
+            member(4, Some((1, 1))),
+            member(5, Some((2, 1))),
+        ];
+        assert_eq!(
+            obstacles(&[&ready[..], &others[..]].concat(), 2),
+            "member 3 \"m3\" does not respond; member 4 \"m4\" runs an older release; \
+             member 5 \"m5\" holds it with --max-cluster-version"
+        );
     }
 }

@@ -31,6 +31,7 @@ use self::ready_file::{Ready, ReadyFile};
 use self::signals::StopSignals;
 use crate::address;
 use crate::api::{self, Origins};
+use crate::auth::{Auth, Jwt};
 use crate::bootstrap::{self, InitialCluster, joining, restart};
 use crate::config::{self, Config, Duty, InitialClusterState, Role};
 use crate::data_dir::{DataDir, Origin};
@@ -43,7 +44,7 @@ use crate::monitoring;
 use crate::peers::{self, Admission, Party, PeerLinks};
 use crate::service::Service;
 use crate::tasks::{
-    cluster_version, compaction, corruption_check, lease_expiry, peer_address,
+    auth_copy, cluster_version, compaction, corruption_check, lease_expiry, peer_address,
     persistent_instances, quota_alarm, registry_expiry, registry_replication, slot_placement,
     voter_warning,
 };
@@ -63,6 +64,9 @@ const HANDED_OVER_WITHIN: Duration = Duration::from_secs(3);
 pub(crate) fn run(mut config: Config) -> Result<(), Failure> {
     let initial = InitialCluster::of(&config)
         .map_err(|contradiction| Failure::new(Exit::Usage, contradiction))?;
+    // Before anything is written.
+    let jwt = config.auth.jwt.as_ref().map(Jwt::load).transpose();
+    jwt.map_err(|why| Failure::new(Exit::Usage, why))?;
     let listeners = Listeners::bind(&config)?;
     advertised::derive_peer_urls(&mut config, &listeners.addresses);
     // Everything that serves neither clients nor members runs here, on this thread.
@@ -124,6 +128,7 @@ pub(crate) fn run(mut config: Config) -> Result<(), Failure> {
 /// A server that answers.
 struct Server {
     member: Member,
+    auth: Auth,
     admission: Arc<Admission>,
     registry: Registry,
     health: HealthReporter,
@@ -166,6 +171,12 @@ impl Server {
         );
         let member = Member::new(node, store, peers, options, stopping.clone());
         cluster_version::adopt(&member, data_dir)?;
+        let auth = Auth::new(
+            member.store().auth().clone(),
+            identity.cluster_id.0,
+            &config.auth,
+        )
+        .map_err(|why| Failure::new(Exit::Usage, why))?;
         let is_alone = matches!(&member.node().status().members[..], [_]);
         let registry = Registry::new(
             registry_options(config, member.options(), data_dir, is_alone),
@@ -173,6 +184,12 @@ impl Server {
         );
         let mut keepers = JoinSet::new();
         keepers.spawn(history_check::admit(member.clone(), Arc::clone(&admission)));
+        keepers.spawn(auth_copy::await_copy(
+            member.clone(),
+            Arc::clone(&admission),
+            auth.clone(),
+            identity.origin() == Origin::Joined,
+        ));
         keepers.spawn(history_check::save_marks(
             member.clone(),
             Arc::clone(&admission),
@@ -220,7 +237,7 @@ impl Server {
         let connections = ConnectionLimit::new(connections);
         let monitoring = monitoring::router(&member, &registry, links, Arc::clone(&connections));
         let monitored = base.clone().into_axum_router().merge(monitoring).into();
-        let service = Service::new(member.clone(), registry.clone());
+        let service = Service::new(member.clone(), registry.clone(), auth.clone());
         let client_routes = api::router(&service, &origins, monitored);
         let threads = ClientThreads::start(
             client_limits(config),
@@ -236,10 +253,12 @@ impl Server {
             Arc::clone(&admission),
         );
         let trusted = corruption_check::until_trusted(member.clone(), Arc::clone(&admission));
+        let trusted = auth_copy::briefly_after(trusted, auth.clone());
         let accepting =
             listeners.accept(trusted, &threads.dealer(), peer_routes, &peers_runtime)?;
         Ok(Self {
             member,
+            auth,
             admission,
             registry,
             health,
@@ -265,6 +284,7 @@ impl Server {
             let joined = bootstrap::join(self.member.node(), config, identity).await;
             joined.map_err(|why| Failure::new(Exit::Failed, why))?;
         }
+        self.auth.until_has_copy().await;
         check_advertised(&self.member);
         ready_file.write(&Ready {
             pid: std::process::id(),

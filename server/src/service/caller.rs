@@ -5,14 +5,20 @@ use std::task::Poll;
 
 use futures::future::BoxFuture;
 use futures::{FutureExt, Stream, StreamExt, stream};
+use quorate_auth::AuthError;
 use tonic::Status;
 
+use crate::auth::{Credentials, Identity, LoginSource};
 use crate::member::Member;
-use crate::status::{no_leader, server_stopped};
+use crate::status::{denied, no_leader, server_stopped};
 
 /// What is known about the sender of a request, whatever the protocol. A stream keeps the caller that opened it.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct Caller {
+    pub(crate) credentials: Credentials,
+    pub(crate) login_source: LoginSource,
+    /// The SDK's `quorate-login: local`: a login is checked against this member's copy, and needs no quorum.
+    pub(crate) wants_local_login: bool,
     /// etcd's `hasleader`: without a leader, the caller wants an error at once, not a wait or a stale response.
     pub(crate) requires_leader: bool,
     /// The SDK's `quorate-progress: compaction`: idle watches get a progress notification after each compaction. etcd
@@ -23,6 +29,14 @@ pub(crate) struct Caller {
 }
 
 impl Caller {
+    /// The caller that a stream keeps: it stays this user after the token has expired.
+    pub(crate) fn pinned(&self, identity: Identity) -> Self {
+        Self {
+            credentials: identity.into(),
+            ..self.clone()
+        }
+    }
+
     /// Resolves with the error that ends this caller's streams: the member stops, or is cut off from a leader that
     /// the caller requires. An ordinary election is too short to count as cut off.
     pub(super) fn end_of_stream(&self, member: &Member) -> BoxFuture<'static, Status> {
@@ -35,16 +49,25 @@ impl Caller {
         })
     }
 
-    /// Passes `responses` on until the [end of the stream](Self::end_of_stream).
+    /// Passes `responses` on until the [end of the stream](Self::end_of_stream), or until a right is `lost`.
     pub(super) fn while_served<T, S: Stream<Item = Result<T, Status>> + Unpin>(
         &self,
         member: &Member,
+        lost: BoxFuture<'static, AuthError>,
         mut responses: S,
     ) -> impl Stream<Item = Result<T, Status>> + use<T, S> {
         let mut end = self.end_of_stream(member).fuse();
-        stream::poll_fn(move |context| match end.poll_unpin(context) {
-            Poll::Ready(status) => Poll::Ready(Some(Err(status))),
-            Poll::Pending => responses.poll_next_unpin(context),
+        let mut lost = lost.fuse();
+        stream::poll_fn(move |context| {
+            if let Poll::Ready(status) = end.poll_unpin(context) {
+                return Poll::Ready(Some(Err(status)));
+            }
+            let response = responses.poll_next_unpin(context);
+            // Afterwards, so that nothing is sent that was written after the right was revoked.
+            match lost.poll_unpin(context) {
+                Poll::Ready(error) => Poll::Ready(Some(Err(denied(error)))),
+                Poll::Pending => response,
+            }
         })
     }
 }

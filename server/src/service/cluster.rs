@@ -56,7 +56,7 @@ impl Service {
         caller: &Caller,
         request: MemberListRequest,
     ) -> Result<MemberListResponse, Status> {
-        let member = self.admit(caller)?;
+        let (member, _) = self.admit_user(caller).await?;
         if request.linearizable {
             member.read_barrier().await?;
         }
@@ -71,7 +71,7 @@ impl Service {
         caller: &Caller,
         request: MemberAddRequest,
     ) -> Result<MemberAddResponse, Status> {
-        let member = self.admit(caller)?;
+        let member = self.admit_member_change(caller).await?;
         let id = random_id().0;
         let added = NodeMember {
             peer_urls: peer_urls(request.peer_ur_ls)?,
@@ -97,7 +97,7 @@ impl Service {
         caller: &Caller,
         request: MemberRemoveRequest,
     ) -> Result<MemberRemoveResponse, Status> {
-        let member = self.admit(caller)?;
+        let member = self.admit_member_change(caller).await?;
         let id = request.id;
         let change = MemberChange::Remove { id };
         member.change_members(change).await?;
@@ -113,7 +113,7 @@ impl Service {
         caller: &Caller,
         request: MemberUpdateRequest,
     ) -> Result<MemberUpdateResponse, Status> {
-        let member = self.admit(caller)?;
+        let member = self.admit_member_change(caller).await?;
         let change = MemberChange::Move {
             id: request.id,
             peer_urls: peer_urls(request.peer_ur_ls)?,
@@ -130,7 +130,7 @@ impl Service {
         caller: &Caller,
         request: MemberPromoteRequest,
     ) -> Result<MemberPromoteResponse, Status> {
-        let member = self.admit(caller)?;
+        let member = self.admit_member_change(caller).await?;
         let id = request.id;
         let change = MemberChange::Promote { id };
         member.change_members(change).await?;

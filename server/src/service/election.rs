@@ -1,6 +1,7 @@
 //! `v3electionpb.Election`: a leader is who is first in a queue; its ticket's value is its word.
 
 use futures::stream::{self, StreamExt};
+use quorate_auth::Access;
 use quorate_proto::etcdserverpb::compare::{CompareTarget, TargetUnion};
 use quorate_proto::etcdserverpb::request_op;
 use quorate_proto::etcdserverpb::{Compare, PutRequest, RequestOp, TxnRequest};
@@ -13,7 +14,7 @@ use quorate_proto::v3electionpb::{
 use tonic::Status;
 
 use super::key_events::KeyEvents;
-use super::wait_queue::{Ticket, delete, equals, first_in, prefix, within};
+use super::wait_queue::{delete, equals, first_in, may_access, prefix, within};
 use super::{Caller, Responses, Service};
 use crate::member::Member;
 
@@ -24,10 +25,8 @@ impl Service {
         caller: &Caller,
         request: CampaignRequest,
     ) -> Result<CampaignResponse, Status> {
-        let member = self.admit(caller)?;
         let CampaignRequest { name, lease, value } = request;
-        let ticket = Ticket::take(member, &name, lease, value).await?;
-        let header = ticket.wait_for_turn().await?;
+        let (ticket, header) = self.wait_in_queue(caller, &name, lease, value).await?;
         let (place, lease) = ticket.keep();
         Ok(CampaignResponse {
             header: Some(header),
@@ -45,7 +44,6 @@ impl Service {
         caller: &Caller,
         request: ProclaimRequest,
     ) -> Result<ProclaimResponse, Status> {
-        let member = self.admit(caller)?;
         let ProclaimRequest { leader, value } = request;
         let leader = leader.ok_or_else(missing_leader)?;
         let put = RequestOp {
@@ -56,12 +54,15 @@ impl Service {
                 ..PutRequest::default()
             })),
         };
-        let said = member
-            .txn(TxnRequest {
-                compare: vec![still(&leader)],
-                success: vec![put],
-                failure: Vec::new(),
-            })
+        let said = self
+            .txn(
+                caller,
+                TxnRequest {
+                    compare: vec![still(&leader)],
+                    success: vec![put],
+                    failure: Vec::new(),
+                },
+            )
             .await?;
         if !said.succeeded {
             return Err(Status::failed_precondition("election: not leader"));
@@ -76,9 +77,7 @@ impl Service {
         caller: &Caller,
         request: LeaderRequest,
     ) -> Result<LeaderResponse, Status> {
-        let member = self.admit(caller)?;
-        member.read_barrier().await?;
-        let mut first = member.range(&first_in(prefix(&request.name)))?;
+        let mut first = self.range(caller, first_in(prefix(&request.name))).await?;
         let kv = first
             .kvs
             .pop()
@@ -94,7 +93,9 @@ impl Service {
         caller: &Caller,
         request: LeaderRequest,
     ) -> Result<Responses<LeaderResponse>, Status> {
-        let member = self.admit(caller)?;
+        let is_allowed = may_access(&request.name, &[Access::Read]);
+        let (member, identity) = self.admit_keys(caller, &is_allowed).await?;
+        let lost = self.auth().lost(identity, is_allowed);
         let observer = Observer {
             member: member.clone(),
             prefix: prefix(&request.name),
@@ -107,7 +108,7 @@ impl Service {
                 Err(status) => Some((Err(status), None)),
             }
         });
-        Ok(caller.while_served(member, leaders.boxed()).boxed())
+        Ok(caller.while_served(member, lost, leaders.boxed()).boxed())
     }
 
     pub(crate) async fn resign(
@@ -115,14 +116,16 @@ impl Service {
         caller: &Caller,
         request: ResignRequest,
     ) -> Result<ResignResponse, Status> {
-        let member = self.admit(caller)?;
         let leader = request.leader.ok_or_else(missing_leader)?;
-        let resigned = member
-            .txn(TxnRequest {
-                compare: vec![still(&leader)],
-                success: vec![delete(leader.key)],
-                failure: Vec::new(),
-            })
+        let resigned = self
+            .txn(
+                caller,
+                TxnRequest {
+                    compare: vec![still(&leader)],
+                    success: vec![delete(leader.key)],
+                    failure: Vec::new(),
+                },
+            )
             .await?;
         Ok(ResignResponse {
             header: resigned.header,

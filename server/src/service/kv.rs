@@ -1,5 +1,6 @@
 //! `etcdserverpb.KV`: ranges, puts, deletes, transactions, compaction.
 
+use quorate_auth::{Access, Rights};
 use quorate_proto::etcdserverpb::range_request::SortTarget;
 use quorate_proto::etcdserverpb::{
     CompactionRequest, CompactionResponse, DeleteRangeRequest, DeleteRangeResponse, PutRequest,
@@ -9,8 +10,9 @@ use quorate_store::is_read_only;
 use tonic::Status;
 
 use super::{Caller, Service};
+use crate::member::Member;
 use crate::member::blocking::away;
-use crate::status::server_stopped;
+use crate::status::{denied, server_stopped};
 
 /// A range that can return more keys than this is read away from the thread that serves others.
 const SMALL_RANGE: i64 = 64;
@@ -28,15 +30,7 @@ impl Service {
         caller: &Caller,
         request: RangeRequest,
     ) -> Result<RangeResponse, Status> {
-        let member = self.admit(caller)?;
-        if !request.serializable {
-            member.read_barrier().await?;
-        }
-        if is_small(&request, || member.store().indexed_keys()) {
-            return member.range(&request);
-        }
-        let member = member.clone();
-        away(move || member.range(&request)).await
+        self.read(caller, request).await
     }
 
     pub(crate) async fn put(
@@ -44,8 +38,9 @@ impl Service {
         caller: &Caller,
         request: PutRequest,
     ) -> Result<PutResponse, Status> {
-        let member = self.admit(caller)?;
-        member.put(request).await
+        let is_allowed = |rights: &Rights<'_>| rights.may_put(&request, &checked_on_apply);
+        let (member, identity) = self.admit_keys(caller, is_allowed).await?;
+        member.put(identity.actor(), request).await
     }
 
     pub(crate) async fn delete_range(
@@ -53,8 +48,10 @@ impl Service {
         caller: &Caller,
         request: DeleteRangeRequest,
     ) -> Result<DeleteRangeResponse, Status> {
-        let member = self.admit(caller)?;
-        member.delete_range(request).await
+        let (member, identity) = self
+            .admit_keys(caller, |rights| rights.may_delete(&request))
+            .await?;
+        member.delete_range(identity.actor(), request).await
     }
 
     /// Goes through the log only if it may write.
@@ -63,27 +60,36 @@ impl Service {
         caller: &Caller,
         request: TxnRequest,
     ) -> Result<TxnResponse, Status> {
-        let member = self.admit(caller)?;
-        if !is_read_only(&request) {
-            return member.txn_within_limits(request).await;
+        if is_read_only(&request) {
+            return self.read(caller, request).await;
         }
-        // Nothing to remember: a read, at one moment for all its ranges.
-        let all = |holds: &dyn Fn(&RangeRequest) -> bool| {
-            ranges(&request).all(|range| range.is_some_and(holds))
-        };
-        let stale_will_do = all(&|range| range.serializable) && ranges(&request).next().is_some();
-        if !stale_will_do {
+        let is_allowed = |rights: &Rights<'_>| rights.may_txn(&request, &checked_on_apply);
+        let (member, identity) = self.admit_keys(caller, is_allowed).await?;
+        member.txn_within_limits(identity.actor(), request).await
+    }
+
+    /// Reads the local state. The rights must hold for the state that was read, which may be newer than the admission.
+    async fn read<R: Read>(&self, caller: &Caller, request: R) -> Result<R::Response, Status> {
+        let epoch = self.auth().epoch();
+        let (member, _) = self
+            .admit_keys(caller, |rights| request.is_allowed(rights))
+            .await?;
+        if !request.is_serializable() {
             member.read_barrier().await?;
         }
-        let compares_points = request
-            .compare
-            .iter()
-            .all(|compare| compare.range_end.is_empty());
-        if compares_points && all(&|range| is_small(range, || member.store().indexed_keys())) {
-            return member.read_txn(&request);
+        let (response, request) = if request.is_small(member) {
+            (request.read(member), request)
+        } else {
+            let member = member.clone();
+            away(move || Ok((request.read(&member), request))).await?
+        };
+        if self.auth().epoch() != epoch {
+            let is_allowed = |rights: &Rights<'_>| request.is_allowed(rights);
+            self.auth()
+                .require(&caller.credentials, is_allowed)
+                .map_err(denied)?;
         }
-        let member = member.clone();
-        away(move || member.read_txn(&request)).await
+        response
     }
 
     pub(crate) async fn compact(
@@ -91,9 +97,9 @@ impl Service {
         caller: &Caller,
         request: CompactionRequest,
     ) -> Result<CompactionResponse, Status> {
-        let member = self.admit(caller)?;
+        let (member, identity) = self.admit_if(caller, |rights| rights.is_root()).await?;
         self.compaction_requests().send_replace(());
-        let compacted = member.compact(request).await?;
+        let compacted = member.compact(identity.actor(), request).await?;
         if request.physical {
             let stopping = member.stopping();
             tokio::select! {
@@ -102,6 +108,67 @@ impl Service {
             }
         }
         Ok(compacted)
+    }
+}
+
+/// Whether a put may attach a lease depends on the lease's keys at that place in the log.
+fn checked_on_apply(_lease: i64) -> bool {
+    true
+}
+
+/// A request that only reads.
+trait Read: Send + Sync + 'static {
+    type Response: Send;
+
+    fn is_allowed(&self, rights: &Rights<'_>) -> bool;
+    fn is_serializable(&self) -> bool;
+    /// Whether it may be read on the thread that serves others.
+    fn is_small(&self, member: &Member) -> bool;
+    fn read(&self, member: &Member) -> Result<Self::Response, Status>;
+}
+
+impl Read for RangeRequest {
+    type Response = RangeResponse;
+
+    fn is_allowed(&self, rights: &Rights<'_>) -> bool {
+        rights.may_access(Access::Read, &self.key, &self.range_end)
+    }
+
+    fn is_serializable(&self) -> bool {
+        self.serializable
+    }
+
+    fn is_small(&self, member: &Member) -> bool {
+        is_small(self, || member.store().indexed_keys())
+    }
+
+    fn read(&self, member: &Member) -> Result<RangeResponse, Status> {
+        member.range(self)
+    }
+}
+
+/// All its ranges are read at one revision.
+impl Read for TxnRequest {
+    type Response = TxnResponse;
+
+    fn is_allowed(&self, rights: &Rights<'_>) -> bool {
+        rights.may_txn(self, &|_| false)
+    }
+
+    fn is_serializable(&self) -> bool {
+        ranges(self).next().is_some()
+            && ranges(self).all(|range| range.is_some_and(Read::is_serializable))
+    }
+
+    fn is_small(&self, member: &Member) -> bool {
+        self.compare
+            .iter()
+            .all(|compare| compare.range_end.is_empty())
+            && ranges(self).all(|range| range.is_some_and(|range| range.is_small(member)))
+    }
+
+    fn read(&self, member: &Member) -> Result<TxnResponse, Status> {
+        member.read_txn(self)
     }
 }
 

@@ -1,6 +1,9 @@
 //! `etcdserverpb.Lease`: granting, keeping alive, revoking.
 
+use std::sync::Arc;
+
 use futures::stream::{self, StreamExt, TryStreamExt};
+use quorate_auth::{Access, Actor, AuthError, Rights};
 use quorate_proto::etcdserverpb::{
     LeaseGrantRequest, LeaseGrantResponse, LeaseKeepAliveRequest, LeaseKeepAliveResponse,
     LeaseLeasesRequest, LeaseLeasesResponse, LeaseRevokeRequest, LeaseRevokeResponse, LeaseStatus,
@@ -10,7 +13,9 @@ use quorate_proto::log::{LeaseGrant, LeaseRevoke};
 use tonic::Status;
 
 use super::{Caller, Requests, Responses, Service};
+use crate::auth::{Auth, Identity};
 use crate::member::Member;
+use crate::status::denied;
 
 /// Renewals of one stream that are made together, if they have arrived together.
 const RENEWALS_AT_A_TIME: usize = 128;
@@ -20,6 +25,7 @@ const BATCHES_AT_A_TIME: usize = 64;
 /// Grants a lease; id 0 lets this choose one. The state machine raises a TTL that is too short.
 pub(super) async fn grant(
     member: &Member,
+    by: Actor<'_>,
     id: i64,
     ttl_seconds: i64,
 ) -> Result<LeaseGrantResponse, Status> {
@@ -28,7 +34,7 @@ pub(super) async fn grant(
         chosen => chosen,
     };
     member
-        .lease_grant_within_limits(LeaseGrant { id, ttl_seconds })
+        .lease_grant_within_limits(by, LeaseGrant { id, ttl_seconds })
         .await
 }
 
@@ -38,8 +44,8 @@ impl Service {
         caller: &Caller,
         request: LeaseGrantRequest,
     ) -> Result<LeaseGrantResponse, Status> {
-        let member = self.admit(caller)?;
-        grant(member, request.id, request.ttl).await
+        let (member, identity) = self.admit_user(caller).await?;
+        grant(member, identity.actor(), request.id, request.ttl).await
     }
 
     pub(crate) async fn lease_revoke(
@@ -47,8 +53,10 @@ impl Service {
         caller: &Caller,
         request: LeaseRevokeRequest,
     ) -> Result<LeaseRevokeResponse, Status> {
-        let member = self.admit(caller)?;
-        member.lease_revoke(LeaseRevoke { id: request.id }).await
+        let (member, identity) = self.admit_user(caller).await?;
+        member
+            .lease_revoke(identity.actor(), LeaseRevoke { id: request.id })
+            .await
     }
 
     pub(crate) async fn lease_keep_alive(
@@ -56,15 +64,19 @@ impl Service {
         caller: &Caller,
         requests: impl Requests<LeaseKeepAliveRequest>,
     ) -> Result<Responses<LeaseKeepAliveResponse>, Status> {
-        let member = self.admit(caller)?;
-        let renewing = member.clone();
+        let (member, identity) = self.admit_user(caller).await?;
+        let lost = self.auth().lost(identity.clone(), |_| true);
+        let renewer = Arc::new(Renewer {
+            member: member.clone(),
+            auth: self.auth().clone(),
+            identity,
+        });
         let responses = requests
             .ready_chunks(RENEWALS_AT_A_TIME)
-            .map(move |batch| renew(renewing.clone(), batch))
+            .map(move |batch| Arc::clone(&renewer).renew(batch))
             .buffered(BATCHES_AT_A_TIME);
-        let responses = caller.while_served(member, responses);
-        let responses = responses.map_ok(|batch| stream::iter(batch).map(Ok));
-        Ok(responses.try_flatten().boxed())
+        let responses = caller.while_served(member, lost, responses);
+        Ok(responses.map_ok(stream::iter).try_flatten().boxed())
     }
 
     pub(crate) async fn lease_time_to_live(
@@ -72,9 +84,16 @@ impl Service {
         caller: &Caller,
         request: LeaseTimeToLiveRequest,
     ) -> Result<LeaseTimeToLiveResponse, Status> {
-        let member = self.admit(caller)?;
+        let (member, _) = self.admit_user(caller).await?;
         let LeaseTimeToLiveRequest { id, keys } = request;
         let found = member.lease_time_left(id, keys).await?;
+        let is_allowed = |rights: &Rights<'_>| {
+            let mut keys = found.iter().flat_map(|lease| &lease.keys);
+            keys.all(|key| rights.may_access(Access::Read, key, &[]))
+        };
+        self.auth()
+            .require(&caller.credentials, is_allowed)
+            .map_err(denied)?;
         let mut response = LeaseTimeToLiveResponse {
             header: Some(member.header()),
             id,
@@ -94,9 +113,13 @@ impl Service {
         caller: &Caller,
         _request: LeaseLeasesRequest,
     ) -> Result<LeaseLeasesResponse, Status> {
-        let member = self.admit(caller)?;
+        let (member, _) = self.admit_user(caller).await?;
         member.read_barrier().await?;
-        let ids = member.store().leases().ids();
+        let leases = member.store().leases();
+        let ids = leases.ids();
+        self.auth()
+            .require(&caller.credentials, |rights| leases.are_readable(rights))
+            .map_err(denied)?;
         Ok(LeaseLeasesResponse {
             header: Some(member.header()),
             leases: ids.into_iter().map(|id| LeaseStatus { id }).collect(),
@@ -104,15 +127,51 @@ impl Service {
     }
 }
 
-/// Renews leases; TTL 0 says that one is gone.
-async fn renew(
+/// Renews the leases of one stream.
+struct Renewer {
     member: Member,
-    requests: Vec<Result<LeaseKeepAliveRequest, Status>>,
-) -> Result<Vec<LeaseKeepAliveResponse>, Status> {
-    let ids = requests.into_iter().map(|request| Ok(request?.id));
-    let ids = ids.collect::<Result<Vec<i64>, Status>>()?;
-    let ttls = member.lease_renew(&ids).await?;
-    let header = Some(member.header());
-    let answer = |(id, ttl)| LeaseKeepAliveResponse { header, id, ttl };
-    Ok(ids.into_iter().zip(ttls).map(answer).collect())
+    auth: Auth,
+    identity: Identity,
+}
+
+impl Renewer {
+    /// One response for each request, in which TTL 0 says that the lease is gone; or up to the first that is denied.
+    async fn renew(
+        self: Arc<Self>,
+        requests: Vec<Result<LeaseKeepAliveRequest, Status>>,
+    ) -> Result<Vec<Result<LeaseKeepAliveResponse, Status>>, Status> {
+        let ids = requests.into_iter().map(|request| Ok(request?.id));
+        let ids = ids.collect::<Result<Vec<i64>, Status>>()?;
+        let mut allowed = self.count_allowed(&ids, false)?;
+        if allowed < ids.len() {
+            Box::pin(self.member.catch_up()).await;
+            allowed = self.count_allowed(&ids, true)?;
+        }
+        let ttls = match allowed {
+            0 => Vec::new(),
+            _ => self.member.lease_renew(&ids[..allowed]).await?,
+        };
+        let denial = (allowed < ids.len()).then(|| Err(denied(AuthError::PermissionDenied)));
+        let header = Some(self.member.header());
+        let response = |(id, ttl)| Ok(LeaseKeepAliveResponse { header, id, ttl });
+        Ok(ids
+            .into_iter()
+            .zip(ttls)
+            .map(response)
+            .chain(denial)
+            .collect())
+    }
+
+    /// How many leases in a row have only keys that the user may write. One that is unknown here may have any, unless
+    /// this member has caught up.
+    fn count_allowed(&self, ids: &[i64], has_caught_up: bool) -> Result<usize, Status> {
+        let leases = self.member.store().leases();
+        let count = self.auth.with_rights(&self.identity, |rights| {
+            let is_allowed = |id: &&i64| {
+                rights.is_root() || leases.is_writable(**id, rights).unwrap_or(has_caught_up)
+            };
+            ids.iter().take_while(is_allowed).count()
+        });
+        count.map_err(denied)
+    }
 }

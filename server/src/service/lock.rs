@@ -4,7 +4,6 @@ use quorate_proto::etcdserverpb::DeleteRangeRequest;
 use quorate_proto::v3lockpb::{LockRequest, LockResponse, UnlockRequest, UnlockResponse};
 use tonic::Status;
 
-use super::wait_queue::Ticket;
 use super::{Caller, Service};
 
 impl Service {
@@ -14,10 +13,8 @@ impl Service {
         caller: &Caller,
         request: LockRequest,
     ) -> Result<LockResponse, Status> {
-        let member = self.admit(caller)?;
         let LockRequest { name, lease } = request;
-        let ticket = Ticket::take(member, &name, lease, Vec::new()).await?;
-        let header = ticket.wait_for_turn().await?;
+        let (ticket, header) = self.wait_in_queue(caller, &name, lease, Vec::new()).await?;
         let (place, _) = ticket.keep();
         Ok(LockResponse {
             header: Some(header),
@@ -30,12 +27,11 @@ impl Service {
         caller: &Caller,
         request: UnlockRequest,
     ) -> Result<UnlockResponse, Status> {
-        let member = self.admit(caller)?;
         let delete = DeleteRangeRequest {
             key: request.key,
             ..DeleteRangeRequest::default()
         };
-        let deleted = member.delete_range(delete).await?;
+        let deleted = self.delete_range(caller, delete).await?;
         Ok(UnlockResponse {
             header: deleted.header,
         })

@@ -3,12 +3,13 @@
 //! An operation is a method of [`Service`] or [`RegistryService`] that takes a [`Caller`]. It gets the member or the
 //! registry from `admission`, the one place where requests are checked.
 //!
-//! - `kv`, `watch`, `lease`, `lock`, `election`, `cluster`, `maintenance`: etcd's operations;
+//! - `kv`, `watch`, `lease`, `lock`, `election`, `cluster`, `maintenance`, `auth`: etcd's operations;
 //! - `registry`, `session`: registration and discovery; `admin`: operators' changes to the registry;
 //! - `wait_queue`, `key_events`: the queue behind locks and elections.
 
 mod admin;
 mod admission;
+mod auth;
 mod caller;
 mod cluster;
 mod election;

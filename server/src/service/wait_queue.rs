@@ -4,6 +4,7 @@
 //! a ticket is the key `<prefix><lease id in hexadecimal>`, and lives as long as its lease. One
 //! waits for the deletion of the ticket right before one's own, so a release wakes one waiter.
 
+use quorate_auth::{Access, Actor, Rights};
 use quorate_proto::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};
 use quorate_proto::etcdserverpb::range_request::{SortOrder, SortTarget};
 use quorate_proto::etcdserverpb::request_op::Request;
@@ -19,7 +20,10 @@ use tonic::Status;
 
 use super::key_events::KeyEvents;
 use super::lease::grant;
+use super::{Caller, Service};
+use crate::auth::Identity;
 use crate::member::Member;
+use crate::status::denied;
 
 /// What etcd grants who brings no lease of his own.
 const DEFAULT_TTL_SECONDS: i64 = 60;
@@ -48,27 +52,63 @@ pub(super) struct Place {
     is_first: bool,
 }
 
+impl Service {
+    /// Waits until the caller is the first in the queue of `name`. It needs READ and WRITE on all tickets meanwhile.
+    pub(super) async fn wait_in_queue(
+        &self,
+        caller: &Caller,
+        name: &[u8],
+        lease: i64,
+        value: Vec<u8>,
+    ) -> Result<(Ticket, ResponseHeader), Status> {
+        let is_allowed = may_access(name, &[Access::Read, Access::Write]);
+        let (member, identity) = self.admit_keys(caller, &is_allowed).await?;
+        let ticket = Ticket::take(member, identity.clone(), name, lease, value).await?;
+        if ticket.place.is_first {
+            let header = ticket.place.header;
+            return Ok((ticket, header));
+        }
+        let header = tokio::select! {
+            biased;
+            error = self.auth().lost(identity, is_allowed) => return Err(denied(error)),
+            turn = ticket.wait_for_turn() => turn?,
+        };
+        Ok((ticket, header))
+    }
+}
+
+/// The check that a user has these kinds of access to all tickets of a name.
+pub(super) fn may_access(
+    name: &[u8],
+    kinds: &'static [Access],
+) -> impl Fn(&Rights<'_>) -> bool + use<> {
+    let RangeRequest { key, range_end, .. } = within(prefix(name));
+    move |rights| {
+        kinds
+            .iter()
+            .all(|&access| rights.may_access(access, &key, &range_end))
+    }
+}
+
 impl Ticket {
     /// Takes a place in the queue of `name`, or the one its lease has already.
     ///
     /// Safe to drop at any moment: a place taken for nobody is given up.
-    pub(super) async fn take(
+    async fn take(
         member: &Member,
+        identity: Identity,
         name: &[u8],
         lease: i64,
         value: Vec<u8>,
     ) -> Result<Self, Status> {
         // A proposal can't be taken back. If nobody waits for the ticket any more, it is dropped when it is there.
         member
-            .carry_through(enter(member.clone(), prefix(name), lease, value))
+            .carry_through(enter(member.clone(), identity, prefix(name), lease, value))
             .await
     }
 
     /// Waits until no ticket is before this one. The header is that of the last read.
-    pub(super) async fn wait_for_turn(&self) -> Result<ResponseHeader, Status> {
-        if self.place.is_first {
-            return Ok(self.place.header);
-        }
+    async fn wait_for_turn(&self) -> Result<ResponseHeader, Status> {
         loop {
             let (before, revision) = self.ticket_before()?;
             let Some(before) = before else { break };
@@ -122,10 +162,11 @@ impl Drop for Ticket {
         let member = self.member.clone();
         let (place, lease) = (self.place.clone(), self.lease);
         let own_lease = self.own_lease;
+        // As the server: the user may have lost the right to delete its own ticket.
         self.member.spawn_chore(async move {
             let given_up = if own_lease {
                 let id = lease;
-                member.lease_revoke(LeaseRevoke { id }).await.map(drop)
+                member.lease_revoke(Actor::Server, LeaseRevoke { id }).await.map(drop)
             } else {
                 let unchanged = equals(
                     &place.key,
@@ -137,7 +178,7 @@ impl Drop for Ticket {
                     success: vec![delete(place.key)],
                     failure: Vec::new(),
                 };
-                member.txn(delete).await.map(drop)
+                member.txn(Actor::Server, delete).await.map(drop)
             };
             if let Err(status) = given_up {
                 tracing::warn!(%status, lease, "cannot delete the key of a cancelled lock or campaign request; it stays until its lease expires");
@@ -149,13 +190,16 @@ impl Drop for Ticket {
 /// Writes the ticket, and looks who is first, in one log entry.
 async fn enter(
     member: Member,
+    identity: Identity,
     prefix: Vec<u8>,
     lease: i64,
     value: Vec<u8>,
 ) -> Result<Ticket, Status> {
     let own_lease = lease == 0;
     let lease = if own_lease {
-        grant(&member, 0, DEFAULT_TTL_SECONDS).await?.id
+        grant(&member, identity.actor(), 0, DEFAULT_TTL_SECONDS)
+            .await?
+            .id
     } else {
         lease
     };
@@ -174,15 +218,18 @@ async fn enter(
     });
     // Put in both branches: a second call with this lease takes the ticket over from the first.
     let response = member
-        .txn_within_limits(TxnRequest {
-            compare: vec![equals(
-                &key,
-                CompareTarget::Create,
-                TargetUnion::CreateRevision(0),
-            )],
-            success: vec![put.clone(), own.clone(), range(first_in(prefix.clone()))],
-            failure: vec![put, own, range(first_in(prefix.clone()))],
-        })
+        .txn_within_limits(
+            identity.actor(),
+            TxnRequest {
+                compare: vec![equals(
+                    &key,
+                    CompareTarget::Create,
+                    TargetUnion::CreateRevision(0),
+                )],
+                success: vec![put.clone(), own.clone(), range(first_in(prefix.clone()))],
+                failure: vec![put, own, range(first_in(prefix.clone()))],
+            },
+        )
         .await;
     if own_lease && response.is_err() {
         let member_for_chore = member.clone();
@@ -190,7 +237,7 @@ async fn enter(
         member.spawn_chore(async move {
             drop(
                 member_for_chore
-                    .lease_revoke(LeaseRevoke { id: lease })
+                    .lease_revoke(Actor::Server, LeaseRevoke { id: lease })
                     .await,
             )
         });

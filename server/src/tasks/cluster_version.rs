@@ -2,8 +2,6 @@
 
 use std::time::Duration;
 
-use quorate_proto::v1::MemberVersion;
-
 use crate::data_dir::DataDir;
 use crate::failure::Failure;
 use crate::member::{Member, versions};
@@ -33,9 +31,10 @@ pub(crate) async fn raise(member: Member) {
         }
         if member.node().is_leader() {
             let members = member.member_versions().await;
-            let waiting = obstacles(&members, current + 1);
-            if waiting.is_empty() {
-                if let Err(status) = member.raise_cluster_version(current + 1).await {
+            let waiting = versions::obstacles(&members, current + 1);
+            let is_allowed = |version: &u32| versions::obstacles(&members, *version).is_empty();
+            if let Some(version) = (current + 1..=version::SUPPORTED).rfind(is_allowed) {
+                if let Err(status) = member.raise_cluster_version(version).await {
                     tracing::debug!(%status, "cannot raise the cluster version; will retry");
                 }
             } else if pause == MAX_PAUSE && waiting != logged {
@@ -46,20 +45,6 @@ pub(crate) async fn raise(member: Member) {
         tokio::time::sleep(pause).await;
         pause = (pause * 2).min(MAX_PAUSE);
     }
-}
-
-/// Names the members that keep the cluster from a version, each with the reason; empty if none does.
-fn obstacles(members: &[MemberVersion], version: u32) -> String {
-    let obstacles = members.iter().filter_map(|member| {
-        let reason = match member.support {
-            None => "does not respond",
-            Some(support) if support.supported < version => "runs an older release",
-            Some(support) if support.allowed < version => "holds it with --max-cluster-version",
-            Some(_) => return None,
-        };
-        Some(format!("member {:x} {:?} {reason}", member.id, member.name))
-    });
-    obstacles.collect::<Vec<_>>().join("; ")
 }
 
 /// Adopts the version in the catalog. The data directory records it first, so that an older binary refuses to start.
@@ -90,32 +75,4 @@ pub(crate) async fn follow(member: &Member, data_dir: &DataDir) -> Failure {
         }
     }
     std::future::pending().await
-}
-
-#[cfg(test)]
-mod tests {
-    use quorate_proto::v1::VersionSupport;
-
-    use super::*;
-
-    #[test]
-    fn any_member_that_is_silent_old_or_held_is_an_obstacle() {
-        let member = |id, versions: Option<(u32, u32)>| MemberVersion {
-            id,
-            name: format!("m{id}"),
-            support: versions.map(|(supported, allowed)| VersionSupport { supported, allowed }),
-        };
-        let ready = [member(1, Some((2, 2))), member(2, Some((3, 2)))];
-        assert_eq!(obstacles(&ready, 2), "");
-        let others = [
-            member(3, None),
-            member(4, Some((1, 1))),
-            member(5, Some((2, 1))),
-        ];
-        assert_eq!(
-            obstacles(&[&ready[..], &others[..]].concat(), 2),
-            "member 3 \"m3\" does not respond; member 4 \"m4\" runs an older release; \
-             member 5 \"m5\" holds it with --max-cluster-version"
-        );
-    }
 }

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join_all;
+use quorate_auth::Actor;
 use quorate_proto::etcdserverpb::alarm_request::AlarmAction;
 use quorate_proto::etcdserverpb::{AlarmRequest, AlarmType};
 use quorate_proto::v1::HashRequest;
@@ -124,7 +125,7 @@ async fn doubt(member: &Member, member_id: u64) {
         member_id,
         alarm: AlarmType::Corrupt.into(),
     };
-    if let Err(status) = member.alarm(request).await {
+    if let Err(status) = member.alarm(Actor::Server, request).await {
         tracing::warn!(%status, "cannot raise the CORRUPT alarm; the next check will retry");
     }
 }

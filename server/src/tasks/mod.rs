@@ -1,5 +1,6 @@
 //! Background loops. Each runs until its future is dropped.
 
+pub(crate) mod auth_copy;
 pub(crate) mod cluster_version;
 pub(crate) mod compaction;
 pub(crate) mod corruption_check;

@@ -3,6 +3,7 @@
 
 use std::time::{Duration, Instant};
 
+use quorate_auth::Actor;
 use quorate_proto::etcdserverpb::alarm_request::AlarmAction;
 use quorate_proto::etcdserverpb::{AlarmRequest, AlarmType};
 
@@ -47,7 +48,7 @@ pub(crate) async fn keep(member: Member) {
             member_id,
             alarm: AlarmType::Nospace.into(),
         };
-        match (member.alarm(request).await, shortage) {
+        match (member.alarm(Actor::Server, request).await, shortage) {
             (Ok(_), Some(why)) => {
                 tracing::warn!(%why, "NOSPACE alarm raised: writes that add data are rejected");
             }

@@ -11,7 +11,6 @@ pub(crate) struct Session {
 
 /// A verified client certificate that stands for a user.
 #[derive(Debug)]
-#[allow(dead_code)]
 pub(crate) struct UserCertificate {
     /// The common name; never empty.
     pub(crate) user: String,

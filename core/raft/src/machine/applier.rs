@@ -7,7 +7,8 @@ use std::time::Duration;
 
 use openraft::storage::ApplyResponder;
 use quorate_store::{
-    AppliedMark, ApplyBatch, CommandWithTime, Defragmentation, Outcome, Received, Store, StoreFault,
+    AppliedMark, ApplyBatch, CommandWithTime, Defragmentation, Outcome, Received, Store,
+    StoreFault, changes_rights,
 };
 use tokio::sync::watch;
 use tokio::time::Instant;
@@ -327,6 +328,11 @@ impl Applier {
             index: last.index,
             raft_state: encoding::encode_applied(self.cluster_id, &self.state),
         };
+        if commands.iter().any(|one| changes_rights(&one.command)) {
+            // The commit position is in the log, but not synced. Without it, a restart without a quorum would bring a
+            // revoked right back.
+            self.log.sync().map_err(Fault::Log)?;
+        }
         let outcomes = self
             .store
             .apply(ApplyBatch { commands, mark })

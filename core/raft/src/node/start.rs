@@ -130,6 +130,9 @@ pub(super) fn recover(
         let raft = Raft::build(config.member_id, raft_config, network, log.clone(), machine)
             .await
             .map_err(|error| failed(&fault, &error))?;
+        // Building has queued the committed entries behind the checkpoint. Nothing is served from an older state.
+        let replayed = Machine::drain(&queue).await;
+        replayed.map_err(|error| failed(&fault, &error))?;
         let (route, routing) = watch::channel(Route::Nowhere);
         let parts = barrier::Parts {
             log: log.clone(),

@@ -203,11 +203,9 @@ fn outcome_from_wire(outcome: ForwardOutcome, index: u64) -> Answer {
 
 /// A refusal with etcd's text, as the leader sent it.
 pub(crate) fn refused(text: &str) -> ProposeError {
-    let known = EtcdError::ALL.iter().find(|error| error.message() == text);
+    let known = EtcdError::all().find(|error| error.message() == text);
     // A newer leader's word for it: it did not take effect, but there is no knowing why.
-    known.map_or(ProposeError::LeaderChanged, |error| {
-        ProposeError::Etcd(*error)
-    })
+    known.map_or(ProposeError::LeaderChanged, ProposeError::Etcd)
 }
 
 /// Whether another attempt may go better, and does no harm.

@@ -74,7 +74,7 @@ impl Filling {
                 raft_state: place.raft_state,
             },
             alarms: place.alarms.into_iter().collect(),
-            catalog: Catalog::new(place.catalog_version, head.catalog),
+            catalog: Catalog::new(place.catalog_version, head.catalog)?,
         };
         self.draft.finish(&standing, place.index)?;
         Ok(Filled {

@@ -9,6 +9,7 @@ use sha2::{Digest, Sha256};
 use xxhash_rust::xxh3::Xxh3;
 
 use super::{BLOCK, CHECKSUM, FORMAT, LARGEST_PART, MAGIC};
+use crate::catalog::Catalog;
 use crate::hash;
 use crate::record::Record;
 use crate::revision::Revision;
@@ -183,6 +184,9 @@ impl Contents {
                     && place.index.max(place.catalog_version) > MAX_REVISION.cast_unsigned()
                 {
                     return damage("the header has an invalid log index or catalog version");
+                }
+                if Catalog::new(0, head.catalog.clone()).is_err() {
+                    return damage("the users and roles cannot be read");
                 }
                 self.head = Some(head.clone());
             }

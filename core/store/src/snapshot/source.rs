@@ -18,7 +18,7 @@ use quorate_proto::snapshot::{End, Head, Lease, Leases, Part, Place, Row, Rows};
 use sha2::{Digest, Sha256};
 use xxhash_rust::xxh3::Xxh3;
 
-use super::{BLOCK, FORMAT, MAGIC};
+use super::{BLOCK, FORMAT, FORMAT_WITHOUT_AUTH, MAGIC};
 use crate::error::{EtcdError, Stop, StoreFault};
 use crate::hash;
 use crate::key_range::KeyRange;
@@ -219,7 +219,11 @@ fn beginning(view: &View, keys: u64, receiver: Receiver) -> Result<(u64, Vec<u8>
     let standing = view.standing.clone();
     let is_for_member = receiver == Receiver::Member;
     let head = Head {
-        format: FORMAT,
+        format: if standing.catalog.auth().is_configured() {
+            FORMAT
+        } else {
+            FORMAT_WITHOUT_AUTH
+        },
         revision: standing.revision,
         compacted_revision: standing.compacted,
         proposed_at_ms: standing.proposed_at_ms,

@@ -1,6 +1,5 @@
 //! Reading a create request.
 
-use bytes::Bytes;
 use quorate_proto::etcdserverpb::watch_create_request::FilterType;
 use quorate_proto::etcdserverpb::{WatchCreateRequest, WatchResponse};
 
@@ -18,6 +17,15 @@ const EMPTY_RANGE: &str = "mvcc: watcher range is empty";
 const DUPLICATE_ID: &str = "mvcc: duplicate watch ID provided on the WatchStream";
 const TOO_MANY: &str = "etcdserver: too many requests";
 
+/// The first key of a watch. A request may leave it out: then it is the first there can be.
+#[must_use]
+pub fn watched_key(request: &WatchCreateRequest) -> &[u8] {
+    match &request.key[..] {
+        [] => b"\0",
+        key => key,
+    }
+}
+
 /// Makes a watcher of a request, and the id it gets; or says why not. `revision` is the newest
 /// that has been handed out.
 pub(crate) fn watcher(
@@ -26,13 +34,7 @@ pub(crate) fn watcher(
     revision: i64,
     limits: &WatchLimits,
 ) -> Result<(i64, Watcher), &'static str> {
-    // A watch may leave out its key: then it is the first there can be.
-    let key = if request.key.is_empty() {
-        Bytes::from_static(b"\0")
-    } else {
-        request.key.into()
-    };
-    let range = KeyRange::new(key, request.range_end);
+    let range = KeyRange::borrowed(watched_key(&request), &request.range_end);
     if range.is_empty() {
         return Err(EMPTY_RANGE);
     }
@@ -91,7 +93,7 @@ pub(crate) fn watcher(
 }
 
 /// The answer to a create request: the watcher's id, or why there is none.
-pub(crate) fn answer(made: Result<i64, &'static str>, revision: i64) -> WatchResponse {
+pub(crate) fn answer(made: Result<i64, &str>, revision: i64) -> WatchResponse {
     WatchResponse {
         header: header(revision),
         watch_id: made.unwrap_or(NO_WATCHER),

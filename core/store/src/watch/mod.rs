@@ -25,6 +25,7 @@ mod response;
 mod stream;
 
 pub(crate) use change::{Change, Transaction};
+pub use create::watched_key;
 pub(crate) use hub::Hub;
 pub use stream::{StreamOverrun, WatchLimits, WatchStream};
 

@@ -142,13 +142,42 @@ impl WatchStream {
             // etcd ignores requests it does not know.
             None => Ok(()),
             Some(RequestUnion::CreateRequest(request)) => self.create(request),
-            Some(RequestUnion::CancelRequest(request)) => self.cancel(request.watch_id),
+            Some(RequestUnion::CancelRequest(request)) => self.cancel(request.watch_id, ""),
             Some(RequestUnion::ProgressRequest(_)) => {
                 self.inbox.queue.lock().progress_requested = true;
                 self.inbox.wake.notify_one();
                 Ok(())
             }
         }
+    }
+
+    /// Rejects a create request, in order with the responses to other requests.
+    ///
+    /// # Errors
+    /// As [`Self::request`].
+    pub fn reject(&self, reason: &str) -> Result<(), StreamOverrun> {
+        let revision = self.shared.hub.known.lock().revision;
+        let response = create::answer(Err(reason), revision);
+        self.answer(&mut self.inbox.queue.lock(), response)
+    }
+
+    /// Cancels the watches whose key and range end are not allowed, and returns their ids.
+    ///
+    /// # Errors
+    /// As [`Self::request`].
+    pub fn cancel_unless(
+        &self,
+        is_allowed: impl Fn(&[u8], &[u8]) -> bool,
+        reason: &str,
+    ) -> Result<Vec<i64>, StreamOverrun> {
+        let queue = self.inbox.queue.lock();
+        let denied = queue.watchers.iter().filter_map(|(&id, watcher)| {
+            (!is_allowed(&watcher.range.start, watcher.range.range_end())).then_some(id)
+        });
+        let denied: Vec<i64> = denied.collect();
+        drop(queue);
+        denied.iter().try_for_each(|&id| self.cancel(id, reason))?;
+        Ok(denied)
     }
 
     /// How many changes wait in memory.
@@ -185,7 +214,7 @@ impl WatchStream {
         Ok(())
     }
 
-    fn cancel(&self, id: i64) -> Result<(), StreamOverrun> {
+    fn cancel(&self, id: i64, reason: &str) -> Result<(), StreamOverrun> {
         let mut known = self.shared.hub.known.lock();
         let mut queue = self.inbox.queue.lock();
         let Some(watcher) = queue.remove(id) else {
@@ -200,6 +229,7 @@ impl WatchStream {
                 header: header(known.revision),
                 watch_id: id,
                 canceled: true,
+                cancel_reason: reason.to_owned(),
                 ..WatchResponse::default()
             },
         )

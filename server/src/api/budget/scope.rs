@@ -62,7 +62,6 @@ impl Scope {
     }
 
     /// The client certificate of the current request, if it names a user under `--client-cert-auth`.
-    #[allow(dead_code)]
     pub(in crate::api) fn certificate() -> Option<Arc<crate::tls::UserCertificate>> {
         CURRENT.with_borrow(|scope| scope.account.as_ref()?.tls.get()?.certificate.clone())
     }
@@ -73,6 +72,16 @@ impl Scope {
         CURRENT.with_borrow(|scope| {
             let account = scope.account.as_ref();
             account.is_some_and(|account| account.tls.get().is_some())
+        })
+    }
+
+    /// A number for the current request's connection that no other open connection has.
+    pub(in crate::api) fn connection() -> usize {
+        CURRENT.with_borrow(|scope| {
+            scope
+                .account
+                .as_ref()
+                .map_or(0, |account| Arc::as_ptr(account).addr())
         })
     }
 

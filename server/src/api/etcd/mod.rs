@@ -15,6 +15,9 @@ use super::budget::StreamKind::Subscription;
 use super::{Grpc, Router, always, handlers};
 use crate::service::Service;
 
+/// Strangers may send logins, which then wait in a queue.
+const MAX_AUTH_MESSAGE: usize = 16 << 10;
+
 /// Adds etcd's services to a router.
 pub(super) fn add(service: &Service, router: Router) -> Router {
     let (grpc, max_bytes) = (|| Grpc(service.clone()), service.max_message_bytes());
@@ -26,7 +29,7 @@ pub(super) fn add(service: &Service, router: Router) -> Router {
         .add_service(ElectionServer::new(grpc()).max_decoding_message_size(max_bytes))
         .add_service(ClusterServer::new(grpc()))
         .add_service(MaintenanceServer::new(grpc()))
-        .add_service(AuthServer::new(grpc()))
+        .add_service(AuthServer::new(grpc()).max_decoding_message_size(MAX_AUTH_MESSAGE))
 }
 
 handlers! {
@@ -108,29 +111,23 @@ handlers! {
 }
 
 handlers! {
-    Auth {}
-    unimplemented {
-        auth_enable(pb::AuthEnableRequest) -> pb::AuthEnableResponse, "Auth.AuthEnable";
-        auth_disable(pb::AuthDisableRequest) -> pb::AuthDisableResponse, "Auth.AuthDisable";
-        auth_status(pb::AuthStatusRequest) -> pb::AuthStatusResponse, "Auth.AuthStatus";
-        authenticate(pb::AuthenticateRequest) -> pb::AuthenticateResponse, "Auth.Authenticate";
-        user_add(pb::AuthUserAddRequest) -> pb::AuthUserAddResponse, "Auth.UserAdd";
-        user_get(pb::AuthUserGetRequest) -> pb::AuthUserGetResponse, "Auth.UserGet";
-        user_list(pb::AuthUserListRequest) -> pb::AuthUserListResponse, "Auth.UserList";
-        user_delete(pb::AuthUserDeleteRequest) -> pb::AuthUserDeleteResponse, "Auth.UserDelete";
-        user_change_password(pb::AuthUserChangePasswordRequest) -> pb::AuthUserChangePasswordResponse,
-            "Auth.UserChangePassword";
-        user_grant_role(pb::AuthUserGrantRoleRequest) -> pb::AuthUserGrantRoleResponse,
-            "Auth.UserGrantRole";
-        user_revoke_role(pb::AuthUserRevokeRoleRequest) -> pb::AuthUserRevokeRoleResponse,
-            "Auth.UserRevokeRole";
-        role_add(pb::AuthRoleAddRequest) -> pb::AuthRoleAddResponse, "Auth.RoleAdd";
-        role_get(pb::AuthRoleGetRequest) -> pb::AuthRoleGetResponse, "Auth.RoleGet";
-        role_list(pb::AuthRoleListRequest) -> pb::AuthRoleListResponse, "Auth.RoleList";
-        role_delete(pb::AuthRoleDeleteRequest) -> pb::AuthRoleDeleteResponse, "Auth.RoleDelete";
-        role_grant_permission(pb::AuthRoleGrantPermissionRequest) -> pb::AuthRoleGrantPermissionResponse,
-            "Auth.RoleGrantPermission";
-        role_revoke_permission(pb::AuthRoleRevokePermissionRequest) -> pb::AuthRoleRevokePermissionResponse,
-            "Auth.RoleRevokePermission";
+    Auth {
+        auth_enable(pb::AuthEnableRequest) -> pb::AuthEnableResponse;
+        auth_disable(pb::AuthDisableRequest) -> pb::AuthDisableResponse;
+        auth_status(pb::AuthStatusRequest) -> pb::AuthStatusResponse;
+        authenticate(pb::AuthenticateRequest) -> pb::AuthenticateResponse;
+        user_add(pb::AuthUserAddRequest) -> pb::AuthUserAddResponse;
+        user_get(pb::AuthUserGetRequest) -> pb::AuthUserGetResponse;
+        user_list(pb::AuthUserListRequest) -> pb::AuthUserListResponse;
+        user_delete(pb::AuthUserDeleteRequest) -> pb::AuthUserDeleteResponse;
+        user_change_password(pb::AuthUserChangePasswordRequest) -> pb::AuthUserChangePasswordResponse;
+        user_grant_role(pb::AuthUserGrantRoleRequest) -> pb::AuthUserGrantRoleResponse;
+        user_revoke_role(pb::AuthUserRevokeRoleRequest) -> pb::AuthUserRevokeRoleResponse;
+        role_add(pb::AuthRoleAddRequest) -> pb::AuthRoleAddResponse;
+        role_get(pb::AuthRoleGetRequest) -> pb::AuthRoleGetResponse;
+        role_list(pb::AuthRoleListRequest) -> pb::AuthRoleListResponse;
+        role_delete(pb::AuthRoleDeleteRequest) -> pb::AuthRoleDeleteResponse;
+        role_grant_permission(pb::AuthRoleGrantPermissionRequest) -> pb::AuthRoleGrantPermissionResponse;
+        role_revoke_permission(pb::AuthRoleRevokePermissionRequest) -> pb::AuthRoleRevokePermissionResponse;
     }
 }

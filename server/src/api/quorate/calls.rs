@@ -43,8 +43,9 @@ impl Calls for Grpc {
         request: Request<Streaming<CallRequests>>,
     ) -> Result<Response<Self::ExchangeStream>, Status> {
         let (caller, requests) = caller::split(request);
+        let (caller, end) = self.0.open_stream(&caller).await?;
         let exchange = Exchange {
-            end: self.0.end_of_stream(&caller),
+            end,
             service: self.0.clone(),
             caller,
             requests,

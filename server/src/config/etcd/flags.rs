@@ -6,9 +6,9 @@ use std::time::Duration;
 use clap::ValueEnum;
 use quorate_types::input;
 
-use crate::config::ServeArguments;
 use crate::config::cluster::{InitialMember, PeerUrl};
 use crate::config::values::{ByteSize, ListenAddress, LogFormat, LogLevel, Period, cause};
+use crate::config::{ServeArguments, auth};
 
 /// One flag.
 #[derive(Debug)]
@@ -371,10 +371,19 @@ pub(crate) const FLAGS: &[Flag] = &[
     Flag::value(
         "auth-token",
         "simple",
-        Absent("authentication is not supported"),
+        sets!(|text| auth_token = text.parse()?),
     ),
-    Flag::value("auth-token-ttl", "", Moot),
-    Flag::value("bcrypt-cost", "", Moot),
+    Flag::value(
+        "auth-token-ttl",
+        "300",
+        // etcd takes 0 for its default.
+        sets!(|text| auth_token_ttl = auth::token_ttl(if text == "0" { "300" } else { text })?),
+    ),
+    Flag::value(
+        "bcrypt-cost",
+        "10",
+        sets!(|text| bcrypt_cost = auth::etcd_bcrypt_cost(text)?),
+    ),
     // Telling how it is.
     Flag::value(
         "log-outputs",

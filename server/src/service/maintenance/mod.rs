@@ -35,7 +35,7 @@ impl Service {
         caller: &Caller,
         _request: StatusRequest,
     ) -> Result<StatusResponse, Status> {
-        Ok(self.admit(caller)?.status())
+        Ok(self.admit_user(caller).await?.0.status())
     }
 
     /// Those of one kind, or of all. A member that has turned its own on turns it off again by itself.
@@ -44,10 +44,11 @@ impl Service {
         caller: &Caller,
         request: AlarmRequest,
     ) -> Result<AlarmResponse, Status> {
-        let member = self.admit(caller)?;
         if request.action() != AlarmAction::Get {
-            return member.alarm(request).await;
+            let (member, identity) = self.admit_if(caller, |rights| rights.is_root()).await?;
+            return member.alarm(identity.actor(), request).await;
         }
+        let (member, _) = self.admit_user(caller).await?;
         member.read_barrier().await?;
         let mut alarms = member.store().alarms();
         let wanted = request.alarm();
@@ -62,7 +63,7 @@ impl Service {
         caller: &Caller,
         _request: DefragmentRequest,
     ) -> Result<DefragmentResponse, Status> {
-        let member = self.admit(caller)?;
+        let (member, _) = self.admit_root(caller).await?;
         self.maintenance().defragmenter.run(member).await?;
         let header = Some(member.header());
         Ok(DefragmentResponse { header })
@@ -74,7 +75,7 @@ impl Service {
         caller: &Caller,
         _request: HashRequest,
     ) -> Result<HashResponse, Status> {
-        let member = self.admit(caller)?;
+        let (member, _) = self.admit_root(caller).await?;
         let _turn = self.maintenance().hashing.lock().await;
         let store = member.store().clone();
         let hash = away(move || store.hash_state().map_err(refused));
@@ -90,7 +91,7 @@ impl Service {
         caller: &Caller,
         request: HashKvRequest,
     ) -> Result<HashKvResponse, Status> {
-        let member = self.admit(caller)?;
+        let (member, _) = self.admit_root(caller).await?;
         let revision = request.revision;
         let _turn = self.maintenance().hashing.lock().await;
         let store = member.store().clone();
@@ -113,9 +114,10 @@ impl Service {
         caller: &Caller,
         _request: SnapshotRequest,
     ) -> Result<Responses<SnapshotResponse>, Status> {
-        let member = self.admit(caller)?;
+        let (member, identity) = self.admit_root(caller).await?;
+        let lost = self.auth().lost(identity, |rights| rights.is_root());
         let pieces = self.maintenance().snapshots.begin(member).await?;
-        Ok(caller.while_served(member, pieces).boxed())
+        Ok(caller.while_served(member, lost, pieces).boxed())
     }
 
     pub(crate) async fn move_leader(
@@ -123,7 +125,7 @@ impl Service {
         caller: &Caller,
         request: MoveLeaderRequest,
     ) -> Result<MoveLeaderResponse, Status> {
-        let member = self.admit(caller)?;
+        let member = self.admit_member_change(caller).await?;
         let id = request.target_id;
         let change = MemberChange::Lead { id };
         member.change_members(change).await?;

@@ -5,6 +5,7 @@ mod schedule;
 
 use std::time::Instant;
 
+use quorate_auth::Actor;
 use quorate_proto::etcdserverpb::CompactionRequest;
 use quorate_store::EtcdError;
 
@@ -24,7 +25,7 @@ pub(crate) async fn compact(member: Member, retention: Retention) {
                 revision,
                 physical: false,
             };
-            match member.compact(request).await {
+            match member.compact(Actor::Server, request).await {
                 Ok(_) => {
                     tracing::info!(revision, "compacted the history");
                     schedule.done(origin.elapsed(), revision);

@@ -1,5 +1,7 @@
 //! `etcdserverpb.Watch`: a relay. What a watch means is the store's business.
 
+mod guard;
+
 use std::time::Duration;
 
 use futures::future::BoxFuture;
@@ -10,6 +12,7 @@ use tokio::sync::watch::Receiver;
 use tokio::time::{Instant, Interval, MissedTickBehavior};
 use tonic::Status;
 
+use self::guard::Guard;
 use super::{Caller, Requests, Responses, Service};
 use crate::member::MESSAGE_OVERHEAD;
 use crate::member::Member;
@@ -25,9 +28,11 @@ impl Service {
         caller: &Caller,
         requests: impl Requests<WatchRequest>,
     ) -> Result<Responses<WatchResponse>, Status> {
-        let member = self.admit(caller)?;
+        // As in etcd, the stream opens for anyone, and each watch is checked.
+        let member = self.admit_anyone(caller)?;
         let end = caller.end_of_stream(member);
         let relay = Relay {
+            guard: Guard::new(self.auth(), &caller.credentials),
             requests,
             asks_on: true,
             burst: 0,
@@ -58,6 +63,7 @@ impl Service {
 }
 
 struct Relay<R> {
+    guard: Guard,
     requests: R,
     /// The client has not closed its side yet. When it has, as in etcd, its watches go on.
     asks_on: bool,
@@ -74,12 +80,19 @@ struct Relay<R> {
 impl<R: Requests<WatchRequest>> Relay<R> {
     /// The next response, or the error that ends the stream.
     async fn next(&mut self) -> Result<WatchResponse, Status> {
-        let ready = (self.burst > 0).then(|| self.watches.try_next());
-        let mut response = match ready.flatten() {
-            Some(response) => response,
-            None => {
-                self.burst = BURST;
-                self.wait().await?
+        let mut response = loop {
+            let ready = (self.burst > 0).then(|| self.watches.try_next());
+            let response = match ready.flatten() {
+                Some(response) => response,
+                None => {
+                    self.burst = BURST;
+                    self.wait().await?
+                }
+            };
+            // After the events were taken, so that none is sent that was written after its right was revoked.
+            let cancelled = self.guard.enforce(&self.watches)?;
+            if response.events.is_empty() || !cancelled.contains(&response.watch_id) {
+                break response;
             }
         };
         let kvs = response
@@ -100,12 +113,11 @@ impl<R: Requests<WatchRequest>> Relay<R> {
                     Some(request) => {
                         // There may be more of them.
                         self.burst = 0;
-                        if let Err(overrun) = self.watches.request(request) {
-                            return Err(Status::resource_exhausted(overrun.to_string()));
-                        }
+                        self.guard.request(&self.member, &self.watches, request).await?;
                     }
                     None => self.asks_on = false,
                 },
+                () = self.guard.changed() => drop(self.guard.enforce(&self.watches)?),
                 _ = self.progress.tick() => self.watches.progress_tick(),
                 Some(requests) = self.compaction.next(), if !self.compaction.is_empty() => {
                     self.compaction.push(next_compaction(&self.member, requests));

@@ -1,0 +1,92 @@
+//! Checks a command's sender when the command is applied, against the users and roles at that place in the log.
+
+use quorate_auth::{Access, Actor, AuthError, Rights, ServiceRight};
+use quorate_proto::log::bounded_write::Write;
+use quorate_proto::log::command::Op;
+use quorate_proto::log::{Attributed, Command};
+use quorate_proto::v1::ServiceScope;
+
+use crate::writing::Writing;
+
+/// The catalog directory of revoked certificates, which the server keeps.
+const REVOKED: &str = "revoked/";
+
+/// Whether a command can take a right away. A member must not forget such a command when it restarts.
+#[must_use]
+pub fn changes_rights(command: &Command) -> bool {
+    match &command.op {
+        Some(Op::Attributed(attributed)) => {
+            attributed.command.as_deref().is_some_and(changes_rights)
+        }
+        Some(Op::Auth(_)) => true,
+        Some(Op::Amend(amendment)) => amendment
+            .put
+            .iter()
+            .any(|new| new.name.starts_with(REVOKED)),
+        _ => false,
+    }
+}
+
+impl Writing<'_> {
+    /// Returns the operation of a command, if its sender may do it.
+    pub(crate) fn authorize(&self, op: Op) -> Result<Option<Op>, AuthError> {
+        let auth = self.standing.catalog.auth();
+        match op {
+            Op::Attributed(attributed) => {
+                let Attributed {
+                    user,
+                    generation,
+                    command,
+                    operates,
+                } = *attributed;
+                let actor = match &*user {
+                    "" => Actor::Server,
+                    name => Actor::User { name, generation },
+                };
+                let rights = auth.rights(actor)?;
+                match command.and_then(|command| command.op) {
+                    Some(op) if !rights.is_root() && !self.permits(&rights, &op, &operates) => {
+                        Err(AuthError::PermissionDenied)
+                    }
+                    op => Ok(op),
+                }
+            }
+            // No client can send one.
+            Op::LeaseCheckpoint(_) => Ok(Some(op)),
+            op => auth.rights(Actor::Anonymous).map(|_| Some(op)),
+        }
+    }
+
+    /// Whether a user without the role `root` may do this.
+    fn permits(&self, rights: &Rights<'_>, op: &Op, operates: &[ServiceScope]) -> bool {
+        let may_use = |id| {
+            let leases = self.leases.read();
+            let lease = leases.get(id);
+            lease.is_none_or(|lease| rights.may_access_all(Access::Write, &lease.keys))
+        };
+        match op {
+            Op::Put(put) => rights.may_put(put, &may_use),
+            Op::DeleteRange(delete) => rights.may_delete(delete),
+            Op::Txn(txn) => rights.may_txn(txn, &may_use),
+            Op::Bounded(bounded) => match &bounded.write {
+                Some(Write::DeleteRange(delete)) => rights.may_delete(delete),
+                Some(Write::Txn(txn)) => rights.may_txn(txn, &may_use),
+                None => false,
+            },
+            Op::LeaseGrant(_) => true,
+            Op::LeaseRevoke(revoke) => may_use(revoke.id),
+            Op::Amend(_) => {
+                let may_operate = |scope| rights.covers(scope, ServiceRight::Operate);
+                !operates.is_empty() && operates.iter().all(may_operate)
+            }
+            Op::Compact(_)
+            | Op::Alarm(_)
+            | Op::Auth(_)
+            | Op::LeaseCheckpoint(_)
+            | Op::Attributed(_) => false,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,176 @@
+use quorate_auth::{Change, all_services};
+use quorate_proto::authpb::Permission;
+use quorate_proto::etcdserverpb::PutRequest;
+use quorate_proto::log::{
+    Amendment, AuthChange, Document, LeaseGrant, LeaseRevoke, RoleKeys, RoleServices, UserPassword,
+    UserRole,
+};
+use quorate_proto::v1::ServicePermission;
+
+use super::*;
+use crate::error::EtcdError;
+use crate::testing::{Fixture, put};
+
+const DENIED: Option<EtcdError> = Some(EtcdError::Auth(AuthError::PermissionDenied));
+
+fn by(user: &str, operates: Vec<ServiceScope>, op: Op) -> Op {
+    Op::Attributed(Box::new(Attributed {
+        user: user.to_owned(),
+        generation: 0,
+        command: Some(Box::new(Command { op: Some(op) })),
+        operates,
+    }))
+}
+
+fn as_server(op: Op) -> Op {
+    by("", Vec::new(), op)
+}
+
+fn as_alice(op: Op) -> Op {
+    by("alice", Vec::new(), op)
+}
+
+fn change(change: Change) -> Op {
+    let change = Some(change);
+    as_server(Op::Auth(AuthChange { change }))
+}
+
+fn keys() -> RoleKeys {
+    RoleKeys {
+        role: "alice".to_owned(),
+        permission: Some(Permission {
+            perm_type: 2,
+            key: b"a".to_vec(),
+            range_end: b"b".to_vec(),
+        }),
+    }
+}
+
+/// Alice may use the keys that start with "a", and operate the namespace "a". Authentication is still disabled.
+fn prepared() -> Fixture {
+    let fixture = Fixture::new();
+    let mut changes = Vec::new();
+    for name in ["root", "alice"] {
+        let (user, role) = (name.to_owned(), name.to_owned());
+        let new = UserPassword {
+            user: user.clone(),
+            ..UserPassword::default()
+        };
+        changes.extend([Change::AddUser(new), Change::AddRole(role.clone())]);
+        changes.push(Change::GrantRole(UserRole { user, role }));
+    }
+    changes.push(Change::GrantKeys(keys()));
+    changes.push(Change::GrantServices(RoleServices {
+        role: "alice".to_owned(),
+        permission: Some(ServicePermission {
+            scope: Some(all_services("a")),
+            operate: true,
+            ..ServicePermission::default()
+        }),
+    }));
+    for one in changes {
+        fixture.propose(change(one)).unwrap();
+    }
+    fixture
+}
+
+fn enable() -> Op {
+    change(Change::Enable(vec![1]))
+}
+
+fn errors(fixture: &Fixture, ops: Vec<Op>) -> Vec<Option<EtcdError>> {
+    fixture.batch(ops).into_iter().map(Result::err).collect()
+}
+
+#[test]
+fn a_write_is_checked_at_its_place_in_the_log() {
+    let ops = vec![
+        put("a", "1"),
+        enable(),
+        put("a", "2"),
+        as_alice(put("a", "3")),
+        as_alice(put("b", "4")),
+        change(Change::RevokeKeys(keys())),
+        as_alice(put("a", "5")),
+        as_server(put("a", "6")),
+    ];
+    let anonymous = Some(EtcdError::Auth(AuthError::UserEmpty));
+    let expected = [None, None, anonymous, None, DENIED, None, DENIED, None];
+    let fixture = prepared();
+    assert_eq!(errors(&fixture, ops), expected);
+    assert_eq!(fixture.store.revision(), 4);
+}
+
+#[test]
+fn a_lease_needs_the_right_to_write_all_its_keys() {
+    let leased = |key: &str| {
+        Op::Put(PutRequest {
+            key: key.into(),
+            lease: 1,
+            ..PutRequest::default()
+        })
+    };
+    let revoke = || Op::LeaseRevoke(LeaseRevoke { id: 1 });
+    let grant = Op::LeaseGrant(LeaseGrant {
+        id: 1,
+        ttl_seconds: 9,
+    });
+    let ops = vec![
+        enable(),
+        as_alice(grant),
+        as_alice(leased("a1")),
+        as_server(leased("b")),
+        as_alice(leased("a2")),
+        as_alice(revoke()),
+        as_server(revoke()),
+    ];
+    let expected = [None, None, None, None, DENIED, DENIED, None];
+    assert_eq!(errors(&prepared(), ops), expected);
+}
+
+#[test]
+fn an_amendment_needs_its_stated_rights_and_cannot_touch_users() {
+    let fixture = prepared();
+    fixture.propose(enable()).unwrap();
+    let amend = |name: &str| {
+        Op::Amend(Amendment {
+            version: fixture.store.catalog().borrow().version(),
+            put: vec![Document {
+                name: name.to_owned(),
+                content: Vec::new(),
+            }],
+            delete: Vec::new(),
+        })
+    };
+    let operating = |namespaces: &[&str]| {
+        let scopes = namespaces.iter().copied().map(all_services).collect();
+        fixture.propose(by("alice", scopes, amend("x"))).err()
+    };
+    assert_eq!(operating(&["a"]), None);
+    assert_eq!(operating(&["a", "b"]), DENIED);
+    assert_eq!(operating(&["*"]), DENIED);
+    assert_eq!(operating(&[]), DENIED);
+    assert!(fixture.propose(as_server(amend("auth/settings"))).is_err());
+    assert!(fixture.propose(as_server(as_alice(amend("x")))).is_err());
+}
+
+#[test]
+fn users_survive_a_restart_and_reach_a_member_by_snapshot() {
+    let from = prepared();
+    from.propose(enable()).unwrap();
+    let state = from.store.auth().state();
+    assert!(state.is_enabled());
+    let to = Fixture::new();
+    let epoch = to.store.auth().epoch();
+    let mut source = from.store.snapshot_for_member().unwrap();
+    let mut incoming = to.store.receive().unwrap();
+    while let Some(piece) = source.next_piece().unwrap() {
+        incoming.write(&piece).unwrap();
+    }
+    drop(source);
+    to.store.install(incoming.finish().unwrap()).unwrap();
+    assert_ne!(to.store.auth().epoch(), epoch);
+    assert_eq!(to.store.auth().state(), state);
+    assert_eq!(to.reopened().store.auth().state(), state);
+    assert_eq!(from.reopened().store.auth().state(), state);
+}

@@ -1,0 +1,70 @@
+//! Bounded first-come, first-served queues, one for each key that is in use.
+
+use std::collections::HashMap;
+use std::hash::{BuildHasher, Hash, RandomState};
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+use tokio::sync::OwnedMutexGuard;
+
+/// By the hash of their key, each with the number of its places.
+type Queues = Arc<Mutex<HashMap<u64, (Arc<tokio::sync::Mutex<()>>, usize)>>>;
+
+pub(super) struct Turns {
+    queues: Queues,
+    hasher: RandomState,
+    max_length: usize,
+}
+
+/// A place in a queue, until it is dropped.
+pub(super) struct Place {
+    queues: Queues,
+    key: u64,
+    lock: Arc<tokio::sync::Mutex<()>>,
+    turn: Option<OwnedMutexGuard<()>>,
+}
+
+impl Turns {
+    pub(super) fn new(max_length: usize) -> Self {
+        Self {
+            queues: Queues::default(),
+            hasher: RandomState::new(),
+            max_length,
+        }
+    }
+
+    /// `None` if the queue of this key is full.
+    pub(super) fn join(&self, key: impl Hash) -> Option<Place> {
+        let key = self.hasher.hash_one(key);
+        let mut queues = self.queues.lock();
+        let (lock, length) = queues.entry(key).or_default();
+        if *length >= self.max_length {
+            return None;
+        }
+        *length += 1;
+        Some(Place {
+            queues: Arc::clone(&self.queues),
+            key,
+            lock: Arc::clone(lock),
+            turn: None,
+        })
+    }
+}
+
+impl Place {
+    /// Waits until this place is the first. The turn lasts until it is dropped.
+    pub(super) async fn first(mut self) -> Self {
+        self.turn = Some(Arc::clone(&self.lock).lock_owned().await);
+        self
+    }
+}
+
+impl Drop for Place {
+    fn drop(&mut self) {
+        let mut queues = self.queues.lock();
+        match queues.get_mut(&self.key) {
+            Some((_, length)) if *length > 1 => *length -= 1,
+            _ => drop(queues.remove(&self.key)),
+        }
+    }
+}

@@ -1,0 +1,116 @@
+//! Puts a command's sender into the log, and proposes changes of users and roles.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use quorate_auth::{Actor, AuthState, Change};
+use quorate_proto::log::command::Op;
+use quorate_proto::log::{Amendment, Attributed, AuthChange, Command};
+use quorate_proto::v1::ServiceScope;
+use quorate_raft::Reply;
+use quorate_types::ErrorCode;
+use tonic::Status;
+
+use super::{Member, mismatch, versions};
+use crate::status::{from_code, from_error, no_leader};
+use crate::version;
+
+/// How often a change looks whether the cluster version has risen.
+const VERSION_POLL: Duration = Duration::from_millis(10);
+
+impl Member {
+    /// The users and roles as they are applied here.
+    pub(crate) fn auth_state(&self) -> Arc<AuthState> {
+        self.store().auth().state()
+    }
+
+    /// Changes users, roles or rights.
+    pub(crate) async fn change_auth(&self, by: Actor<'_>, change: Change) -> Result<(), Status> {
+        quorate_auth::validate(&change).map_err(from_error)?;
+        self.require_auth_version().await?;
+        let change = Some(change);
+        self.propose(by, Vec::new(), Op::Auth(AuthChange { change }))
+            .await
+            .map(drop)
+    }
+
+    /// Changes the catalog if the sender then still may operate all these services, or is root if there are none;
+    /// `false` if somebody else was first.
+    pub(crate) async fn amend_for(
+        &self,
+        by: Actor<'_>,
+        operates: Vec<ServiceScope>,
+        amendment: Amendment,
+    ) -> Result<bool, Status> {
+        match self.propose(by, operates, Op::Amend(amendment)).await? {
+            Reply::Amended(done) => Ok(done),
+            other => Err(mismatch(&other)),
+        }
+    }
+
+    /// Waits for a linearizable read, and reports a missing leader as such.
+    pub(crate) async fn require_quorum(&self) -> Result<(), Status> {
+        match self.read_barrier().await {
+            Err(_) if !self.has_leader() => Err(no_leader()),
+            passed => passed,
+        }
+    }
+
+    /// Fails unless every member enforces users and roles. A new cluster needs a moment to record that.
+    pub(crate) async fn require_auth_version(&self) -> Result<(), Status> {
+        let current = || self.options().cluster_version.get();
+        if current() >= version::AUTH {
+            return Ok(());
+        }
+        self.require_quorum().await?;
+        let mut obstacles = versions::obstacles(&self.member_versions().await, version::AUTH);
+        if obstacles.is_empty() {
+            let deadline = tokio::time::Instant::now() + self.options().timing.answer;
+            while current() < version::AUTH && tokio::time::Instant::now() < deadline {
+                tokio::time::sleep(VERSION_POLL).await;
+            }
+            obstacles = "the leader has not raised it yet".to_owned();
+        }
+        if current() >= version::AUTH {
+            return Ok(());
+        }
+        let why = format!(
+            "users and roles need cluster version {}, but the cluster is at {}: {obstacles}; run every member with \
+             this release and without --max-cluster-version, then try again",
+            version::AUTH,
+            current()
+        );
+        Err(from_code(ErrorCode::FailedPrecondition, &why))
+    }
+
+    /// Adds the sender to a command, unless no check can need it. A command without a sender is rejected if
+    /// authentication is enabled when it is applied.
+    pub(super) fn attribute(
+        &self,
+        by: Actor<'_>,
+        operates: Vec<ServiceScope>,
+        command: Command,
+    ) -> Command {
+        let is_enabled = || self.store().auth().with(AuthState::is_enabled);
+        let (user, generation) = match by {
+            Actor::User { name, generation } if is_enabled() && !name.is_empty() => {
+                (name, generation)
+            }
+            Actor::Server
+                if self.options().cluster_version.get() >= version::AUTH || is_enabled() =>
+            {
+                ("", 0)
+            }
+            _ => return command,
+        };
+        let attributed = Attributed {
+            user: user.to_owned(),
+            generation,
+            command: Some(Box::new(command)),
+            operates,
+        };
+        Command {
+            op: Some(Op::Attributed(Box::new(attributed))),
+        }
+    }
+}

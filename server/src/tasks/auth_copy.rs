@@ -1,0 +1,54 @@
+//! Decides when a starting member's copy of the users and roles is good enough to judge requests by.
+//!
+//! A copy that says "enabled" always is. One that says "disabled" may only be empty or old, and would open the cluster.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use crate::auth::Auth;
+use crate::member::Member;
+use crate::peers::Admission;
+
+/// How long the other members may take to report, since requests are rejected meanwhile.
+const REPORT_TIMEOUT: Duration = Duration::from_millis(300);
+const POLL: Duration = Duration::from_millis(5);
+
+/// Lets the first connections wait for the copy instead of being rejected. A member that needs longer, such as one that
+/// joins, must respond to health checks meanwhile.
+pub(crate) async fn briefly_after(admitted: impl Future<Output = ()>, auth: Auth) {
+    admitted.await;
+    let _ = tokio::time::timeout(2 * REPORT_TIMEOUT, auth.until_has_copy()).await;
+}
+
+/// Tells `auth` when the member may serve by its own copy.
+pub(crate) async fn await_copy(
+    member: Member,
+    admission: Arc<Admission>,
+    auth: Auth,
+    has_joined: bool,
+) {
+    admission.until_open().await;
+    // The entry that added this member is newer than everything that the cluster had then.
+    let is_added = || {
+        let status = member.node().status();
+        let mut members = status.members.iter();
+        status.applied > 0 && members.any(|known| known.id == status.member_id)
+    };
+    while has_joined && !is_added() {
+        tokio::time::sleep(POLL).await;
+    }
+    if !member.auth_state().is_enabled() && member.node().status().members.len() > 1 {
+        let statuses = member.member_statuses(REPORT_TIMEOUT).await;
+        let reports = statuses.into_iter().filter_map(|status| status.report);
+        let enforced = reports.filter(|report| report.auth_enabled);
+        let newest = enforced.map(|report| report.auth_revision).max();
+        let is_behind = |revision| {
+            let state = member.auth_state();
+            !state.is_enabled() && state.revision() <= revision
+        };
+        while newest.is_some_and(is_behind) {
+            tokio::time::sleep(POLL).await;
+        }
+    }
+    auth.set_has_copy();
+}
