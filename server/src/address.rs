@@ -8,6 +8,18 @@ pub(crate) fn bare(url: &str) -> &str {
     rest.trim_start_matches("http://").trim_end_matches('/')
 }
 
+/// Whether two URLs name the same address. A member keeps its identity when it moves to TLS.
+pub(crate) fn same(one: &str, other: &str) -> bool {
+    bare(one) == bare(other)
+}
+
+/// The addresses of some URLs, sorted, for comparing them as [`same`] does.
+pub(crate) fn all_bare(urls: &[String]) -> Vec<&str> {
+    let mut addresses: Vec<&str> = urls.iter().map(|url| bare(url)).collect();
+    addresses.sort_unstable();
+    addresses
+}
+
 /// The host and port of `host:port` or of a URL. An IPv6 host keeps its brackets.
 pub(crate) fn split(address: &str) -> (&str, &str) {
     let address = bare(address);

@@ -13,6 +13,7 @@
 //! - `auth`: passwords, tokens, and the checks that `service` makes with them;
 //! - `request_metrics`: the durations of requests, which `listener` and `api` record and `monitoring` exports;
 //! - `peers`: member-to-member traffic; `dial`: outgoing connections; `probe`: health checks of persistent instances;
+//! - `tls`: certificates, handshakes and revocation, for `listener` and `dial`;
 //! - `cli`, `config`: the command line, and the server's settings (flag over environment over file over default);
 //! - `job`: runs a command for `quorate lock`, `elect` and `register`, and ends all its processes;
 //! - `bootstrap`, `voters`: creating or joining a cluster; `data_dir`: the data directory's identity and lock;

@@ -1,8 +1,9 @@
-//! Finding out whether a persistent instance is up: by TCP, HTTP, or gRPC's health protocol, with rise and fall as
-//! HAProxy has them.
+//! Finding out whether a persistent instance is up: by TCP, HTTP, or gRPC's health protocol, the last two also over
+//! TLS, with rise and fall as HAProxy has them.
 
 mod lookup;
 mod pool;
+mod tls;
 
 use std::time::Duration;
 
@@ -13,6 +14,8 @@ use http::header::{CONNECTION, HOST, LOCATION, USER_AGENT};
 use hyper_util::rt::TokioIo;
 use quorate_proto::v1::Probe;
 use quorate_proto::v1::probe::Kind;
+use quorate_proto::v1::tls_probe::Request;
+use quorate_tls::{Connector, Stream};
 use quorate_types::{Error, ErrorCode};
 use tokio::net::TcpStream;
 use tokio_util::task::AbortOnDropHandle;
@@ -23,6 +26,7 @@ use url::{Position, Url};
 
 use self::lookup::resolve;
 pub(crate) use self::pool::{Lane, Pool, max_in_flight};
+pub(crate) use self::tls::check_version;
 use crate::dial::dial;
 use crate::printable::printable;
 
@@ -37,8 +41,18 @@ const MAX_OUTPUT: usize = 320;
 /// # Errors
 /// `InvalidArgument` if it can't be carried out.
 pub(crate) fn check(probe: &Probe) -> Result<(), Error> {
-    let why = match &probe.kind {
-        None | Some(Kind::Tls(_)) => "has no kind",
+    let kind = match &probe.kind {
+        Some(Kind::Tls(settings)) => {
+            tls::check(settings)?;
+            settings.request.clone().map(|request| match request {
+                Request::HttpPath(path) => Kind::HttpPath(path),
+                Request::GrpcService(service) => Kind::GrpcService(service),
+            })
+        }
+        kind => kind.clone(),
+    };
+    let why = match &kind {
+        None => "has no kind",
         Some(Kind::HttpPath(text) | Kind::GrpcService(text)) if text.len() > 1024 => {
             "has a path or name of over 1024 bytes"
         }
@@ -65,16 +79,23 @@ pub(crate) fn check(probe: &Probe) -> Result<(), Error> {
     ))
 }
 
-/// Probes `host:port` once, over a new connection.
+/// Probes `host:port` once, over a new connection. `own` has the prober's certificate and CAs, for a probe over TLS.
 ///
 /// # Errors
 /// What is wrong with it, for people.
-pub(crate) async fn run(probe: &Probe, address: &str) -> anyhow::Result<()> {
+pub(crate) async fn run(probe: &Probe, address: &str, own: &Connector) -> anyhow::Result<()> {
     let probing = async {
         match &probe.kind {
-            Some(Kind::HttpPath(path)) => get(address, path).await,
-            Some(Kind::GrpcService(service)) => ask_health(address, service).await,
-            Some(Kind::Tcp(_) | Kind::Tls(_)) | None => connect(address).await.map(drop),
+            Some(Kind::HttpPath(path)) => get(address, path, None).await,
+            Some(Kind::GrpcService(service)) => ask_health(address, service, None).await,
+            Some(Kind::Tls(settings)) => {
+                let tls = tls::connector(settings, own, address)?;
+                match settings.request.as_ref().context("the probe has no kind")? {
+                    Request::HttpPath(path) => get(address, path, Some(&tls.for_http1())).await,
+                    Request::GrpcService(service) => ask_health(address, service, Some(&tls)).await,
+                }
+            }
+            Some(Kind::Tcp(_)) | None => connect(address).await.map(drop),
         }
     };
     let time = Duration::from_millis(probe.timeout_ms.into());
@@ -94,16 +115,17 @@ async fn connect(address: &str) -> anyhow::Result<TcpStream> {
     Ok(TcpStream::connect(&resolve(address).await?[..]).await?)
 }
 
-/// Follows redirects on the same host, as the kubelet does. Any other redirect counts as success.
-async fn get(address: &str, path: &str) -> anyhow::Result<()> {
+/// Follows redirects with the same host and scheme, as the kubelet does. Any other redirect counts as success.
+async fn get(address: &str, path: &str, tls: Option<&Connector>) -> anyhow::Result<()> {
+    let scheme = if tls.is_some() { "https" } else { "http" };
     let (mut address, mut path) = (address.to_owned(), path.to_owned());
     for _ in 0..=MAX_REDIRECTS {
-        let response = request(&address, &path).await?;
+        let response = request(&address, &path, tls).await?;
         let status = response.status;
         let location = response.headers.get(LOCATION);
         let next = location
             .filter(|_| matches!(status.as_u16(), 301..=303 | 307 | 308))
-            .and_then(|location| redirect(&address, &path, location.as_bytes()));
+            .and_then(|location| redirect(scheme, &address, &path, location.as_bytes()));
         match next {
             Some(next) => (address, path) = next,
             None => return Ok(()),
@@ -112,11 +134,11 @@ async fn get(address: &str, path: &str) -> anyhow::Result<()> {
     bail!("more than {MAX_REDIRECTS} redirects")
 }
 
-/// The address and path that `location` names, if it is plain HTTP on the same host.
-fn redirect(address: &str, path: &str, location: &[u8]) -> Option<(String, String)> {
-    let from = Url::parse(&format!("http://{address}{path}")).ok()?;
+/// The address and path that `location` names, if it has the same scheme and host.
+fn redirect(scheme: &str, address: &str, path: &str, location: &[u8]) -> Option<(String, String)> {
+    let from = Url::parse(&format!("{scheme}://{address}{path}")).ok()?;
     let to = from.join(str::from_utf8(location).ok()?).ok()?;
-    if to.scheme() != "http" || to.host() != from.host() {
+    if to.scheme() != scheme || to.host() != from.host() {
         return None;
     }
     let address = format!("{}:{}", to.host_str()?, to.port_or_known_default()?);
@@ -127,8 +149,19 @@ fn redirect(address: &str, path: &str, location: &[u8]) -> Option<(String, Strin
 }
 
 /// Fails unless the status is 2xx or 3xx.
-async fn request(address: &str, path: &str) -> anyhow::Result<http::response::Parts> {
-    let socket = TokioIo::new(connect(address).await?);
+async fn request(
+    address: &str,
+    path: &str,
+    tls: Option<&Connector>,
+) -> anyhow::Result<http::response::Parts> {
+    let socket = connect(address).await?;
+    let socket = TokioIo::new(match tls {
+        Some(tls) => {
+            tls.connect(crate::address::split(address).0, socket)
+                .await?
+        }
+        None => Stream::from(socket),
+    });
     let (mut requests, connection) = hyper::client::conn::http1::handshake(socket).await?;
     let _connection = AbortOnDropHandle::new(tokio::spawn(connection));
     let request = http::Request::get(path)
@@ -161,11 +194,12 @@ async fn start_of(body: Body) -> String {
     String::from_utf8_lossy(&start).into_owned()
 }
 
-async fn ask_health(address: &str, service: &str) -> anyhow::Result<()> {
-    let origin: http::Uri = format!("http://{address}").parse()?;
+async fn ask_health(address: &str, service: &str, tls: Option<&Connector>) -> anyhow::Result<()> {
+    let scheme = if tls.is_some() { "https" } else { "http" };
+    let origin: http::Uri = format!("{scheme}://{address}").parse()?;
     let mut channel = Err("the host has no address".to_owned());
     for one in resolve(address).await? {
-        channel = dial(&one.to_string(), |to| to.origin(origin.clone())).await;
+        channel = dial(&one.to_string(), tls, |to| to.origin(origin.clone())).await;
         if channel.is_ok() {
             break;
         }
@@ -236,7 +270,7 @@ mod tests {
             ("db:81", "http://db:81@other/x", None),
             ("db:81", "http://[", None),
         ] {
-            let found = redirect(from, "/a/health", location.as_bytes());
+            let found = redirect("http", from, "/a/health", location.as_bytes());
             let found = found.map(|(address, path)| format!("{address} {path}"));
             assert_eq!(found.as_deref(), expected, "{location}");
         }

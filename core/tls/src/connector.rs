@@ -65,6 +65,21 @@ enum Trust {
     Anyone,
 }
 
+/// Trusts the system's CAs, and has no certificate.
+impl Default for Connector {
+    fn default() -> Self {
+        Self {
+            trust: Trust::System(Arc::default()),
+            identity: None,
+            server_name: None,
+            uri_prefix: None,
+            alpn: b"h2",
+            provider: provider(),
+            versions: rustls::ALL_VERSIONS,
+        }
+    }
+}
+
 impl Connector {
     /// Reads and checks the files.
     ///
@@ -92,11 +107,7 @@ impl Connector {
         let connector = Self {
             trust,
             identity,
-            server_name: None,
-            uri_prefix: None,
-            alpn: b"h2",
-            provider: provider(),
-            versions: rustls::ALL_VERSIONS,
+            ..Self::default()
         };
         match &options.server_name {
             Some(name) => connector.with_server_name(name),

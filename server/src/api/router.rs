@@ -35,6 +35,11 @@ impl Router {
         }
     }
 
+    /// A router for only `routes`, within the same budget.
+    pub(crate) fn only(&self, routes: Routes) -> Self {
+        Self::before(routes, Arc::clone(&self.budget))
+    }
+
     /// The bound on the unsent responses of all routes.
     pub(crate) fn budget(&self) -> &Arc<Budget> {
         &self.budget

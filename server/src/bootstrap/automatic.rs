@@ -8,31 +8,27 @@ use std::convert::Infallible;
 use std::time::Duration;
 
 use futures::future::join_all;
-use futures::stream::{self, StreamExt};
-use hyper::server::conn::http2;
-use hyper::service::service_fn;
-use hyper_util::rt::{TokioExecutor, TokioIo};
-use quorate_proto::v1::{IdentifyRequest, IdentifyResponse};
-use tokio::net::{TcpListener, TcpStream};
+use quorate_proto::log::Member;
+use quorate_proto::v1::peer_client::PeerClient;
+use quorate_proto::v1::{GroupSizeRequest, IdentifyRequest, IdentifyResponse};
 use tokio::time::timeout;
-use tokio_stream::wrappers::TcpListenerStream;
-use tonic::Status;
 use tonic::metadata::MetadataValue;
+use tonic::{Code, Status};
 
 use super::{joining, refuse_idle_founder};
+use crate::address::same;
 use crate::config::{Config, PeerUrl};
 use crate::data_dir::Identity;
 use crate::dial::dial;
+use crate::listener::{self, SharedListener};
 use crate::{group, peers, version};
 
 /// Metadata in the responses of a server with an empty directory. Each value is one of its peer URLs.
 const EMPTY_AT: &str = "quorate-empty-at-bin";
 /// Pause between two rounds of queries.
 const RETRY_INTERVAL: Duration = Duration::from_millis(250);
-/// Timeout of one query, and the longest life of a connection to a waiting server.
+/// Timeout of one query.
 const QUERY_TIMEOUT: Duration = Duration::from_secs(3);
-/// Connections that a waiting server handles at a time.
-const MAX_CONNECTIONS: usize = 64;
 
 /// The state of another server of the list.
 #[derive(Clone, Debug)]
@@ -67,12 +63,12 @@ pub(crate) async fn identity(
     config: &Config,
     urls: &[String],
     removed: Option<&Identity>,
-    listeners: Vec<TcpListener>,
+    listeners: Vec<SharedListener>,
 ) -> Result<Identity, String> {
     let first = config.join_or_bootstrap.first();
     let own = Own {
         urls,
-        is_first: first.is_some_and(|first| urls.iter().any(|url| url == first.as_str())),
+        is_first: first.is_some_and(|first| urls.iter().any(|url| same(url, first.as_str()))),
         removed_from: removed.map(|identity| identity.cluster_id.0),
     };
     let deciding = retry(async || {
@@ -170,11 +166,12 @@ fn decide<'a>(own: &Own<'_>, others: &'a [(&PeerUrl, Peer)]) -> Result<Decision<
 /// A response counts only if the server advertises `url`: a stale DNS record can lead to an unrelated server.
 async fn query(url: &PeerUrl) -> Peer {
     let request = peers::identify(url.as_str(), IdentifyRequest::default());
+    let is_dialled = |other: &String| same(other, url.as_str());
     match timeout(QUERY_TIMEOUT, request).await {
         Ok(Ok(known)) => {
             let mut members = known.members.iter();
             let responder = members.find(|member| member.id == known.member_id);
-            match responder.map(|member| member.peer_urls.contains(&url.to_string())) {
+            match responder.map(|member| member.peer_urls.iter().any(is_dialled)) {
                 Some(true) => Peer::Member(known),
                 Some(false) => Peer::Unknown(format!("{url} advertises another address")),
                 None => Peer::Unknown(format!("{url} is joining a cluster")),
@@ -182,7 +179,11 @@ async fn query(url: &PeerUrl) -> Peer {
         }
         Ok(Err(status)) => {
             let mut empty_at = status.metadata().get_all_bin(EMPTY_AT).iter();
-            if empty_at.any(|value| value.to_bytes().is_ok_and(|at| at == url.as_str())) {
+            if empty_at.any(|value| {
+                value
+                    .to_bytes()
+                    .is_ok_and(|at| same(&String::from_utf8_lossy(&at), url.as_str()))
+            }) {
                 return Peer::Empty;
             }
             let why = status.message().trim_start_matches(&format!("{url}: "));
@@ -197,15 +198,12 @@ async fn check_group_size(name: &str, cluster: &IdentifyResponse) -> Result<(), 
     let Some((group, number)) = group::split(name) else {
         return Ok(());
     };
-    let mut why = "no member has a client address".to_owned();
+    let mut why = "no member has an address".to_owned();
     let members = cluster.members.iter();
-    for url in members.flat_map(|member| &member.client_urls) {
-        let read = async {
-            let channel = dial(url, |endpoint| endpoint).await?;
-            let size = group::size(channel, group, true).await;
-            size.map_err(|status| status.message().to_owned())
-        };
-        match timeout(QUERY_TIMEOUT, read).await {
+    for (member, url) in
+        members.flat_map(|member| member.peer_urls.iter().map(move |url| (member, url)))
+    {
+        match timeout(QUERY_TIMEOUT, group_size(member, url, group)).await {
             Ok(Ok(Some(size))) if number >= size => {
                 return Err(format!(
                     "the group '{group}' was resized to {size}; stop this server, or run 'quorate resize {group}={}'",
@@ -213,44 +211,49 @@ async fn check_group_size(name: &str, cluster: &IdentifyResponse) -> Result<(), 
                 ));
             }
             Ok(Ok(_)) => return Ok(()),
-            Ok(Err(error)) => why = format!("{url}: {error}"),
+            Ok(Err(error)) => why = format!("{url}: {}", error.message()),
             Err(_) => why = format!("{url}: no response"),
         }
     }
     Err(format!(
-        "the cluster has no quorum, or its client addresses are unreachable: {why}"
+        "the cluster has no quorum, or its members are unreachable: {why}"
     ))
 }
 
+/// Reads a group's size from a member's peer port, which needs no login.
+async fn group_size(member: &Member, url: &str, group: &str) -> Result<Option<u32>, Status> {
+    let request = GroupSizeRequest {
+        group: group.to_owned(),
+    };
+    let mut client = PeerClient::new(peers::connect(url).await?);
+    let mut failure = match client.group_size(request).await {
+        Ok(response) => return Ok(response.get_ref().size),
+        Err(status) => status,
+    };
+    // A release without that RPC has neither TLS nor users.
+    if failure.code() == Code::Unimplemented {
+        for url in &member.client_urls {
+            match dial(url, None, |endpoint| endpoint).await {
+                Ok(channel) => return group::size(channel, group, true).await,
+                Err(why) => failure = Status::unavailable(why),
+            }
+        }
+    }
+    Err(failure)
+}
+
 /// Fails every peer request as unavailable, which other callers take for a server that is down.
-async fn respond(listeners: Vec<TcpListener>, empty_at: &[String]) -> Infallible {
+async fn respond(listeners: Vec<SharedListener>, empty_at: &[String]) -> Infallible {
     let mut status = Status::unavailable("the server is waiting to join a cluster");
     for url in empty_at {
         let value = MetadataValue::from_bytes(url.as_bytes());
         status.metadata_mut().append_bin(EMPTY_AT, value);
     }
-    let serve = async |accepted: std::io::Result<TcpStream>| {
-        let Ok(connection) = accepted else {
-            return tokio::time::sleep(RETRY_INTERVAL).await;
-        };
-        let status = status.clone();
-        let service = service_fn(move |_| {
-            let response = status.clone().into_http::<axum::body::Body>();
-            std::future::ready(Ok::<_, Infallible>(response))
-        });
-        let builder = http2::Builder::new(TokioExecutor::new());
-        let serving = builder.serve_connection(TokioIo::new(connection), service);
-        drop(timeout(QUERY_TIMEOUT, serving).await);
-    };
-    let incoming = stream::select_all(listeners.into_iter().map(TcpListenerStream::new));
-    incoming.for_each_concurrent(MAX_CONNECTIONS, &serve).await;
-    std::future::pending().await
+    listener::reject_all(listeners, status).await
 }
 
 #[cfg(test)]
 mod tests {
-    use quorate_proto::log::Member;
-
     use super::*;
 
     fn member(cluster_id: u64, members: Vec<Member>) -> Peer {

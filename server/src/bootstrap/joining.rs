@@ -61,14 +61,9 @@ pub(super) async fn identify_oneself(initial: &InitialCluster) -> Result<Identit
 
 /// The member with exactly these peer URLs.
 pub(super) fn find_at<'a>(known: &'a IdentifyResponse, own: &[String]) -> Option<&'a Member> {
-    let sorted = |urls: &[String]| {
-        let mut urls = urls.to_vec();
-        urls.sort();
-        urls
-    };
-    let own = sorted(own);
+    let own = crate::address::all_bare(own);
     let mut members = known.members.iter();
-    members.find(|member| sorted(&member.peer_urls) == own)
+    members.find(|member| crate::address::all_bare(&member.peer_urls) == own)
 }
 
 /// The member that was added to be reached there, and has not been started yet.

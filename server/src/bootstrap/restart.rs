@@ -9,6 +9,7 @@ use futures::future::join_all;
 use quorate_raft::Member;
 
 use super::{InitialCluster, joining};
+use crate::address::all_bare;
 use crate::config::PeerUrl;
 use crate::data_dir::{Identity, Origin};
 
@@ -59,16 +60,18 @@ fn is_same_cluster(initial: &InitialCluster, own: u64, known: &BTreeMap<u64, Mem
         return false;
     };
     if initial.members.len() == 1 {
-        return listed.peer_urls == recorded.peer_urls;
+        return all_bare(&listed.peer_urls) == all_bare(&recorded.peer_urls);
     }
     let known_others = other_urls(known, own);
     let mut listed_others = other_urls(&initial.members, initial.member_id).into_iter();
     listed_others.any(|url| known_others.contains(&url))
 }
 
-fn other_urls(members: &BTreeMap<u64, Member>, own: u64) -> Vec<&String> {
+fn other_urls(members: &BTreeMap<u64, Member>, own: u64) -> Vec<&str> {
     let others = members.iter().filter(|(id, _)| **id != own);
-    others.flat_map(|(_, member)| &member.peer_urls).collect()
+    others
+        .flat_map(|(_, member)| all_bare(&member.peer_urls))
+        .collect()
 }
 
 /// Asks each `--join` address once which cluster it is in. An unreachable one never stops a restart.

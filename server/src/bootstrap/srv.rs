@@ -31,7 +31,8 @@ pub(super) async fn cluster(
     own: &[String],
     token: &str,
 ) -> Result<InitialCluster, String> {
-    let found = tokio::time::timeout(ANSWERS_WITHIN, members(discovery)).await;
+    let tls = own.iter().any(|url| url.starts_with("https://"));
+    let found = tokio::time::timeout(ANSWERS_WITHIN, members(discovery, tls)).await;
     let members =
         found.map_err(|_| no_answer(discovery, &format!("within {ANSWERS_WITHIN:?}")))??;
     let own = find_own(&members, own).await?;
@@ -47,12 +48,16 @@ pub(super) async fn cluster(
     InitialCluster::new(&founders, own.address(), token)
 }
 
-/// Where the records say that members listen for each other; at least one.
-async fn members(discovery: &SrvDiscovery) -> Result<BTreeSet<PeerUrl>, String> {
+/// Where the records say that members listen for each other; at least one. With `tls`, the `-ssl` records come first,
+/// and all members are taken to use TLS.
+async fn members(discovery: &SrvDiscovery, tls: bool) -> Result<BTreeSet<PeerUrl>, String> {
     let resolver = resolver(discovery.server).map_err(|error| {
         format!("cannot read the system's DNS configuration: {error}; set a DNS server with --discovery-dns")
     })?;
-    let questions = discovery.questions();
+    let mut questions = discovery.questions(tls).to_vec();
+    if tls {
+        questions.extend(discovery.questions(false));
+    }
     for question in &questions {
         let answer = match resolver.srv_lookup(question.as_str()).await {
             Ok(answer) => answer,
@@ -68,7 +73,8 @@ async fn members(discovery: &SrvDiscovery) -> Result<BTreeSet<PeerUrl>, String> 
         let members =
             read(records).map_err(|error| format!("invalid SRV record in {question}: {error}"))?;
         if !members.is_empty() {
-            return Ok(members);
+            let with_scheme = |url: PeerUrl| if tls { url.with_tls() } else { url };
+            return Ok(members.into_iter().map(with_scheme).collect());
         }
     }
     Err(format!(
@@ -140,7 +146,7 @@ async fn find_own<'a>(
 
 /// The addresses behind a URL; none if nobody knows its name. The system is asked, as it is for connections.
 async fn places(url: &str) -> BTreeSet<SocketAddr> {
-    let address = url.strip_prefix("http://").unwrap_or(url);
+    let address = crate::address::bare(url);
     let found = tokio::time::timeout(ANSWERS_WITHIN, tokio::net::lookup_host(address)).await;
     match found {
         Ok(Ok(found)) => found.collect(),

@@ -12,10 +12,10 @@ use quorate_types::input;
 
 use super::cluster::{Duty, InitialClusterState, InitialMember, PeerUrl, Role};
 use super::discovery::Fallback;
+use super::listen::ListenAddress;
 use super::retention::CompactionMode;
-use super::values::{
-    ByteSize, Count, ListenAddress, LogFormat, LogLevel, Origin, Percent, Period, positive,
-};
+use super::tls::TlsArguments;
+use super::values::{ByteSize, Count, LogFormat, LogLevel, Origin, Percent, Period, positive};
 
 macro_rules! settings {
     ($($(#[$meta:meta])* $name:ident: $kind:ty,)*) => {
@@ -31,6 +31,10 @@ macro_rules! settings {
             #[arg(long, help_heading = "Cluster")]
             pub(crate) force_new_cluster: bool,
             $($(#[$meta])* pub(crate) $name: Option<$kind>,)*
+            #[command(flatten)]
+            pub(crate) tls: TlsArguments,
+            #[arg(skip)]
+            pub(crate) from_etcd: bool,
         }
 
         impl ServeArguments {
@@ -40,6 +44,8 @@ macro_rules! settings {
                     config: self.config,
                     force_new_cluster: self.force_new_cluster,
                     $($name: self.$name.or(below.$name),)*
+                    tls: self.tls.over(below.tls),
+                    from_etcd: self.from_etcd,
                 }
             }
         }
@@ -65,6 +71,12 @@ settings! {
     #[arg(long, env = "QUORATE_LISTEN_PEER", value_name = "HOST:PORT", value_delimiter = ',',
           help_heading = "Addresses", hide_env_values = true)]
     listen_peer: Vec<ListenAddress>,
+
+    /// Comma-separated further addresses that serve only /metrics and the health endpoints. One that begins with
+    /// https:// has the client port's TLS settings [default: none]
+    #[arg(long, env = "QUORATE_LISTEN_METRICS_URLS", value_name = "URL", value_delimiter = ',',
+          help_heading = "Addresses", hide_env_values = true)]
+    listen_metrics_urls: Vec<ListenAddress>,
 
     /// Comma-separated client URLs to publish in the member list. Set this when listening on 0.0.0.0 or behind NAT
     /// [default: derived from --listen-client]
@@ -162,7 +174,8 @@ settings! {
     initial_cluster: Vec<InitialMember>,
 
     /// Bootstrap from the DNS SRV records _quorate-server._tcp.DOMAIN or, if there are none,
-    /// _etcd-server._tcp.DOMAIN, instead of --initial-cluster
+    /// _etcd-server._tcp.DOMAIN, instead of --initial-cluster. With peer TLS, the records of _quorate-server-ssl and
+    /// _etcd-server-ssl come first
     #[arg(long, env = "QUORATE_DISCOVERY_SRV", value_name = "DOMAIN",
           help_heading = "Cluster", hide_env_values = true)]
     discovery_srv: String,

@@ -3,11 +3,9 @@
 use std::fmt;
 use std::str::FromStr;
 
-use quorate_types::input;
+use super::ListenAddress;
 
-use super::values::ListenAddress;
-
-/// Where the other members reach a member: `http://HOST:PORT`; the scheme may be left out.
+/// Where the other members reach a member: `http://HOST:PORT` or `https://HOST:PORT`. The first is the default.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct PeerUrl(String);
 
@@ -71,7 +69,12 @@ impl Role {
 impl PeerUrl {
     /// The address in it, `HOST:PORT`.
     pub(crate) fn address(&self) -> &str {
-        self.0.strip_prefix("http://").unwrap_or(&self.0)
+        crate::address::bare(&self.0)
+    }
+
+    /// The same address with `https://`.
+    pub(crate) fn with_tls(&self) -> Self {
+        Self(format!("https://{}", self.address()))
     }
 
     pub(crate) fn as_str(&self) -> &str {
@@ -89,15 +92,19 @@ impl FromStr for PeerUrl {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        if input::trim(text).starts_with("https://") {
-            return Err("TLS is not supported; use an http:// URL".to_owned());
-        }
         let address = text.parse::<ListenAddress>().ok();
         address
             .filter(|address| !address.as_str().ends_with(":0"))
-            .map(|address| Self(format!("http://{}", address.as_str())))
+            .map(|address| {
+                Self(format!(
+                    "{}://{}",
+                    address.transport().scheme(),
+                    address.as_str()
+                ))
+            })
             .ok_or_else(|| {
-                "expected HOST:PORT or http://HOST:PORT, such as 10.0.0.1:2380".to_owned()
+                "expected HOST:PORT, http://HOST:PORT or https://HOST:PORT, such as 10.0.0.1:2380"
+                    .to_owned()
             })
     }
 }
@@ -131,7 +138,7 @@ mod tests {
         for bad in ["h:1", "=h:1", "a=", "a=h", "a=h:0", "a=http://h", "a=b=c"] {
             assert!(bad.parse::<InitialMember>().is_err(), "{bad}");
         }
-        let encrypted = "a=https://h:1".parse::<InitialMember>().unwrap_err();
-        assert!(encrypted.contains("http://"), "{encrypted}");
+        let encrypted = "a=https://h:1/".parse::<InitialMember>().unwrap();
+        assert_eq!(encrypted.url.as_str(), "https://h:1");
     }
 }

@@ -91,12 +91,13 @@ impl SrvDiscovery {
         })
     }
 
-    /// The names that have the records, the first one that has any counts.
-    pub(crate) fn questions(&self) -> [String; 2] {
+    /// The names that have the records for members with or without TLS; the first one that has any counts.
+    pub(crate) fn questions(&self, tls: bool) -> [String; 2] {
         ["quorate-server", "etcd-server"].map(|service| {
+            let ssl = if tls { "-ssl" } else { "" };
             let suffix = self.suffix.as_ref();
             let suffix = suffix.map_or_else(String::new, |suffix| format!("-{suffix}"));
-            format!("_{service}{suffix}._tcp.{}.", self.domain)
+            format!("_{service}{ssl}{suffix}._tcp.{}.", self.domain)
         })
     }
 }
@@ -125,10 +126,12 @@ mod tests {
             SrvDiscovery::of(Some(domain.to_owned()), suffix.map(str::to_owned), None)
         };
         let plain = ["_quorate-server._tcp.x.org.", "_etcd-server._tcp.x.org."];
-        assert_eq!(of("x.org", None).unwrap().questions(), plain);
-        assert_eq!(of("x.org.", Some("")).unwrap().questions(), plain);
-        let named = of("x.org", Some("east")).unwrap().questions();
+        assert_eq!(of("x.org", None).unwrap().questions(false), plain);
+        assert_eq!(of("x.org.", Some("")).unwrap().questions(false), plain);
+        let named = of("x.org", Some("east")).unwrap().questions(false);
         assert_eq!(named[1], "_etcd-server-east._tcp.x.org.");
+        let secure = of("x.org", Some("east")).unwrap().questions(true);
+        assert_eq!(secure[1], "_etcd-server-ssl-east._tcp.x.org.");
         assert_eq!(of("", Some("east")), None);
         assert_eq!(SrvDiscovery::of(None, None, None), None);
     }

@@ -7,7 +7,9 @@ mod discovery;
 mod etcd;
 mod file;
 mod limits;
+mod listen;
 mod retention;
+mod tls;
 mod values;
 mod variables;
 
@@ -27,8 +29,10 @@ pub(crate) use etcd::{FLAGS as ETCD_FLAGS, Meaning as EtcdMeaning};
 #[cfg(test)]
 pub(crate) use file::parse as parse_file;
 pub(crate) use file::{decode, near_misses};
+pub(crate) use listen::{ListenAddress, Transport};
 pub(crate) use retention::Retention;
-pub(crate) use values::{ListenAddress, LogFormat, LogLevel, Origin, canonical};
+pub(crate) use tls::{CipherSuite, PortTls, TlsSettings, TlsVersion};
+pub(crate) use values::{LogFormat, LogLevel, Origin, canonical};
 pub(crate) use variables::misspelt_variables;
 
 use self::limits::CountLimits;
@@ -42,6 +46,11 @@ pub(crate) struct Config {
     pub(crate) name: String,
     pub(crate) listen_client: Vec<ListenAddress>,
     pub(crate) listen_peer: Vec<ListenAddress>,
+    pub(crate) listen_metrics: Vec<ListenAddress>,
+    pub(crate) tls: TlsSettings,
+    /// Whether the settings came from `quorate etcd`. Its TLS flags and `--listen-metrics-urls` were once ignored, so
+    /// they stop the start only if a client or peer address uses TLS.
+    pub(crate) from_etcd: bool,
     /// Empty: made of the addresses actually listened on.
     pub(crate) advertise_client: Vec<String>,
     /// Empty: those of the initial cluster, or made of the address actually listened on.
@@ -124,7 +133,7 @@ impl Config {
         .map_err(usage)?;
         let cores = std::thread::available_parallelism().map_or(1, NonZeroUsize::get);
         let usual = Timing::default();
-        let config = Self {
+        let mut config = Self {
             data_dir: settings.data_dir.unwrap_or_else(|| "./quorate.data".into()),
             name: settings.name.unwrap_or_else(|| "default".to_owned()),
             listen_client: settings
@@ -133,6 +142,9 @@ impl Config {
             listen_peer: settings
                 .listen_peer
                 .unwrap_or_else(|| vec![fixed("127.0.0.1:2380")]),
+            listen_metrics: settings.listen_metrics_urls.unwrap_or_default(),
+            tls: TlsSettings::of(settings.tls),
+            from_etcd: settings.from_etcd,
             advertise_client: settings.advertise_client.unwrap_or_default(),
             advertise_peer: settings.advertise_peer.unwrap_or_default(),
             cors: settings.cors.unwrap_or_default(),
@@ -213,6 +225,7 @@ impl Config {
             log_format: settings.log_format.unwrap_or(LogFormat::Text),
             log_level: settings.log_level.unwrap_or_else(|| fixed("info")),
         };
+        config.settle_schemes();
         config.check().map_err(usage)?;
         Ok(config)
     }

@@ -40,34 +40,6 @@ pub(super) fn cause(error: quorate_types::Error) -> String {
     error.to_string()
 }
 
-/// Where to listen: `HOST:PORT`, with or without `http://`; port 0 lets the system choose.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct ListenAddress(String);
-
-impl ListenAddress {
-    pub(crate) fn as_str(&self) -> &str {
-        &self.0
-    }
-}
-
-impl FromStr for ListenAddress {
-    type Err = String;
-
-    fn from_str(text: &str) -> Result<Self, String> {
-        let text = input::address(text);
-        if text.starts_with("https://") {
-            return Err("TLS is not supported; use an http:// URL".to_owned());
-        }
-        let wanted = "expected HOST:PORT, such as 127.0.0.1:2379 or [::1]:2379";
-        let (host, port) = text.rsplit_once(':').ok_or(wanted)?;
-        let bare_v6 = host.contains(':') && !host.starts_with('[');
-        if host.is_empty() || host.contains('/') || bare_v6 || port.parse::<u16>().is_err() {
-            return Err(wanted.to_owned());
-        }
-        Ok(Self(text.to_owned()))
-    }
-}
-
 /// Where a web page is from, as browsers say it: `SCHEME://HOST[:PORT]`; or `*`, for anywhere.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Origin(HeaderValue);
@@ -213,29 +185,6 @@ impl fmt::Display for LogLevel {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn addresses_need_a_host_and_a_port() {
-        for good in [
-            "127.0.0.1:2379",
-            "localhost:0",
-            "[::1]:2379",
-            "0.0.0.0:65535",
-        ] {
-            assert_eq!(good.parse::<ListenAddress>().unwrap().as_str(), good);
-        }
-        for bad in [
-            "2379",
-            ":2379",
-            "host:",
-            "host:65536",
-            "::1:2379",
-            "https://host:2379",
-            "",
-        ] {
-            assert!(bad.parse::<ListenAddress>().is_err(), "{bad}");
-        }
-    }
 
     #[test]
     fn an_origin_is_a_scheme_and_a_host() {

@@ -14,9 +14,10 @@ use tokio::net::TcpListener;
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 
-use super::connection::{self, Accepted};
 use super::connection_limit::ConnectionLimit;
+use super::handshake::{Accepted, Port};
 use super::http::HttpServer;
+use super::socket;
 use crate::api::Router;
 
 /// Accepted connections that wait for their thread; more stay in the kernel's backlog.
@@ -135,6 +136,8 @@ pub(crate) struct Dealer {
     connections: Arc<ConnectionLimit>,
     /// What is logged when there is no place.
     full: &'static str,
+    /// What is served instead of the threads' routes.
+    routes: Option<Arc<Router>>,
 }
 
 impl Dealer {
@@ -147,11 +150,27 @@ impl Dealer {
             ways: ways.into(),
             connections,
             full,
+            routes: None,
+        }
+    }
+
+    /// Deals to the same threads, for other routes and with a limit of its own.
+    pub(super) fn for_routes(&self, routes: Router, limit: usize, full: &'static str) -> Self {
+        Self {
+            ways: Arc::clone(&self.ways),
+            connections: ConnectionLimit::new(limit),
+            full,
+            routes: Some(Arc::new(routes)),
         }
     }
 
     /// Accepts until `stopping`, and then those who were connected by then: they may have asked something already.
-    pub(crate) async fn accept_from(self, listener: TcpListener, stopping: CancellationToken) {
+    pub(super) async fn accept_from(
+        self,
+        listener: TcpListener,
+        port: Arc<Port>,
+        stopping: CancellationToken,
+    ) {
         let mut turns = (0..self.ways.len()).cycle();
         loop {
             let accepted = tokio::select! {
@@ -160,7 +179,7 @@ impl Dealer {
                 accepted = listener.accept() => accepted,
             };
             match accepted.and_then(|(socket, from)| Ok((socket.into_std()?, from))) {
-                Ok((socket, from)) => self.deal(socket, from, turns.next()).await,
+                Ok((socket, from)) => self.deal(socket, from, &port, turns.next()).await,
                 Err(error) => pause_after(&error).await,
             }
         }
@@ -169,23 +188,36 @@ impl Dealer {
         };
         while let Ok((socket, from)) = listener.accept() {
             if socket.set_nonblocking(true).is_ok() {
-                self.deal(socket, from, turns.next()).await;
+                self.deal(socket, from, &port, turns.next()).await;
             }
         }
     }
 
-    async fn deal(&self, socket: std::net::TcpStream, from: SocketAddr, turn: Option<usize>) {
+    async fn deal(
+        &self,
+        socket: std::net::TcpStream,
+        from: SocketAddr,
+        port: &Arc<Port>,
+        turn: Option<usize>,
+    ) {
         // Closing says more to a client than leaving it in the backlog until its timeout.
         let Some(place) = self.connections.admit() else {
             tracing::warn!(%from, "{}", self.full);
             return;
         };
-        if let Err(error) = connection::configure(&socket) {
+        if let Err(error) = socket::configure(&socket) {
             return tracing::debug!(%from, %error, "cannot set up a new connection");
         }
         if let Some(way) = turn.and_then(|turn| self.ways.get(turn)) {
+            let accepted = Accepted {
+                socket,
+                from: from.ip().to_canonical(),
+                place,
+                port: Arc::clone(port),
+                routes: self.routes.clone(),
+            };
             // Refused only when that thread is gone, and then all is ending.
-            drop(way.send(Accepted { socket, place }).await);
+            drop(way.send(accepted).await);
         }
     }
 }

@@ -1,116 +1,89 @@
-//! A client's connection: a socket that fails when it stalls, and its place among the connections allowed at a time.
+//! A connection that is ready for HTTP, with or without TLS. It fails if its client never shows which version it speaks.
 
-use std::future::Future;
 use std::io;
 use std::pin::Pin;
-use std::task::{Context, Poll, ready};
+use std::task::{Context, Poll};
 use std::time::Duration;
 
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
-use tokio::net::TcpStream;
-use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::Sleep;
-use tokio_util::task::TaskTracker;
-use tokio_util::task::task_tracker::TaskTrackerToken;
-use tonic::transport::server::{Connected, TcpConnectInfo};
+use tokio_rustls::server::TlsStream;
+use tonic::transport::server::Connected;
 
-/// How long a client may take to close its side, once everything was said.
-const LINGER: Duration = Duration::from_secs(1);
+use super::socket::Socket;
+use crate::tls::{Revocable, Session};
+
 /// How long a client may take to show which protocol it speaks. From then on, hyper's timeouts and pings apply.
 const PREFACE_TIMEOUT: Duration = Duration::from_secs(30);
 const HTTP2_PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
-/// How long a write may make no progress. Neither HTTP/1 nor a closing HTTP/2 connection has a timeout for that.
-const WRITE_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Sets the options of a newly accepted socket.
-pub(super) fn configure(socket: &std::net::TcpStream) -> io::Result<()> {
-    #[cfg(target_os = "linux")]
-    {
-        // Both are refinements, which some sandboxes lack.
-        let socket = socket2::SockRef::from(socket);
-        // By default a write waits until a third of several MiB has drained, so a slow reader would look stalled, and
-        // pings would queue behind all of it.
-        drop(socket.set_tcp_notsent_lowat(128 << 10));
-        // Covers data that the kernel has taken but cannot deliver.
-        drop(socket.set_tcp_user_timeout(Some(2 * WRITE_TIMEOUT)));
-    }
-    socket.set_nodelay(true)
-}
-
-/// A connection on its way from the thread that accepted it to the one that serves it.
-pub(crate) struct Accepted {
-    pub(crate) socket: std::net::TcpStream,
-    pub(crate) place: OwnedSemaphorePermit,
-}
-
-impl Accepted {
-    /// Turns the socket into a connection on the current runtime. Every connection that the server accepts, from
-    /// a client or a peer, starts here.
-    pub(crate) fn enter(self) -> io::Result<ClientConnection> {
-        Ok(ClientConnection {
-            socket: TcpStream::from_std(self.socket)?,
-            preface: Some((HTTP2_PREFACE, Box::pin(tokio::time::sleep(PREFACE_TIMEOUT)))),
-            write_deadline: None,
-            has_written: false,
-            lingering: None,
-            _place: self.place,
-            _tracked: None,
-        })
-    }
-}
-
-/// A socket that gives its place back when it closes, and that its client can hear to the end.
-///
-/// A socket that is closed while something is unread resets the connection, and a client that writes into that may
-/// never read the last answers. So what a client still sends is read and dropped until it has closed, too.
-pub(crate) struct ClientConnection {
-    socket: TcpStream,
+pub(super) struct Connection {
+    stream: Stream,
     /// While all that was read is an incomplete HTTP/2 preface: its rest, and the deadline for it.
     preface: Option<(&'static [u8], Pin<Box<Sleep>>)>,
-    /// Set while writes are blocked.
-    write_deadline: Option<Pin<Box<Sleep>>>,
     has_written: bool,
-    /// From when on this side has said everything.
-    lingering: Option<Pin<Box<Sleep>>>,
-    _place: OwnedSemaphorePermit,
-    _tracked: Option<TaskTrackerToken>,
 }
 
-impl ClientConnection {
-    /// Keeps the tracker waiting until the socket closes, whoever has it by then.
-    pub(crate) fn tracked_by(self, tracker: &TaskTracker) -> Self {
+enum Stream {
+    Plain(Socket),
+    Tls(Box<Revocable<TlsStream<Socket>>>, Session),
+}
+
+/// Among the extensions of each request on the peer port.
+#[derive(Clone, Copy, Debug)]
+#[allow(dead_code)]
+pub(crate) struct PeerConnection {
+    /// Whether the other side has proved with a certificate that it is a member.
+    pub(crate) is_verified: bool,
+}
+
+/// Calls a method of whichever stream the connection has.
+macro_rules! delegate {
+    ($connection:ident.$method:ident($($argument:expr),*)) => {
+        match &mut $connection.stream {
+            Stream::Plain(socket) => Pin::new(socket).$method($($argument),*),
+            Stream::Tls(stream, _) => Pin::new(stream).$method($($argument),*),
+        }
+    };
+}
+
+impl Connection {
+    pub(super) fn plain(socket: Socket) -> Self {
+        Self::new(Stream::Plain(socket))
+    }
+
+    pub(super) fn tls(stream: Revocable<TlsStream<Socket>>, session: Session) -> Self {
+        Self::new(Stream::Tls(Box::new(stream), session))
+    }
+
+    fn new(stream: Stream) -> Self {
         Self {
-            _tracked: Some(tracker.token()),
-            ..self
+            stream,
+            preface: Some((HTTP2_PREFACE, Box::pin(tokio::time::sleep(PREFACE_TIMEOUT)))),
+            has_written: false,
         }
     }
 
-    /// Turns a write that has been blocked for too long into an error.
-    fn time_write(
-        &mut self,
-        context: &mut Context<'_>,
-        written: Poll<io::Result<usize>>,
-    ) -> Poll<io::Result<usize>> {
-        if written.is_ready() {
-            self.write_deadline = None;
-            return written;
+    /// `None` without TLS.
+    pub(super) fn session(&self) -> Option<&Session> {
+        match &self.stream {
+            Stream::Plain(_) => None,
+            Stream::Tls(_, session) => Some(session),
         }
-        let start = || Box::pin(tokio::time::sleep(WRITE_TIMEOUT));
-        let deadline = self.write_deadline.get_or_insert_with(start);
-        ready!(deadline.as_mut().poll(context));
-        Poll::Ready(Err(io::ErrorKind::TimedOut.into()))
     }
 }
 
-impl Connected for ClientConnection {
-    type ConnectInfo = TcpConnectInfo;
+impl Connected for Connection {
+    type ConnectInfo = PeerConnection;
 
-    fn connect_info(&self) -> TcpConnectInfo {
-        self.socket.connect_info()
+    fn connect_info(&self) -> PeerConnection {
+        PeerConnection {
+            is_verified: self.session().is_some_and(|session| session.is_verified),
+        }
     }
 }
 
-impl AsyncRead for ClientConnection {
+impl AsyncRead for Connection {
     fn poll_read(
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
@@ -118,7 +91,7 @@ impl AsyncRead for ClientConnection {
     ) -> Poll<io::Result<()>> {
         let this = &mut *self;
         let start = buffer.filled().len();
-        let read = Pin::new(&mut this.socket).poll_read(context, buffer);
+        let read = delegate!(this.poll_read(context, buffer));
         if let Some((rest, deadline)) = &mut this.preface {
             match rest.strip_prefix(&buffer.filled()[start..]) {
                 None | Some([]) => this.preface = None,
@@ -130,19 +103,24 @@ impl AsyncRead for ClientConnection {
                 }
             }
         }
-        read
+        match read {
+            // Many clients close without TLS's close_notify. HTTP's framing reveals a truncated message.
+            Poll::Ready(Err(error)) if error.kind() == io::ErrorKind::UnexpectedEof => {
+                Poll::Ready(Ok(()))
+            }
+            read => read,
+        }
     }
 }
 
-impl AsyncWrite for ClientConnection {
+impl AsyncWrite for Connection {
     fn poll_write(
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
         bytes: &[u8],
     ) -> Poll<io::Result<usize>> {
         self.has_written = true;
-        let written = Pin::new(&mut self.socket).poll_write(context, bytes);
-        self.time_write(context, written)
+        delegate!(self.poll_write(context, bytes))
     }
 
     /// h2 asks before its first write, and would make a system call of every message from 256 bytes on; so it gathers those
@@ -157,67 +135,27 @@ impl AsyncWrite for ClientConnection {
         parts: &[io::IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
         self.has_written = true;
-        let socket = Pin::new(&mut self.socket);
-        let written = match parts {
-            [all] => socket.poll_write(context, all),
-            _ => socket.poll_write_vectored(context, parts),
-        };
-        self.time_write(context, written)
+        delegate!(self.poll_write_vectored(context, parts))
     }
 
     fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.socket).poll_flush(context)
+        delegate!(self.poll_flush(context))
     }
 
     fn poll_shutdown(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        let this = &mut *self;
-        let over = match &mut this.lingering {
-            Some(over) => over,
-            None => {
-                ready!(Pin::new(&mut this.socket).poll_shutdown(context))?;
-                let over = Box::pin(tokio::time::sleep(LINGER));
-                this.lingering.insert(over)
-            }
-        };
-        // First: who never stops sending would otherwise never be left.
-        if over.as_mut().poll(context).is_ready() {
-            return Poll::Ready(Ok(()));
-        }
-        let mut dropped = [0; 4096];
-        loop {
-            let mut buffer = ReadBuf::new(&mut dropped);
-            match Pin::new(&mut this.socket).poll_read(context, &mut buffer) {
-                Poll::Ready(Ok(())) if !buffer.filled().is_empty() => {}
-                // Closed or broken: either way, there is nobody to hear anything.
-                Poll::Ready(_) => return Poll::Ready(Ok(())),
-                Poll::Pending => return Poll::Pending,
-            }
-        }
+        delegate!(self.poll_shutdown(context))
     }
 }
 
 #[cfg(test)]
 mod tests {
     use std::io::Write as _;
-    use std::sync::Arc;
 
-    use tokio::io::{AsyncReadExt, AsyncWriteExt};
-    use tokio::sync::Semaphore;
+    use tokio::io::AsyncReadExt;
     use tokio::time::timeout;
 
+    use super::super::socket::tests::{HOUR, pair};
     use super::*;
-
-    const HOUR: Duration = Duration::from_secs(3600);
-
-    fn pair() -> (std::net::TcpStream, ClientConnection) {
-        let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
-        let client = std::net::TcpStream::connect(listener.local_addr().unwrap()).unwrap();
-        let (socket, _) = listener.accept().unwrap();
-        socket.set_nonblocking(true).unwrap();
-        configure(&socket).unwrap();
-        let place = Arc::new(Semaphore::new(1)).try_acquire_owned().unwrap();
-        (client, Accepted { socket, place }.enter().unwrap())
-    }
 
     #[tokio::test(start_paused = true)]
     async fn an_incomplete_preface_times_out() {
@@ -228,44 +166,20 @@ mod tests {
             (HTTP2_PREFACE, false),
             (b"PU", false),
         ] {
-            let (mut client, mut connection) = pair();
+            let (mut client, socket) = pair();
+            let mut connection = Connection::plain(socket);
             for byte in opening {
                 client.write_all(&[*byte]).unwrap();
                 // Without a deadline: the paused clock does not wait for the kernel.
-                connection.socket.peek(&mut [0]).await.unwrap();
+                if let Stream::Plain(socket) = &connection.stream {
+                    socket.first_byte().await.unwrap();
+                }
                 connection.read_u8().await.unwrap();
             }
             let read = timeout(HOUR, connection.read_u8()).await;
             let failure = read.ok().map(|read| read.unwrap_err().kind());
             let expected = times_out.then_some(io::ErrorKind::TimedOut);
             assert_eq!(failure, expected, "{opening:?}");
-        }
-    }
-
-    #[tokio::test(start_paused = true)]
-    async fn a_blocked_write_times_out() {
-        let (_client, mut connection) = pair();
-        let mut endless = tokio::io::repeat(0);
-        let written = timeout(HOUR, tokio::io::copy(&mut endless, &mut connection)).await;
-        assert_eq!(
-            written.unwrap().unwrap_err().kind(),
-            io::ErrorKind::TimedOut
-        );
-    }
-
-    #[tokio::test(start_paused = true)]
-    async fn progress_restarts_the_write_timeout() {
-        let (_client, mut connection) = pair();
-        let mut context = Context::from_waker(std::task::Waker::noop());
-        for _ in 0..3 {
-            assert!(
-                connection
-                    .time_write(&mut context, Poll::Pending)
-                    .is_pending()
-            );
-            tokio::time::advance(WRITE_TIMEOUT * 2 / 3).await;
-            connection.socket.writable().await.unwrap();
-            connection.write_u8(0).await.unwrap();
         }
     }
 }

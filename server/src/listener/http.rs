@@ -11,9 +11,9 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use tower::Service as _;
 
-use super::connection::Accepted;
 use super::deadline::Deadline;
 use super::flood_limits::{CONNECTION_WINDOW, MAX_ERROR_RESETS, MAX_PENDING_RESETS, STREAM_WINDOW};
+use super::handshake::Accepted;
 use crate::api::{Router, Scope};
 use crate::executor::Executor;
 use crate::request_metrics::{Method, Timer};
@@ -23,7 +23,7 @@ const JUST_COME: Duration = Duration::from_millis(10);
 
 /// Serves connections on the runtime it is used on.
 pub(super) struct HttpServer {
-    protocol: Builder<Executor>,
+    protocol: Arc<Builder<Executor>>,
     routes: Arc<Router>,
     /// Asks connections to end.
     ending: CancellationToken,
@@ -54,7 +54,7 @@ impl HttpServer {
             // Otherwise hyper copies each body into a buffer that is outside the budget and never shrinks.
             .writev(true);
         Self {
-            protocol,
+            protocol: Arc::new(protocol),
             routes: Arc::new(routes),
             ending: CancellationToken::new(),
             sockets: TaskTracker::new(),
@@ -62,17 +62,14 @@ impl HttpServer {
     }
 
     /// Serves a connection from now on.
-    pub(super) fn serve(&self, accepted: Accepted) {
-        let source = accepted.socket.peer_addr();
-        let socket = match accepted.enter() {
-            Ok(socket) => TokioIo::new(socket.tracked_by(&self.sockets)),
-            Err(error) => return tracing::debug!(%error, "cannot set up a new connection"),
-        };
-        let routes = Arc::clone(&self.routes);
+    pub(super) fn serve(&self, mut accepted: Accepted) {
+        let routes = accepted
+            .routes
+            .take()
+            .unwrap_or_else(|| Arc::clone(&self.routes));
         let account = self.routes.budget().open();
-        if let Ok(source) = source {
-            account.source.get_or_init(|| source.ip().to_canonical());
-        }
+        account.source.get_or_init(|| accepted.from);
+        let opening = Box::pin(accepted.open(Some(&self.sockets)));
         let service = service_fn({
             let account = Arc::clone(&account);
             move |request| {
@@ -82,13 +79,24 @@ impl HttpServer {
                 response.inspect_ok(move |response| timer.responded(response))
             }
         });
-        let connection = self
-            .protocol
-            .serve_connection_with_upgrades(socket, service);
-        // Pinned inside the task, its state would be stored twice.
-        let mut connection = Box::pin(connection.into_owned());
-        let ending = self.ending.clone();
+        let (protocol, ending) = (Arc::clone(&self.protocol), self.ending.clone());
+        let opened = Arc::clone(&account);
         let task = tokio::spawn(async move {
+            let socket = tokio::select! {
+                biased;
+                socket = opening => socket,
+                () = ending.cancelled() => None,
+            };
+            let Some(socket) = socket else { return };
+            if let Some(session) = socket.session() {
+                opened.tls.get_or_init(|| session.clone());
+            }
+            // Pinned inside the task, its state would be stored twice.
+            let mut connection = Box::pin(
+                protocol
+                    .serve_connection_with_upgrades(TokioIo::new(socket), service)
+                    .into_owned(),
+            );
             let ended = tokio::select! {
                 biased;
                 ended = &mut connection => ended,

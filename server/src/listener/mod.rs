@@ -7,38 +7,59 @@ pub(crate) mod connection_limit;
 mod deadline;
 pub(crate) mod descriptors;
 mod flood_limits;
+mod handshake;
 mod http;
+mod rejection;
+mod socket;
 
+use std::convert::Infallible;
 use std::io;
 use std::net::{SocketAddr, TcpListener};
+use std::sync::Arc;
 use std::time::Duration;
 
-use futures::FutureExt as _;
+use futures::{FutureExt as _, StreamExt as _};
 use tokio::runtime::Handle;
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
-use tokio_stream::StreamExt;
 use tokio_stream::wrappers::ReceiverStream;
 use tokio_util::sync::CancellationToken;
+use tonic::Status;
 use tonic::service::Routes;
 use tonic::transport::Server;
 
 use self::client_threads::Dealer;
-use self::connection::Accepted;
+#[allow(unused_imports)]
+pub(crate) use self::connection::PeerConnection;
 use self::connection_limit::ConnectionLimit;
 use self::flood_limits::{MAX_ERROR_RESETS, MAX_PENDING_RESETS};
-use crate::config::{Config, ListenAddress};
+use self::handshake::{Accepted, Port};
+use crate::api::Router;
+use crate::config::{Config, ListenAddress, Transport};
 use crate::failure::{Exit, Failure, no_resources};
 use crate::peers::{CONNECTION_WINDOW, STREAM_WINDOW};
+use crate::tls::Tls;
 
 /// Connections of other members at a time: one each would do.
 const PEER_CONNECTIONS: usize = 32;
+/// Connections to the addresses of `--listen-metrics-urls` at a time.
+const METRICS_CONNECTIONS: usize = 64;
+
+/// Bound sockets whose TLS is not set up yet.
+pub(crate) struct Bound {
+    clients: Vec<TcpListener>,
+    peers: Vec<TcpListener>,
+    metrics: Vec<TcpListener>,
+    pub(crate) addresses: Addresses,
+}
 
 /// Bound sockets that nobody accepts from yet.
 pub(crate) struct Listeners {
-    clients: Vec<TcpListener>,
-    peers: Vec<TcpListener>,
+    clients: Vec<(TcpListener, Arc<Port>)>,
+    peers: Vec<(TcpListener, Arc<Port>)>,
+    metrics: Vec<(TcpListener, Arc<Port>)>,
     pub(crate) addresses: Addresses,
+    pub(crate) tls: Arc<Tls>,
 }
 
 /// The addresses really listened on, port 0 resolved.
@@ -46,7 +67,11 @@ pub(crate) struct Listeners {
 pub(crate) struct Addresses {
     pub(crate) clients: Vec<SocketAddr>,
     pub(crate) peers: Vec<SocketAddr>,
+    pub(crate) metrics: Vec<SocketAddr>,
 }
+
+/// A duplicate of a peer socket, for use before the server starts.
+pub(crate) struct SharedListener(tokio::net::TcpListener, Arc<Port>);
 
 /// Running accept loops; dropping them closes the sockets, not the connections.
 pub(crate) struct Accepting {
@@ -59,34 +84,50 @@ impl Listeners {
     ///
     /// # Errors
     /// The first address that cannot be listened on.
-    pub(crate) fn bind(config: &Config) -> Result<Self, Failure> {
+    pub(crate) fn bind(config: &mut Config) -> Result<Bound, Failure> {
         let bind_all = |addresses: &[ListenAddress], purpose, flag| {
             let bound = addresses.iter().map(|address| bind(address, purpose, flag));
             bound.collect::<Result<Vec<_>, _>>()
         };
         let clients = bind_all(&config.listen_client, "clients", "--listen-client")?;
         let peers = bind_all(&config.listen_peer, "peers", "--listen-peer")?;
+        let transports = [config.client_transport(), config.peer_transport()];
+        let metrics = match bind_all(&config.listen_metrics, "metrics", "--listen-metrics-urls") {
+            // See `Config::from_etcd`.
+            Err(failure) if config.from_etcd && transports == [Transport::Plaintext; 2] => {
+                tracing::error!("{failure}; serving metrics only on the client port");
+                config.listen_metrics.clear();
+                Vec::new()
+            }
+            metrics => metrics?,
+        };
         let addresses = Addresses {
             clients: clients.iter().map(actual).collect::<Result<_, _>>()?,
             peers: peers.iter().map(actual).collect::<Result<_, _>>()?,
+            metrics: metrics.iter().map(actual).collect::<Result<_, _>>()?,
         };
-        Ok(Self {
+        Ok(Bound {
             clients,
             peers,
+            metrics,
             addresses,
         })
     }
 
-    /// Duplicates of the peer sockets on the current runtime, for use before the server starts.
+    /// Duplicates of the peer sockets on the current runtime.
     ///
     /// # Errors
     /// When there is no file descriptor.
-    pub(crate) fn share_peers(&self) -> io::Result<Vec<tokio::net::TcpListener>> {
-        let share = |peer: &TcpListener| tokio::net::TcpListener::from_std(peer.try_clone()?);
+    pub(crate) fn share_peers(&self) -> io::Result<Vec<SharedListener>> {
+        let share = |(peer, port): &(TcpListener, Arc<Port>)| {
+            let listener = tokio::net::TcpListener::from_std(peer.try_clone()?)?;
+            Ok(SharedListener(listener, Arc::clone(port)))
+        };
         self.peers.iter().map(share).collect()
     }
 
-    /// Starts accepting: clients on the runtime this is called on, once `may_serve` resolves; members on theirs.
+    /// Starts accepting: clients and metrics on the runtime this is called on, once `may_serve` resolves; members on
+    /// theirs.
     ///
     /// # Errors
     /// When a runtime cannot take a socket.
@@ -94,6 +135,7 @@ impl Listeners {
         self,
         may_serve: impl Future<Output = ()> + Send + 'static,
         dealer: &Dealer,
+        metrics_routes: Router,
         peer_routes: Routes,
         peers_runtime: &Handle,
     ) -> Result<Accepting, Failure> {
@@ -101,7 +143,12 @@ impl Listeners {
         let stopping = CancellationToken::new();
         let may_serve = may_serve.shared();
         let mut tasks = Vec::new();
-        for listener in self.clients {
+        let full = "too many metrics connections; closed the newest";
+        let metrics = dealer.for_routes(metrics_routes, METRICS_CONNECTIONS, full);
+        let clients = self.clients.into_iter().map(|one| (one, dealer));
+        for ((listener, port), dealer) in
+            clients.chain(self.metrics.into_iter().map(|one| (one, &metrics)))
+        {
             let (may_serve, dealer, listener) =
                 (may_serve.clone(), dealer.clone(), enter(listener)?);
             let stopping = stopping.clone();
@@ -110,21 +157,21 @@ impl Listeners {
                     () = may_serve => {}
                     () = stopping.cancelled() => return,
                 }
-                dealer.accept_from(listener, stopping).await;
+                dealer.accept_from(listener, port, stopping).await;
             }));
         }
         let _on_peers_runtime = peers_runtime.enter();
-        let (way, accepted) = mpsc::channel(PEER_CONNECTIONS);
-        let full = "too many peer connections; closed the newest";
-        let peers = Dealer::new(vec![way], ConnectionLimit::new(PEER_CONNECTIONS), full);
-        for listener in self.peers {
+        let (peers, accepted) = peer_dealer();
+        for (listener, port) in self.peers {
             let accepting = peers
                 .clone()
-                .accept_from(enter(listener)?, stopping.clone());
+                .accept_from(enter(listener)?, port, stopping.clone());
             tasks.push(tokio::spawn(accepting));
         }
         drop(peers);
-        let peers = ReceiverStream::new(accepted).map(Accepted::enter);
+        let opened = accepted.map(|accepted| accepted.open(None));
+        let opened = opened.buffer_unordered(PEER_CONNECTIONS);
+        let peers = opened.filter_map(|opened| std::future::ready(opened.map(Ok::<_, io::Error>)));
         // Members are heard to the end: what is under way when this one is asked to stop needs them.
         tokio::spawn(async move {
             let served = Server::builder()
@@ -143,6 +190,64 @@ impl Listeners {
         });
         Ok(Accepting { stopping, tasks })
     }
+}
+
+impl Bound {
+    /// Loads the TLS files, for these sockets and for the connections to other members.
+    ///
+    /// # Errors
+    /// When the TLS settings contradict each other, or a file is unusable.
+    pub(crate) fn secure(self, config: &Config) -> Result<Listeners, Failure> {
+        let addresses = self.addresses;
+        let tls = Tls::load(
+            config,
+            [&addresses.clients, &addresses.peers, &addresses.metrics],
+        );
+        let tls = tls.map_err(|error| Failure::new(Exit::Usage, format!("{error:#}")))?;
+        if let Some(outgoing) = &tls.to_peers {
+            crate::peers::use_tls(outgoing.clone());
+        }
+        let with_ports = |sockets: Vec<TcpListener>, listen: &[ListenAddress], acceptor| {
+            let ports = listen
+                .iter()
+                .map(|one| Port::new(one.transport(), acceptor));
+            let both = sockets.into_iter().zip(ports);
+            both.filter_map(|(socket, port)| Some((socket, port?)))
+                .collect()
+        };
+        Ok(Listeners {
+            clients: with_ports(self.clients, &config.listen_client, tls.client.as_ref()),
+            peers: with_ports(self.peers, &config.listen_peer, tls.peer.as_ref()),
+            metrics: with_ports(self.metrics, &config.listen_metrics, tls.client.as_ref()),
+            addresses,
+            tls: Arc::new(tls),
+        })
+    }
+}
+
+/// The dealer for the peer sockets, and the connections that it admits.
+fn peer_dealer() -> (Dealer, ReceiverStream<Accepted>) {
+    let (way, accepted) = mpsc::channel(PEER_CONNECTIONS);
+    let full = "too many peer connections; closed the newest";
+    let dealer = Dealer::new(vec![way], ConnectionLimit::new(PEER_CONNECTIONS), full);
+    (dealer, ReceiverStream::new(accepted))
+}
+
+/// Responds to every request on the peer sockets with `status`, until the future is dropped.
+pub(crate) async fn reject_all(listeners: Vec<SharedListener>, status: Status) -> Infallible {
+    let (dealer, accepted) = peer_dealer();
+    let accepting = listeners.into_iter().map(|SharedListener(listener, port)| {
+        dealer
+            .clone()
+            .accept_from(listener, port, CancellationToken::new())
+    });
+    let rejecting = accepted.for_each_concurrent(None, async |accepted| {
+        if let Some(connection) = accepted.open(None).await {
+            rejection::reject(connection, status.clone()).await;
+        }
+    });
+    tokio::join!(futures::future::join_all(accepting), rejecting);
+    std::future::pending().await
 }
 
 impl Accepting {

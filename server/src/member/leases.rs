@@ -272,6 +272,7 @@ mod tests {
             name: String::new(),
             client_urls: Vec::new(),
             peer_urls: Vec::new(),
+            tls: Arc::default(),
             data_dir: directory.path().to_owned(),
             quota_bytes: 0,
             suffrage: quorate_raft::Suffrage::OnceInSync,

@@ -60,6 +60,7 @@ pub(crate) struct MemberOptions {
     pub(crate) name: String,
     pub(crate) client_urls: Vec<String>,
     pub(crate) peer_urls: Vec<String>,
+    pub(crate) tls: Arc<crate::tls::Tls>,
     /// Where everything is kept.
     pub(crate) data_dir: PathBuf,
     /// The most that may be stored; 0: no limit.

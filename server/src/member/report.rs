@@ -63,8 +63,8 @@ impl Member {
         let fsyncs = self.node().recent_fsyncs().into_iter();
         MemberReport {
             version: env!("CARGO_PKG_VERSION").to_owned(),
-            certificates: Vec::new(),
-            listeners: Vec::new(),
+            certificates: self.options().tls.certificates(),
+            listeners: self.options().tls.listeners.clone(),
             status: Some(self.status()),
             disk_free_bytes: Space::of(self).disk_free,
             auto_compaction: self.options().auto_compaction,

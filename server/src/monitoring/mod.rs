@@ -1,4 +1,4 @@
-//! What monitoring asks a server, over plain HTTP, under the names etcd has: `/metrics`, `/health`, `/livez`, `/readyz`,
+//! What monitoring asks a server, over HTTP, under the names etcd has: `/metrics`, `/health`, `/livez`, `/readyz`,
 //! `/version`.
 
 pub(crate) mod grpc_health;
@@ -46,6 +46,12 @@ pub(crate) fn router(
             links,
             connections,
         })
+}
+
+/// The response to any other path on an address of `--listen-metrics-urls`.
+pub(crate) async fn not_found() -> (http::StatusCode, &'static str) {
+    let text = "this port serves only /metrics, /health, /livez, /readyz and /version; use the client port\n";
+    (http::StatusCode::NOT_FOUND, text)
 }
 
 async fn version() -> Json<Value> {

@@ -4,7 +4,7 @@
 //! a short pause after each attempt, requests fail at once: whoever calls has other members to ask.
 
 use std::collections::HashMap;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use futures::stream;
@@ -22,7 +22,7 @@ use tonic::{Code, Status};
 use super::link_metrics::{LinkMetrics, RequestKind};
 use super::parts::Parts;
 use super::{Admission, CONNECTION_WINDOW, Outbox, Party, STREAM_WINDOW, client};
-use crate::dial::dial;
+use crate::dial::{Outgoing, dial_with};
 
 /// How long connecting may take, and the first sign of life after it.
 const CONNECT_WITHIN: Duration = Duration::from_secs(2);
@@ -159,6 +159,8 @@ async fn run(shared: Arc<Shared>) {
                     "rejected by a peer; check that both members were started or restored with the same cluster flags, and \
                      that their addresses and data directories are right"
                 );
+            } else if why.contains("TLS") {
+                tracing::warn!(to = format_args!("{:x}", shared.to), name = shared.name(), %why, "peer is unreachable");
             } else {
                 tracing::info!(to = format_args!("{:x}", shared.to), name = shared.name(), %why, "peer is unreachable");
             }
@@ -378,9 +380,17 @@ impl UnderWay {
     }
 }
 
+/// A process is one member, which dials others from before it has a data directory until it ends.
+static TLS: OnceLock<Outgoing> = OnceLock::new();
+
+/// Sets how this process uses TLS with other members, before it first connects to one.
+pub(crate) fn use_tls(outgoing: Outgoing) {
+    TLS.get_or_init(|| outgoing);
+}
+
 /// Connects to a member.
 pub(crate) async fn connect(url: &str) -> Result<Channel, Status> {
-    let connected = dial(url, |endpoint| {
+    let connected = dial_with(url, TLS.get(), |endpoint| {
         endpoint
             .connect_timeout(CONNECT_WITHIN)
             .initial_stream_window_size(STREAM_WINDOW)

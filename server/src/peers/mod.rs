@@ -38,7 +38,7 @@ use tonic::transport::Channel;
 pub(crate) use self::admission::Admission;
 pub(crate) use self::envelope::{Party, Refused};
 pub(crate) use self::ledger::Marks;
-pub(crate) use self::link::connect;
+pub(crate) use self::link::{connect, use_tls};
 pub(crate) use self::link_metrics::{LinkMetrics, RequestKind};
 pub(crate) use self::outbox::Outbox;
 pub(crate) use self::parts::split;

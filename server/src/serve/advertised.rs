@@ -4,7 +4,7 @@
 use std::net::{SocketAddr, ToSocketAddrs, UdpSocket};
 
 use crate::address;
-use crate::config::{Config, PeerUrl};
+use crate::config::{Config, ListenAddress, PeerUrl};
 use crate::listener::Addresses;
 
 /// Where the other members reach this one.
@@ -23,7 +23,7 @@ pub(super) fn peer_urls(config: &Config, addresses: &Addresses) -> Vec<String> {
         urls.extend(own.map(|one| &one.url));
     }
     if urls.is_empty() {
-        return addresses.peers.iter().map(url).collect();
+        return urls_of(&config.listen_peer, &addresses.peers);
     }
     urls.iter().map(ToString::to_string).collect()
 }
@@ -43,7 +43,7 @@ pub(super) fn derive_peer_urls(config: &mut Config, addresses: &Addresses) {
         return;
     }
     let routes = config.join.iter().flat_map(routes_to);
-    let routes: Vec<String> = routes.map(|source| url(&source)).collect();
+    let routes: Vec<String> = routes.map(|source| source.to_string()).collect();
     let derived = urls.iter().map(|url| with_host_of(url, &routes).parse());
     if !routes.is_empty()
         && let Ok(derived) = derived.collect::<Result<_, _>>()
@@ -54,10 +54,7 @@ pub(super) fn derive_peer_urls(config: &mut Config, addresses: &Addresses) {
 
 /// The local addresses from which a member is reached. Connecting a UDP socket sends nothing.
 fn routes_to(member: &PeerUrl) -> impl Iterator<Item = SocketAddr> {
-    let targets = member
-        .as_str()
-        .trim_start_matches("http://")
-        .to_socket_addrs();
+    let targets = member.address().to_socket_addrs();
     targets.into_iter().flatten().filter_map(|target| {
         let socket = UdpSocket::bind(if target.is_ipv4() {
             "0.0.0.0:0"
@@ -73,29 +70,25 @@ fn routes_to(member: &PeerUrl) -> impl Iterator<Item = SocketAddr> {
 /// Where clients reach this member. A wildcard host becomes the host at which the other members reach it.
 pub(super) fn client_urls(config: &Config, addresses: &Addresses) -> Vec<String> {
     let peers = peer_urls(config, addresses);
-    derive_client_urls(&config.advertise_client, &addresses.clients, &peers)
+    let bound = urls_of(&config.listen_client, &addresses.clients);
+    derive_client_urls(&config.advertise_client, &bound, &peers)
 }
 
-fn derive_client_urls(
-    advertised: &[String],
-    bound: &[SocketAddr],
-    peers: &[String],
-) -> Vec<String> {
-    let given = match advertised {
-        [] => bound.iter().map(url).collect(),
-        advertised => advertised.to_vec(),
+fn derive_client_urls(advertised: &[String], bound: &[String], peers: &[String]) -> Vec<String> {
+    let given = if advertised.is_empty() {
+        bound
+    } else {
+        advertised
     };
     // A wildcard that was advertised says nothing about where the member listens.
-    let listens_everywhere = bound.iter().any(|bound| bound.ip().is_unspecified());
-    let hosts = if listens_everywhere {
-        peers.to_vec()
-    } else {
-        bound.iter().map(url).collect()
-    };
+    let listens_everywhere = bound.iter().any(|bound| address::is_wildcard(bound));
+    let hosts = if listens_everywhere { peers } else { bound };
     let derive = |given: &String| {
-        let given = with_host_of(given, &hosts);
+        let given = with_host_of(given, hosts);
         match (address::split(&given), bound) {
-            ((host, "0"), [bound]) => format!("http://{host}:{}", bound.port()),
+            ((host, "0"), [bound]) => {
+                format!("{}://{host}:{}", scheme(&given), address::split(bound).1)
+            }
             _ => given,
         }
     };
@@ -114,7 +107,8 @@ fn with_host_of(url: &str, candidates: &[String]) -> String {
     };
     match candidates.iter().find(fits) {
         Some(candidate) => format!(
-            "http://{}:{}",
+            "{}://{}:{}",
+            scheme(url),
             address::split(candidate).0,
             address::split(url).1
         ),
@@ -145,8 +139,16 @@ pub(super) fn warnings(clients: &[String], peers: &[String], all_peers: &[String
     .concat()
 }
 
-fn url(address: &SocketAddr) -> String {
-    format!("http://{address}")
+/// The URLs of listen addresses, with the ports that they were bound to.
+pub(super) fn urls_of(listen: &[ListenAddress], bound: &[SocketAddr]) -> Vec<String> {
+    let url = |(listen, bound): (&ListenAddress, &SocketAddr)| {
+        format!("{}://{bound}", listen.transport().scheme())
+    };
+    listen.iter().zip(bound).map(url).collect()
+}
+
+fn scheme(url: &str) -> &str {
+    url.split_once("://").map_or("http", |(scheme, _)| scheme)
 }
 
 #[cfg(test)]
@@ -173,8 +175,7 @@ mod tests {
             ("0.0.0.0:0", "0.0.0.0:7", "node:8", "node:7"),
             ("proxy:9/", "0.0.0.0:7", "node:8", "proxy:9/"),
         ] {
-            let found =
-                derive_client_urls(&urls(advertised), &[bound.parse().unwrap()], &urls(peers));
+            let found = derive_client_urls(&urls(advertised), &urls(bound), &urls(peers));
             assert_eq!(found, urls(expected), "{advertised} {bound} {peers}");
         }
     }

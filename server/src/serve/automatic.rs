@@ -22,7 +22,10 @@ pub(super) fn open(
 ) -> Result<(DataDir, StopSignals), Failure> {
     let own = advertised::peer_urls(config, &listeners.addresses);
     config.join.clone_from(&config.join_or_bootstrap);
-    config.join.retain(|url| !own.contains(&url.to_string()));
+    config.join.retain(|url| {
+        !own.iter()
+            .any(|own| crate::address::same(own, url.as_str()))
+    });
     // The first process of a container ignores the signals that it has no handler for.
     let signals = runtime.block_on(async { StopSignals::catch() });
     let mut signals = signals.map_err(no_resources)?;

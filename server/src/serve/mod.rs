@@ -33,7 +33,7 @@ use crate::address;
 use crate::api::{self, Origins};
 use crate::auth::{Auth, Jwt};
 use crate::bootstrap::{self, InitialCluster, joining, restart};
-use crate::config::{self, Config, Duty, InitialClusterState, Role};
+use crate::config::{self, Config, Duty, InitialClusterState, Role, Transport};
 use crate::data_dir::{DataDir, Origin};
 use crate::failure::{Exit, Failure, no_resources};
 use crate::listener::client_threads::{ClientLimits, ClientThreads};
@@ -67,8 +67,9 @@ pub(crate) fn run(mut config: Config) -> Result<(), Failure> {
     // Before anything is written.
     let jwt = config.auth.jwt.as_ref().map(Jwt::load).transpose();
     jwt.map_err(|why| Failure::new(Exit::Usage, why))?;
-    let listeners = Listeners::bind(&config)?;
+    let listeners = Listeners::bind(&mut config)?;
     advertised::derive_peer_urls(&mut config, &listeners.addresses);
+    let listeners = listeners.secure(&config)?;
     // Everything that serves neither clients nor members runs here, on this thread.
     let background = tokio::runtime::Builder::new_current_thread()
         .enable_all()
@@ -96,6 +97,10 @@ pub(crate) fn run(mut config: Config) -> Result<(), Failure> {
     if data_dir.used_before() {
         background.block_on(check_cluster_flags(&config, initial.as_ref(), &data_dir))?;
     }
+    let saved = listeners.tls.save_self_signed();
+    saved.map_err(|error| {
+        data_dir.rejected(format!("cannot save a self-signed certificate: {error}"))
+    })?;
     let ready_file = ReadyFile::prepare(config.ready_file.clone())?;
     // Last, because it cannot be undone.
     if config.force_new_cluster {
@@ -147,7 +152,7 @@ impl Server {
         data_dir: &Arc<DataDir>,
     ) -> Result<Self, Failure> {
         let stopping = CancellationToken::new();
-        let options = member_options(config, &listeners.addresses, data_dir);
+        let options = member_options(config, &listeners, data_dir);
         let party = Party::of(&options);
         let thread = ConsensusThread::start().map_err(no_resources)?;
         let peers_runtime = thread.runtime().clone();
@@ -215,6 +220,10 @@ impl Server {
         keepers.spawn(voter_warning::watch(member.clone()));
         let listening = listeners.addresses.peers.clone();
         keepers.spawn(peer_address::warn_if_changed(member.clone(), listening));
+        keepers.spawn(Arc::clone(&listeners.tls).refresh());
+        if config.peer_transport() == Transport::Tls {
+            keepers.spawn(peer_address::record_tls(member.clone()));
+        }
         keepers.spawn(quota_alarm::keep(member.clone()));
         if let Some(interval) = config.corruption_check_interval {
             let comparing =
@@ -236,7 +245,9 @@ impl Server {
         let connections = descriptors::connections(config.max_connections, config.client_threads);
         let connections = ConnectionLimit::new(connections);
         let monitoring = monitoring::router(&member, &registry, links, Arc::clone(&connections));
-        let monitored = base.clone().into_axum_router().merge(monitoring).into();
+        let monitored = base.clone().into_axum_router().merge(monitoring);
+        let only_monitoring = monitored.clone().fallback(monitoring::not_found).into();
+        let monitored = monitored.into();
         let service = Service::new(member.clone(), registry.clone(), auth.clone());
         let client_routes = api::router(&service, &origins, monitored);
         let threads = ClientThreads::start(
@@ -254,8 +265,13 @@ impl Server {
         );
         let trusted = corruption_check::until_trusted(member.clone(), Arc::clone(&admission));
         let trusted = auth_copy::briefly_after(trusted, auth.clone());
-        let accepting =
-            listeners.accept(trusted, &threads.dealer(), peer_routes, &peers_runtime)?;
+        let accepting = listeners.accept(
+            trusted,
+            &threads.dealer(),
+            client_routes.only(only_monitoring),
+            peer_routes,
+            &peers_runtime,
+        )?;
         Ok(Self {
             member,
             auth,
@@ -286,10 +302,19 @@ impl Server {
         }
         self.auth.until_has_copy().await;
         check_advertised(&self.member);
+        for warning in self
+            .member
+            .options()
+            .tls
+            .exposure_warnings(self.auth.is_enabled())
+        {
+            tracing::warn!("{warning}");
+        }
         ready_file.write(&Ready {
             pid: std::process::id(),
             client: &addresses.clients,
             peer: &addresses.peers,
+            metrics: &addresses.metrics,
             identity,
         })?;
         tracing::info!(
@@ -390,13 +415,15 @@ async fn check_cluster_flags(
     Ok(())
 }
 
-fn member_options(config: &Config, addresses: &Addresses, data_dir: &DataDir) -> MemberOptions {
+fn member_options(config: &Config, listeners: &Listeners, data_dir: &DataDir) -> MemberOptions {
+    let addresses = &listeners.addresses;
     MemberOptions {
         cluster_id: data_dir.identity().cluster_id.0,
         member_id: data_dir.identity().member_id.0,
         name: config.name.clone(),
         client_urls: advertised::client_urls(config, addresses),
         peer_urls: advertised::peer_urls(config, addresses),
+        tls: Arc::clone(&listeners.tls),
         data_dir: data_dir.path().to_owned(),
         quota_bytes: config.quota_bytes as u64,
         suffrage: match config.role {
@@ -456,7 +483,7 @@ fn registry_options(
     options.warm_up = (is_needed && !warm_up.is_zero()).then_some(warm_up);
     // Clients that are sent here write keys here, too.
     let urls = member.client_urls.iter().filter(|_| !member.read_only);
-    let addresses = urls.map(|url| url.trim_start_matches("http://").trim_end_matches('/'));
+    let addresses = urls.map(|url| address::bare(url));
     let is_reachable = |url: &&str| address::defect(url, false).is_none();
     options.node = NodeOptions {
         zone: config.zone.clone(),

@@ -20,6 +20,9 @@ pub(super) struct Ready<'a> {
     pub(super) client: &'a [SocketAddr],
     /// Where other members connect.
     pub(super) peer: &'a [SocketAddr],
+    /// The addresses of `--listen-metrics-urls`.
+    #[serde(skip_serializing_if = "<[_]>::is_empty")]
+    pub(super) metrics: &'a [SocketAddr],
     #[serde(flatten)]
     pub(super) identity: &'a Identity,
 }

@@ -120,6 +120,7 @@ impl Service {
         let admin = self.admit_operator(caller);
         let v1::Decision { what, signature } = request;
         let what = what.ok_or_else(|| Status::invalid_argument("the request names no change"))?;
+        crate::probe::check_version(&what, admin.member.options().cluster_version.get())?;
         let signature = dated(signature);
         let max_instances = admin.member.options().limits.persistent_instances;
         admin

@@ -1,11 +1,49 @@
-//! Names a changed peer address as the cause when this member loses contact with the cluster.
+//! Looks after this member's address in the membership: records its move to TLS, and names a changed address as the
+//! cause when it loses contact with the cluster.
 //!
 //! The other members keep dialing the address in the membership. It may differ from the listen address for good
 //! reasons, such as NAT, so a difference alone is not reported.
 
 use std::net::SocketAddr;
+use std::time::Duration;
 
+use quorate_raft::MemberChange;
+
+use crate::address;
 use crate::member::Member;
+
+/// Pause before the membership is looked at again.
+const RETRY_INTERVAL: Duration = Duration::from_millis(500);
+
+/// Changes the scheme of this member's recorded peer URLs to `https`. For a member that accepts only TLS.
+pub(crate) async fn record_tls(member: Member) {
+    loop {
+        // Its own copy of the membership may be old, and must not undo a newer address.
+        if member.read_barrier().await.is_ok() {
+            let status = member.node().status();
+            let id = status.member_id;
+            if let Some(own) = status.members.iter().find(|known| known.id == id) {
+                let recorded = &own.member.peer_urls;
+                if recorded.iter().all(|url| url.starts_with("https://")) {
+                    return;
+                }
+                let addresses = address::all_bare(recorded).into_iter();
+                let mut peer_urls: Vec<_> = addresses.map(|one| format!("https://{one}")).collect();
+                peer_urls.dedup();
+                match member
+                    .change_members(MemberChange::Move { id, peer_urls })
+                    .await
+                {
+                    Ok(()) => {
+                        return tracing::info!("recorded https:// in this member's peer URLs");
+                    }
+                    Err(status) => tracing::debug!(%status, "cannot record https:// yet"),
+                }
+            }
+        }
+        tokio::time::sleep(RETRY_INTERVAL).await;
+    }
+}
 
 /// Logs once, when the member is first cut off, if it does not listen at its recorded address.
 pub(crate) async fn warn_if_changed(member: Member, listening: Vec<SocketAddr>) {
@@ -32,7 +70,7 @@ pub(crate) async fn warn_if_changed(member: Member, listening: Vec<SocketAddr>) 
 
 /// Whether a connection to `url` can arrive at `address`, as far as that is known without resolving names.
 fn may_reach(url: &str, address: SocketAddr) -> bool {
-    let authority = url.trim_start_matches("http://");
+    let authority = address::bare(url);
     match authority.parse::<SocketAddr>() {
         Ok(dialed) if !address.ip().is_unspecified() => dialed == address,
         _ => authority.ends_with(&format!(":{}", address.port())),

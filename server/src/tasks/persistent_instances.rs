@@ -39,6 +39,7 @@ struct Slot {
 struct Shared {
     registry: Registry,
     probes: Pool,
+    connector: quorate_tls::Connector,
     started: Instant,
 }
 
@@ -75,6 +76,7 @@ async fn follow_definitions(member: Member, registry: Registry) {
     let shared = Arc::new(Shared {
         registry,
         probes: Pool::new(member.options().limits.probes),
+        connector: member.options().tls.to_probes.clone(),
         started: Instant::now(),
     });
     let mut changes = member.store().catalog();
@@ -163,7 +165,7 @@ async fn keep_one(shared: Arc<Shared>, (key, id): Name, one: v1::PersistentInsta
         let mut lane = Lane::default();
         let mut log = registry.probe_log(&key, &id);
         loop {
-            let start = || probe::run(probe, &instance.address);
+            let start = || probe::run(probe, &instance.address, &shared.connector);
             let result = shared.probes.run(&mut lane, start).await;
             let result = result.map_err(|error| probe::output(&error));
             match &result {

@@ -145,7 +145,7 @@ pub(crate) enum ClientCommand {
     Why(why::WhyArguments),
     /// Register an instance while a command runs, or until interrupted
     #[command(after_help = register::EXAMPLES)]
-    Register(With<register::RegisterArguments>),
+    Register(Box<With<register::RegisterArguments>>),
     /// Remove an instance, whoever registered it
     #[command(after_help = deregister::EXAMPLES)]
     Deregister(deregister::DeregisterArguments),
@@ -240,7 +240,7 @@ async fn answer(command: ClientCommand) -> Ending {
         ClientCommand::Services(with) => with.run(services::services).await,
         ClientCommand::Instances(with) => services::instances(with).await,
         ClientCommand::Why(arguments) => why::run(arguments).await,
-        ClientCommand::Register(with) => with.run(register::run).await,
+        ClientCommand::Register(with) => Box::pin(with.run(register::run)).await,
         ClientCommand::Deregister(arguments) => deregister::run(arguments).await,
         ClientCommand::Persistent(arguments) => persistent::run(arguments).await,
         ClientCommand::Override(arguments) => overrides::run(arguments).await,

@@ -6,6 +6,7 @@ use clap::{Args, Subcommand};
 use futures::{StreamExt, TryStreamExt, stream};
 use quorate_proto::v1::decision::What;
 use quorate_proto::v1::probe::Kind;
+use quorate_proto::v1::tls_probe::Request;
 use quorate_proto::{convert, v1};
 use serde_json::Value;
 
@@ -23,6 +24,8 @@ Examples:
       Register a database that is up while it accepts TCP connections
   quorate persistent add legacy 10.0.0.8:80 --probe http:/health --interval 2 --fall 5
       Probe over HTTP every 2 seconds, and mark the instance down after 5 failures
+  quorate persistent add vault 10.0.0.7:8200 --probe https:/health --probe-ca ca.pem
+      Probe over TLS, and trust the CAs in ca.pem
   quorate persistent remove db 10.0.0.9:5432
 
 The servers run the probes. Without a subcommand, prints the definitions. 'quorate persistent list' adds each \
@@ -81,7 +84,7 @@ pub(super) async fn run(arguments: PersistentArguments) -> Ending {
             printer.rows(&columns, rows_with_status(connection, &all).await?)?;
             return Ok(0.into());
         }
-        Some(PersistentCommand::Add(addition)) => Some(add(*addition, connection)),
+        Some(PersistentCommand::Add(addition)) => Some(add(*addition, connection)?),
         Some(PersistentCommand::Remove { service, id }) => {
             let service = Some(key(connection, &service));
             Some(What::DeleteInstance(v1::DeregisterRequest { service, id }))
@@ -139,7 +142,7 @@ async fn rows_of_service(
     Ok(rows.collect())
 }
 
-fn add(Addition { instance, probe }: Addition, connection: &Connection) -> What {
+fn add(Addition { instance, probe }: Addition, connection: &Connection) -> Result<What, Failure> {
     instance.warn_of_joined_labels();
     // This machine need not be the instance's, so nothing can be derived.
     let is_remote = !connection
@@ -150,7 +153,7 @@ fn add(Addition { instance, probe }: Addition, connection: &Connection) -> What 
         warn(warning);
     }
     let id = instance.id.filter(|id| !id.is_empty());
-    What::PutInstance(v1::PersistentInstance {
+    Ok(What::PutInstance(v1::PersistentInstance {
         service: Some(key(connection, &instance.service)),
         instance: Some(v1::Instance {
             id: id.unwrap_or_else(|| instance.address.clone()),
@@ -161,8 +164,10 @@ fn add(Addition { instance, probe }: Addition, connection: &Connection) -> What 
             metadata: instance.metadata.into_iter().collect(),
             ..Default::default()
         }),
-        probe: probe.probe(),
-    })
+        probe: probe
+            .for_servers()
+            .map_err(|error| super::failure(&error))?,
+    }))
 }
 
 fn row(one: v1::PersistentInstance) -> Vec<Value> {
@@ -175,7 +180,11 @@ fn row(one: v1::PersistentInstance) -> Vec<Value> {
         .probe
         .and_then(|probe| probe.kind)
         .map(|kind| match kind {
-            Kind::Tls(_) => "tls".to_owned(),
+            Kind::Tls(tls) => match tls.request {
+                Some(Request::HttpPath(path)) => format!("https:{path}"),
+                Some(Request::GrpcService(service)) => format!("grpcs:{service}"),
+                None => "tls".to_owned(),
+            },
             Kind::Tcp(_) => "tcp".to_owned(),
             Kind::HttpPath(path) => format!("http:{path}"),
             Kind::GrpcService(service) => format!("grpc:{service}"),

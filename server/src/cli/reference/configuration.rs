@@ -58,6 +58,8 @@ variables. See also [Migrating from etcd](../guides/migrating-from-etcd.md).
 - Numbers without a unit have etcd's units: `--heartbeat-interval` and `--election-timeout` are in milliseconds, and sizes
   are in bytes. A `--quota-backend-bytes` of 0 selects the default of `--quota`, and a negative value disables the quota.
 - Advertised URLs that are not set are derived as for `quorate serve`.
+- Only `https://` in a listen URL turns [TLS](../operations/tls.md) on. Without it, the TLS flags log a warning, and
+  **the port has no encryption**.
 
 ";
 
@@ -134,8 +136,7 @@ fn etcd_flags(settings: &[&Arg]) -> String {
     format!(
         "### Supported\n\n{}\
          ### Ignored with a warning\n\n\
-         Any value but the default logs a warning, and the server starts. This includes the TLS flags: **the server \
-         then runs without encryption or client authentication.**\n\n{}\
+         Any value but the default logs a warning, and the server starts.\n\n{}\
          ### Rejected\n\nAny value but the default stops the server from starting, with exit code 2.\n\n{}\
          ### Ignored silently\n\nThese flags are accepted and have no effect.\n\n{ignored}",
         table(["etcd flag", "Default", "`quorate serve` flag"], supported),

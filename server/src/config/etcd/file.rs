@@ -97,7 +97,11 @@ fn section(settings: &Yaml, prefix: &str, file: &mut File) -> Result<(), String>
             section(value, prefix, file)?;
             continue;
         }
-        let name = format!("{prefix}{key}");
+        let name = match (prefix, key.as_str()) {
+            ("peer-", "allowed-cn" | "allowed-hostname") => format!("peer-cert-{key}"),
+            ("", "allowed-cn" | "allowed-hostname") => format!("client-cert-{key}"),
+            _ => format!("{prefix}{key}"),
+        };
         let Some(flag) = Flag::find(&name) else {
             file.unknown.push(unknown(&name));
             continue;

@@ -7,8 +7,8 @@ use clap::ValueEnum;
 use quorate_types::input;
 
 use crate::config::cluster::{InitialMember, PeerUrl};
-use crate::config::values::{ByteSize, ListenAddress, LogFormat, LogLevel, Period, cause};
-use crate::config::{ServeArguments, auth};
+use crate::config::values::{ByteSize, LogFormat, LogLevel, Period, cause, positive};
+use crate::config::{ListenAddress, ServeArguments, auth};
 
 /// One flag.
 #[derive(Debug)]
@@ -69,14 +69,20 @@ impl Flag {
     }
 }
 
-const NO_TLS: Meaning = Absent("TLS is not supported; connections are unencrypted");
-const NO_TLS_TUNING: Meaning = Absent("TLS is not supported");
-
 /// Sets one setting to what a text means.
 macro_rules! sets {
     (|$text:ident| $setting:ident = $value:expr) => {
         Sets(stringify!($setting), |to, $text| {
             to.$setting = Some($value);
+            Ok(())
+        })
+    };
+    (|$text:ident| tls.$setting:ident = $value:expr) => {
+        Sets(stringify!($setting), |to, $text| {
+            // An empty value selects the default.
+            if !input::trim($text).is_empty() {
+                to.tls.$setting = Some($value);
+            }
             Ok(())
         })
     };
@@ -295,11 +301,31 @@ pub(crate) const FLAGS: &[Flag] = &[
     Flag::value("discovery-request-timeout", "", Moot),
     Flag::value("discovery-keepalive-time", "", Moot),
     Flag::value("discovery-keepalive-timeout", "", Moot),
-    Flag::switch("discovery-insecure-transport", true, NO_TLS_TUNING),
-    Flag::switch("discovery-insecure-skip-tls-verify", false, Moot),
-    Flag::value("discovery-cert", "", NO_TLS_TUNING),
-    Flag::value("discovery-key", "", NO_TLS_TUNING),
-    Flag::value("discovery-cacert", "", NO_TLS_TUNING),
+    Flag::switch(
+        "discovery-insecure-transport",
+        true,
+        sets!(|text| tls.discovery_insecure_transport = text == "true"),
+    ),
+    Flag::switch(
+        "discovery-insecure-skip-tls-verify",
+        false,
+        sets!(|text| tls.discovery_insecure_skip_tls_verify = text == "true"),
+    ),
+    Flag::value(
+        "discovery-cert",
+        "",
+        sets!(|text| tls.discovery_cert = text.into()),
+    ),
+    Flag::value(
+        "discovery-key",
+        "",
+        sets!(|text| tls.discovery_key = text.into()),
+    ),
+    Flag::value(
+        "discovery-cacert",
+        "",
+        sets!(|text| tls.discovery_cacert = text.into()),
+    ),
     Flag::value(
         "discovery-user",
         "",
@@ -344,30 +370,124 @@ pub(crate) const FLAGS: &[Flag] = &[
     ),
     Flag::value("v2-deprecation", "", Moot),
     // Encryption and users.
-    Flag::value("cert-file", "", NO_TLS),
-    Flag::value("key-file", "", NO_TLS),
-    Flag::switch("client-cert-auth", false, NO_TLS),
-    Flag::value("trusted-ca-file", "", NO_TLS),
-    Flag::switch("auto-tls", false, NO_TLS),
-    Flag::value("peer-cert-file", "", NO_TLS),
-    Flag::value("peer-key-file", "", NO_TLS),
-    Flag::switch("peer-client-cert-auth", false, NO_TLS),
-    Flag::value("peer-trusted-ca-file", "", NO_TLS),
-    Flag::switch("peer-auto-tls", false, NO_TLS),
-    Flag::value("client-cert-file", "", NO_TLS_TUNING),
-    Flag::value("client-key-file", "", NO_TLS_TUNING),
-    Flag::value("client-crl-file", "", NO_TLS_TUNING),
-    Flag::value("client-cert-allowed-hostname", "", NO_TLS_TUNING),
-    Flag::value("peer-client-cert-file", "", NO_TLS_TUNING),
-    Flag::value("peer-client-key-file", "", NO_TLS_TUNING),
-    Flag::value("peer-crl-file", "", NO_TLS_TUNING),
-    Flag::value("peer-cert-allowed-cn", "", NO_TLS_TUNING),
-    Flag::value("peer-cert-allowed-hostname", "", NO_TLS_TUNING),
-    Flag::switch("peer-skip-client-san-verification", false, Moot),
-    Flag::value("self-signed-cert-validity", "", Moot),
-    Flag::value("cipher-suites", "", NO_TLS_TUNING),
-    Flag::value("tls-min-version", "", Moot),
-    Flag::value("tls-max-version", "", Moot),
+    Flag::value("cert-file", "", sets!(|text| tls.cert_file = text.into())),
+    Flag::value("key-file", "", sets!(|text| tls.key_file = text.into())),
+    Flag::switch(
+        "client-cert-auth",
+        false,
+        sets!(|text| tls.client_cert_auth = text == "true"),
+    ),
+    Flag::value(
+        "trusted-ca-file",
+        "",
+        sets!(|text| tls.trusted_ca_file = text.into()),
+    ),
+    Flag::switch(
+        "auto-tls",
+        false,
+        sets!(|text| tls.auto_tls = text == "true"),
+    ),
+    Flag::value(
+        "peer-cert-file",
+        "",
+        sets!(|text| tls.peer_cert_file = text.into()),
+    ),
+    Flag::value(
+        "peer-key-file",
+        "",
+        sets!(|text| tls.peer_key_file = text.into()),
+    ),
+    Flag::switch(
+        "peer-client-cert-auth",
+        false,
+        sets!(|text| tls.peer_client_cert_auth = text == "true"),
+    ),
+    Flag::value(
+        "peer-trusted-ca-file",
+        "",
+        sets!(|text| tls.peer_trusted_ca_file = text.into()),
+    ),
+    Flag::switch(
+        "peer-auto-tls",
+        false,
+        sets!(|text| tls.peer_auto_tls = text == "true"),
+    ),
+    Flag::value(
+        "client-cert-file",
+        "",
+        sets!(|text| tls.client_cert_file = text.into()),
+    ),
+    Flag::value(
+        "client-key-file",
+        "",
+        sets!(|text| tls.client_key_file = text.into()),
+    ),
+    Flag::value(
+        "client-crl-file",
+        "",
+        sets!(|text| tls.client_crl_file = text.into()),
+    ),
+    // etcd has this one only in its configuration file.
+    Flag::value(
+        "client-cert-allowed-cn",
+        "",
+        sets!(|text| tls.client_cert_allowed_cn = listed(text, |name| Ok(name.to_owned()))?),
+    ),
+    Flag::value(
+        "client-cert-allowed-hostname",
+        "",
+        sets!(|text| tls.client_cert_allowed_hostname = listed(text, |name| Ok(name.to_owned()))?),
+    ),
+    Flag::value(
+        "peer-client-cert-file",
+        "",
+        sets!(|text| tls.peer_client_cert_file = text.into()),
+    ),
+    Flag::value(
+        "peer-client-key-file",
+        "",
+        sets!(|text| tls.peer_client_key_file = text.into()),
+    ),
+    Flag::value(
+        "peer-crl-file",
+        "",
+        sets!(|text| tls.peer_crl_file = text.into()),
+    ),
+    Flag::value(
+        "peer-cert-allowed-cn",
+        "",
+        sets!(|text| tls.peer_cert_allowed_cn = listed(text, |name| Ok(name.to_owned()))?),
+    ),
+    Flag::value(
+        "peer-cert-allowed-hostname",
+        "",
+        sets!(|text| tls.peer_cert_allowed_hostname = listed(text, |name| Ok(name.to_owned()))?),
+    ),
+    Flag::switch(
+        "peer-skip-client-san-verification",
+        false,
+        sets!(|text| tls.peer_skip_client_san_verification = text == "true"),
+    ),
+    Flag::value(
+        "self-signed-cert-validity",
+        "1",
+        sets!(|text| tls.self_signed_cert_validity = positive(text)?),
+    ),
+    Flag::value(
+        "cipher-suites",
+        "",
+        sets!(|text| tls.cipher_suites = listed(text, str::parse)?),
+    ),
+    Flag::value(
+        "tls-min-version",
+        "TLS1.2",
+        sets!(|text| tls.tls_min_version = choice(text)?),
+    ),
+    Flag::value(
+        "tls-max-version",
+        "",
+        sets!(|text| tls.tls_max_version = choice(text)?),
+    ),
     Flag::value(
         "auth-token",
         "simple",
@@ -401,7 +521,7 @@ pub(crate) const FLAGS: &[Flag] = &[
     Flag::value(
         "listen-metrics-urls",
         "",
-        Absent("/metrics is served on the client port"),
+        sets!(|text| listen_metrics_urls = listed(text, address)?),
     ),
     Flag::value("metrics", "basic", Moot),
     Flag::switch(
@@ -452,9 +572,5 @@ fn time_or_default(text: &str) -> Result<Option<Period>, String> {
 
 /// Where a URL asks to listen.
 fn address(url: &str) -> Result<ListenAddress, String> {
-    // As Go does it: the address of version 4, if there are two.
-    match input::address(url).strip_prefix("localhost:") {
-        Some(port) => format!("127.0.0.1:{port}").parse(),
-        None => url.parse(),
-    }
+    url.parse().map(ListenAddress::with_ipv4_localhost)
 }

@@ -10,7 +10,16 @@ mod line;
 use std::path::PathBuf;
 
 pub(crate) use self::flags::{FLAGS, Flag, Meaning};
-use super::{LogFormat, ServeArguments};
+use super::{ListenAddress, LogFormat, ServeArguments};
+
+/// Flags for which earlier releases took any value. Those had no TLS, so without it a wrong value is only a warning.
+const ONCE_IGNORED: [&str; 5] = [
+    "cipher-suites",
+    "listen-metrics-urls",
+    "self-signed-cert-validity",
+    "tls-max-version",
+    "tls-min-version",
+];
 
 /// A flag, and what it was set to.
 type Given = (&'static Flag, String);
@@ -80,11 +89,18 @@ impl EtcdRequest {
 
 impl EtcdSettings {
     fn of(given: Vec<Given>, mut warnings: Vec<String>) -> Result<Self, String> {
-        let mut arguments = ServeArguments::default();
+        let mut arguments = ServeArguments {
+            from_etcd: true,
+            ..ServeArguments::default()
+        };
+        let mut tls_errors = Vec::new();
         // From behind, so that the first one counts.
         for (flag, value) in given.iter().rev() {
             let told = |error| format!("invalid value '{value}' for --{}: {error}", flag.name);
             match flag.meaning {
+                Meaning::Sets(_, set) if ONCE_IGNORED.contains(&flag.name) => {
+                    tls_errors.extend(set(&mut arguments, value).map_err(told).err());
+                }
                 Meaning::Sets(_, set) => set(&mut arguments, value).map_err(told)?,
                 Meaning::Moot => {}
                 Meaning::Absent(instead) if value != flag.default => {
@@ -95,6 +111,18 @@ impl EtcdSettings {
                 }
                 Meaning::Absent(_) | Meaning::Refused(_) => {}
             }
+        }
+        let listens = [&arguments.listen_client, &arguments.listen_peer];
+        let uses_tls = listens
+            .into_iter()
+            .flatten()
+            .flatten()
+            .any(ListenAddress::is_tls);
+        for error in tls_errors {
+            if uses_tls {
+                return Err(error);
+            }
+            warnings.push(format!("ignoring the {error}"));
         }
         let name = arguments.name.get_or_insert_with(|| "default".to_owned());
         let directory = PathBuf::from(format!("{name}.etcd"));

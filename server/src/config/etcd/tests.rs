@@ -79,9 +79,9 @@ fn what_is_not_there_is_told_unless_it_is_the_default() {
     let quiet = "--max-txn-ops 128 --client-cert-auth=false --heartbeat-interval=100 --snapshot-count 5 \
                  --experimental-initial-corrupt-check --experimental-corrupt-check-time 1h";
     assert!(settings(quiet, &[]).warnings.is_empty());
-    let loud = "--max-txn-ops 1000 --client-cert-auth --wal-dir elsewhere --enable-pprof=1";
+    let loud = "--max-txn-ops 1000 --memory-mlock --wal-dir elsewhere --enable-pprof=1";
     let warnings = settings(loud, &[]).warnings;
-    for name in ["max-txn-ops", "client-cert-auth", "wal-dir", "enable-pprof"] {
+    for name in ["max-txn-ops", "memory-mlock", "wal-dir", "enable-pprof"] {
         assert!(
             warnings.iter().any(|warning| warning.contains(name)),
             "{warnings:?}"
@@ -112,8 +112,8 @@ fn mistakes_are_told() {
         ("--name", "requires a value"),
         ("--enable-pprof=maybe", "true or false"),
         (
-            "--listen-client-urls https://localhost:1",
-            "TLS is not supported",
+            "--listen-client-urls https://localhost:1 --tls-min-version TLS1.1",
+            "TLS1.2 or TLS1.3",
         ),
         ("--listen-client-urls localhost", "HOST:PORT"),
         ("--initial-cluster-state old", "new or existing"),
@@ -155,7 +155,7 @@ fn a_file_counts_alone() {
                 strict-reconfig-check: true\n\
                 log-outputs: [stderr]\n\
                 client-transport-security:\n  cert-file:\n  client-cert-auth: false\n\
-                peer-transport-security:\n  auto-tls: true\n\
+                peer-transport-security:\n  auto-tls: true\n  allowed-cn: [a, b]\n\
                 something-new: 1\n";
     std::fs::write(file.path(), text).unwrap();
     let path = file.path().to_str().unwrap();
@@ -163,15 +163,13 @@ fn a_file_counts_alone() {
     assert!(settings("", &variables).warnings.len() < 4);
     let given = settings("--name from-flag", &variables);
     let told = given.warnings.join("\n");
-    for name in [
-        "only the configuration file",
-        "something-new",
-        "peer-auto-tls",
-    ] {
+    for name in ["only the configuration file", "something-new"] {
         assert!(told.contains(name), "{name}: {told}");
     }
     let config = Config::resolve(given.arguments).unwrap();
     assert_eq!(config.name, "from-file");
+    assert!(config.tls.peer.auto);
+    assert_eq!(config.tls.peer.allowed_cns, ["a", "b"]);
     assert_eq!(config.listen_client[0].as_str(), "127.0.0.1:7");
     std::fs::write(file.path(), "- a list").unwrap();
     assert!(

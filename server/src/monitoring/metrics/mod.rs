@@ -9,6 +9,7 @@ mod process;
 mod registry;
 mod sheet;
 mod store;
+mod tls;
 
 use std::fmt;
 
@@ -41,6 +42,7 @@ impl Collector for Watched {
         let mut sheet = Sheet(encoder);
         self.identity(&mut sheet)?;
         self.clients(&mut sheet)?;
+        self.tls(&mut sheet)?;
         self.available_plane(&mut sheet)?;
         self.slots(&mut sheet)?;
         self.services(&mut sheet)?;

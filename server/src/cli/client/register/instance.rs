@@ -1,12 +1,17 @@
 //! The flags that describe an instance and its probe, for `quorate register` and `quorate persistent add`.
 
 use std::convert::Infallible;
+use std::path::PathBuf;
 use std::time::Duration;
 
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
 use clap::Args;
-use quorate_proto::v1::Probe;
 use quorate_proto::v1::probe::Kind;
-use quorate_types::input;
+use quorate_proto::v1::tls_probe::Request;
+use quorate_proto::v1::{Probe, TlsProbe};
+use quorate_tls::{ClientOptions, Connector};
+use quorate_types::{Error, ErrorCode, input};
 
 use super::super::seconds;
 use crate::failure::warn;
@@ -69,7 +74,8 @@ impl InstanceArguments {
 
 #[derive(Args, Debug)]
 pub(crate) struct ProbeArguments {
-    /// Health check of the instance's address: tcp, http:/PATH, grpc or grpc:SERVICE [default: none, always up]
+    /// Health check of the instance's address: tcp, http:/PATH, grpc or grpc:SERVICE; over TLS, https:/PATH, grpcs or
+    /// grpcs:SERVICE [default: none, always up]
     #[arg(long, value_name = "KIND", value_parser = kind)]
     probe: Option<Kind>,
     /// Interval between probes, from 100ms to 1h
@@ -84,28 +90,111 @@ pub(crate) struct ProbeArguments {
     /// Consecutive failures that mark the instance down, from 1 to 100
     #[arg(long, value_name = "N", default_value_t = 3, value_parser = input::count::<u32>, requires = "probe")]
     fall: u32,
+    /// PEM CAs that a probe over TLS trusts [default: those of the machine that probes]
+    #[arg(long, value_name = "FILE", requires = "probe")]
+    probe_ca: Option<PathBuf>,
+    /// Name that the instance's certificate must have [default: the host of its address]
+    #[arg(long, value_name = "NAME", requires = "probe")]
+    probe_server_name: Option<String>,
+    /// Accept any certificate from the instance
+    #[arg(long, requires = "probe", conflicts_with = "probe_ca")]
+    probe_skip_verify: bool,
+}
+
+/// For a probe that this process runs.
+#[derive(Args, Debug)]
+pub(crate) struct ProbeCertificate {
+    /// PEM certificate that a probe over TLS presents
+    #[arg(long, value_name = "FILE", requires = "probe")]
+    probe_cert: Option<PathBuf>,
+    /// PEM key of --probe-cert [default: the same file]
+    #[arg(long, value_name = "FILE", requires = "probe_cert")]
+    probe_key: Option<PathBuf>,
 }
 
 fn kind(text: &str) -> Result<Kind, String> {
     let (kind, rest) = text.split_once(':').unwrap_or((text, ""));
     let is = |name| input::is_name(kind, name);
+    let tls = |request| {
+        Kind::Tls(TlsProbe {
+            request: Some(request),
+            ..TlsProbe::default()
+        })
+    };
     match rest {
         "" if is("tcp") => Ok(Kind::Tcp(true)),
         path if is("http") && !path.starts_with("//") => Ok(Kind::HttpPath(path.to_owned())),
         service if is("grpc") => Ok(Kind::GrpcService(service.to_owned())),
-        _ => Err("expected tcp, http:/PATH, grpc or grpc:SERVICE".to_owned()),
+        path if is("https") && !path.starts_with("//") => {
+            Ok(tls(Request::HttpPath(path.to_owned())))
+        }
+        service if is("grpcs") => Ok(tls(Request::GrpcService(service.to_owned()))),
+        _ => Err(
+            "expected tcp, http:/PATH, grpc or grpc:SERVICE, or https or grpcs for TLS".to_owned(),
+        ),
     }
 }
 
 impl ProbeArguments {
-    pub(crate) fn probe(&self) -> Option<Probe> {
+    /// The probe for the servers, which cannot read this machine's files: it contains its CAs.
+    pub(crate) fn for_servers(&self) -> Result<Option<Probe>, Error> {
+        let mut pem = String::new();
+        if let Some(path) = &self.probe_ca {
+            for der in quorate_tls::read_roots(path)?.1 {
+                let lines: Vec<String> = der.chunks(48).map(|line| STANDARD.encode(line)).collect();
+                pem += &format!(
+                    "-----BEGIN CERTIFICATE-----\n{}\n-----END CERTIFICATE-----\n",
+                    lines.join("\n")
+                );
+            }
+        }
+        self.probe(pem, false)
+    }
+
+    /// The probe for this process, and the connector that follows its files.
+    pub(crate) fn for_here(
+        &self,
+        own: &ProbeCertificate,
+    ) -> Result<Option<(Probe, Connector)>, Error> {
+        let Some(probe) = self.probe(String::new(), own.probe_cert.is_some())? else {
+            return Ok(None);
+        };
+        crate::probe::check(&probe)?;
+        let connector = Connector::new(&ClientOptions {
+            ca: self.probe_ca.clone(),
+            cert: own.probe_cert.clone(),
+            key: own.probe_key.clone().or_else(|| own.probe_cert.clone()),
+            ..ClientOptions::default()
+        })?;
+        Ok(Some((probe, connector)))
+    }
+
+    fn probe(&self, ca_pem: String, has_certificate: bool) -> Result<Option<Probe>, Error> {
+        let has_tls_flag = has_certificate
+            || self.probe_ca.is_some()
+            || self.probe_server_name.is_some()
+            || self.probe_skip_verify;
+        let kind = match self.probe.clone() {
+            None => return Ok(None),
+            Some(Kind::Tls(tls)) => Kind::Tls(TlsProbe {
+                ca_pem,
+                server_name: self.probe_server_name.clone().unwrap_or_default(),
+                skip_verify: self.probe_skip_verify,
+                ..tls
+            }),
+            Some(_) if has_tls_flag => {
+                let why = "the probe has TLS options but no TLS; use --probe https:/PATH or --probe grpcs";
+                return Err(Error::new(ErrorCode::InvalidArgument, why));
+            }
+            Some(kind) => kind,
+        };
         let millis = |time: Duration| u32::try_from(time.as_millis()).unwrap_or(u32::MAX);
-        Some(Probe {
-            kind: Some(self.probe.clone()?),
+        Ok(Some(Probe {
+            kind: Some(kind),
             interval_ms: millis(self.interval),
             timeout_ms: millis(self.timeout),
             rise: self.rise,
             fall: self.fall,
-        })
+        }))
     }
 }

@@ -12,11 +12,12 @@ use futures::FutureExt;
 use futures::future::maybe_done;
 use quorate::{ErrorCode, InstanceStatus, InstanceUpdate, Registered, Registration};
 use quorate_proto::v1::Probe;
+use quorate_tls::Connector;
 use serde_json::json;
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
-use self::instance::{InstanceArguments, ProbeArguments};
+use self::instance::{InstanceArguments, ProbeArguments, ProbeCertificate};
 use super::command::{Ended, Signals, run as run_command};
 use super::{Context, Ending, failure, seconds};
 use crate::address;
@@ -52,6 +53,8 @@ pub(crate) struct RegisterArguments {
     ttl: Duration,
     #[command(flatten)]
     probe: ProbeArguments,
+    #[command(flatten)]
+    probe_certificate: ProbeCertificate,
     /// Start the command at once, and keep trying to register until a server is reachable
     #[arg(long)]
     no_wait: bool,
@@ -62,11 +65,8 @@ pub(crate) struct RegisterArguments {
 
 pub(super) async fn run(context: &Context, arguments: RegisterArguments) -> Ending {
     let mut signals = Signals::catch()?;
-    let probe = arguments.probe.probe();
-    probe
-        .iter()
-        .try_for_each(probe::check)
-        .map_err(|error| failure(&error))?;
+    let probe = arguments.probe.for_here(&arguments.probe_certificate);
+    let probe = probe.map_err(|error| failure(&error))?;
     arguments.instance.warn_of_joined_labels();
 
     let mut registering = pin!(maybe_done(register(context, &arguments, probe.is_some())));
@@ -191,10 +191,10 @@ async fn register(
 }
 
 /// Keeps the instance's status current, and reports if somebody else removes it.
-async fn maintain(registered: &Registered, probe: Option<&Probe>) -> Infallible {
+async fn maintain(registered: &Registered, probe: Option<&(Probe, Connector)>) -> Infallible {
     let probing = async {
         match probe {
-            Some(probe) => follow_probe(registered, probe).await,
+            Some((probe, tls)) => follow_probe(registered, probe, tls).await,
             None => pending().await,
         }
     };
@@ -208,7 +208,7 @@ async fn maintain(registered: &Registered, probe: Option<&Probe>) -> Infallible 
     }
 }
 
-async fn follow_probe(registered: &Registered, probe: &Probe) -> Infallible {
+async fn follow_probe(registered: &Registered, probe: &Probe, tls: &Connector) -> Infallible {
     let (address, interval) = (
         registered.address(),
         Duration::from_millis(probe.interval_ms.into()),
@@ -223,7 +223,7 @@ async fn follow_probe(registered: &Registered, probe: &Probe) -> Infallible {
     };
     let started = tokio::time::Instant::now();
     let mut has_warned = false;
-    while let Err(error) = probe::run(probe, address).await {
+    while let Err(error) = probe::run(probe, address, tls).await {
         if !has_warned && started.elapsed() >= interval * probe.fall {
             has_warned = true;
             warn(format!(
@@ -237,7 +237,7 @@ async fn follow_probe(registered: &Registered, probe: &Probe) -> Infallible {
     let mut verdict = Verdict::new(Some(true));
     loop {
         sleep(interval).await;
-        let outcome = probe::run(probe, address).await;
+        let outcome = probe::run(probe, address, tls).await;
         if !verdict.turns(outcome.is_ok(), probe) {
             continue;
         }

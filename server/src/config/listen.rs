@@ -1,0 +1,179 @@
+//! Addresses to listen on, and whether they use TLS.
+
+use std::str::FromStr;
+
+use quorate_types::input;
+
+/// What a port accepts.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Transport {
+    Plaintext,
+    Tls,
+    /// Either, by the first byte of a connection.
+    Both,
+}
+
+impl Transport {
+    pub(super) fn of_all(addresses: &[ListenAddress]) -> Self {
+        let each = addresses.iter().map(ListenAddress::transport);
+        each.reduce(Self::and).unwrap_or(Self::Plaintext)
+    }
+
+    fn and(self, other: Self) -> Self {
+        if self == other { self } else { Self::Both }
+    }
+
+    /// The scheme to publish. While plaintext is accepted, some of those who read it may not have a CA yet.
+    pub(crate) fn scheme(self) -> &'static str {
+        match self {
+            Self::Tls => "https",
+            Self::Plaintext | Self::Both => "http",
+        }
+    }
+}
+
+/// Where to listen: `HOST:PORT`, with or without `http://` or `https://`; port 0 lets the system choose.
+#[derive(Clone, Debug, Eq)]
+pub(crate) struct ListenAddress {
+    address: String,
+    transport: Transport,
+    has_scheme: bool,
+}
+
+impl PartialEq for ListenAddress {
+    fn eq(&self, other: &Self) -> bool {
+        (&self.address, self.transport) == (&other.address, other.transport)
+    }
+}
+
+impl ListenAddress {
+    /// `HOST:PORT`.
+    pub(crate) fn as_str(&self) -> &str {
+        &self.address
+    }
+
+    pub(crate) fn transport(&self) -> Transport {
+        self.transport
+    }
+
+    /// Whether it accepts TLS.
+    pub(crate) fn is_tls(&self) -> bool {
+        self.transport != Transport::Plaintext
+    }
+
+    /// Replaces `localhost` as Go does: with the address of version 4, if there are two.
+    pub(super) fn with_ipv4_localhost(mut self) -> Self {
+        if let Some(port) = self.address.strip_prefix("localhost:") {
+            self.address = format!("127.0.0.1:{port}");
+        }
+        self
+    }
+
+    /// Applies the TLS settings. As in etcd, an address that is listed with both schemes is one port for both.
+    pub(super) fn settle(addresses: &mut Vec<Self>, tls_by_default: bool, allow_plaintext: bool) {
+        for mut next in std::mem::take(addresses) {
+            if tls_by_default && !next.has_scheme && !next.is_tls() {
+                next.transport = Transport::Tls;
+            }
+            if allow_plaintext && next.is_tls() {
+                next.transport = Transport::Both;
+            }
+            let is_twin = |other: &&mut Self| {
+                other.address == next.address
+                    && other.transport != next.transport
+                    && !next.address.ends_with(":0")
+            };
+            match addresses.iter_mut().find(is_twin) {
+                Some(twin) => twin.transport = Transport::Both,
+                None => addresses.push(next),
+            }
+        }
+    }
+}
+
+impl FromStr for ListenAddress {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        let has_scheme = text.contains("://");
+        let (transport, address) = match input::trim(text).split_once("://") {
+            Some((scheme, rest)) if scheme.eq_ignore_ascii_case("https") => {
+                (Transport::Tls, rest.strip_suffix('/').unwrap_or(rest))
+            }
+            _ => (Transport::Plaintext, input::address(text)),
+        };
+        let wanted = "expected HOST:PORT, such as 127.0.0.1:2379 or [::1]:2379";
+        let (host, port) = address.rsplit_once(':').ok_or(wanted)?;
+        let bare_v6 = host.contains(':') && !host.starts_with('[');
+        if host.is_empty() || host.contains('/') || bare_v6 || port.parse::<u16>().is_err() {
+            return Err(wanted.to_owned());
+        }
+        Ok(Self {
+            address: address.to_owned(),
+            transport,
+            has_scheme,
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::Transport::{Both, Plaintext, Tls};
+    use super::*;
+
+    #[test]
+    fn addresses_need_a_host_and_a_port() {
+        for good in [
+            "127.0.0.1:2379",
+            "localhost:0",
+            "[::1]:2379",
+            "0.0.0.0:65535",
+        ] {
+            assert_eq!(good.parse::<ListenAddress>().unwrap().as_str(), good);
+        }
+        for bad in [
+            "2379",
+            ":2379",
+            "host:",
+            "host:65536",
+            "::1:2379",
+            "unix://host:2379",
+            "",
+        ] {
+            assert!(bad.parse::<ListenAddress>().is_err(), "{bad}");
+        }
+    }
+
+    #[test]
+    fn a_scheme_wins_over_the_default() {
+        for (list, by_default, allow_plaintext, expected) in [
+            (
+                "h:1 http://h:2 HTTPS://h:3/",
+                false,
+                false,
+                &[Plaintext, Plaintext, Tls][..],
+            ),
+            (
+                "h:1 http://h:2 https://h:3",
+                true,
+                false,
+                &[Tls, Plaintext, Tls],
+            ),
+            (
+                "h:1 http://h:2 https://h:3",
+                true,
+                true,
+                &[Both, Plaintext, Both],
+            ),
+            ("http://h:1 https://h:1", false, false, &[Both]),
+            ("http://h:0 https://h:0", false, false, &[Plaintext, Tls]),
+        ] {
+            let mut addresses = list.split(' ').map(|one| one.parse().unwrap()).collect();
+            for _ in 0..2 {
+                ListenAddress::settle(&mut addresses, by_default, allow_plaintext);
+                let found: Vec<_> = addresses.iter().map(ListenAddress::transport).collect();
+                assert_eq!(found, expected, "{list}");
+            }
+        }
+    }
+}

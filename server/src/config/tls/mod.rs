@@ -1,0 +1,161 @@
+//! The TLS settings, and which addresses they apply to. `crate::tls` reads the files and checks the combinations.
+
+mod arguments;
+mod values;
+
+use std::path::PathBuf;
+
+use quorate_tls::ClientOptions;
+
+pub(crate) use self::arguments::TlsArguments;
+use self::values::PortKind;
+pub(crate) use self::values::{CipherSuite, TlsVersion};
+use super::{Config, ListenAddress, PeerUrl, Transport};
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct TlsSettings {
+    /// Also for metrics.
+    pub(crate) client: PortTls,
+    pub(crate) peer: PortTls,
+    pub(crate) min_version: TlsVersion,
+    pub(crate) max_version: TlsVersion,
+    /// Empty: all.
+    pub(crate) cipher_suites: Vec<CipherSuite>,
+    pub(crate) self_signed_years: u16,
+    /// For the probes of persistent instances.
+    pub(crate) probe: ClientOptions,
+    /// For the discovery service.
+    pub(crate) discovery: ClientOptions,
+    /// Whether the discovery service is dialled with TLS even without files or `https://`.
+    pub(crate) discovery_requires_tls: bool,
+}
+
+/// The settings of the client port or the peer port.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct PortTls {
+    pub(crate) cert: Option<PathBuf>,
+    pub(crate) key: Option<PathBuf>,
+    /// A self-signed certificate, if `cert` is not set.
+    pub(crate) auto: bool,
+    /// Makes a certificate mandatory for the other side, unless `cert_optional`.
+    pub(crate) ca: Option<PathBuf>,
+    pub(crate) cert_optional: bool,
+    /// Requires `ca`. On the client port, the common name is the user.
+    pub(crate) cert_auth: bool,
+    pub(crate) crl: Option<PathBuf>,
+    pub(crate) allowed_cns: Vec<String>,
+    pub(crate) allowed_hostnames: Vec<String>,
+    /// Peers only: both sides need a URI with this prefix, which replaces the checks of host names and addresses.
+    pub(crate) uri_prefix: Option<String>,
+    /// Peers only.
+    pub(crate) skip_san: bool,
+    /// Peers only: the certificate for dialling, if it is not `cert`.
+    pub(crate) dial_cert: Option<PathBuf>,
+    pub(crate) dial_key: Option<PathBuf>,
+    pub(crate) allow_plaintext: bool,
+}
+
+impl TlsSettings {
+    pub(super) fn of(given: TlsArguments) -> Self {
+        // As in etcd, an empty path is none.
+        let path = |path: Option<PathBuf>| path.filter(|path| !path.as_os_str().is_empty());
+        let plaintext = given.allow_plaintext.unwrap_or_default();
+        Self {
+            client: PortTls {
+                cert: path(given.cert_file),
+                key: path(given.key_file),
+                auto: given.auto_tls.unwrap_or_default(),
+                ca: path(given.trusted_ca_file),
+                cert_auth: given.client_cert_auth.unwrap_or_default(),
+                crl: path(given.client_crl_file),
+                allowed_cns: given.client_cert_allowed_cn.unwrap_or_default(),
+                allowed_hostnames: given.client_cert_allowed_hostname.unwrap_or_default(),
+                allow_plaintext: plaintext.contains(&PortKind::Client),
+                ..PortTls::default()
+            },
+            peer: PortTls {
+                cert: path(given.peer_cert_file),
+                key: path(given.peer_key_file),
+                auto: given.peer_auto_tls.unwrap_or_default(),
+                ca: path(given.peer_trusted_ca_file),
+                cert_auth: given.peer_client_cert_auth.unwrap_or_default(),
+                crl: path(given.peer_crl_file),
+                allowed_cns: given.peer_cert_allowed_cn.unwrap_or_default(),
+                allowed_hostnames: given.peer_cert_allowed_hostname.unwrap_or_default(),
+                skip_san: given.peer_skip_client_san_verification.unwrap_or_default(),
+                dial_cert: path(given.peer_client_cert_file),
+                dial_key: path(given.peer_client_key_file),
+                allow_plaintext: plaintext.contains(&PortKind::Peer),
+                ..PortTls::default()
+            },
+            min_version: given.tls_min_version.unwrap_or(TlsVersion::Tls12),
+            max_version: given.tls_max_version.unwrap_or(TlsVersion::Tls13),
+            cipher_suites: given.cipher_suites.unwrap_or_default(),
+            self_signed_years: given.self_signed_cert_validity.map_or(1, Into::into),
+            probe: ClientOptions {
+                ca: path(given.probe_trusted_ca_file),
+                cert: path(given.client_cert_file),
+                key: path(given.client_key_file),
+                ..ClientOptions::default()
+            },
+            discovery: ClientOptions {
+                ca: path(given.discovery_cacert),
+                cert: path(given.discovery_cert),
+                key: path(given.discovery_key),
+                server_name: None,
+                insecure_skip_verify: given.discovery_insecure_skip_tls_verify.unwrap_or_default(),
+            },
+            discovery_requires_tls: given.discovery_insecure_transport == Some(false),
+        }
+    }
+}
+
+impl PortTls {
+    pub(crate) fn has_certificate(&self) -> bool {
+        self.cert.is_some() || self.auto
+    }
+}
+
+impl Config {
+    /// Decides which listen addresses use TLS, and gives the advertised URLs the scheme that follows from it. It may be
+    /// called again after a certificate was set.
+    pub(crate) fn settle_schemes(&mut self) {
+        for (addresses, port) in [
+            (&mut self.listen_client, &self.tls.client),
+            (&mut self.listen_peer, &self.tls.peer),
+        ] {
+            // For etcd, only a URL's scheme turns TLS on.
+            let by_default = port.has_certificate() && !self.from_etcd;
+            ListenAddress::settle(addresses, by_default, port.allow_plaintext);
+        }
+        ListenAddress::settle(&mut self.listen_metrics, false, false);
+        if self.peer_transport() == Transport::Tls {
+            let initial = self.initial_cluster.iter_mut().map(|one| &mut one.url);
+            let lists = [
+                &mut self.advertise_peer,
+                &mut self.join,
+                &mut self.join_or_bootstrap,
+            ];
+            for url in lists.into_iter().flatten().chain(initial) {
+                *url = PeerUrl::with_tls(url);
+            }
+        }
+        if self.client_transport() == Transport::Tls {
+            for url in &mut self.advertise_client {
+                if !url.contains("://") {
+                    url.insert_str(0, "https://");
+                }
+            }
+        }
+    }
+
+    /// What the peer addresses accept, taken together.
+    pub(crate) fn peer_transport(&self) -> Transport {
+        Transport::of_all(&self.listen_peer)
+    }
+
+    /// What the client addresses accept, taken together.
+    pub(crate) fn client_transport(&self) -> Transport {
+        Transport::of_all(&self.listen_client)
+    }
+}

@@ -1,0 +1,40 @@
+//! Responds to every request of a connection with one error, in a form that gRPC clients and curl both show.
+
+use std::convert::Infallible;
+use std::time::Duration;
+
+use axum::body::Body;
+use axum::response::IntoResponse;
+use http::header::{CONNECTION, CONTENT_TYPE};
+use http::{Request, StatusCode, Version};
+use hyper::body::Incoming;
+use hyper::service::service_fn;
+use hyper_util::rt::{TokioExecutor, TokioIo};
+use hyper_util::server::conn::auto::Builder;
+use tonic::Status;
+
+use super::connection::Connection;
+
+/// The longest life of such a connection.
+const REJECTION_TIMEOUT: Duration = Duration::from_secs(3);
+const MAX_STREAMS: u32 = 16;
+
+pub(super) async fn reject(connection: Connection, status: Status) {
+    let service = service_fn(move |request: Request<Incoming>| {
+        let kind = request.headers().get(CONTENT_TYPE);
+        let text = format!("{}\n", status.message());
+        let response = if kind.is_some_and(|kind| kind.as_bytes().starts_with(b"application/grpc"))
+        {
+            status.clone().into_http::<Body>()
+        } else if request.version() == Version::HTTP_2 {
+            (StatusCode::BAD_REQUEST, text).into_response()
+        } else {
+            (StatusCode::BAD_REQUEST, [(CONNECTION, "close")], text).into_response()
+        };
+        std::future::ready(Ok::<_, Infallible>(response))
+    });
+    let mut builder = Builder::new(TokioExecutor::new());
+    builder.http2().max_concurrent_streams(MAX_STREAMS);
+    let serving = Box::pin(builder.serve_connection(TokioIo::new(connection), service));
+    drop(tokio::time::timeout(REJECTION_TIMEOUT, serving).await);
+}

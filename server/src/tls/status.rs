@@ -1,0 +1,133 @@
+//! The state of the TLS files, for metrics and `quorate doctor`.
+
+use quorate_proto::v1::CertificateStatus;
+use quorate_tls::Reloading;
+use rustls::pki_types::CertificateDer;
+use rustls::sign::CertifiedKey;
+
+use super::certificate::Certificate;
+use super::{Acceptor, Tls};
+
+/// One file, as it is in use.
+pub(crate) struct FileStatus {
+    pub(crate) name: String,
+    path: String,
+    /// Why the file on the disk is not the one in use.
+    pub(crate) reload_error: Option<String>,
+    /// Empty for a revocation list.
+    certificates: Vec<CertificateDer<'static>>,
+    /// Whether one valid certificate is enough, as among CAs, or all are needed, as in a chain.
+    any_will_do: bool,
+}
+
+impl FileStatus {
+    fn of<T>(
+        name: String,
+        file: &Reloading<T>,
+        certificates: impl FnOnce(&T) -> Vec<CertificateDer<'static>>,
+    ) -> Self {
+        let path = file.paths().first();
+        Self {
+            name,
+            path: path
+                .map(|path| path.display().to_string())
+                .unwrap_or_default(),
+            certificates: certificates(&file.get()),
+            reload_error: file.error().map(|error| error.to_string()),
+            any_will_do: false,
+        }
+    }
+
+    fn of_identity(name: &str, file: &Reloading<CertifiedKey>) -> Self {
+        Self::of(name.to_owned(), file, |identity| identity.cert.clone())
+    }
+
+    /// `None` for a revocation list.
+    pub(crate) fn certificate(&self) -> Option<CertificateStatus> {
+        let parsed = self
+            .certificates
+            .iter()
+            .filter_map(|der| Certificate::parse(der));
+        let deciding = if self.any_will_do {
+            parsed.max_by_key(|one| one.not_after)
+        } else {
+            parsed.min_by_key(|one| one.not_after)
+        }?;
+        Some(CertificateStatus {
+            name: self.name.clone(),
+            path: self.path.clone(),
+            not_before: deciding.not_before,
+            not_after: deciding.not_after,
+            reload_error: self.reload_error.clone().unwrap_or_default(),
+        })
+    }
+}
+
+impl Tls {
+    /// Every file. Those that have changed are reloaded first.
+    pub(crate) fn files(&self) -> Vec<FileStatus> {
+        let mut files = Vec::new();
+        for port in self.acceptors() {
+            let name = port.side.name();
+            files.push(FileStatus::of_identity(name, &port.identity));
+            files.extend(port.authorities.iter().map(|file| FileStatus {
+                any_will_do: true,
+                ..FileStatus::of(format!("{name}-ca"), file, |all| all.certificates.clone())
+            }));
+            let lists = port.revocations.iter();
+            files.extend(
+                lists.map(|list| FileStatus::of(format!("{name}-crl"), &list.file, |_| Vec::new())),
+            );
+        }
+        let to_peers = self
+            .to_peers
+            .as_ref()
+            .and_then(|to| to.connector.identity());
+        files.extend(to_peers.map(|file| FileStatus::of_identity("peer-client", file)));
+        let to_probes = self.to_probes.identity();
+        files.extend(to_probes.map(|file| FileStatus::of_identity("probe-client", file)));
+        files
+    }
+
+    /// The certificates among the [`files`](Self::files).
+    pub(crate) fn certificates(&self) -> Vec<CertificateStatus> {
+        self.files()
+            .iter()
+            .filter_map(FileStatus::certificate)
+            .collect()
+    }
+
+    /// The number of rejected connections, by the name of each port that has TLS.
+    pub(crate) fn handshake_failures(&self) -> Vec<(&'static str, u64)> {
+        let count = |port: &Acceptor| (port.side.name(), port.failures.count());
+        self.acceptors().map(count).collect()
+    }
+
+    /// Warnings about addresses that other machines can reach, and that lack TLS or authentication.
+    pub(crate) fn exposure_warnings(&self, auth_enabled: bool) -> Vec<String> {
+        let exposed = self
+            .listeners
+            .iter()
+            .filter(|listener| listener.beyond_loopback);
+        let warnings = exposed.filter_map(|listener| {
+            let is_open = !listener.requires_certificate;
+            let (lacks, risk, fix) = match (listener.purpose.as_str(), listener.accepts_plaintext) {
+                ("client", true) if auth_enabled => ("TLS", "passwords and data can be read on the network", "--cert-file"),
+                ("client", true) => ("TLS or authentication", "anyone who reaches it can read and change everything", "--cert-file and run 'quorate auth enable'"),
+                ("client", false) if is_open && !auth_enabled => ("authentication", "anyone who reaches it can read and change everything", "--trusted-ca-file or run 'quorate auth enable'"),
+                ("peer", true) => ("TLS", "anyone who reaches it can act as a member", "--peer-cert-file and --peer-trusted-ca-file"),
+                ("peer", false) if is_open => ("checking certificates", "anyone who reaches it can act as a member", "--peer-trusted-ca-file"),
+                _ => return None,
+            };
+            let fix = match listener.accepts_plaintext && listener.accepts_tls {
+                true => "finish the move to TLS and remove --allow-plaintext".to_owned(),
+                false => format!("set {fix}, or start a new cluster with --secure"),
+            };
+            Some(format!(
+                "the {} port {} accepts connections from other machines without {lacks}, so {risk}; {fix}",
+                listener.purpose, listener.address
+            ))
+        });
+        warnings.collect()
+    }
+}
