@@ -76,5 +76,5 @@ pub use persistent::{Definitions, ProbeLog};
 pub use placement::{DEFAULT_CAPACITY, MAX_CAPACITY, Planner, change_slots};
 pub use registry::Registry;
 pub use replication::Replicator;
-pub use session::{Session, SessionEnd};
+pub use session::{Rights, Session, SessionEnd};
 pub use watch::ServiceWatch;

@@ -94,6 +94,33 @@ impl Plane {
         })
     }
 
+    /// As [`list`](Self::list), of the visible services only. The page is full unless it is the last, so that its last
+    /// service can be the cursor.
+    pub(crate) async fn list_where(
+        &self,
+        mut request: v1::ListServicesRequest,
+        is_visible: impl Fn(Option<&v1::ServiceKey>) -> bool,
+    ) -> Result<v1::ListServicesResponse, Error> {
+        let wanted = limit(&request);
+        request.limit = request.limit.max(DEFAULT_PAGE);
+        let mut services = Vec::new();
+        loop {
+            let page = self.list(&request).await?;
+            request.after = page.services.last().and_then(|last| last.service.clone());
+            let listed = page.services.into_iter();
+            services.extend(listed.filter(|one| is_visible(one.service.as_ref())));
+            let more = services.len() > wanted;
+            if more || !page.more || request.after.is_none() {
+                services.truncate(wanted);
+                return Ok(v1::ListServicesResponse {
+                    services,
+                    more,
+                    filtered: true,
+                });
+            }
+        }
+    }
+
     /// One page of the services in this node's memory. Instances are counted of those that it keeps.
     pub(crate) fn list_here(
         &self,

@@ -19,7 +19,7 @@ use crate::persistent::{Definitions, ProbeLog};
 use crate::plane::{Plane, Standing};
 use crate::replication::Replicator;
 use crate::service::Reading;
-use crate::session::{Session, SessionEnd};
+use crate::session::{Rights, Session, SessionEnd};
 use crate::view::Tombstone;
 use crate::watch::ServiceWatch;
 
@@ -51,7 +51,26 @@ impl Registry {
     /// id, `ResourceExhausted` if there are too many sessions, `Unavailable` while draining, or if this is no
     /// session node.
     pub fn open(&self, first: v1::SessionRequest) -> Result<Session, Error> {
-        Session::open(&self.plane, first)
+        Session::open(&self.plane, first, None)
+    }
+
+    /// As [`open`](Self::open), for a user with limited rights. Another user's resume token begins a new session.
+    ///
+    /// # Errors
+    /// As [`open`](Self::open).
+    pub fn open_as(
+        &self,
+        rights: Arc<dyn Rights>,
+        first: v1::SessionRequest,
+    ) -> Result<Session, Error> {
+        Session::open(&self.plane, first, Some(rights))
+    }
+
+    /// Applies changed [`Rights`] to every session, connected or not. Looks at every registration of this node.
+    pub fn enforce_rights(&self) {
+        for session in self.plane.sessions.all() {
+            self.plane.enforce_rights(&session);
+        }
     }
 
     /// Registers an instance that lives by its own heartbeats; returns when a replica has it, or most of them.
@@ -238,6 +257,18 @@ impl Registry {
         request: &v1::ListServicesRequest,
     ) -> Result<v1::ListServicesResponse, Error> {
         self.plane.list(request).await
+    }
+
+    /// As [`list_services`](Self::list_services), leaving out the services that are not visible.
+    ///
+    /// # Errors
+    /// As [`list_services`](Self::list_services).
+    pub async fn list_services_where(
+        &self,
+        request: v1::ListServicesRequest,
+        is_visible: impl Fn(Option<&v1::ServiceKey>) -> bool,
+    ) -> Result<v1::ListServicesResponse, Error> {
+        self.plane.list_where(request, is_visible).await
     }
 
     /// Follows one service without a session.

@@ -149,6 +149,7 @@ impl Session {
 
     fn register(&self, held: &mut Held, register: v1::SessionRegister) -> Result<Standing, Error> {
         let key = convert::service_key(register.service.as_ref())?;
+        self.require(|rights| rights.check_register(&key))?;
         let instance = convert::instance(register.instance)?;
         check_not_ended(held)?;
         let limit = self.plane.options.limits.instances_per_session;
@@ -182,6 +183,7 @@ impl Session {
 
     fn update(&self, held: &mut Held, update: v1::SessionUpdate) -> Result<Standing, Error> {
         let key = convert::service_key(update.service.as_ref())?;
+        self.require(|rights| rights.check_register(&key))?;
         let changes = Changes {
             status: update.status.map(convert::status).transpose()?,
             weight: update.weight.map(check_weight).transpose()?,
@@ -219,6 +221,7 @@ impl Session {
 
     fn subscribe(&self, subscribe: &v1::SessionSubscribe) -> Result<v1::SessionAck, Error> {
         let key = convert::service_key(subscribe.service.as_ref())?;
+        self.require(|rights| rights.check_discover(&key))?;
         let mut reading = Reading::new(&subscribe.selector, subscribe.known.map(Position::from))?;
         // A change right after this is news like any other.
         let ack = v1::SessionAck {

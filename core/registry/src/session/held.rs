@@ -8,6 +8,7 @@ use std::sync::Arc;
 use quorate_proto::v1;
 use quorate_types::{ServiceKey, Ttl};
 
+use super::Rights;
 use crate::record::Record;
 use crate::subscription::Mailbox;
 use crate::view::Tombstone;
@@ -31,6 +32,8 @@ pub(crate) struct Held {
     pub(super) told_interval: u32,
     /// Where the attached connection is woken.
     pub(super) mailbox: Option<Arc<Mailbox>>,
+    /// Those of the latest connection.
+    pub(super) rights: Option<Arc<dyn Rights>>,
 }
 
 /// One instance of a session; equal by service and id.
@@ -58,6 +61,7 @@ impl Held {
             scheduled: u64::MAX,
             told_interval: 0,
             mailbox: None,
+            rights: None,
         }
     }
 
@@ -104,6 +108,15 @@ impl Held {
             .map(|r| (r.key.clone(), r.record.clone()))
             .take(limit)
             .collect()
+    }
+
+    /// The registrations of some services.
+    pub(super) fn matching(
+        &self,
+        mut is_wanted: impl FnMut(&ServiceKey) -> bool,
+    ) -> Vec<(Arc<ServiceKey>, Arc<Record>)> {
+        let wanted = self.registrations.iter().filter(|r| is_wanted(&r.key));
+        wanted.map(|r| (r.key.clone(), r.record.clone())).collect()
     }
 
     /// In milliseconds.

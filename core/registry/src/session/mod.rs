@@ -7,12 +7,14 @@
 //! - `commands`: what a client can say;
 //! - `open`: beginning, resuming, detaching, closing;
 //! - `loss`: how registrations go without its asking: by silence, or to others;
+//! - `rights`: what its user may do;
 //! - `spread`: which node a client is best at.
 
 mod commands;
 mod held;
 mod loss;
 mod open;
+mod rights;
 mod spread;
 
 use std::collections::HashMap;
@@ -28,6 +30,7 @@ use crate::plane::Plane;
 use crate::subscription::{Mailbox, Subscription, Taken};
 use held::Held;
 pub(crate) use open::Sessions;
+pub use rights::Rights;
 pub(crate) use spread::Spread;
 
 /// Events in one message, beside views: enough for any batch, small enough to be sent at once.
@@ -59,6 +62,10 @@ pub struct Session {
     state: Arc<SessionState>,
     mailbox: Arc<Mailbox>,
     subscriptions: Mutex<HashMap<Arc<ServiceKey>, Arc<Subscription>>>,
+    /// `None`: everything is allowed.
+    rights: Option<Arc<dyn Rights>>,
+    /// The [`Rights::revision`] at which the subscriptions were last checked.
+    checked_revision: AtomicU64,
 }
 
 /// Why a connection has nothing more to say.
@@ -75,7 +82,7 @@ pub enum SessionEnd {
     Expired,
     /// The server stops.
     Stopped,
-    /// The client broke the rules of the stream.
+    /// The client broke the rules of the stream, or lost a right that it was using.
     Refused(Error),
 }
 
@@ -180,6 +187,7 @@ impl Session {
     }
 
     pub(crate) fn try_next(&self) -> Result<Option<v1::SessionResponse>, SessionEnd> {
+        self.recheck_rights();
         let events = match self.mailbox.take(EVENTS_PER_MESSAGE) {
             None => return Ok(None),
             Some(Taken::Ended(why)) => return Err(why),

@@ -12,7 +12,7 @@ use quorate_proto::v1::session_event::Body as Event;
 use quorate_types::{Error, ErrorCode, RemovalReason};
 
 use super::held::Held;
-use super::{EVENTS_PER_MESSAGE, Session, SessionEnd, SessionState};
+use super::{EVENTS_PER_MESSAGE, Rights, Session, SessionEnd, SessionState};
 use crate::plane::Plane;
 use crate::subscription::Mailbox;
 use crate::sweep::{Deadlines, Due};
@@ -43,6 +43,11 @@ impl Sessions {
         let mut known = self.known.lock();
         known.closed.get_or_insert_with(|| why.to_owned());
         known.by_token.values().cloned().collect()
+    }
+
+    /// With or without a connection.
+    pub(crate) fn all(&self) -> Vec<Arc<SessionState>> {
+        self.known.lock().by_token.values().cloned().collect()
     }
 
     /// Those with a connection, the oldest first.
@@ -105,7 +110,11 @@ impl SessionState {
 impl Session {
     /// Begins a stream with its first message, which must start with Open; the commands behind it
     /// are handled too.
-    pub(crate) fn open(plane: &Arc<Plane>, first: v1::SessionRequest) -> Result<Self, Error> {
+    pub(crate) fn open(
+        plane: &Arc<Plane>,
+        first: v1::SessionRequest,
+        rights: Option<Arc<dyn Rights>>,
+    ) -> Result<Self, Error> {
         let mut commands = first.commands.into_iter();
         let Some(v1::SessionCommand {
             request_id,
@@ -125,7 +134,7 @@ impl Session {
         }
         check_client_text("client id", &open.client_id, 1)?;
         check_client_text("client name", &open.client_name, 0)?;
-        let session = Self::attach(plane, &open, request_id)?;
+        let session = Self::attach(plane, &open, request_id, rights)?;
         let rest = v1::SessionRequest {
             commands: commands.collect(),
         };
@@ -136,7 +145,12 @@ impl Session {
         Ok(session)
     }
 
-    fn attach(plane: &Arc<Plane>, open: &v1::SessionOpen, request_id: u64) -> Result<Self, Error> {
+    fn attach(
+        plane: &Arc<Plane>,
+        open: &v1::SessionOpen,
+        request_id: u64,
+        rights: Option<Arc<dyn Rights>>,
+    ) -> Result<Self, Error> {
         let now = plane.lease.now();
         let mut known = plane.sessions.known.lock();
         if let Some(why) = &known.closed {
@@ -151,7 +165,8 @@ impl Session {
         if let Some(state) = found {
             let mut held = state.held.lock();
             // Between its end and its removal from `known` a session is not resumed.
-            if !held.ended {
+            if !held.ended && user(held.rights.as_deref()) == user(rights.as_deref()) {
+                held.rights.clone_from(&rights);
                 state.touch(now);
                 state.set_attached(true);
                 if let Some(older) = held.mailbox.replace(mailbox.clone()) {
@@ -169,7 +184,7 @@ impl Session {
                 drop(held);
                 drop(known);
                 plane.counters.sessions_resumed.add(1);
-                return Ok(Self::new(plane, state, mailbox));
+                return Ok(Self::new(plane, state, mailbox, rights));
             }
         }
         let limit = plane.options.limits.sessions;
@@ -194,6 +209,7 @@ impl Session {
         known.by_token.insert(state.token, state.clone());
         let mut held = state.held.lock();
         held.mailbox = Some(mailbox.clone());
+        held.rights.clone_from(&rights);
         mailbox.push([plane.opened(&state, &mut held, false)]);
         mailbox.push(ack_of_open(request_id));
         plane.schedule_session(&state, &mut held, now);
@@ -202,16 +218,23 @@ impl Session {
         plane.counters.sessions.add(1);
         plane.counters.sessions_opened.add(1);
         tracing::debug!(session = state.id, client_id = %open.client_id, client_name = %open.client_name, "session opened");
-        Ok(Self::new(plane, state, mailbox))
+        Ok(Self::new(plane, state, mailbox, rights))
     }
 
-    fn new(plane: &Arc<Plane>, state: Arc<SessionState>, mailbox: Arc<Mailbox>) -> Self {
+    fn new(
+        plane: &Arc<Plane>,
+        state: Arc<SessionState>,
+        mailbox: Arc<Mailbox>,
+        rights: Option<Arc<dyn Rights>>,
+    ) -> Self {
         plane.counters.sessions_connected.add(1);
         Self {
             plane: plane.clone(),
             state,
             mailbox,
             subscriptions: Mutex::default(),
+            rights,
+            checked_revision: AtomicU64::new(u64::MAX),
         }
     }
 
@@ -314,6 +337,10 @@ impl Plane {
 
 pub(super) fn event(body: Event) -> v1::SessionEvent {
     v1::SessionEvent { body: Some(body) }
+}
+
+fn user(rights: Option<&dyn Rights>) -> Option<&str> {
+    rights?.user()
 }
 
 fn ack_of_open(request_id: u64) -> Option<v1::SessionEvent> {
