@@ -15,22 +15,29 @@ mod quorate;
 mod request_body;
 mod router;
 
+use std::sync::Arc;
+
 use tonic::service::Routes;
 
 use self::budget::Budget;
 pub(crate) use self::budget::Scope;
 use self::grpc::{Grpc, always, handlers};
-pub(crate) use self::http::Origins;
-use self::quorate::{admin, calls, registry};
+pub(crate) use self::http::{BrowserPolicy, Origins};
+use self::quorate::{access, admin, calls, registry};
 pub(crate) use self::router::Router;
 use crate::service::Service;
 
 /// Routes every API, and `others` beside them.
-pub(crate) fn router(service: &Service, origins: &Origins, others: Routes) -> Router {
+pub(crate) fn router(service: &Service, browsers: &Arc<BrowserPolicy>, others: Routes) -> Router {
     let routes = others
         .add_service(registry::server(service.registry().clone()))
+        .add_service(access::server(service.clone()))
         .add_service(admin::server(service.clone()));
-    let routes = http::add(service.registry(), origins, routes);
-    let router = Router::before(routes, Budget::new(service.max_response_bytes()));
+    let routes = http::add(service, browsers, routes);
+    let router = Router::before(
+        routes,
+        Budget::new(service.max_response_bytes()),
+        Arc::clone(browsers),
+    );
     etcd::add(service, router).add_service(calls::server(service.clone()))
 }

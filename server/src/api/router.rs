@@ -13,7 +13,7 @@ use tonic::service::Routes;
 use tower::Service;
 
 use super::request_body::RequestBody;
-use super::{Budget, grpc_stream};
+use super::{BrowserPolicy, Budget, grpc_stream};
 
 type Answer = BoxFuture<'static, Result<Response<Body>, Infallible>>;
 type Handler = Arc<dyn Fn(Request<RequestBody>) -> Answer + Send + Sync>;
@@ -24,14 +24,20 @@ pub(crate) struct Router {
     services: Vec<(&'static str, Handler)>,
     others: Routes,
     budget: Arc<Budget>,
+    browsers: Arc<BrowserPolicy>,
 }
 
 impl Router {
-    pub(super) fn before(others: Routes, budget: Arc<Budget>) -> Self {
+    pub(super) fn before(
+        others: Routes,
+        budget: Arc<Budget>,
+        browsers: Arc<BrowserPolicy>,
+    ) -> Self {
         Self {
             services: Vec::new(),
             others: others.prepare(),
             budget,
+            browsers,
         }
     }
 
@@ -61,6 +67,25 @@ impl Router {
         ));
         self
     }
+
+    fn route(&self, request: Request<RequestBody>) -> Answer {
+        let wanted = request.uri().path().split('/').nth(1);
+        match self.services.iter().find(|(name, _)| Some(*name) == wanted) {
+            Some((_, handler)) => handler(request),
+            None => self.others.clone().call(request).boxed(),
+        }
+    }
+
+    /// The check runs when the response is polled, because only then is the connection's `Scope` entered.
+    fn route_checked(&self, request: Request<RequestBody>) -> Answer {
+        let router = self.clone();
+        Box::pin(async move {
+            match router.browsers.rejection(&request) {
+                Some(rejection) => Ok(rejection),
+                None => router.route(request).await,
+            }
+        })
+    }
 }
 
 impl Service<Request<Incoming>> for &Router {
@@ -74,10 +99,10 @@ impl Service<Request<Incoming>> for &Router {
 
     fn call(&mut self, request: Request<Incoming>) -> Self::Future {
         let request = RequestBody::wrap(request);
-        let wanted = request.uri().path().split('/').nth(1);
-        let response = match self.services.iter().find(|(name, _)| Some(*name) == wanted) {
-            Some((_, handler)) => handler(request),
-            None => self.others.clone().call(request).boxed(),
+        let response = if self.browsers.concerns(request.headers()) {
+            self.route_checked(request)
+        } else {
+            self.route(request)
         };
         response.map_ok(grpc_stream::install)
     }

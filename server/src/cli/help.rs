@@ -6,7 +6,7 @@ use clap::Command;
 use clap::builder::StyledStr;
 
 /// Commands that are not named here are listed last, under "Other".
-const GROUPS: [(&str, &str); 6] = [
+const GROUPS: [(&str, &str); 7] = [
     ("Server", "serve etcd"),
     (
         "Service discovery",
@@ -18,6 +18,7 @@ const GROUPS: [(&str, &str); 6] = [
         "Cluster",
         "status doctor member resize wait slots cluster-version",
     ),
+    ("Security", "user role auth cert token"),
     ("Storage", "snapshot compact defrag"),
 ];
 

@@ -15,7 +15,9 @@ use super::discovery::Fallback;
 use super::listen::ListenAddress;
 use super::retention::CompactionMode;
 use super::tls::TlsArguments;
-use super::values::{ByteSize, Count, LogFormat, LogLevel, Origin, Percent, Period, positive};
+use super::values::{
+    AllowedHost, ByteSize, Count, LogFormat, LogLevel, Origin, Percent, Period, positive,
+};
 
 macro_rules! settings {
     ($($(#[$meta:meta])* $name:ident: $kind:ty,)*) => {
@@ -95,6 +97,12 @@ settings! {
     #[arg(long, env = "QUORATE_CORS", value_name = "ORIGIN", value_delimiter = ',',
           help_heading = "Addresses", hide_env_values = true)]
     cors: Vec<Origin>,
+
+    /// Comma-separated host names that HTTP requests may address; others get 421. IP addresses, localhost and the
+    /// advertised names are always allowed, and gRPC is not affected [default: any, except for cookie logins]
+    #[arg(long, env = "QUORATE_HOST_WHITELIST", value_name = "HOST", value_delimiter = ',',
+          help_heading = "Addresses", hide_env_values = true)]
+    host_whitelist: Vec<AllowedHost>,
 
     /// Write the listen addresses to this file as JSON once the server is ready. The file is removed at shutdown
     #[arg(long, env = "QUORATE_READY_FILE", value_name = "FILE",

@@ -56,6 +56,7 @@ pub(crate) struct Config {
     /// Empty: those of the initial cluster, or made of the address actually listened on.
     pub(crate) advertise_peer: Vec<PeerUrl>,
     pub(crate) cors: Vec<Origin>,
+    pub(crate) host_whitelist: Vec<String>,
     pub(crate) ready_file: Option<PathBuf>,
     /// Empty: this member alone.
     pub(crate) initial_cluster: Vec<InitialMember>,
@@ -148,6 +149,12 @@ impl Config {
             advertise_client: settings.advertise_client.unwrap_or_default(),
             advertise_peer: settings.advertise_peer.unwrap_or_default(),
             cors: settings.cors.unwrap_or_default(),
+            host_whitelist: settings
+                .host_whitelist
+                .into_iter()
+                .flatten()
+                .map(|host| host.0)
+                .collect(),
             ready_file: settings.ready_file,
             initial_cluster: settings.initial_cluster.unwrap_or_default(),
             discovery_srv: SrvDiscovery::of(

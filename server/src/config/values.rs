@@ -67,6 +67,28 @@ impl FromStr for Origin {
     }
 }
 
+/// A host name of `--host-whitelist`, or `*`. A scheme and a port are ignored.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct AllowedHost(pub(crate) String);
+
+impl FromStr for AllowedHost {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        let text = input::trim(text);
+        if text == "*" || text.parse::<std::net::IpAddr>().is_ok() {
+            return Ok(Self(text.to_owned()));
+        }
+        let uri = text.trim_end_matches('/').parse::<http::Uri>().ok();
+        let host = uri.as_ref().and_then(http::Uri::host);
+        host.filter(|host| !host.is_empty() && !host.contains('*'))
+            .map(|host| Self(host.trim_end_matches('.').to_owned()))
+            .ok_or_else(|| {
+                "expected a host name without wildcards, such as quorate.example.com".to_owned()
+            })
+    }
+}
+
 /// A length of time: 0, or at least a millisecond. It needs a unit, because etcd counts the same settings in
 /// milliseconds and the client commands count in seconds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -12,6 +12,7 @@ use axum::{Json, Router};
 use quorate_registry::Registry;
 use serde_json::{Value, json};
 
+use crate::auth::Auth;
 use crate::listener::connection_limit::ConnectionLimit;
 use crate::member::ETCD_VERSION;
 use crate::member::Member;
@@ -22,6 +23,7 @@ use crate::peers::PeerLinks;
 struct Watched {
     member: Member,
     registry: Registry,
+    auth: Auth,
     links: Arc<PeerLinks>,
     connections: Arc<ConnectionLimit>,
 }
@@ -30,6 +32,7 @@ struct Watched {
 pub(crate) fn router(
     member: &Member,
     registry: &Registry,
+    auth: &Auth,
     links: Arc<PeerLinks>,
     connections: Arc<ConnectionLimit>,
 ) -> Router {
@@ -43,6 +46,7 @@ pub(crate) fn router(
         .with_state(Watched {
             member: member.clone(),
             registry: registry.clone(),
+            auth: auth.clone(),
             links,
             connections,
         })

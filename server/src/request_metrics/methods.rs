@@ -3,7 +3,7 @@
 use http::Request;
 use http::header::CONTENT_TYPE;
 
-/// Every RPC on the client port but etcd's `Auth`, which is not implemented. Searched in order: the frequent ones come
+/// Every RPC on the client port. Searched in order: the frequent ones come
 /// first, and those are the ones that the `Calls` stream carries too.
 const RPCS: &[&str] = &[
     "etcdserverpb.KV/Put",
@@ -54,6 +54,37 @@ const RPCS: &[&str] = &[
     "etcdserverpb.Maintenance/Downgrade",
     "grpc.health.v1.Health/Check",
     "grpc.health.v1.Health/Watch",
+    "etcdserverpb.Auth/Authenticate",
+    "etcdserverpb.Auth/AuthEnable",
+    "etcdserverpb.Auth/AuthDisable",
+    "etcdserverpb.Auth/AuthStatus",
+    "etcdserverpb.Auth/UserAdd",
+    "etcdserverpb.Auth/UserGet",
+    "etcdserverpb.Auth/UserList",
+    "etcdserverpb.Auth/UserDelete",
+    "etcdserverpb.Auth/UserChangePassword",
+    "etcdserverpb.Auth/UserGrantRole",
+    "etcdserverpb.Auth/UserRevokeRole",
+    "etcdserverpb.Auth/RoleAdd",
+    "etcdserverpb.Auth/RoleGet",
+    "etcdserverpb.Auth/RoleList",
+    "etcdserverpb.Auth/RoleDelete",
+    "etcdserverpb.Auth/RoleGrantPermission",
+    "etcdserverpb.Auth/RoleRevokePermission",
+    "quorate.v1.Access/WhoAmI",
+    "quorate.v1.Access/GrantService",
+    "quorate.v1.Access/RevokeService",
+    "quorate.v1.Access/ServiceRights",
+    "quorate.v1.Access/CreateServiceIdentity",
+    "quorate.v1.Certificates/TrustBundle",
+    "quorate.v1.Certificates/Enroll",
+    "quorate.v1.Certificates/CreateJoinToken",
+    "quorate.v1.Certificates/ListJoinTokens",
+    "quorate.v1.Certificates/RevokeJoinToken",
+    "quorate.v1.Certificates/IssueCertificate",
+    "quorate.v1.Certificates/ListCertificates",
+    "quorate.v1.Certificates/RevokeCertificates",
+    "quorate.v1.Certificates/RotateCa",
 ];
 /// How many of the first RPCs the `Calls` stream carries.
 const CALLS: usize = 6;
@@ -76,6 +107,8 @@ const ROUTES: &[&str] = &[
     "GET /readyz",
     "GET /readyz/registry",
     "GET /version",
+    "POST /v1/login",
+    "POST /v1/logout",
 ];
 
 /// How a request arrived.
@@ -196,7 +229,7 @@ mod tests {
                 match line.trim().split([' ', '(', ';']).collect::<Vec<_>>()[..] {
                     ["package", name, ..] => package = name,
                     ["service", name, ..] => service = name,
-                    ["rpc", name, ..] if !["Auth", "Peer"].contains(&service) => {
+                    ["rpc", name, ..] if service != "Peer" => {
                         defined.insert(format!("{package}.{service}/{name}"));
                     }
                     _ => {}

@@ -30,7 +30,7 @@ use tonic_health::server::HealthReporter;
 use self::ready_file::{Ready, ReadyFile};
 use self::signals::StopSignals;
 use crate::address;
-use crate::api::{self, Origins};
+use crate::api::{self, BrowserPolicy, Origins};
 use crate::auth::{Auth, Jwt};
 use crate::bootstrap::{self, InitialCluster, joining, restart};
 use crate::config::{self, Config, Duty, InitialClusterState, Role, Transport};
@@ -45,8 +45,8 @@ use crate::peers::{self, Admission, Party, PeerLinks};
 use crate::service::Service;
 use crate::tasks::{
     auth_copy, cluster_version, compaction, corruption_check, lease_expiry, peer_address,
-    persistent_instances, quota_alarm, registry_expiry, registry_replication, slot_placement,
-    voter_warning,
+    persistent_instances, quota_alarm, registry_expiry, registry_replication, registry_rights,
+    slot_placement, voter_warning,
 };
 use crate::version::ClusterVersion;
 
@@ -234,6 +234,8 @@ impl Server {
             keepers.spawn(compaction::compact(member.clone(), retention));
         }
 
+        keepers.spawn(registry_rights::enforce(auth.clone(), registry.clone()));
+
         let health = HealthReporter::new();
         keepers.spawn(monitoring::grpc_health::report_registry(
             health.clone(),
@@ -242,14 +244,17 @@ impl Server {
         ));
         let base = Routes::new(monitoring::grpc_health::service(&health, &stopping));
         let origins = Origins::new(config.cors.iter().map(config::Origin::header));
+        let urls = &member.options().client_urls;
+        let browsers = Arc::new(BrowserPolicy::new(origins, &config.host_whitelist, urls));
         let connections = descriptors::connections(config.max_connections, config.client_threads);
         let connections = ConnectionLimit::new(connections);
-        let monitoring = monitoring::router(&member, &registry, links, Arc::clone(&connections));
+        let monitoring =
+            monitoring::router(&member, &registry, &auth, links, Arc::clone(&connections));
         let monitored = base.clone().into_axum_router().merge(monitoring);
         let only_monitoring = monitored.clone().fallback(monitoring::not_found).into();
         let monitored = monitored.into();
         let service = Service::new(member.clone(), registry.clone(), auth.clone());
-        let client_routes = api::router(&service, &origins, monitored);
+        let client_routes = api::router(&service, &browsers, monitored);
         let threads = ClientThreads::start(
             client_limits(config),
             connections,

@@ -1,16 +1,20 @@
 //! `quorate.v1.RegistryAdmin`: what operators decide, into the catalog.
 
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 
+use prost::Message;
+use quorate_auth::{ServiceRight, all_services};
 use quorate_proto::log::Amendment;
 use quorate_proto::v1;
 use quorate_proto::v1::change_slots_request::Change;
+use quorate_proto::v1::decision::What;
 use quorate_registry::{Registry, change_slots};
 use quorate_store::Catalog;
 use quorate_types::{Error, ErrorCode};
 use tonic::Status;
 
-use super::{Caller, Service};
+use super::registry_admission::{ALL_NAMESPACES, User, scope_of};
+use super::{Caller, Service, audit};
 use crate::member::{Member, catalog};
 use crate::status::{from_error, no_leader};
 
@@ -21,7 +25,7 @@ const MAX_REPORT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Applies operators' changes to the catalog.
 pub(super) struct Admin {
-    member: Member,
+    pub(super) member: Member,
     registry: Registry,
     /// Changes made here wait for each other, rather than all fail but one.
     turn: tokio::sync::Mutex<()>,
@@ -36,11 +40,15 @@ impl Admin {
         }
     }
 
-    /// Makes a change of the newest catalog.
+    /// Makes a change of the newest catalog, for a user who may operate the services of `scope`.
     async fn amend(
         &self,
+        user: &User,
+        scope: v1::ServiceScope,
         change: impl Fn(&Catalog) -> Result<Amendment, Error>,
     ) -> Result<(), Status> {
+        user.require_all(&scope, ServiceRight::Operate)
+            .map_err(from_error)?;
         let _turn = self.turn.lock().await;
         match self.member.read_barrier().await {
             // The barrier reports only that it timed out.
@@ -49,7 +57,15 @@ impl Admin {
         }
         for _ in 0..ATTEMPTS {
             let amendment = change(&self.member.catalog()).map_err(from_error)?;
-            if self.member.amend(amendment).await? {
+            let record = amendment
+                .put
+                .last()
+                .map(|last| v1::AuditRecord::decode(&*last.content));
+            let (by, scopes) = (user.identity().actor(), vec![scope.clone()]);
+            if self.member.amend_for(by, scopes, amendment).await? {
+                if let Some(Ok(record)) = record {
+                    audit::log(&record.action, &record.signature.unwrap_or_default());
+                }
                 return Ok(());
             }
         }
@@ -81,7 +97,7 @@ impl Service {
         caller: &Caller,
         _: v1::SlotsRequest,
     ) -> Result<v1::SlotsResponse, Status> {
-        let admin = self.admit_operator(caller);
+        let (admin, _) = self.admit_operator(caller).map_err(from_error)?;
         Ok(admin.placement())
     }
 
@@ -90,7 +106,7 @@ impl Service {
         caller: &Caller,
         _: v1::ClusterVersionRequest,
     ) -> Result<v1::ClusterVersionResponse, Status> {
-        let member = &self.admit_operator(caller).member;
+        let member = &self.admit_operator(caller).map_err(from_error)?.0.member;
         Ok(v1::ClusterVersionResponse {
             members: member.member_versions().await,
             cluster_version: member.options().cluster_version.get(),
@@ -102,7 +118,7 @@ impl Service {
         caller: &Caller,
         request: v1::ClusterStatusRequest,
     ) -> Result<v1::ClusterStatusResponse, Status> {
-        let member = &self.admit_operator(caller).member;
+        let member = &self.admit_operator(caller).map_err(from_error)?.0.member;
         let timeout = match request.timeout_ms {
             0 => MAX_REPORT_TIMEOUT,
             ms => Duration::from_millis(ms.into()).min(MAX_REPORT_TIMEOUT),
@@ -117,14 +133,16 @@ impl Service {
         caller: &Caller,
         request: v1::Decision,
     ) -> Result<v1::Decided, Status> {
-        let admin = self.admit_operator(caller);
+        let (admin, user) = self.admit_operator(caller).map_err(from_error)?;
         let v1::Decision { what, signature } = request;
         let what = what.ok_or_else(|| Status::invalid_argument("the request names no change"))?;
         crate::probe::check_version(&what, admin.member.options().cluster_version.get())?;
-        let signature = dated(signature);
+        let signature = audit::signed(signature, &user);
         let max_instances = admin.member.options().limits.persistent_instances;
         admin
-            .amend(|catalog| catalog::decide(catalog, what.clone(), &signature, max_instances))
+            .amend(&user, scope_of_change(&what), |catalog| {
+                catalog::decide(catalog, what.clone(), &signature, max_instances)
+            })
             .await?;
         Ok(v1::Decided {})
     }
@@ -134,14 +152,24 @@ impl Service {
         caller: &Caller,
         _: v1::DecisionsRequest,
     ) -> Result<v1::DecisionsResponse, Status> {
-        let admin = self.admit_operator(caller);
+        let (admin, user) = self.admit_operator(caller).map_err(from_error)?;
         let catalog = admin.member.catalog();
-        Ok(v1::DecisionsResponse {
+        let mut response = v1::DecisionsResponse {
+            filtered: user.admit_listing(ALL_NAMESPACES).map_err(from_error)?,
+            audit_withheld: !user.is_root(),
             overrides: catalog::overrides(&catalog),
             instances: catalog::persistent_instances(&catalog),
-            audit: catalog::audit(&catalog),
-            ..Default::default()
-        })
+            audit: Vec::new(),
+        };
+        if !response.audit_withheld {
+            response.audit = catalog::audit(&catalog);
+        }
+        if response.filtered {
+            let (overrides, instances) = (&mut response.overrides, &mut response.instances);
+            overrides.retain(|one| user.may_discover_some(&scope_of_target(one.target.as_ref())));
+            instances.retain(|one| user.may_discover(one.service.as_ref()));
+        }
+        Ok(response)
     }
 
     pub(crate) async fn change_slots(
@@ -149,18 +177,18 @@ impl Service {
         caller: &Caller,
         request: v1::ChangeSlotsRequest,
     ) -> Result<v1::SlotsResponse, Status> {
-        let admin = self.admit_operator(caller);
+        let (admin, user) = self.admit_operator(caller).map_err(from_error)?;
         let change = request
             .change
             .ok_or_else(|| Status::invalid_argument("the request names no change"))?;
-        let signature = dated(request.signature);
+        let signature = audit::signed(request.signature, &user);
         let action = match change {
             Change::Drain(id) => format!("drain member {id:x}"),
             Change::Fill(id) => format!("fill member {id:x}"),
             Change::Replicas(count) => format!("keep {count} replicas"),
         };
         admin
-            .amend(|catalog| {
+            .amend(&user, all_services(ALL_NAMESPACES), |catalog| {
                 let table = catalog::slot_table(catalog)
                     .unwrap_or_else(|| (*admin.registry.table()).clone());
                 let amendment = catalog::set_slot_table(catalog, &change_slots(table, change)?);
@@ -174,12 +202,26 @@ impl Service {
     }
 }
 
-fn dated(signature: Option<v1::Signature>) -> v1::Signature {
-    let now = SystemTime::now()
-        .duration_since(UNIX_EPOCH)
-        .unwrap_or_default();
-    v1::Signature {
-        at_ms: now.as_millis() as u64,
-        ..signature.unwrap_or_default()
+/// The services that a change concerns.
+fn scope_of_change(what: &What) -> v1::ServiceScope {
+    let of_key = |key: &Option<v1::ServiceKey>| {
+        let key = key.clone().unwrap_or_default();
+        scope_of(&key.namespace, &key.name)
+    };
+    match what {
+        What::SetOverride(new) => scope_of_target(new.target.as_ref()),
+        What::ClearOverrides(target) => scope_of_target(Some(target)),
+        What::PutInstance(new) => of_key(&new.service),
+        What::DeleteInstance(old) => of_key(&old.service),
+    }
+}
+
+/// In a target, an empty namespace or service matches all.
+fn scope_of_target(target: Option<&v1::OverrideTarget>) -> v1::ServiceScope {
+    let (namespace, service) = target.map_or(("", ""), |one| (&*one.namespace, &*one.service));
+    let namespace = Some(namespace).filter(|name| !name.is_empty());
+    v1::ServiceScope {
+        prefix: service.is_empty(),
+        ..scope_of(namespace.unwrap_or(ALL_NAMESPACES), service)
     }
 }

@@ -10,12 +10,13 @@ use quorate_auth::{AuthError, Rights};
 use quorate_proto::calls::nothing_done;
 use quorate_proto::etcdserverpb::ResponseHeader;
 use quorate_registry::Registry;
+use quorate_types::Error;
 use tokio::sync::watch;
 use tonic::Status;
 
 use super::admin::Admin;
 use super::maintenance::Maintenance;
-use super::{Caller, RegistryService};
+use super::{Caller, RegistryService, User};
 use crate::auth::{Auth, Identity};
 use crate::member::{MESSAGE_OVERHEAD, Member};
 use crate::status::{self, denied};
@@ -37,7 +38,7 @@ impl Service {
     pub(crate) fn new(member: Member, registry: Registry, auth: Auth) -> Self {
         Self(Arc::new(Parts {
             admin: Admin::new(member.clone(), registry.clone()),
-            registry: RegistryService::new(registry),
+            registry: RegistryService::new(registry, auth.clone()),
             maintenance: Maintenance::default(),
             compaction_requests: watch::Sender::default(),
             member,
@@ -131,9 +132,10 @@ impl Service {
         &self.0.auth
     }
 
-    /// Admits a request of the registry's admin API. It is open to every caller, and readable without a leader.
-    pub(super) fn admit_operator(&self, _caller: &Caller) -> &Admin {
-        &self.0.admin
+    /// Admits a request of the registry's admin API. Any user may read it, without a leader; a change checks the
+    /// user's rights.
+    pub(super) fn admit_operator(&self, caller: &Caller) -> Result<(&Admin, User), Error> {
+        Ok((&self.0.admin, self.0.registry.user(caller)?))
     }
 
     /// The error for an etcd RPC that this version lacks. All of those are root's.

@@ -32,7 +32,9 @@ impl Service {
         let (member, identity) = self.admit_root(caller).await?;
         quorate_auth::validate(&change).map_err(from_error)?;
         member.require_auth_version().await?;
-        member.change_auth(identity.actor(), change).await
+        let action = quorate_auth::describe(&change);
+        let changing = member.change_auth(identity.actor(), change);
+        self.audited(caller, action, changing).await
     }
 
     changes! {

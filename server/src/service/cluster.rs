@@ -51,6 +51,28 @@ fn peer_urls(given: Vec<String>) -> Result<Vec<String>, Status> {
 }
 
 impl Service {
+    /// Makes and audits a change that the caller was admitted to.
+    pub(super) async fn change_members(
+        &self,
+        caller: &Caller,
+        member: &Member,
+        change: MemberChange,
+    ) -> Result<(), Status> {
+        let action = match &change {
+            MemberChange::Add { id, member } => {
+                format!("add member {id:x} at {}", member.peer_urls.join(","))
+            }
+            MemberChange::Move { id, peer_urls } => {
+                format!("move member {id:x} to {}", peer_urls.join(","))
+            }
+            MemberChange::Remove { id } => format!("remove member {id:x}"),
+            MemberChange::Promote { id } => format!("promote member {id:x}"),
+            MemberChange::Lead { id } => format!("transfer leadership to member {id:x}"),
+        };
+        let changing = member.change_members(change);
+        self.audited_if_enabled(caller, action, changing).await
+    }
+
     pub(crate) async fn member_list(
         &self,
         caller: &Caller,
@@ -83,7 +105,7 @@ impl Service {
             ..NodeMember::default()
         };
         let change = MemberChange::Add { id, member: added };
-        member.change_members(change).await?;
+        self.change_members(caller, member, change).await?;
         let members = members(member);
         Ok(MemberAddResponse {
             header: header(member),
@@ -100,7 +122,7 @@ impl Service {
         let member = self.admit_member_change(caller).await?;
         let id = request.id;
         let change = MemberChange::Remove { id };
-        member.change_members(change).await?;
+        self.change_members(caller, member, change).await?;
         member.withdraw_alarms(id).await;
         Ok(MemberRemoveResponse {
             header: header(member),
@@ -118,7 +140,7 @@ impl Service {
             id: request.id,
             peer_urls: peer_urls(request.peer_ur_ls)?,
         };
-        member.change_members(change).await?;
+        self.change_members(caller, member, change).await?;
         Ok(MemberUpdateResponse {
             header: header(member),
             members: members(member),
@@ -133,7 +155,7 @@ impl Service {
         let member = self.admit_member_change(caller).await?;
         let id = request.id;
         let change = MemberChange::Promote { id };
-        member.change_members(change).await?;
+        self.change_members(caller, member, change).await?;
         Ok(MemberPromoteResponse {
             header: header(member),
             members: members(member),

@@ -99,7 +99,9 @@ impl Service {
     ) -> Result<CompactionResponse, Status> {
         let (member, identity) = self.admit_if(caller, |rights| rights.is_root()).await?;
         self.compaction_requests().send_replace(());
-        let compacted = member.compact(identity.actor(), request).await?;
+        let action = format!("compact to revision {}", request.revision);
+        let compacting = member.compact(identity.actor(), request);
+        let compacted = self.audited_if_enabled(caller, action, compacting).await?;
         if request.physical {
             let stopping = member.stopping();
             tokio::select! {

@@ -1,14 +1,17 @@
 //! Every operation that a client can request, written once for all APIs.
 //!
 //! An operation is a method of [`Service`] or [`RegistryService`] that takes a [`Caller`]. It gets the member or the
-//! registry from `admission`, the one place where requests are checked.
+//! registry from `admission` or `registry_admission`, where requests are checked.
 //!
 //! - `kv`, `watch`, `lease`, `lock`, `election`, `cluster`, `maintenance`, `auth`: etcd's operations;
 //! - `registry`, `session`: registration and discovery; `admin`: operators' changes to the registry;
+//! - `access`: rights on services; `audit`: the record of who changed what;
 //! - `wait_queue`, `key_events`: the queue behind locks and elections.
 
+mod access;
 mod admin;
 mod admission;
+mod audit;
 mod auth;
 mod caller;
 mod cluster;
@@ -26,12 +29,12 @@ mod watch;
 
 use futures::Stream;
 use futures::stream::BoxStream;
-pub(crate) use quorate_registry::ServiceWatch;
 use tonic::Status;
 
 pub(crate) use self::admission::Service;
 pub(crate) use self::caller::Caller;
-pub(crate) use self::registry_admission::RegistryService;
+pub(crate) use self::registry::ServiceWatch;
+pub(crate) use self::registry_admission::{RegistryService, User};
 
 /// The decoded requests of a stream, from any protocol.
 pub(crate) trait Requests<T>:

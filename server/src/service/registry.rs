@@ -4,9 +4,11 @@ mod reachable;
 
 use std::time::Duration;
 
-use quorate_proto::v1;
-use quorate_registry::ServiceWatch;
-use quorate_types::Error;
+use futures::FutureExt;
+use futures::future::{BoxFuture, Fuse};
+use quorate_auth::ServiceRight::{Discover, Register};
+use quorate_proto::{convert, v1};
+use quorate_types::{Error, ServiceKey};
 
 use super::{Caller, RegistryService};
 
@@ -19,7 +21,7 @@ impl RegistryService {
         caller: &Caller,
         mut request: v1::RegisterRequest,
     ) -> Result<v1::RegisterResponse, Error> {
-        let registry = self.admit(caller);
+        let registry = self.admit(caller, request.service.as_ref(), Register)?;
         if let Some(instance) = &mut request.instance {
             reachable::correct(instance, caller.source);
         }
@@ -31,7 +33,8 @@ impl RegistryService {
         caller: &Caller,
         request: v1::DeregisterRequest,
     ) -> Result<v1::DeregisterResponse, Error> {
-        self.admit(caller).deregister(&request).await
+        let registry = self.admit(caller, request.service.as_ref(), Register)?;
+        registry.deregister(&request).await
     }
 
     pub(crate) async fn heartbeat(
@@ -39,7 +42,8 @@ impl RegistryService {
         caller: &Caller,
         request: v1::HeartbeatRequest,
     ) -> Result<v1::HeartbeatResponse, Error> {
-        self.admit(caller).heartbeat(&request).await
+        let registry = self.admit(caller, request.service.as_ref(), Register)?;
+        registry.heartbeat(&request).await
     }
 
     pub(crate) async fn discover(
@@ -47,7 +51,8 @@ impl RegistryService {
         caller: &Caller,
         request: v1::DiscoverRequest,
     ) -> Result<v1::DiscoverResponse, Error> {
-        self.admit(caller).discover(&request).await
+        let registry = self.admit(caller, request.service.as_ref(), Discover)?;
+        registry.discover(&request).await
     }
 
     pub(crate) async fn list_services(
@@ -55,7 +60,12 @@ impl RegistryService {
         caller: &Caller,
         request: v1::ListServicesRequest,
     ) -> Result<v1::ListServicesResponse, Error> {
-        self.admit(caller).list_services(&request).await
+        let (registry, user) = self.admit_user(caller)?;
+        if user.admit_listing(&request.namespace)? {
+            let is_visible = |service: Option<&v1::ServiceKey>| user.may_discover(service);
+            return registry.list_services_where(request, is_visible).await;
+        }
+        registry.list_services(&request).await
     }
 
     pub(crate) async fn explain(
@@ -63,10 +73,19 @@ impl RegistryService {
         caller: &Caller,
         request: v1::ExplainRequest,
     ) -> Result<v1::ExplainResponse, Error> {
-        let registry = self.admit(caller);
+        let (registry, user) = self.admit_user(caller)?;
+        let filtered = if request.service.is_empty() {
+            user.admit_listing(&request.namespace)?
+        } else {
+            let service = ServiceKey::new(&request.namespace, &request.service)?;
+            user.require(&service, Discover)?;
+            false
+        };
         let mut response = registry.explain(&request).await?;
-        let asking = registry.ask_owners(&mut response.stories);
-        drop(tokio::time::timeout(OWNER_TIMEOUT, asking).await);
+        response.filtered = filtered;
+        let stories = &mut response.stories;
+        stories.retain(|story| user.may_discover(story.service.as_ref()));
+        drop(tokio::time::timeout(OWNER_TIMEOUT, registry.ask_owners(stories)).await);
         Ok(response)
     }
 
@@ -76,6 +95,29 @@ impl RegistryService {
         caller: &Caller,
         request: &v1::WatchServiceRequest,
     ) -> Result<ServiceWatch, Error> {
-        self.admit(caller).watch(request)
+        let (registry, user) = self.admit_user(caller)?;
+        let service = convert::service_key(request.service.as_ref())?;
+        user.require(&service, Discover)?;
+        Ok(ServiceWatch {
+            watch: registry.watch(request)?,
+            denied: user.loses_discovery(service).fuse(),
+        })
+    }
+}
+
+/// A subscription to one service, for as long as its user may discover it.
+pub(crate) struct ServiceWatch {
+    watch: quorate_registry::ServiceWatch,
+    denied: Fuse<BoxFuture<'static, Error>>,
+}
+
+impl ServiceWatch {
+    /// The next snapshot or delta. Safe to cancel. An error ends the subscription: do not call this again.
+    pub(crate) async fn next(&mut self) -> Result<v1::WatchServiceResponse, Error> {
+        tokio::select! {
+            biased;
+            error = &mut self.denied => Err(error),
+            response = self.watch.next() => response,
+        }
     }
 }

@@ -21,6 +21,11 @@ impl RegistryService {
         requests: impl Requests<v1::SessionRequest>,
         open_timeout: Duration,
     ) -> Responses<v1::SessionResponse> {
+        // A stranger is not waited for.
+        let caller = match self.pin(caller) {
+            Ok(caller) => caller,
+            Err(error) => return stream::iter([Err(from_error(error))]).boxed(),
+        };
         // The stream exists before the first request: some clients wait for the response headers before they send.
         let opening = converse(self.clone(), caller, requests, open_timeout);
         stream::once(opening).try_flatten().boxed()
@@ -51,8 +56,8 @@ async fn converse(
     let Some(first) = first? else {
         return Ok(stream::empty().boxed());
     };
-    let registry = service.admit(&caller);
-    let session = match registry.open(first) {
+    let (registry, user) = service.admit_user(&caller).map_err(from_error)?;
+    let session = match registry.open_as(user.into_rights(), first) {
         Ok(session) => Arc::new(session),
         Err(error) => {
             let referral = registry.referral().into_iter().map(Ok);

@@ -10,5 +10,6 @@ pub(crate) mod persistent_instances;
 pub(crate) mod quota_alarm;
 pub(crate) mod registry_expiry;
 pub(crate) mod registry_replication;
+pub(crate) mod registry_rights;
 pub(crate) mod slot_placement;
 pub(crate) mod voter_warning;

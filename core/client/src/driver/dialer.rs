@@ -61,6 +61,12 @@ impl Dialer {
         })
     }
 
+    /// Whether it is certain that connections present no user.
+    #[must_use]
+    pub fn is_anonymous(&self) -> bool {
+        self.tls.is_none() && matches!(self.identity, Identity::Anonymous)
+    }
+
     /// Whether connections use TLS.
     #[must_use]
     pub fn uses_tls(&self) -> bool {

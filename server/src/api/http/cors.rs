@@ -1,12 +1,11 @@
 //! Which web pages may use the API from a browser: those of the origins that a flag names.
 //!
-//! Browsers ask before they let a page of elsewhere read or change anything, but for WebSockets, where the server has to
-//! look at the origin itself.
+//! This answers the browser's own checks. `browsers` rejects the requests that it sends without asking.
 
 use std::sync::Arc;
 
 use axum::Router;
-use http::{HeaderMap, HeaderValue, Method, header};
+use http::{HeaderValue, Method, header};
 use tower_http::cors::{AllowOrigin, CorsLayer};
 
 /// The origins of `--cors`.
@@ -20,11 +19,11 @@ impl Origins {
     }
 
     /// Answers browsers on these paths.
-    pub(super) fn allow(&self, router: Router) -> Router {
+    pub(super) fn allow<S: Clone + Send + Sync + 'static>(&self, router: Router<S>) -> Router<S> {
         if self.0.is_empty() {
             return router;
         }
-        let origins = if self.has("*") {
+        let origins = if self.allows_any() {
             AllowOrigin::any()
         } else {
             AllowOrigin::list(self.0.iter().cloned())
@@ -33,28 +32,18 @@ impl Origins {
         router.layer(
             CorsLayer::new()
                 .allow_origin(origins)
+                .allow_credentials(!self.allows_any())
                 .allow_methods(methods)
-                .allow_headers([header::CONTENT_TYPE]),
+                .allow_headers([header::CONTENT_TYPE, header::AUTHORIZATION]),
         )
     }
 
-    /// Whether a WebSocket is for no browser, for a page of this server, or for one of these origins.
-    pub(super) fn may_connect(&self, headers: &HeaderMap) -> bool {
-        let Some(origin) = headers.get(header::ORIGIN) else {
-            return true;
-        };
-        let host = headers.get(header::HOST).map(HeaderValue::as_bytes);
-        let own = host.is_some() && authority(origin.as_bytes()) == host;
-        own || self.has("*") || self.0.contains(origin)
+    pub(super) fn allows_any(&self) -> bool {
+        self.0.iter().any(|allowed| allowed == "*")
     }
 
-    fn has(&self, origin: &str) -> bool {
-        self.0.iter().any(|allowed| allowed == origin)
+    /// Whether an origin is listed by name.
+    pub(super) fn lists(&self, origin: &HeaderValue) -> bool {
+        origin != "*" && self.0.contains(origin)
     }
-}
-
-/// What follows the scheme.
-fn authority(origin: &[u8]) -> Option<&[u8]> {
-    let scheme = origin.windows(3).position(|three| three == b"://")?;
-    Some(&origin[scheme + 3..])
 }

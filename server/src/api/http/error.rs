@@ -4,9 +4,12 @@ use std::time::Duration;
 
 use axum::Json;
 use axum::response::{IntoResponse, Response};
-use http::{Method, StatusCode};
+use http::{Method, StatusCode, header};
 use quorate_types::{Error, ErrorCode};
 use serde::Serialize;
+
+const LOGIN_ADVICE: &str =
+    "get a token with POST /v1/login, and send it as 'Authorization: Bearer TOKEN'";
 
 /// One of our own errors, on its way to an HTTP client.
 #[derive(Debug)]
@@ -59,13 +62,24 @@ impl HttpError {
         }
     }
 
+    /// The request is addressed to a host name that is not this server's.
+    pub(super) fn misdirected(message: String) -> Self {
+        Self {
+            status: StatusCode::MISDIRECTED_REQUEST,
+            ..Self::new(ErrorCode::PermissionDenied, message)
+        }
+    }
+
     /// As it stands in an answer.
     pub(super) fn told(&self) -> Told<'_> {
         let code = self.error.code();
         Told {
             code: code.name(),
             message: self.error.message(),
-            next_step: code.next_step(),
+            next_step: match code {
+                ErrorCode::Unauthenticated => LOGIN_ADVICE,
+                _ => code.next_step(),
+            },
             retryable: code.is_retryable(),
         }
     }
@@ -80,7 +94,10 @@ impl From<Error> for HttpError {
 
 impl IntoResponse for HttpError {
     fn into_response(self) -> Response {
-        (self.status, Json(self.told())).into_response()
+        // Not `Basic`, for which a browser would prompt, and then send the password unasked.
+        let challenge = [(header::WWW_AUTHENTICATE, "Bearer realm=\"quorate\"")];
+        let challenge = (self.status == StatusCode::UNAUTHORIZED).then_some(challenge);
+        (self.status, challenge, Json(self.told())).into_response()
     }
 }
 

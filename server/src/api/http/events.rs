@@ -12,19 +12,18 @@ use axum::extract::ws::rejection::WebSocketUpgradeRejection;
 use axum::response::sse::{Event as SentEvent, KeepAlive, Sse};
 use axum::response::{IntoResponse, Response};
 use futures::{Stream, stream};
-use http::{HeaderMap, HeaderValue, header};
+use http::{HeaderMap, header};
 use hyper::upgrade::OnUpgrade;
 use quorate_proto::v1;
-use quorate_types::ErrorCode;
 use serde::Deserialize;
 
 use super::error::HttpError;
-use super::extract::{Asked, Names};
+use super::extract::{Asked, Known, Names};
 use super::json::Event;
 use super::services::key;
-use super::{Api, index, websocket};
+use super::{Api, index, wants_websocket, websocket};
 use crate::api::budget::{Paced, StreamKind};
-use crate::service::{Caller, ServiceWatch};
+use crate::service::ServiceWatch;
 
 /// How often an idle stream carries a comment or a ping.
 pub(super) const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(15);
@@ -41,7 +40,7 @@ pub(super) struct Following {
 /// Everything first, then each change; or only what has changed since an index.
 pub(super) async fn follow(
     State(api): State<Api>,
-    caller: Caller,
+    Known(caller): Known,
     Names(name): Names<String>,
     Asked(following): Asked<Following>,
     // Before `validated`, which removes it.
@@ -56,15 +55,6 @@ pub(super) async fn follow(
         Some(index) => index::read(&index)?,
         None => None,
     };
-    // Some clients offer to go on with HTTP/2, which is no reason to refuse them.
-    let upgrade_to = headers.get(header::UPGRADE).map(HeaderValue::as_bytes);
-    let wants_socket = upgrade_to.is_some_and(|to| to.eq_ignore_ascii_case(b"websocket"));
-    if wants_socket && !api.origins.may_connect(&headers) {
-        return Err(HttpError::new(
-            ErrorCode::PermissionDenied,
-            "this origin is not allowed to open a WebSocket; allow it with 'quorate serve --cors'",
-        ));
-    }
     let watch = api.registry.watch(
         &caller,
         &v1::WatchServiceRequest {
@@ -73,7 +63,7 @@ pub(super) async fn follow(
             selector: following.select,
         },
     )?;
-    if !wants_socket {
+    if !wants_websocket(&headers) {
         let alive = KeepAlive::new().interval(KEEPALIVE_INTERVAL);
         let response = Sse::new(events(watch)).keep_alive(alive).into_response();
         return Ok(response.map(|body| Body::new(Paced::new(body, StreamKind::Subscription))));
@@ -82,14 +72,17 @@ pub(super) async fn follow(
         return Err(HttpError::invalid(error.body_text()));
     }
     match (upgrade, headers.get(header::SEC_WEBSOCKET_KEY)) {
-        (Some(Extension(upgrade)), Some(key)) => Ok(websocket::accept(upgrade, key, watch)),
+        (Some(Extension(upgrade)), Some(key)) => {
+            let protocols = headers.get(header::SEC_WEBSOCKET_PROTOCOL);
+            Ok(websocket::accept(upgrade, key, protocols, watch))
+        }
         _ => Err(HttpError::invalid("a WebSocket needs HTTP/1.1")),
     }
 }
 
 fn events(watch: ServiceWatch) -> impl Stream<Item = Result<SentEvent, Infallible>> {
     stream::unfold(Some(watch), |watch| async {
-        let watch = watch?;
+        let mut watch = watch?;
         Some(match watch.next().await {
             Ok(news) => (Ok(sent(&news.into())), Some(watch)),
             Err(end) => (Ok(sent(&Event::End(HttpError::from(end).told()))), None),

@@ -9,11 +9,31 @@ use axum::extract::{FromRequest, FromRequestParts, Path, Query, Request};
 use http::request::Parts;
 use serde::de::DeserializeOwned;
 
-use super::LARGEST_BODY;
 use super::error::HttpError;
+use super::{Api, LARGEST_BODY, login};
+use crate::api::caller;
+use crate::service::Caller;
 
 /// How long a body may take to come. HTTP/1.1 has nothing else that would end the wait for a client that has gone.
 const BODY_WITHIN: Duration = Duration::from_secs(30);
+
+/// A caller with valid credentials, which may be a cookie. A stranger is rejected before anything else is parsed.
+pub(super) struct Known(pub(super) Caller);
+
+impl FromRequestParts<Api> for Known {
+    type Rejection = HttpError;
+
+    async fn from_request_parts(parts: &mut Parts, api: &Api) -> Result<Self, HttpError> {
+        let mut caller = caller::from_headers(&parts.headers);
+        if !caller.credentials.has_token()
+            && let Some(token) = login::cookie(&parts.headers)
+        {
+            caller.credentials.set_token(token);
+        }
+        // Pinned, so that a long poll outlasts its token as a stream does.
+        Ok(Self(api.registry.pin(caller)?))
+    }
+}
 
 /// The names in a path, with `%2F` for a slash in one of them.
 pub(super) struct Names<T>(pub(super) T);

@@ -9,12 +9,11 @@ use quorate_types::{ErrorCode, RemovalReason};
 use serde::{Deserialize, Serialize};
 
 use super::error::HttpError;
-use super::extract::{Asked, Given, Names};
+use super::extract::{Asked, Given, Known, Names};
 use super::fields;
 use super::json::{Instance, Removal};
 use super::services::{key, snapshot};
 use super::{Api, registration};
-use crate::service::Caller;
 
 /// Where the service is.
 #[derive(Default, Deserialize)]
@@ -56,7 +55,7 @@ type ServiceAndInstance = Names<(String, String)>;
 /// Registers an instance, or renews it: the same again changes nothing, and is a sign of life.
 pub(super) async fn register(
     State(api): State<Api>,
-    caller: Caller,
+    Known(caller): Known,
     Names((service, id)): ServiceAndInstance,
     Asked(place): Asked<Registering>,
     Given(body): Given<registration::Body>,
@@ -81,7 +80,7 @@ pub(super) async fn register(
 
 pub(super) async fn heartbeat(
     State(api): State<Api>,
-    caller: Caller,
+    Known(caller): Known,
     Names((service, id)): ServiceAndInstance,
     Asked(place): Asked<Place>,
 ) -> Result<Json<Alive>, HttpError> {
@@ -93,7 +92,7 @@ pub(super) async fn heartbeat(
 
 pub(super) async fn deregister(
     State(api): State<Api>,
-    caller: Caller,
+    Known(caller): Known,
     Names((service, id)): ServiceAndInstance,
     Asked(place): Asked<Place>,
 ) -> Result<Json<Removed>, HttpError> {
@@ -107,7 +106,7 @@ pub(super) async fn deregister(
 /// One instance; of one that is gone, why.
 pub(super) async fn get(
     State(api): State<Api>,
-    caller: Caller,
+    Known(caller): Known,
     Names((service, id)): ServiceAndInstance,
     Asked(place): Asked<Place>,
 ) -> Result<Json<Instance>, HttpError> {
@@ -121,7 +120,7 @@ pub(super) async fn get(
     let instance = known.instances.into_iter().find(|one| one.id == id);
     instance.map(Json).ok_or_else(|| {
         let gone = known.removed.iter().find(|one| one.id == id);
-        let message = if gone.is_some_and(|gone| gone.reason == RemovalReason::Operator.name()) {
+        let message = if gone.is_some_and(|gone| gone.reason == RemovalReason::Operator.name() && gone.revision == 0) {
             format!(
                 "instance {id} of service {service} is registered, but an operator has taken it out of service; \
                  'quorate why' shows the override"

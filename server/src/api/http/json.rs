@@ -27,7 +27,7 @@ pub(super) struct Instance {
 pub(super) struct Removal {
     pub(super) id: String,
     pub(super) reason: &'static str,
-    revision: u64,
+    pub(super) revision: u64,
     pub(super) removed_at_ms: u64,
 }
 

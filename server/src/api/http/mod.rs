@@ -1,12 +1,13 @@
 //! The registry for everybody with an HTTP client: the same calls as `quorate.v1.Registry`, on the same port, in JSON.
 //!
 //! `openapi.json` is the reference. From the outside in:
-//! - `cors`: which web pages may use it;
+//! - `cors`: which web pages may use it; `browsers`: what other pages must not do; `login`: tokens and cookies;
 //! - `extract`: what comes in, read strictly, so that a misspelt name is told and not ignored;
 //! - `fields`, `registration`: the values in a query or a body, in the spellings of every language;
 //! - `services`, `instances`, `events`, `websocket`: a module per subject, each a thin adapter over `RegistryService`;
 //! - `json`: the documents; `index`: where a reader stands; `error`: how refusals look.
 
+mod browsers;
 mod cors;
 mod error;
 mod events;
@@ -15,24 +16,30 @@ mod fields;
 mod index;
 mod instances;
 mod json;
+mod login;
 mod registration;
 mod services;
 #[cfg(test)]
 mod tests;
 mod websocket;
 
+use std::sync::Arc;
+
 use axum::Router;
 use axum::extract::{DefaultBodyLimit, Request};
 use axum::response::{IntoResponse, Response};
-use axum::routing::{get, post, put};
-use http::header::CONTENT_TYPE;
+use axum::routing::{MethodRouter, get, post, put};
+use http::header::{CONTENT_SECURITY_POLICY, CONTENT_TYPE, UPGRADE, X_CONTENT_TYPE_OPTIONS};
+use http::{HeaderMap, HeaderValue};
 use quorate_types::ErrorCode;
 use tonic::Status;
 use tonic::service::Routes;
+use tower::util::MapResponseLayer;
 
+pub(crate) use self::browsers::BrowserPolicy;
 pub(crate) use self::cors::Origins;
 use self::error::HttpError;
-use crate::service::RegistryService;
+use crate::service::{RegistryService, Service};
 
 /// Largest body: an instance with all the metadata it may have, each character escaped.
 const LARGEST_BODY: usize = 64 << 10;
@@ -41,16 +48,17 @@ const LARGEST_BODY: usize = 64 << 10;
 #[derive(Clone)]
 struct Api {
     registry: RegistryService,
-    /// Whose web pages may read.
-    origins: Origins,
 }
 
 /// Adds the paths below `/v1` to the gRPC services of a listener.
-pub(super) fn add(registry: &RegistryService, origins: &Origins, routes: Routes) -> Routes {
-    let api = Api {
-        registry: registry.clone(),
-        origins: origins.clone(),
-    };
+pub(super) fn add(service: &Service, policy: &Arc<BrowserPolicy>, routes: Routes) -> Routes {
+    let routes = routes
+        .into_axum_router()
+        .merge(login::routes(service, policy));
+    add_registry(service.registry(), &policy.origins, routes.into())
+}
+
+fn add_registry(registry: &RegistryService, origins: &Origins, routes: Routes) -> Routes {
     let instance = put(instances::register)
         .get(instances::get)
         .delete(instances::deregister);
@@ -63,8 +71,21 @@ pub(super) fn add(registry: &RegistryService, origins: &Origins, routes: Routes)
             "/v1/services/{service}/instances/{instance}/heartbeat",
             post(instances::heartbeat),
         ),
+        ("/v1/openapi.json", get(reference)),
     ];
-    // Each path also with a trailing slash.
+    let registry = registry.clone();
+    routes
+        .into_axum_router()
+        .merge(router(paths, origins).with_state(Api { registry }))
+        .fallback(nothing_here)
+        .into()
+}
+
+/// Routes each path, also with a trailing slash, through the layers that all of them share.
+fn router<S: Clone + Send + Sync + 'static>(
+    paths: impl IntoIterator<Item = (&'static str, MethodRouter<S>)>,
+    origins: &Origins,
+) -> Router<S> {
     let router = paths
         .into_iter()
         .fold(Router::new(), |router, (path, handlers)| {
@@ -72,16 +93,30 @@ pub(super) fn add(registry: &RegistryService, origins: &Origins, routes: Routes)
                 .route(&format!("{path}/"), handlers.clone())
                 .route(path, handlers)
         })
-        .route("/v1/openapi.json", get(reference))
         .method_not_allowed_fallback(wrong_method)
         .layer(DefaultBodyLimit::max(LARGEST_BODY))
-        .with_state(api);
-    let router = origins.allow(router);
-    routes
-        .into_axum_router()
-        .merge(router)
-        .fallback(nothing_here)
-        .into()
+        .layer(MapResponseLayer::new(inert));
+    origins.allow(router)
+}
+
+/// Responses hold users' text, which a browser must never run or frame.
+fn inert(mut response: Response) -> Response {
+    const POLICY: &str = "default-src 'none'; frame-ancestors 'none'";
+    let headers = response.headers_mut();
+    headers.insert(X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
+    headers.insert(CONTENT_SECURITY_POLICY, HeaderValue::from_static(POLICY));
+    response
+}
+
+fn is_grpc(headers: &HeaderMap) -> bool {
+    let content_type = headers.get(CONTENT_TYPE);
+    content_type.is_some_and(|kind| kind.as_bytes().starts_with(b"application/grpc"))
+}
+
+/// Some clients offer an upgrade to HTTP/2 instead, which is ignored.
+fn wants_websocket(headers: &HeaderMap) -> bool {
+    let upgrade = headers.get(UPGRADE);
+    upgrade.is_some_and(|to| to.as_bytes().eq_ignore_ascii_case(b"websocket"))
 }
 
 async fn reference() -> impl IntoResponse {
@@ -95,8 +130,7 @@ async fn wrong_method(request: Request) -> HttpError {
 
 /// A path nobody has, answered in the language of who asks.
 async fn nothing_here(request: Request) -> Response {
-    let content_type = request.headers().get(CONTENT_TYPE);
-    if content_type.is_some_and(|kind| kind.as_bytes().starts_with(b"application/grpc")) {
+    if is_grpc(request.headers()) {
         return Status::unimplemented("").into_http();
     }
     let message = format!(

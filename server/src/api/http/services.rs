@@ -8,7 +8,7 @@ use quorate_proto::v1;
 use serde::{Deserialize, Serialize};
 
 use super::error::HttpError;
-use super::extract::{Asked, Names};
+use super::extract::{Asked, Known, Names};
 use super::json::{Service, Summary};
 use super::{Api, fields, index};
 use crate::api::budget;
@@ -36,12 +36,15 @@ pub(super) struct Services {
     /// What comes after, if there is more.
     #[serde(skip_serializing_if = "Option::is_none")]
     next: Option<String>,
+    /// The caller may not discover every service, and sees only those that it may.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    filtered: bool,
 }
 
 /// One page of the services, in the order of their names.
 pub(super) async fn list(
     State(api): State<Api>,
-    caller: Caller,
+    Known(caller): Known,
     Asked(listing): Asked<Listing>,
 ) -> Result<Json<Services>, HttpError> {
     let after = listing
@@ -62,6 +65,7 @@ pub(super) async fn list(
     let next = last.and_then(|last| last.service.as_ref());
     Ok(Json(Services {
         next: next.map(|next| format!("{}{SEPARATOR}{}", next.namespace, next.name)),
+        filtered: page.filtered,
         services: page.services.into_iter().map(Summary::from).collect(),
     }))
 }
@@ -83,7 +87,7 @@ pub(super) struct Reading {
 /// A service as it is; with an index, as soon as it is no longer what the reader knows, or after some time.
 pub(super) async fn get(
     State(api): State<Api>,
-    caller: Caller,
+    Known(caller): Known,
     Names(name): Names<String>,
     Asked(reading): Asked<Reading>,
 ) -> Result<Json<Service>, HttpError> {
@@ -121,7 +125,7 @@ async fn news(
     known: v1::ViewVersion,
     wait: Duration,
 ) -> Result<(), HttpError> {
-    let watch = api.registry.watch(
+    let mut watch = api.registry.watch(
         caller,
         &v1::WatchServiceRequest {
             service: Some(service.clone()),

@@ -23,8 +23,8 @@ fn registry() -> Registry {
 
 fn door(registry: &Registry, origins: &[&'static str]) -> Routes {
     let origins = origins.iter().copied().map(http::HeaderValue::from_static);
-    add(
-        &RegistryService::new(registry.clone()),
+    add_registry(
+        &RegistryService::new(registry.clone(), crate::auth::Auth::disabled()),
         &Origins::new(origins),
         Routes::default(),
     )
@@ -315,27 +315,6 @@ async fn browsers_are_only_answered_for_pages_of_the_origins_allowed() {
         let response = send(routes, write, "").await;
         assert_eq!(allowed(&response).as_deref(), expected, "{origin}");
     }
-}
-
-#[test]
-fn websockets_are_for_the_same_pages() {
-    let origins = Origins::new([http::HeaderValue::from_static("https://ui.example.com")]);
-    let may = |origin: Option<&'static str>| {
-        let mut headers = http::HeaderMap::new();
-        headers.insert(
-            header::HOST,
-            http::HeaderValue::from_static("q.example.com:2379"),
-        );
-        if let Some(origin) = origin {
-            headers.insert(header::ORIGIN, http::HeaderValue::from_static(origin));
-        }
-        origins.may_connect(&headers)
-    };
-    assert!(may(None));
-    assert!(may(Some("https://ui.example.com")));
-    assert!(may(Some("http://q.example.com:2379")));
-    assert!(!may(Some("http://q.example.com")));
-    assert!(!may(Some("null")));
 }
 
 /// Whoever has the wire's types has the same documents.

@@ -34,10 +34,15 @@ const READ_BUFFER_BYTES: usize = 256;
 type Socket = WebSocketStream<TokioIo<Upgraded>>;
 
 /// Accepts a valid upgrade request with this `Sec-WebSocket-Key`.
-pub(super) fn accept(upgrade: OnUpgrade, key: &HeaderValue, watch: ServiceWatch) -> Response {
+pub(super) fn accept(
+    upgrade: OnUpgrade,
+    key: &HeaderValue,
+    protocols: Option<&HeaderValue>,
+    mut watch: ServiceWatch,
+) -> Response {
     let account = Scope::account();
     let task = tokio::spawn(Scope::new(account.clone()).run(Box::pin(async move {
-        if let Err(error) = send_events(upgrade, &watch).await {
+        if let Err(error) = send_events(upgrade, &mut watch).await {
             tracing::debug!(%error, "WebSocket failed");
         }
     })));
@@ -50,10 +55,13 @@ pub(super) fn accept(upgrade: OnUpgrade, key: &HeaderValue, watch: ServiceWatch)
         (header::UPGRADE, "websocket"),
         (header::SEC_WEBSOCKET_ACCEPT, accept.as_str()),
     ];
-    (StatusCode::SWITCHING_PROTOCOLS, headers).into_response()
+    // A browser that sends its token as a subprotocol fails unless one is selected.
+    let has_token = protocols.is_some_and(|offered| offered.as_bytes().starts_with(b"Bearer,"));
+    let selected = has_token.then_some([(header::SEC_WEBSOCKET_PROTOCOL, "Bearer")]);
+    (StatusCode::SWITCHING_PROTOCOLS, selected, headers).into_response()
 }
 
-async fn send_events(upgrade: OnUpgrade, watch: &ServiceWatch) -> Result<(), Error> {
+async fn send_events(upgrade: OnUpgrade, watch: &mut ServiceWatch) -> Result<(), Error> {
     let upgraded = TokioIo::new(upgrade.await.map_err(std::io::Error::other)?);
     let config = WebSocketConfig::default()
         .read_buffer_size(READ_BUFFER_BYTES)
@@ -94,7 +102,7 @@ async fn send_events(upgrade: OnUpgrade, watch: &ServiceWatch) -> Result<(), Err
 }
 
 /// The next event as JSON, built only when the budget has room. Safe to cancel.
-async fn next_event(watch: &ServiceWatch) -> Result<String, HttpError> {
+async fn next_event(watch: &mut ServiceWatch) -> Result<String, HttpError> {
     let (mut pacer, mut next) = (Pacer::new(StreamKind::Subscription), pin!(watch.next()));
     let response = std::future::poll_fn(|context| {
         ready!(pacer.poll_room(context));

@@ -1,5 +1,6 @@
 //! The gRPC services of `quorate.v1` that clients use.
 
+pub(super) mod access;
 pub(super) mod admin;
 pub(super) mod calls;
 pub(super) mod registry;

@@ -102,7 +102,7 @@ impl Registry for RegistryApi {
         let watch = self.service.watch(&caller, &request).map_err(from_error)?;
         // Polled only when the client can take more, so a slow one gets fewer and newer responses.
         let responses = stream::unfold(Some(watch), |watch| async {
-            let watch = watch?;
+            let mut watch = watch?;
             match watch.next().await {
                 Ok(response) => Some((Ok(response), Some(watch))),
                 Err(error) => Some((Err(from_error(error)), None)),

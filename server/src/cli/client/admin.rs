@@ -11,7 +11,8 @@ use quorate_proto::v1::{
 use serde_json::Value;
 use tonic::{Code, Response, Status};
 
-use super::output::Printer;
+use super::auth::warn_if_filtered;
+use super::output::{Format, Printer};
 use super::reach::{Channel, first, no_quorum, reports_no_leader};
 use super::{Connection, Ending};
 use crate::failure::{Exit, Failure};
@@ -43,22 +44,32 @@ impl From<Signing> for Signature {
     }
 }
 
-/// The columns of a signature.
-pub(super) const SIGNED: [&str; 4] = ["seconds_ago", "at_ms", "by", "why"];
-
-/// A row with these at its end.
-pub(super) fn signed(mut row: Vec<Value>, signature: Option<Signature>) -> Vec<Value> {
-    let Signature { by, why, at_ms, .. } = signature.unwrap_or_default();
-    let now = SystemTime::now()
-        .duration_since(UNIX_EPOCH)
-        .unwrap_or_default();
-    row.extend([
-        now.as_secs().saturating_sub(at_ms / 1_000).into(),
-        at_ms.into(),
-        by.into(),
-        why.into(),
-    ]);
-    row
+/// Prints rows, each followed by its signature. A table has no `user` column until a change was authenticated.
+pub(super) fn print_signed(
+    connection: &Connection,
+    columns: &[&str],
+    rows: impl Iterator<Item = (Vec<Value>, Option<Signature>)>,
+) -> Result<(), Failure> {
+    let now = SystemTime::now().duration_since(UNIX_EPOCH);
+    let now = now.unwrap_or_default().as_secs();
+    let rows: Vec<_> = rows
+        .map(|(row, one)| (row, one.unwrap_or_default()))
+        .collect();
+    let printer = Printer::new(connection.output);
+    let has_user =
+        printer.format() == Format::Json || rows.iter().any(|(_, one)| !one.user.is_empty());
+    let rows = rows.into_iter().map(|(mut row, one)| {
+        row.extend([
+            now.saturating_sub(one.at_ms / 1_000).into(),
+            one.at_ms.into(),
+        ]);
+        row.extend(has_user.then(|| Some(one.user).filter(|user| !user.is_empty()).into()));
+        row.extend([one.by.into(), one.why.into()]);
+        row
+    });
+    let user: &[&str] = if has_user { &["user"] } else { &[] };
+    let columns = [columns, &["seconds_ago", "at_ms"], user, &["by", "why"]].concat();
+    printer.rows(&columns, rows.collect())
 }
 
 /// Decides something, if there is anything; and what holds then.
@@ -71,7 +82,9 @@ pub(super) async fn decide(
     if let Some(what) = what {
         submit(&mut admin, what, signing).await?;
     }
-    answer(admin.decisions(DecisionsRequest {}).await)
+    let decisions = answer(admin.decisions(DecisionsRequest {}).await)?;
+    warn_if_filtered(decisions.filtered);
+    Ok(decisions)
 }
 
 /// Makes one change.
@@ -89,18 +102,19 @@ pub(super) async fn submit(
 
 /// `quorate audit`.
 pub(super) async fn audit(connection: Connection) -> Ending {
-    let records = answer(
-        reach(&connection)
-            .await?
-            .0
-            .decisions(DecisionsRequest {})
-            .await,
-    )?
-    .audit;
+    let (mut admin, _) = reach(&connection).await?;
+    let records = match admin.decisions(DecisionsRequest {}).await {
+        Err(status) if status.code() == Code::PermissionDenied => None,
+        response => Some(answer(response)?).filter(|response| !response.audit_withheld),
+    };
+    let denied = "permission denied: only users with the role root may read the audit log";
+    let records = records
+        .ok_or_else(|| Failure::new(Exit::Failed, denied))?
+        .audit;
     let rows = records
         .into_iter()
-        .map(|record| signed(vec![record.action.into()], record.signature));
-    Printer::new(connection.output).rows(&[&["action"], &SIGNED[..]].concat(), rows.collect())?;
+        .map(|one| (vec![one.action.into()], one.signature));
+    print_signed(&connection, &["action"], rows)?;
     Ok(0.into())
 }
 

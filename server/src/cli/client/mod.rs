@@ -3,6 +3,7 @@
 //! One module per subject; each is its arguments and a function from them to an [`Ending`].
 
 mod admin;
+mod auth;
 mod cluster_version;
 mod command;
 mod compact;
@@ -25,6 +26,7 @@ mod readable;
 mod register;
 mod registry_calls;
 mod resize;
+mod role;
 mod scan;
 mod security;
 mod services;
@@ -32,6 +34,7 @@ mod slots;
 mod snapshot;
 mod status;
 mod survey;
+mod user;
 mod variables;
 mod wait;
 mod why;
@@ -155,8 +158,17 @@ pub(crate) enum ClientCommand {
     /// List, set or clear operator overrides: out of service, weight, eviction budget
     #[command(after_help = overrides::EXAMPLES)]
     Override(overrides::OverrideArguments),
-    /// Show the last 1000 changes to overrides, persistent instances and slots
+    /// Show the last 1000 administrative changes, and who made them
     Audit(Connection),
+    /// Manage users, their passwords and their roles
+    #[command(after_help = user::EXAMPLES)]
+    User(user::UserArguments),
+    /// Manage roles, and their rights on keys and services
+    #[command(after_help = role::EXAMPLES)]
+    Role(role::RoleArguments),
+    /// Turn authentication on or off, or show who you are
+    #[command(after_help = auth::EXAMPLES)]
+    Auth(auth::AuthArguments),
     /// Print the value of a key, or list the keys with a prefix
     Get(With<kv::GetArguments>),
     /// Set the value of a key
@@ -245,6 +257,9 @@ async fn answer(command: ClientCommand) -> Ending {
         ClientCommand::Persistent(arguments) => persistent::run(arguments).await,
         ClientCommand::Override(arguments) => overrides::run(arguments).await,
         ClientCommand::Audit(connection) => admin::audit(connection).await,
+        ClientCommand::User(arguments) => user::run(arguments).await,
+        ClientCommand::Role(arguments) => role::run(arguments).await,
+        ClientCommand::Auth(arguments) => auth::run(arguments).await,
         ClientCommand::Get(with) => with.run(kv::get).await,
         ClientCommand::Put(with) => with.run(kv::put).await,
         ClientCommand::Del(with) => with.run(kv::del).await,

@@ -7,8 +7,7 @@ use quorate_proto::v1::r#override::Effect;
 use quorate_proto::v1::{ListServicesRequest, Override, OverrideTarget};
 use quorate_types::input;
 
-use super::admin::{SIGNED, Signing, decide, signed};
-use super::output::Printer;
+use super::admin::{Signing, decide, print_signed};
 use super::registry_calls::{Registry, call};
 use super::{Connection, Ending};
 use crate::failure::{Failure, warn};
@@ -128,15 +127,12 @@ pub(super) async fn run(arguments: OverrideArguments) -> Ending {
     }
     let rows = all.into_iter().map(|one| {
         let target = target_text(&one.target.unwrap_or_default());
-        signed(
+        (
             vec![target.into(), effect_text(one.effect).into()],
             one.signature,
         )
     });
-    Printer::new(connection.output).rows(
-        &[&["target", "effect"], &SIGNED[..]].concat(),
-        rows.collect(),
-    )?;
+    print_signed(connection, &["target", "effect"], rows)?;
     Ok(0.into())
 }
 

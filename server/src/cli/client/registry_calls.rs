@@ -92,6 +92,7 @@ pub(super) async fn discover(
 /// The ids of the instances that overrides hide.
 pub(super) fn out_of_service(snapshot: &ServiceSnapshot) -> impl Iterator<Item = &str> {
     let removed = snapshot.removed.iter();
-    let hidden = removed.filter(|one| one.reason() == RemovalReason::Operator);
+    // With a revision, the instance is gone: its user lost the right to register it.
+    let hidden = removed.filter(|one| one.reason() == RemovalReason::Operator && one.revision == 0);
     hidden.map(|one| &*one.id)
 }

@@ -3,10 +3,12 @@
 use clap::Args;
 use futures::StreamExt;
 use quorate::{Instance, ServiceEvent, ServiceView};
+use quorate_proto::v1::ListServicesRequest;
 use serde_json::{Value, json};
 
+use super::auth::warn_if_filtered;
 use super::command::Signals;
-use super::registry_calls::{discover, key, out_of_service};
+use super::registry_calls::{Registry, call, discover, key, out_of_service};
 use super::{Connection, Context, Ending, With};
 use crate::failure::{Exit, Failure};
 
@@ -22,6 +24,20 @@ pub(super) async fn services(context: &Context, arguments: ServicesArguments) ->
     let services = context
         .call(context.client.list_services(namespace))
         .await?;
+    // The SDK does not return this flag.
+    if !context.connection.dialer()?.is_anonymous() {
+        let request = &ListServicesRequest {
+            namespace: namespace
+                .unwrap_or(&context.connection.namespace)
+                .to_owned(),
+            limit: 1,
+            ..Default::default()
+        };
+        let send =
+            |mut client: Registry| async move { client.list_services(request.clone()).await };
+        let page = call(&context.connection, send).await;
+        warn_if_filtered(page.is_ok_and(|page| page.filtered));
+    }
     let rows = services
         .iter()
         .map(|service| {

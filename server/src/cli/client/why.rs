@@ -58,6 +58,7 @@ const COLUMNS: [&str; 8] = [
 pub(super) async fn run(arguments: WhyArguments) -> Ending {
     let connection = arguments.connection;
     let answer = explain(&connection, &arguments.service, &arguments.id).await?;
+    super::auth::warn_if_filtered(answer.filtered);
     if answer.stories.is_empty() {
         let but = if answer.complete {
             "it was never registered, or its history has expired. Give an ID, HOST:PORT or a port; \
@@ -200,12 +201,17 @@ fn probe(failure: &ProbeFailure) -> Entry {
 
 fn overrides(story: &InstanceStory) -> impl Iterator<Item = Entry> {
     story.overrides.iter().cloned().map(|one| {
-        let Signature { by, why, at_ms, .. } = one.signature.unwrap_or_default();
+        let Signature {
+            by,
+            why,
+            at_ms,
+            user,
+        } = one.signature.unwrap_or_default();
         let (effect, target) = (
             effect_text(one.effect),
             target_text(&one.target.unwrap_or_default()),
         );
-        let signed: String = [(", by ", by), (": ", why)]
+        let signed: String = [(", user ", user), (", by ", by), (": ", why)]
             .iter()
             .filter(|(_, text)| !text.is_empty())
             .map(|(label, text)| format!("{label}{text:?}"))
@@ -232,7 +238,7 @@ fn told(event: &InstanceEvent) -> (&'static str, &'static str) {
                 }
                 Reason::LeaseExpired => "no heartbeat within the TTL",
                 Reason::SessionLost => "its client's session had no heartbeat within the TTL",
-                Reason::Operator => "removed by an operator",
+                Reason::Operator => "removed because its user lost the right to register it",
                 Reason::Moved => "ownership moved to another server",
                 Reason::Replaced => "another client registered the same ID",
                 Reason::Unselected | Reason::Unspecified => "",

@@ -362,7 +362,11 @@ pub(crate) const FLAGS: &[Flag] = &[
     ),
     Flag::switch("enable-grpc-gateway", true, Moot),
     Flag::value("cors", "", sets!(|text| cors = listed(text, str::parse)?)),
-    Flag::value("host-whitelist", "*", Moot),
+    Flag::value(
+        "host-whitelist",
+        "*",
+        sets!(|text| host_whitelist = listed(text, str::parse)?),
+    ),
     Flag::switch(
         "enable-v2",
         false,

@@ -23,12 +23,23 @@ use prometheus_client::registry::Registry;
 
 use self::sheet::Sheet;
 use super::Watched;
+use crate::service::{Caller, User};
+
+/// One request for the metrics.
+#[derive(Debug)]
+struct Scrape {
+    watched: Watched,
+    /// `None` for a stranger.
+    user: Option<User>,
+}
 
 pub(super) async fn metrics(
     State(watched): State<Watched>,
+    caller: Caller,
 ) -> Result<impl IntoResponse, StatusCode> {
     let mut registry = Registry::default();
-    registry.register_collector(Box::new(watched));
+    let user = User::of(&watched.auth, &caller).ok();
+    registry.register_collector(Box::new(Scrape { watched, user }));
     let mut text = String::new();
     match prometheus_text::encode(&mut text, &registry) {
         Ok(()) => Ok(([(CONTENT_TYPE, prometheus_text::CONTENT_TYPE)], text)),
@@ -37,18 +48,18 @@ pub(super) async fn metrics(
     }
 }
 
-impl Collector for Watched {
+impl Collector for Scrape {
     fn encode(&self, encoder: DescriptorEncoder<'_>) -> fmt::Result {
-        let mut sheet = Sheet(encoder);
-        self.identity(&mut sheet)?;
-        self.clients(&mut sheet)?;
-        self.tls(&mut sheet)?;
-        self.available_plane(&mut sheet)?;
-        self.slots(&mut sheet)?;
-        self.services(&mut sheet)?;
-        self.consensus(&mut sheet)?;
-        self.peers(&mut sheet)?;
-        self.store(&mut sheet)?;
+        let (watched, mut sheet) = (&self.watched, Sheet(encoder));
+        watched.identity(&mut sheet)?;
+        watched.clients(&mut sheet)?;
+        watched.tls(&mut sheet)?;
+        watched.available_plane(&mut sheet)?;
+        watched.slots(&mut sheet)?;
+        watched.services(self.user.as_ref(), &mut sheet)?;
+        watched.consensus(&mut sheet)?;
+        watched.peers(&mut sheet)?;
+        watched.store(&mut sheet)?;
         process::write(&mut sheet)
     }
 }

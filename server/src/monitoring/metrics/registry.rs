@@ -3,6 +3,7 @@
 use std::fmt;
 
 use super::{Sheet, Watched};
+use crate::service::User;
 
 /// How many services have series of their own.
 const MAX_SERVICES: usize = 500;
@@ -143,13 +144,16 @@ impl Watched {
         )
     }
 
-    pub(super) fn services(&self, to: &mut Sheet<'_>) -> fmt::Result {
+    /// Names only the services that the scraping user may discover.
+    pub(super) fn services(&self, user: Option<&User>, to: &mut Sheet<'_>) -> fmt::Result {
         to.histogram(
             "quorate_registry_push_delay_seconds",
             "Time from a change of an instance on this member until a subscriber's stream takes the update; includes --push-interval",
             self.registry.push_delay(),
         )?;
-        let (largest, omitted) = self.registry.largest_services(MAX_SERVICES);
+        let (mut largest, smaller) = self.registry.largest_services(MAX_SERVICES);
+        let all = largest.len() + smaller;
+        largest.retain(|one| user.is_some_and(|user| user.may_discover(one.service.as_ref())));
         // Kubernetes' service discovery takes the label names `namespace` and `service`.
         let labelled = largest.iter().filter_map(|summary| {
             let key = summary.service.as_ref()?;
@@ -172,7 +176,7 @@ impl Watched {
         to.gauge(
             "quorate_registry_services_omitted",
             "Number of services in this member's slots that the two metrics per service leave out",
-            omitted,
+            all - largest.len(),
         )
     }
 }

@@ -46,7 +46,13 @@ impl Service {
     ) -> Result<AlarmResponse, Status> {
         if request.action() != AlarmAction::Get {
             let (member, identity) = self.admit_if(caller, |rights| rights.is_root()).await?;
-            return member.alarm(identity.actor(), request).await;
+            let (verb, kind) = (
+                request.action().as_str_name().to_lowercase(),
+                request.alarm().as_str_name(),
+            );
+            let action = format!("{verb} alarm {kind} of member {:x}", request.member_id);
+            let changing = member.alarm(identity.actor(), request);
+            return self.audited_if_enabled(caller, action, changing).await;
         }
         let (member, _) = self.admit_user(caller).await?;
         member.read_barrier().await?;
@@ -64,7 +70,9 @@ impl Service {
         _request: DefragmentRequest,
     ) -> Result<DefragmentResponse, Status> {
         let (member, _) = self.admit_root(caller).await?;
-        self.maintenance().defragmenter.run(member).await?;
+        let action = format!("defragment member {:x}", member.options().member_id);
+        let running = self.maintenance().defragmenter.run(member);
+        self.audited_if_enabled(caller, action, running).await?;
         let header = Some(member.header());
         Ok(DefragmentResponse { header })
     }
@@ -116,7 +124,9 @@ impl Service {
     ) -> Result<Responses<SnapshotResponse>, Status> {
         let (member, identity) = self.admit_root(caller).await?;
         let lost = self.auth().lost(identity, |rights| rights.is_root());
-        let pieces = self.maintenance().snapshots.begin(member).await?;
+        let action = format!("save a snapshot of member {:x}", member.options().member_id);
+        let beginning = self.maintenance().snapshots.begin(member);
+        let pieces = self.audited_if_enabled(caller, action, beginning).await?;
         Ok(caller.while_served(member, lost, pieces).boxed())
     }
 
@@ -128,7 +138,7 @@ impl Service {
         let member = self.admit_member_change(caller).await?;
         let id = request.target_id;
         let change = MemberChange::Lead { id };
-        member.change_members(change).await?;
+        self.change_members(caller, member, change).await?;
         Ok(MoveLeaderResponse {
             header: Some(member.header()),
         })

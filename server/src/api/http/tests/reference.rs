@@ -104,6 +104,10 @@ async fn every_operation_answers_as_described() {
             .iter()
             .filter(|(name, _)| *name != "parameters")
         {
+            // These need a member: `tests/tests/security/http.rs` tries them.
+            if template.starts_with("/v1/log") {
+                continue;
+            }
             let answers = &operation["responses"]["200"]["content"];
             let Some(schema) = answers.pointer("/application~1json/schema") else {
                 assert_eq!(operation["operationId"], "followService");
