@@ -1,1 +1,2 @@
 //! TLS, authentication and authorization, against real server processes.
+mod access;

@@ -1,0 +1,472 @@
+//! Closed by default: every RPC, stream command and HTTP route has a rule here, and a real server follows it.
+//!
+//! The operations are read from the `.proto` files and the server's source, so a new one fails until it has a rule.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
+
+use bytes::{Buf, BufMut};
+use futures::stream;
+use prost::Message;
+use quorate_proto::etcdserverpb::{self as etcd, watch_request::RequestUnion};
+use quorate_proto::v1::call_request::Body as Call;
+use quorate_proto::v1::decision::What;
+use quorate_proto::{v3electionpb as election, v3lockpb as lock};
+use tonic::Code;
+use tonic::codec::{Codec, DecodeBuf, Decoder, EncodeBuf, Encoder};
+
+use super::*;
+
+#[derive(Clone, Copy, Debug)]
+enum Rule {
+    Anyone,
+    /// Any authenticated user.
+    User,
+    /// A user with a right on the key or the service.
+    Right,
+    Root,
+    /// Not served on the client port.
+    Members,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq)]
+enum Outcome {
+    Unauthenticated,
+    Denied,
+    NotServed,
+    /// It got past the checks, and may have failed for another reason.
+    Admitted,
+}
+
+/// No credentials; a made-up token; a user without rights; one with every right but the role root.
+const CALLERS: [&str; 4] = ["", "forged", "nobody", "everybody"];
+
+impl Rule {
+    fn expected(self, caller: &str) -> Option<Outcome> {
+        Some(match (self, caller) {
+            (Self::Members, _) => Outcome::NotServed,
+            // Some open operations reject a bad token, as in etcd.
+            (Self::Anyone, "forged") => return None,
+            (Self::Anyone, _) => Outcome::Admitted,
+            (_, "" | "forged") => Outcome::Unauthenticated,
+            (Self::Root, _) | (Self::Right, "nobody") => Outcome::Denied,
+            (Self::User | Self::Right, _) => Outcome::Admitted,
+        })
+    }
+}
+
+/// A message of which some fields are set.
+macro_rules! message {
+    ($($kind:ident)::+ { $($field:ident: $value:expr),* }) => {{
+        #[allow(clippy::needless_update)]
+        let message = $($kind)::+ { $($field: $value.into(),)* ..Default::default() };
+        message
+    }};
+}
+
+/// The rule of each RPC, with a valid request. For a stream of commands, it is the rule of opening the stream.
+#[rustfmt::skip]
+fn rpcs() -> BTreeMap<String, (Rule, Vec<u8>)> {
+    let mut all = BTreeMap::new();
+    let mut add = |rule, service: &str, methods: &str, request: Vec<u8>| {
+        for method in methods.split(' ') {
+            all.insert(format!("{service}/{method}"), (rule, request.clone()));
+        }
+    };
+    macro_rules! rule {
+        ($rule:ident, $service:expr, $methods:literal) => { add(Rule::$rule, $service, $methods, Vec::new()) };
+        ($rule:ident, $service:expr, $methods:literal, $($request:tt)+) => {
+            add(Rule::$rule, $service, $methods, message!($($request)+).encode_to_vec())
+        };
+    }
+    let put = etcd::request_op::Request::RequestPut(message!(etcd::PutRequest { key: "t" }));
+    let watch = RequestUnion::CreateRequest(message!(etcd::WatchCreateRequest { key: "k" }));
+    let leader = message!(election::LeaderKey { name: "x", key: "x/1", rev: 1, lease: 7 });
+    rule!(Right, "etcdserverpb.KV", "Range Put DeleteRange", etcd::RangeRequest { key: "t" });
+    rule!(Right, "etcdserverpb.KV", "Txn", etcd::TxnRequest { success: [message!(etcd::RequestOp { request: put })] });
+    rule!(Root, "etcdserverpb.KV", "Compact", etcd::CompactionRequest { revision: 1 });
+    rule!(Right, "etcdserverpb.Watch", "Watch", etcd::WatchRequest { request_union: watch });
+    rule!(User, "etcdserverpb.Lease", "LeaseGrant", etcd::LeaseGrantRequest { ttl: 60 });
+    rule!(Right, "etcdserverpb.Lease", "LeaseRevoke", etcd::LeaseRevokeRequest { id: 8 });
+    rule!(Right, "etcdserverpb.Lease", "LeaseKeepAlive", etcd::LeaseKeepAliveRequest { id: 7 });
+    rule!(Right, "etcdserverpb.Lease", "LeaseTimeToLive", etcd::LeaseTimeToLiveRequest { id: 7, keys: true });
+    rule!(Right, "etcdserverpb.Lease", "LeaseLeases");
+    rule!(User, "etcdserverpb.Cluster", "MemberList");
+    rule!(Root, "etcdserverpb.Cluster", "MemberAdd", etcd::MemberAddRequest { peer_ur_ls: ["http://127.0.0.1:1".to_owned()], is_learner: true });
+    rule!(Root, "etcdserverpb.Cluster", "MemberUpdate", etcd::MemberUpdateRequest { id: 1u64, peer_ur_ls: ["http://127.0.0.1:1".to_owned()] });
+    rule!(Root, "etcdserverpb.Cluster", "MemberRemove MemberPromote", etcd::MemberRemoveRequest { id: 1u64 });
+    rule!(User, "etcdserverpb.Maintenance", "Status");
+    rule!(Root, "etcdserverpb.Maintenance", "Alarm", etcd::AlarmRequest { action: 1, alarm: 1 });
+    rule!(Root, "etcdserverpb.Maintenance", "Defragment Hash HashKV Snapshot MoveLeader Downgrade");
+    rule!(Anyone, "etcdserverpb.Auth", "Authenticate AuthStatus");
+    rule!(Root, "etcdserverpb.Auth", "AuthEnable AuthDisable UserList RoleList");
+    rule!(Root, "etcdserverpb.Auth", "UserAdd UserChangePassword", etcd::AuthUserAddRequest { name: "root", password: "new" });
+    rule!(Root, "etcdserverpb.Auth", "UserGet UserDelete RoleAdd RoleGet RoleDelete", etcd::AuthUserGetRequest { name: "root" });
+    rule!(Root, "etcdserverpb.Auth", "UserGrantRole UserRevokeRole", etcd::AuthUserGrantRoleRequest { user: "nobody", role: "root" });
+    rule!(Root, "etcdserverpb.Auth", "RoleGrantPermission", etcd::AuthRoleGrantPermissionRequest { name: "nobody", perm: message!(quorate_proto::authpb::Permission { key: "k" }) });
+    rule!(Root, "etcdserverpb.Auth", "RoleRevokePermission", etcd::AuthRoleRevokePermissionRequest { role: "nobody", key: "k" });
+    rule!(Right, "v3lockpb.Lock", "Lock", lock::LockRequest { name: "l", lease: 7 });
+    rule!(Right, "v3lockpb.Lock", "Unlock", lock::UnlockRequest { key: "x/1" });
+    rule!(Right, "v3electionpb.Election", "Campaign", election::CampaignRequest { name: "c", lease: 7 });
+    rule!(Right, "v3electionpb.Election", "Leader Observe", election::LeaderRequest { name: "e" });
+    rule!(Right, "v3electionpb.Election", "Proclaim Resign", election::ResignRequest { leader: leader });
+    rule!(User, "quorate.v1.Calls", "Exchange");
+    let open = message!(v1::SessionCommand { body: Command::Open(message!(v1::SessionOpen { client_id: "c" })) });
+    rule!(User, "quorate.v1.Registry", "Session", v1::SessionRequest { commands: [open] });
+    rule!(Right, "quorate.v1.Registry", "Register", v1::RegisterRequest { service: service("web"), instance: instance("127.0.0.1:1") });
+    rule!(Right, "quorate.v1.Registry", "Deregister Heartbeat", v1::DeregisterRequest { service: service("web"), id: "i" });
+    rule!(Right, "quorate.v1.Registry", "Discover WatchService", v1::DiscoverRequest { service: service("web") });
+    rule!(Right, "quorate.v1.Registry", "ListServices");
+    rule!(Right, "quorate.v1.Registry", "Explain", v1::ExplainRequest { id: "i" });
+    rule!(User, "quorate.v1.RegistryAdmin", "Slots ClusterVersion ClusterStatus");
+    rule!(Right, "quorate.v1.RegistryAdmin", "Decisions");
+    rule!(Right, "quorate.v1.RegistryAdmin", "ChangeSlots", v1::ChangeSlotsRequest { change: v1::change_slots_request::Change::Replicas(3) });
+    rule!(Right, "quorate.v1.RegistryAdmin", "Decide", v1::Decision { what: What::ClearOverrides(Default::default()) });
+    let permission = message!(v1::ServicePermission { scope: message!(v1::ServiceScope { name: "web" }), discover: true });
+    rule!(User, "quorate.v1.Access", "WhoAmI");
+    rule!(Root, "quorate.v1.Access", "GrantService", v1::GrantServiceRequest { role: "nobody", permission: permission.clone() });
+    rule!(Root, "quorate.v1.Access", "RevokeService", v1::RevokeServiceRequest { role: "everybody", scope: permission.scope });
+    rule!(Root, "quorate.v1.Access", "ServiceRights", v1::ServiceRightsRequest { role: "root" });
+    rule!(Root, "quorate.v1.Access", "CreateServiceIdentity", v1::CreateServiceIdentityRequest { service: service("web") });
+    rule!(Anyone, "quorate.v1.Certificates", "TrustBundle Enroll");
+    rule!(Root, "quorate.v1.Certificates", "CreateJoinToken ListJoinTokens RevokeJoinToken RotateCa");
+    rule!(Root, "quorate.v1.Certificates", "IssueCertificate ListCertificates RevokeCertificates");
+    rule!(Members, "quorate.v1.Peer", "Identify CompareHistory Exchange InstallSnapshot GroupSize");
+    all
+}
+
+#[rustfmt::skip]
+fn session_commands() -> Vec<(&'static str, Rule, Command)> {
+    vec![
+        ("open", Rule::User, Command::Open(Default::default())),
+        ("register", Rule::Right, register("web", "127.0.0.1:1")),
+        ("update", Rule::Right, Command::Update(message!(v1::SessionUpdate { service: service("web"), id: "i" }))),
+        ("subscribe", Rule::Right, subscribe("web")),
+        // These concern only what the session itself holds.
+        ("deregister", Rule::User, Command::Deregister(message!(v1::SessionDeregister { service: service("web"), id: "i" }))),
+        ("unsubscribe", Rule::User, Command::Unsubscribe(message!(v1::SessionUnsubscribe { service: service("web") }))),
+        ("heartbeat", Rule::User, Command::Heartbeat(Default::default())),
+        ("close", Rule::User, Command::Close(Default::default())),
+    ]
+}
+
+/// The commands inside a request: the message, the command, the RPC, the rule and the request.
+#[rustfmt::skip]
+fn inner_commands() -> Vec<(&'static str, &'static str, &'static str, Rule, Vec<u8>)> {
+    let call = |name, rule, body: Call| {
+        let request = message!(v1::CallRequests { requests: [message!(v1::CallRequest { number: 1u64, body: body })] });
+        ("CallRequest", name, "quorate.v1.Calls/Exchange", rule, request.encode_to_vec())
+    };
+    let decide = |name, what: What| {
+        ("Decision", name, "quorate.v1.RegistryAdmin/Decide", Rule::Right, message!(v1::Decision { what: what }).encode_to_vec())
+    };
+    let compare = message!(etcd::Compare { key: "t", target_union: etcd::compare::TargetUnion::Version(0) });
+    let target = message!(v1::OverrideTarget { id: "i" });
+    vec![
+        call("range", Rule::Right, Call::Range(message!(etcd::RangeRequest { key: "t" }))),
+        call("put", Rule::Right, Call::Put(message!(etcd::PutRequest { key: "t" }))),
+        call("delete_range", Rule::Right, Call::DeleteRange(message!(etcd::DeleteRangeRequest { key: "t" }))),
+        call("txn", Rule::Right, Call::Txn(message!(etcd::TxnRequest { compare: [compare] }))),
+        call("lease_grant", Rule::User, Call::LeaseGrant(message!(etcd::LeaseGrantRequest { ttl: 60 }))),
+        call("lease_revoke", Rule::Right, Call::LeaseRevoke(message!(etcd::LeaseRevokeRequest { id: 9 }))),
+        decide("set_override", What::SetOverride(message!(v1::Override { target: target.clone(), effect: v1::r#override::Effect::Weight(1) }))),
+        decide("clear_overrides", What::ClearOverrides(target)),
+        decide("put_instance", What::PutInstance(message!(v1::PersistentInstance { service: service("db"), instance: instance("127.0.0.1:1") }))),
+        decide("delete_instance", What::DeleteInstance(message!(v1::DeregisterRequest { service: service("db"), id: "127.0.0.1:1" }))),
+    ]
+}
+
+/// Any other method of these paths must get 405.
+const ROUTES: [(&str, &str, Rule); 14] = [
+    ("/v1/services", "GET", Rule::Right),
+    ("/v1/services/{service}", "GET", Rule::Right),
+    ("/v1/services/{service}/events", "GET", Rule::Right),
+    (
+        "/v1/services/{service}/instances/{instance}",
+        "GET PUT DELETE",
+        Rule::Right,
+    ),
+    (
+        "/v1/services/{service}/instances/{instance}/heartbeat",
+        "POST",
+        Rule::Right,
+    ),
+    ("/v1/login", "POST", Rule::Anyone),
+    ("/v1/logout", "POST", Rule::Anyone),
+    ("/v1/openapi.json", "GET", Rule::Anyone),
+    // The series that name services are tested in `http`.
+    ("/metrics", "GET", Rule::Anyone),
+    ("/health", "GET", Rule::Anyone),
+    ("/livez", "GET", Rule::Anyone),
+    ("/readyz", "GET", Rule::Anyone),
+    ("/readyz/registry", "GET", Rule::Anyone),
+    ("/version", "GET", Rule::Anyone),
+];
+
+/// The contents of the files below a directory of the repository, without tests.
+fn sources(directory: &str) -> Vec<String> {
+    let mut pending: Vec<PathBuf> = vec![Path::new(env!("CARGO_MANIFEST_DIR")).join(directory)];
+    let mut texts = Vec::new();
+    while let Some(path) = pending.pop() {
+        if path.file_stem().is_some_and(|stem| stem == "tests") {
+            continue;
+        }
+        match path.read_dir() {
+            Ok(entries) => pending.extend(entries.map(|entry| entry.unwrap().path())),
+            Err(_) => texts.push(std::fs::read_to_string(path).unwrap()),
+        }
+    }
+    texts
+}
+
+/// Every RPC, and whether its requests are a stream.
+fn defined_rpcs() -> BTreeMap<String, bool> {
+    let mut rpcs = BTreeMap::new();
+    for text in sources("../core/proto/proto") {
+        let (mut package, mut service) = ("", "");
+        for line in text.lines() {
+            let words = line.split([' ', '(', ';']).filter(|word| !word.is_empty());
+            match words.collect::<Vec<_>>()[..] {
+                ["package", name] => package = name,
+                ["service", name, ..] => service = name,
+                ["rpc", name, first, ..] => {
+                    rpcs.insert(format!("{package}.{service}/{name}"), first == "stream");
+                }
+                _ => {}
+            }
+        }
+    }
+    rpcs
+}
+
+/// The fields of a message's `oneof`.
+fn defined_commands(message: &str) -> BTreeSet<String> {
+    let all = sources("../core/proto/proto").concat();
+    let (_, rest) = all.split_once(&format!("\nmessage {message} {{")).unwrap();
+    let (_, rest) = rest.split_once("oneof ").unwrap();
+    let lines = rest.lines().skip(1).map(str::trim);
+    let fields = lines.take_while(|line| *line != "}");
+    let fields = fields.filter(|line| !line.starts_with("//"));
+    let names = fields.filter_map(|line| line.split(' ').nth(1));
+    names.map(str::to_owned).collect()
+}
+
+/// The string literals that look like a path, in every file that builds routes.
+fn defined_paths() -> BTreeSet<String> {
+    let mut paths = BTreeSet::new();
+    for text in sources("../server/src") {
+        if text.contains("routing::") || text.contains(".route(\"") {
+            let literals = text.split("\"/").skip(1);
+            let literals = literals.filter_map(|rest| rest.split_once('"'));
+            let literals = literals.filter(|(path, _)| !path.contains([' ', '\n', ')']));
+            paths.extend(literals.map(|(path, _)| format!("/{path}")));
+        }
+    }
+    paths
+}
+
+#[test]
+fn every_rpc_command_and_route_has_a_rule() {
+    fn same<T: ToString>(defined: BTreeSet<String>, ruled: impl IntoIterator<Item = T>) {
+        let ruled = ruled.into_iter().map(|one| one.to_string()).collect();
+        let differing: Vec<_> = defined.symmetric_difference(&ruled).collect();
+        assert!(
+            differing.is_empty(),
+            "without a rule, or gone: {differing:?}"
+        );
+    }
+    same(defined_rpcs().into_keys().collect(), rpcs().keys());
+    same(defined_paths(), ROUTES.map(|(path, ..)| path));
+    let session = session_commands().into_iter();
+    same(defined_commands("SessionCommand"), session.map(|one| one.0));
+    for message in ["CallRequest", "Decision"] {
+        let commands = inner_commands().into_iter().filter(|one| one.0 == message);
+        same(defined_commands(message), commands.map(|one| one.1));
+    }
+    // Creating a watch is tried as the RPC. The others concern only the stream's own watches.
+    let watch = ["create_request", "cancel_request", "progress_request"];
+    same(defined_commands("WatchRequest"), watch);
+}
+
+#[tokio::test]
+async fn every_rpc_command_and_route_follows_its_rule() -> Result<()> {
+    let server = start(&[]).await?;
+    add_user(&server, "nobody", &[]).await?;
+    let all = "discover,register,operate * --all-namespaces";
+    add_user(&server, "everybody", &[all]).await?;
+    let grant = "role grant-permission everybody readwrite  --prefix";
+    json(&server, "root", grant).await?;
+    let root = channel(&server, "root")?;
+    for (id, key) in [(7, "e/7"), (8, "k8"), (9, "k9")] {
+        let lease = message!(etcd::LeaseGrantRequest { id: id, ttl: 600 });
+        let mut leases = etcd::lease_client::LeaseClient::new(root.clone());
+        leases.lease_grant(lease).await?;
+        let put = message!(etcd::PutRequest {
+            key: key,
+            lease: id
+        });
+        etcd::kv_client::KvClient::new(root.clone())
+            .put(put)
+            .await?;
+    }
+
+    let (mut wrong, streams) = (Vec::new(), defined_rpcs());
+    for caller in CALLERS {
+        let mut expect = |name: &str, rule: Rule, found: Outcome| {
+            if rule.expected(caller).is_some_and(|wanted| wanted != found) {
+                wrong.push(format!(
+                    "{name} is for {rule:?}, but {caller:?} was {found:?}"
+                ));
+            }
+        };
+        let (channel, header) = match caller {
+            "" => (channel(&server, "")?, "x-no: token".to_owned()),
+            "forged" => {
+                let plain = credentials("").channel(server.address()).await?;
+                let header = "authorization: Bearer abcdefghijklmnop.7".to_owned();
+                (Authorized::with_token(plain, "abcdefghijklmnop.7")?, header)
+            }
+            user => (channel(&server, user)?, bearer(&server, user).await?),
+        };
+        for (rpc, (rule, request)) in rpcs() {
+            let found = call(&channel, &rpc, streams[&rpc], request).await;
+            expect(&rpc, rule, found.with_context(|| rpc.clone())?);
+        }
+        for (_, name, rpc, rule, request) in inner_commands() {
+            expect(
+                name,
+                rule,
+                call(&channel, rpc, streams[rpc], request).await?,
+            );
+        }
+        for (name, rule, command) in session_commands() {
+            let found = match Session::open(channel.clone(), None).await {
+                Ok(mut session) => match session.command(command).await?.code {
+                    7 => Outcome::Denied,
+                    _ => Outcome::Admitted,
+                },
+                Err(error) => outcome(&error.downcast()?),
+            };
+            expect(name, rule, found);
+        }
+        for (template, methods, rule) in ROUTES {
+            let path = template.replace("{service}", "web");
+            let path = path.replace("{instance}", "127.0.0.1:1");
+            for method in ["GET", "PUT", "POST", "DELETE", "PATCH"] {
+                let line = format!("{method} {path}");
+                let status = Exchange::send(&server, &line, &[&header], b"")
+                    .await?
+                    .status();
+                ensure!(
+                    methods.contains(method) == (status != 405),
+                    "{line}: {status}"
+                );
+                match status {
+                    401 => expect(&line, rule, Outcome::Unauthenticated),
+                    403 => expect(&line, rule, Outcome::Denied),
+                    405 => {}
+                    _ => expect(&line, rule, Outcome::Admitted),
+                }
+            }
+        }
+    }
+    ensure!(wrong.is_empty(), "{}", wrong.join("\n"));
+    Ok(())
+}
+
+/// Sends one request, and judges by the first response to it.
+async fn call(
+    channel: &Authorized,
+    rpc: &str,
+    is_stream: bool,
+    request: Vec<u8>,
+) -> Result<Outcome> {
+    let has_call = !request.is_empty();
+    let stays_open = stream::pending().take(is_stream.into());
+    let requests = tonic::Request::new(stream::iter([request]).chain(stays_open));
+    let (mut grpc, path) = (
+        tonic::client::Grpc::new(channel.clone()),
+        format!("/{rpc}").parse()?,
+    );
+    ensure!(grpc.ready().await.is_ok());
+    let mut responses = match timeout(PATIENCE, grpc.streaming(requests, path, Raw)).await? {
+        Ok(responses) => responses.into_inner(),
+        Err(status) => return Ok(outcome(&status)),
+    };
+    loop {
+        let response = match timeout(PATIENCE, responses.message()).await? {
+            Ok(response) => response.context("no response")?,
+            Err(status) => return Ok(outcome(&status)),
+        };
+        let status = match rpc {
+            "etcdserverpb.Watch/Watch" => {
+                Status::unknown(etcd::WatchResponse::decode(&*response)?.cancel_reason)
+            }
+            "quorate.v1.Calls/Exchange" if has_call => {
+                match v1::CallAnswers::decode(&*response)?
+                    .answers
+                    .pop()
+                    .map(|one| one.body)
+                {
+                    None => continue,
+                    Some(Some(v1::call_answer::Body::Failure(failure))) => {
+                        Status::new(failure.code.into(), failure.message)
+                    }
+                    Some(_) => Status::ok(""),
+                }
+            }
+            _ => Status::ok(""),
+        };
+        return Ok(outcome(&status));
+    }
+}
+
+/// etcd's own errors are told apart by their text.
+fn outcome(status: &Status) -> Outcome {
+    let says = |text| status.message().contains(text);
+    match status.code() {
+        Code::Unauthenticated => Outcome::Unauthenticated,
+        _ if says("user name is empty") || says("invalid auth token") => Outcome::Unauthenticated,
+        Code::PermissionDenied => Outcome::Denied,
+        _ if says("permission denied") => Outcome::Denied,
+        Code::Unimplemented => Outcome::NotServed,
+        _ => Outcome::Admitted,
+    }
+}
+
+/// Passes encoded messages through.
+struct Raw;
+
+impl Codec for Raw {
+    type Encode = Vec<u8>;
+    type Decode = Vec<u8>;
+    type Encoder = Self;
+    type Decoder = Self;
+
+    fn encoder(&mut self) -> Self {
+        Self
+    }
+
+    fn decoder(&mut self) -> Self {
+        Self
+    }
+}
+
+impl Encoder for Raw {
+    type Item = Vec<u8>;
+    type Error = Status;
+
+    fn encode(&mut self, item: Vec<u8>, to: &mut EncodeBuf<'_>) -> Result<(), Status> {
+        to.put_slice(&item);
+        Ok(())
+    }
+}
+
+impl Decoder for Raw {
+    type Item = Vec<u8>;
+    type Error = Status;
+
+    fn decode(&mut self, from: &mut DecodeBuf<'_>) -> Result<Option<Vec<u8>>, Status> {
+        Ok(Some(from.copy_to_bytes(from.remaining()).to_vec()))
+    }
+}
