@@ -43,7 +43,7 @@ impl Router {
 
     /// A router for only `routes`, within the same budget.
     pub(crate) fn only(&self, routes: Routes) -> Self {
-        Self::before(routes, Arc::clone(&self.budget))
+        Self::before(routes, Arc::clone(&self.budget), Arc::clone(&self.browsers))
     }
 
     /// The bound on the unsent responses of all routes.
