@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use super::super::readable::{duration, size};
 use super::super::survey::{ClusterView, MemberView, authority};
+use super::security;
 use crate::member::quota::{DISK_RESERVE, QUOTA_ADVICE, is_near_quota};
 use crate::{address, voters};
 
@@ -49,7 +50,11 @@ pub(super) struct Finding {
     pub(super) advice: String,
 }
 
-fn warning(code: &'static str, problem: impl Into<String>, advice: impl Into<String>) -> Finding {
+pub(super) fn warning(
+    code: &'static str,
+    problem: impl Into<String>,
+    advice: impl Into<String>,
+) -> Finding {
     Finding {
         severity: Severity::Warning,
         code,
@@ -59,7 +64,11 @@ fn warning(code: &'static str, problem: impl Into<String>, advice: impl Into<Str
     }
 }
 
-fn error(code: &'static str, problem: impl Into<String>, advice: impl Into<String>) -> Finding {
+pub(super) fn error(
+    code: &'static str,
+    problem: impl Into<String>,
+    advice: impl Into<String>,
+) -> Finding {
     Finding {
         severity: Severity::Error,
         ..warning(code, problem, advice)
@@ -76,11 +85,14 @@ pub(super) fn diagnose(
     for cluster in clusters {
         let checks = [quorum, voter_count, clock_skew, compaction, versions];
         findings.extend(checks.iter().filter_map(|check| check(cluster)));
+        findings.extend(security::exposure(cluster));
         for member in &cluster.members {
             let mut own = addresses(cluster, member);
             own.extend(down(cluster, member));
             own.extend(lag(cluster, member));
             own.extend(alarms(member));
+            own.extend(security::certificates(member));
+            own.extend(security::auth_lag(cluster, member));
             let checks = [fsync, quota, disk, no_report];
             own.extend(checks.iter().filter_map(|check| check(member)));
             findings.extend(own.into_iter().map(|finding| Finding {

@@ -1,6 +1,7 @@
 //! `quorate doctor`: checks a cluster for common faults, and prints what to do about each.
 
 mod checks;
+mod security;
 #[cfg(test)]
 mod tests;
 
@@ -21,8 +22,8 @@ Examples:
       For a script: list the findings as JSON, and fail on warnings too
 
 It checks the quorum, the number of voters, advertised addresses, replication lag, fsync latency, clock skew, quota and \
-disk space, alarms, compaction and versions. It changes nothing, needs no quorum, and takes at most twice \
---request-timeout.
+disk space, alarms, compaction, versions, certificate expiry, and ports without TLS or authentication. It changes \
+nothing, needs no quorum, and takes at most twice --request-timeout.
 
 It exits with 10 if it finds an error, with 7 if no endpoint responds, and with 0 otherwise.";
 

@@ -1,7 +1,7 @@
 //! Each check on both sides of its threshold.
 
 use quorate_proto::etcdserverpb::StatusResponse;
-use quorate_proto::v1::MemberReport;
+use quorate_proto::v1::{CertificateStatus, ListenerStatus, MemberReport};
 
 use super::super::survey::{ClusterView, MemberView};
 use super::checks::{Finding, Severity, diagnose};
@@ -76,6 +76,25 @@ fn a_fault_of_one_member_has_its_finding_and_no_other() {
     fn fsyncs(member: &mut MemberView, fast: usize, slow: usize, slow_micros: u64) {
         report(member).fsync_micros = [vec![500; fast], vec![slow_micros; slow]].concat();
     }
+    /// The days are counted from the member's clock, which is at 0.
+    fn certificate(member: &mut MemberView, name: &str, first_day: i64, last_day: i64) {
+        report(member).certificates.push(CertificateStatus {
+            name: name.to_owned(),
+            not_before: first_day * 86_400,
+            not_after: last_day * 86_400,
+            ..CertificateStatus::default()
+        });
+    }
+    fn listener(member: &mut MemberView, purpose: &str, tls: bool, mutual: bool) {
+        report(member).listeners.push(ListenerStatus {
+            purpose: purpose.to_owned(),
+            accepts_plaintext: !tls,
+            accepts_tls: tls,
+            requires_certificate: mutual,
+            beyond_loopback: true,
+            ..ListenerStatus::default()
+        });
+    }
     let cases: &[(&str, Fault)] = &[
         ("", |_| {}),
         ("member_down!", kill),
@@ -116,6 +135,34 @@ fn a_fault_of_one_member_has_its_finding_and_no_other() {
         // A slow response is no evidence of skew.
         ("", |m| m.clock_offset_ms = Some((900, 4_900))),
         ("compaction_off", |m| report(m).auto_compaction = false),
+        ("", |m| certificate(m, "client", -300, 30)),
+        ("certificate_expiring", |m| {
+            certificate(m, "client", -300, 29)
+        }),
+        ("", |m| certificate(m, "peer", -2, 1)),
+        ("certificate_expiring", |m| {
+            certificate(m, "peer-ca", -3_000, 179)
+        }),
+        ("certificate_expired!", |m| {
+            certificate(m, "client", -9, -1);
+            certificate(m, "peer", -9, -1);
+        }),
+        ("certificate_not_reloaded", |m| {
+            certificate(m, "client", -1, 99);
+            report(m).certificates[0].reload_error = "no key".into();
+        }),
+        ("no_tls no_auth", |m| listener(m, "client", false, false)),
+        ("no_auth", |m| listener(m, "client", true, false)),
+        ("", |m| listener(m, "client", true, true)),
+        ("no_tls peer_port_open", |m| {
+            listener(m, "peer", false, false)
+        }),
+        ("peer_port_open", |m| listener(m, "peer", true, false)),
+        ("", |m| listener(m, "metrics", false, false)),
+        ("", |m| {
+            listener(m, "client", false, false);
+            report(m).listeners[0].beyond_loopback = false;
+        }),
         ("mixed_versions", |m| report(m).version = "1.1.0".into()),
         ("mixed_versions not_checked", |m| m.report = None),
     ];
@@ -180,4 +227,20 @@ fn stray_endpoints_are_found() {
     let failed = [("10.0.0.1:2379", "refused"), ("10.0.0.9:2379", "refused")];
     let findings = diagnose(&[healthy(3), healthy(3)], &failed);
     assert_eq!(codes(&findings), "several_clusters! endpoint_unreachable");
+}
+
+#[test]
+fn a_member_with_old_users_and_roles_is_found_only_while_they_are_in_use() {
+    let with = |states: [(u64, bool); 3]| {
+        let mut cluster = healthy(3);
+        for (member, state) in cluster.members.iter_mut().zip(states) {
+            let report = report(member);
+            (report.auth_revision, report.auth_enabled) = state;
+        }
+        codes(&diagnose(&[cluster], &[]))
+    };
+    assert_eq!(with([(5, true), (5, true), (5, true)]), "");
+    assert_eq!(with([(5, true), (5, true), (4, true)]), "auth_lagging");
+    assert_eq!(with([(5, true), (5, true), (5, false)]), "auth_lagging");
+    assert_eq!(with([(1, false), (1, false), (0, false)]), "");
 }
