@@ -7,6 +7,7 @@ use hyper_util::client::legacy::connect::HttpConnector;
 use hyper_util::rt::TokioIo;
 use quorate_tls::{Connector, Stream};
 use tokio::net::TcpStream;
+use tonic::Status;
 use tonic::transport::{Channel, Endpoint};
 use tower::{BoxError, ServiceExt as _};
 
@@ -125,4 +126,22 @@ fn root_cause(error: &dyn std::error::Error) -> String {
         cause = source;
     }
     cause.to_string()
+}
+
+/// Replaces the HTTP/2 library's words for a broken connection. A status that the server has sent stays as it is.
+pub(crate) fn readable(status: Status) -> Status {
+    let Some(error) = std::error::Error::source(&status) else {
+        return status;
+    };
+    let mut chain = std::iter::successors(Some(error), |error| error.source());
+    let is_timeout = |error: &(dyn std::error::Error + 'static)| {
+        let hyper = error.downcast_ref::<hyper::Error>();
+        hyper.is_some_and(hyper::Error::is_timeout)
+    };
+    Status::unavailable(if chain.any(is_timeout) {
+        "it has stopped responding; the process may be paused, or the network down".to_owned()
+    } else {
+        let lost = || format!("the connection was lost: {}", root_cause(error));
+        quorate_tls::explain(error).unwrap_or_else(lost)
+    })
 }

@@ -22,7 +22,7 @@ use tonic::{Code, Status};
 use super::link_metrics::{LinkMetrics, RequestKind};
 use super::parts::Parts;
 use super::{Admission, CONNECTION_WINDOW, Outbox, Party, STREAM_WINDOW, client};
-use crate::dial::{Outgoing, dial_with};
+use crate::dial::{Outgoing, dial_with, readable};
 
 /// How long connecting may take, and the first sign of life after it.
 const CONNECT_WITHIN: Duration = Duration::from_secs(2);
@@ -190,7 +190,7 @@ impl Shared {
     async fn connect_and_serve(self: &Arc<Self>, attempt: usize) -> (Status, bool) {
         let channel = match self.connect(attempt).await {
             Ok(channel) => channel,
-            Err(status) => return (status, false),
+            Err(status) => return (readable(status), false),
         };
         let under_way = Arc::new(UnderWay::default());
         // Ends the stream of requests with the connection, not whenever its task is cleaned up.
@@ -212,7 +212,7 @@ impl Shared {
                 self.metrics.disconnected();
                 (ended, true)
             }
-            Ok(Err(status)) => (status, false),
+            Ok(Err(status)) => (readable(status), false),
             Err(_) => (Status::unavailable("the peer does not respond"), false),
         };
         drop(ends);
@@ -248,7 +248,7 @@ impl Shared {
             let message = match answers.message().await {
                 Ok(Some(message)) => message,
                 Ok(None) => return Status::unavailable("the peer closed the connection"),
-                Err(status) => return status,
+                Err(status) => return readable(status),
             };
             match self.party.sender(message.envelope.as_ref()) {
                 Ok(from) if from == self.to => {}

@@ -145,7 +145,7 @@ async fn observe(
 
 fn body<T>(result: Result<Response<T>, Status>) -> Result<T, String> {
     let result = result.map(Response::into_inner);
-    result.map_err(|status| status.message().to_owned())
+    result.map_err(|status| crate::dial::readable(status).message().to_owned())
 }
 
 /// The members as one server sees them; `None` if it does not report that within `timeout`, like etcd and older releases.
