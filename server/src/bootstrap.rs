@@ -3,9 +3,10 @@
 //! Founders derive ids as etcd derives them, so that all come to the same ones without asking each other. Who comes
 //! later asks those that are there ([`joining`]). Founders that the flags don't name are found by DNS ([`srv`]), or by
 //! a list that another cluster keeps ([`gathering`]). With [`automatic`], the other servers' state decides between
-//! founding and joining.
+//! founding and joining. A join token is first exchanged for a certificate ([`enrollment`]).
 
 pub(crate) mod automatic;
+pub(crate) mod enrollment;
 mod gathering;
 pub(crate) mod joining;
 pub(crate) mod restart;

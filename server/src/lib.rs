@@ -17,6 +17,7 @@
 //! - `cli`, `config`: the command line, and the server's settings (flag over environment over file over default);
 //! - `job`: runs a command for `quorate lock`, `elect` and `register`, and ends all its processes;
 //! - `bootstrap`, `voters`: creating or joining a cluster; `data_dir`: the data directory's identity and lock;
+//! - `authority`: the certificate authority of `--secure`;
 //! - `group`: numbered groups of members, which `quorate resize` shrinks;
 //! - `version`: the cluster version, which gates new commands and formats;
 //! - `executor`: proposes requests that arrive together as one batch;
@@ -26,6 +27,7 @@
 mod address;
 mod api;
 mod auth;
+mod authority;
 mod bootstrap;
 mod cli;
 mod config;

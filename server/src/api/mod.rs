@@ -23,7 +23,7 @@ use self::budget::Budget;
 pub(crate) use self::budget::Scope;
 use self::grpc::{Grpc, always, handlers};
 pub(crate) use self::http::{BrowserPolicy, Origins};
-use self::quorate::{access, admin, calls, registry};
+use self::quorate::{access, admin, calls, certificates, registry};
 pub(crate) use self::router::Router;
 use crate::service::Service;
 
@@ -32,6 +32,7 @@ pub(crate) fn router(service: &Service, browsers: &Arc<BrowserPolicy>, others: R
     let routes = others
         .add_service(registry::server(service.registry().clone()))
         .add_service(access::server(service.clone()))
+        .add_service(certificates::server(service.clone()))
         .add_service(admin::server(service.clone()));
     let routes = http::add(service, browsers, routes);
     let router = Router::before(

@@ -18,6 +18,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use arc_swap::ArcSwapOption;
 use futures::future::BoxFuture;
 use futures::stream::FuturesUnordered;
 use futures::{FutureExt, StreamExt};
@@ -32,6 +33,7 @@ use self::passwords::Passwords;
 pub(crate) use self::passwords::{LoginSource, imported_hash};
 use self::tokens::Tokens;
 pub(crate) use self::tokens::new_token_key;
+use crate::authority::records::Revocations;
 use crate::status::denied;
 
 /// How a member hashes passwords and issues tokens.
@@ -62,6 +64,8 @@ struct Inner {
     feed: AuthFeed,
     /// False while the local copy may wrongly say that authentication is disabled.
     has_copy: AtomicBool,
+    /// `None` unless the cluster has its own CA.
+    revocations: ArcSwapOption<Revocations>,
     tokens: Tokens,
     passwords: Passwords,
 }
@@ -80,6 +84,7 @@ impl Auth {
         Ok(Self(Arc::new(Inner {
             feed,
             has_copy: AtomicBool::new(false),
+            revocations: ArcSwapOption::empty(),
             tokens: Tokens::new(cluster_id, options.token_ttl, jwt),
             passwords: Passwords::new(options.bcrypt_cost)?,
         })))
@@ -96,6 +101,18 @@ impl Auth {
     /// From now on, requests are judged by the local copy.
     pub(crate) fn set_has_copy(&self) {
         self.0.has_copy.store(true, Ordering::Release);
+        self.0.feed.signal();
+    }
+
+    /// Rejects these certificates too from now on. None is forgotten: a connection can outlive the record of its
+    /// expired certificate.
+    pub(crate) fn revoke(&self, more: Revocations) {
+        self.0.revocations.rcu(|known| {
+            let all = known
+                .as_ref()
+                .map_or_else(|| more.clone(), |known| known.union(&more));
+            Some(Arc::new(all))
+        });
         self.0.feed.signal();
     }
 
@@ -281,6 +298,13 @@ impl Auth {
         state: &'a AuthState,
         identity: &Identity,
     ) -> Result<Rights<'a>, AuthError> {
+        if let Identity::Certificate(certificate) = identity
+            && let Some(revocations) = &*self.0.revocations.load()
+            && let Some(user) = state.user(&certificate.user)
+            && revocations.contains(&certificate.user, user.created(), &certificate.serial)
+        {
+            return Err(AuthError::CertificateRevoked);
+        }
         state.rights(identity.actor())
     }
 }

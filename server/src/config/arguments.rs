@@ -14,6 +14,7 @@ use super::cluster::{Duty, InitialClusterState, InitialMember, PeerUrl, Role};
 use super::discovery::Fallback;
 use super::listen::ListenAddress;
 use super::retention::CompactionMode;
+use super::secure::{JoinTarget, host_name};
 use super::tls::TlsArguments;
 use super::values::{
     AllowedHost, ByteSize, Count, LogFormat, LogLevel, Origin, Percent, Period, positive,
@@ -109,11 +110,45 @@ settings! {
           help_heading = "Addresses", hide_env_values = true)]
     ready_file: PathBuf,
 
-    /// Join an existing cluster through these comma-separated peer addresses; one is enough. Needed only until the
-    /// member has joined
+    /// Join an existing cluster through these comma-separated peer addresses; one is enough. For a secure cluster,
+    /// give a token from 'quorate token create' instead, preferably in the variable. Needed only until the member has
+    /// joined
     #[arg(long, env = "QUORATE_JOIN", value_name = "HOST:PORT", value_delimiter = ',',
           help_heading = "Cluster", hide_env_values = true)]
-    join: Vec<PeerUrl>,
+    join: Vec<JoinTarget>,
+
+    /// Use TLS and authentication, with a CA that a new cluster creates for itself, and write a credential for root to
+    /// DATA_DIR/root.pem. The data directory remembers this setting [default: false]
+    #[arg(long, env = "QUORATE_SECURE", value_name = "BOOL", num_args = 0..=1,
+          default_missing_value = "true", help_heading = "Secure cluster", hide_env_values = true)]
+    secure: bool,
+
+    /// Join a secure cluster with the token in this file, from 'quorate token create'. Implies --secure. Needed only
+    /// until the member has joined
+    #[arg(long, env = "QUORATE_JOIN_TOKEN_FILE", value_name = "FILE",
+          help_heading = "Secure cluster", hide_env_values = true)]
+    join_token_file: PathBuf,
+
+    /// PEM certificates of the CAs to use instead of a new one, for members that start together. Implies --secure. It
+    /// is read again when it changes
+    #[arg(long, env = "QUORATE_CA_CERT_FILE", value_name = "FILE",
+          help_heading = "Secure cluster", hide_env_values = true)]
+    ca_cert_file: PathBuf,
+
+    /// PEM key of the CA in --ca-cert-file that signs. It is copied to every member and snapshot
+    #[arg(long, env = "QUORATE_CA_KEY_FILE", value_name = "FILE",
+          help_heading = "Secure cluster", hide_env_values = true)]
+    ca_key_file: PathBuf,
+
+    /// Comma-separated DNS names and IP addresses for this member's certificate, beside its own addresses and localhost
+    #[arg(long, env = "QUORATE_TLS_SAN", value_name = "NAME", value_delimiter = ',', value_parser = host_name,
+          help_heading = "Secure cluster", hide_env_values = true)]
+    tls_san: Vec<String>,
+
+    /// Lifetime of this member's certificate, which it renews after two thirds, from 3s to 3650d [default: 90d]
+    #[arg(long, env = "QUORATE_CERT_LIFETIME", value_name = "DURATION",
+          help_heading = "Secure cluster", hide_env_values = true)]
+    cert_lifetime: Period,
 
     /// Comma-separated advertised peer addresses of all servers, in the same order on each. A server without data,
     /// or whose member was removed, waits and joins the others. The first one bootstraps a cluster only if all are

@@ -9,6 +9,7 @@ mod file;
 mod limits;
 mod listen;
 mod retention;
+mod secure;
 mod tls;
 mod values;
 mod variables;
@@ -31,11 +32,13 @@ pub(crate) use file::parse as parse_file;
 pub(crate) use file::{decode, near_misses};
 pub(crate) use listen::{ListenAddress, Transport};
 pub(crate) use retention::Retention;
+pub(crate) use secure::CaFiles;
 pub(crate) use tls::{CipherSuite, PortTls, TlsSettings, TlsVersion};
 pub(crate) use values::{LogFormat, LogLevel, Origin, canonical};
 pub(crate) use variables::misspelt_variables;
 
 use self::limits::CountLimits;
+use self::secure::{JoinTarget, SecureSettings};
 use crate::auth::AuthOptions;
 use crate::failure::{Exit, Failure};
 
@@ -101,6 +104,7 @@ pub(crate) struct Config {
     pub(crate) max_connections: usize,
     pub(crate) max_streams_per_connection: u32,
     pub(crate) limits: CountLimits,
+    pub(crate) secure: SecureSettings,
     pub(crate) auth: AuthOptions,
     pub(crate) client_threads: usize,
     pub(crate) log_format: LogFormat,
@@ -120,7 +124,9 @@ impl Config {
         };
         let settings = arguments.over(file);
         let limits = CountLimits::of(&settings);
+        let secure = SecureSettings::of(&settings).map_err(usage)?;
         let auth = auth::options(&settings);
+        let join = settings.join.unwrap_or_default().into_iter();
         let auto_compaction = Retention::parse(
             settings.auto_compaction_mode.unwrap_or_default(),
             settings.auto_compaction_retention.as_deref().unwrap_or("0"),
@@ -167,7 +173,7 @@ impl Config {
             initial_cluster_token: settings
                 .initial_cluster_token
                 .unwrap_or_else(|| "quorate-cluster".to_owned()),
-            join: settings.join.unwrap_or_default(),
+            join: join.filter_map(JoinTarget::address).collect(),
             join_or_bootstrap: settings.join_or_bootstrap.unwrap_or_default(),
             role: settings.role.unwrap_or(match &settings.roles {
                 Some(duties) if !duties.iter().any(|one| one.includes(Duty::Voter)) => Role::Proxy,
@@ -227,6 +233,7 @@ impl Config {
             max_connections: settings.max_connections.unwrap_or(10_000),
             max_streams_per_connection: settings.max_streams_per_connection.unwrap_or(10_000),
             limits,
+            secure,
             auth,
             client_threads: settings.client_threads.unwrap_or(cores),
             log_format: settings.log_format.unwrap_or(LogFormat::Text),
@@ -272,7 +279,7 @@ impl Config {
             return Err("'zone' must be at most 128 bytes long".to_owned());
         }
         let ways = [
-            ("'join'", !self.join.is_empty()),
+            ("'join'", !self.join.is_empty() || self.secure.has_token()),
             ("'join-or-bootstrap'", !self.join_or_bootstrap.is_empty()),
             ("'initial-cluster'", !self.initial_cluster.is_empty()),
             ("'discovery-srv'", self.discovery_srv.is_some()),

@@ -7,6 +7,7 @@
 //! REMOVED    there if the member was removed from its cluster: it never runs again, but a new member may replace it
 //! REJECTED   there if the member's history went backwards or differs from the majority's: it holds the reason
 //! PEERS      how far the other members' logs were, to recognize an older copy of their directories
+//! SECURE     there if the member runs with --secure; its credentials are in tls/ and root.pem (authority/files.rs)
 //! LOCK       held with flock(2) while a process runs; the kernel releases it at any death
 //! wal/       the log (quorate-wal)
 //! store/     the state (quorate-store)
@@ -17,6 +18,7 @@ mod identity;
 mod lock;
 mod renewal;
 pub(crate) mod restore;
+pub(crate) mod secure;
 
 use std::ffi::OsString;
 use std::fs::{self, File};
@@ -214,7 +216,7 @@ fn refuse_foreign(path: &Path) -> Result<(), Failure> {
     if path.join(identity::FILE).exists() {
         return Ok(());
     }
-    match first_content(path, &[])? {
+    match first_content(path, secure::leftovers(path))? {
         None => Ok(()),
         Some(_) if path.join(restore::UNFINISHED).exists() => Err(rejected(
             path,

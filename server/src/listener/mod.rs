@@ -127,13 +127,14 @@ impl Listeners {
     }
 
     /// Starts accepting: clients and metrics on the runtime this is called on, once `may_serve` resolves; members on
-    /// theirs.
+    /// theirs. Clients also wait until `secured` is cancelled.
     ///
     /// # Errors
     /// When a runtime cannot take a socket.
     pub(crate) fn accept(
         self,
         may_serve: impl Future<Output = ()> + Send + 'static,
+        secured: CancellationToken,
         dealer: &Dealer,
         metrics_routes: Router,
         peer_routes: Routes,
@@ -145,12 +146,21 @@ impl Listeners {
         let mut tasks = Vec::new();
         let full = "too many metrics connections; closed the newest";
         let metrics = dealer.for_routes(metrics_routes, METRICS_CONNECTIONS, full);
-        let clients = self.clients.into_iter().map(|one| (one, dealer));
-        for ((listener, port), dealer) in
-            clients.chain(self.metrics.into_iter().map(|one| (one, &metrics)))
+        let clients = self
+            .clients
+            .into_iter()
+            .map(|one| (one, dealer, Some(secured.clone())));
+        for ((listener, port), dealer, secured) in
+            clients.chain(self.metrics.into_iter().map(|one| (one, &metrics, None)))
         {
             let (may_serve, dealer, listener) =
                 (may_serve.clone(), dealer.clone(), enter(listener)?);
+            let may_serve = async {
+                may_serve.await;
+                if let Some(secured) = secured {
+                    secured.cancelled().await;
+                }
+            };
             let stopping = stopping.clone();
             tasks.push(tokio::spawn(async move {
                 tokio::select! {

@@ -1,8 +1,9 @@
 //! What a person who starts a server in a terminal is told.
 
 use std::io::Write;
-use std::net::SocketAddr;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
+use crate::authority::files::Files;
 use crate::config::{Config, LogFormat};
 
 /// Says where the server answers and how to try it; nothing when logs are for programs.
@@ -25,20 +26,54 @@ fn text(config: &Config, client: &[SocketAddr], peers: &[SocketAddr]) -> String 
     } else {
         format!(" --endpoints {one}")
     };
+    let examples = if config.secure.enabled {
+        secure_examples(config, one, &flag)
+    } else {
+        format!(
+            "\n  quorate put greeting hello{flag}\
+             \n  quorate get greeting{flag}\
+             \n  etcdctl --endpoints={one} get greeting\
+             \n  curl http://{one}/v1/services\n"
+        )
+    };
     format!(
         "\nQuorate {version} is ready.\n\
          \n  clients  {clients}   gRPC (etcd v3, quorate.v1) and HTTP\
          \n  peers    {peers}\
          \n  data     {data}\n\
          \nTry it in another terminal:\n\
-         \n  quorate put greeting hello{flag}\
-         \n  quorate get greeting{flag}\
-         \n  etcdctl --endpoints={one} get greeting\
-         \n  curl http://{one}/v1/services\n\
+         {examples}\
          \nPress Ctrl-C to stop.\n\n",
         version = env!("CARGO_PKG_VERSION"),
         clients = list(client),
         peers = list(peers),
         data = config.data_dir.display(),
+    )
+}
+
+fn secure_examples(config: &Config, mut one: SocketAddr, flag: &str) -> String {
+    let root = Files::in_directory(&config.data_dir).root;
+    let root = std::path::absolute(&root).unwrap_or(root);
+    let root = format!("'{}'", root.display().to_string().replace('\'', r"'\''"));
+    // A wildcard address is not in the certificate.
+    match one.ip() {
+        IpAddr::V4(ip) if ip.is_unspecified() => one.set_ip(Ipv4Addr::LOCALHOST.into()),
+        IpAddr::V6(ip) if ip.is_unspecified() => one.set_ip(Ipv6Addr::LOCALHOST.into()),
+        _ => {}
+    }
+    let endpoints = if flag.is_empty() {
+        String::new()
+    } else {
+        format!(" QUORATE_ENDPOINTS={one}")
+    };
+    let files = "--cacert \"$QUORATE_CREDENTIALS\" --cert \"$QUORATE_CREDENTIALS\"";
+    format!(
+        "\n  export QUORATE_CREDENTIALS={root}{endpoints}\
+         \n  quorate put greeting hello\
+         \n  etcdctl --endpoints=https://{one} {files} --key \"$QUORATE_CREDENTIALS\" get greeting\
+         \n  curl {files} https://{one}/v1/services\n\
+         \nTLS and authentication are on, and that file is root's key. Next:\n\
+         \n  quorate cert issue --service NAME   # credentials for a service\
+         \n  quorate token create                # a token with which another server joins\n"
     )
 }

@@ -11,6 +11,7 @@ mod banner;
 mod history_check;
 mod ready_file;
 mod rebuild;
+mod secure;
 mod signals;
 mod state;
 
@@ -44,9 +45,9 @@ use crate::monitoring;
 use crate::peers::{self, Admission, Party, PeerLinks};
 use crate::service::Service;
 use crate::tasks::{
-    auth_copy, cluster_version, compaction, corruption_check, lease_expiry, peer_address,
-    persistent_instances, quota_alarm, registry_expiry, registry_replication, registry_rights,
-    slot_placement, voter_warning,
+    auth_copy, cluster_version, compaction, corruption_check, credentials, lease_expiry,
+    peer_address, persistent_instances, quota_alarm, registry_expiry, registry_replication,
+    registry_rights, slot_placement, voter_warning,
 };
 use crate::version::ClusterVersion;
 
@@ -62,6 +63,7 @@ const HANDED_OVER_WITHIN: Duration = Duration::from_secs(3);
 /// # Errors
 /// When it cannot start, or cannot go on.
 pub(crate) fn run(mut config: Config) -> Result<(), Failure> {
+    secure::decide(&mut config)?;
     let initial = InitialCluster::of(&config)
         .map_err(|contradiction| Failure::new(Exit::Usage, contradiction))?;
     // Before anything is written.
@@ -69,12 +71,15 @@ pub(crate) fn run(mut config: Config) -> Result<(), Failure> {
     jwt.map_err(|why| Failure::new(Exit::Usage, why))?;
     let listeners = Listeners::bind(&mut config)?;
     advertised::derive_peer_urls(&mut config, &listeners.addresses);
-    let listeners = listeners.secure(&config)?;
     // Everything that serves neither clients nor members runs here, on this thread.
     let background = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()
         .map_err(no_resources)?;
+    let prepare = |config| secure::prepare(config, &listeners.addresses, &background);
+    let prepared = config.secure.enabled.then(|| prepare(&mut config));
+    let (renewal, _undo) = prepared.transpose()?.unzip();
+    let listeners = listeners.secure(&config)?;
     let found = || {
         if config.force_new_cluster {
             return Err("--force-new-cluster requires existing data, but the directory is new; check --data-dir, or \
@@ -113,7 +118,7 @@ pub(crate) fn run(mut config: Config) -> Result<(), Failure> {
         let signals = signals.map_or_else(StopSignals::catch, Ok);
         let signals = signals.map_err(no_resources)?;
         let addresses = listeners.addresses.clone();
-        let server = Server::start(&config, listeners, &data_dir).await?;
+        let server = Server::start(&config, listeners, &data_dir, renewal).await?;
         let opening = server.open(&config, &addresses, &data_dir, &ready_file);
         let end = server.until_end(signals, &data_dir);
         let ended = tokio::select! {
@@ -134,6 +139,8 @@ pub(crate) fn run(mut config: Config) -> Result<(), Failure> {
 struct Server {
     member: Member,
     auth: Auth,
+    /// Cancelled once clients may connect, which under `--secure` is when authentication is enabled.
+    secured: CancellationToken,
     admission: Arc<Admission>,
     registry: Registry,
     health: HealthReporter,
@@ -150,6 +157,7 @@ impl Server {
         config: &Config,
         listeners: Listeners,
         data_dir: &Arc<DataDir>,
+        renewal: Option<credentials::Renewal>,
     ) -> Result<Self, Failure> {
         let stopping = CancellationToken::new();
         let options = member_options(config, &listeners, data_dir);
@@ -224,6 +232,15 @@ impl Server {
         if config.peer_transport() == Transport::Tls {
             keepers.spawn(peer_address::record_tls(member.clone()));
         }
+        let secured = CancellationToken::new();
+        match renewal {
+            Some(renewal) => {
+                let keeping =
+                    credentials::keep(member.clone(), auth.clone(), renewal, secured.clone());
+                keepers.spawn(Box::pin(keeping));
+            }
+            None => secured.cancel(),
+        }
         keepers.spawn(quota_alarm::keep(member.clone()));
         if let Some(interval) = config.corruption_check_interval {
             let comparing =
@@ -272,6 +289,7 @@ impl Server {
         let trusted = auth_copy::briefly_after(trusted, auth.clone());
         let accepting = listeners.accept(
             trusted,
+            secured.clone(),
             &threads.dealer(),
             client_routes.only(only_monitoring),
             peer_routes,
@@ -280,6 +298,7 @@ impl Server {
         Ok(Self {
             member,
             auth,
+            secured,
             admission,
             registry,
             health,
@@ -306,6 +325,7 @@ impl Server {
             joined.map_err(|why| Failure::new(Exit::Failed, why))?;
         }
         self.auth.until_has_copy().await;
+        self.secured.cancelled().await;
         check_advertised(&self.member);
         for warning in self
             .member

@@ -13,9 +13,6 @@ use super::{Caller, Service};
 use crate::auth::{imported_hash, new_token_key};
 use crate::status::{denied, from_code, from_error};
 
-/// The catalog document of a cluster that runs with `--secure`.
-const AUTHORITY: &str = "authority/state";
-
 /// Defines operations that only turn their request into a change.
 macro_rules! changes {
     ($($name:ident($request:ident: $kind:ident) -> $response:ident = $change:expr;)*) => {$(
@@ -61,7 +58,7 @@ impl Service {
         _request: pb::AuthDisableRequest,
     ) -> Result<pb::AuthDisableResponse, Status> {
         let (member, _) = self.admit_root(caller).await?;
-        if member.catalog().get(AUTHORITY).is_some() {
+        if crate::authority::records::has_authority(&member.catalog()) {
             let why = "authentication cannot be disabled, because the cluster runs with --secure";
             return Err(from_code(ErrorCode::FailedPrecondition, why));
         }

@@ -14,6 +14,7 @@ mod admission;
 mod audit;
 mod auth;
 mod caller;
+mod certificates;
 mod cluster;
 mod election;
 mod key_events;

@@ -4,6 +4,7 @@ pub(crate) mod auth_copy;
 pub(crate) mod cluster_version;
 pub(crate) mod compaction;
 pub(crate) mod corruption_check;
+pub(crate) mod credentials;
 pub(crate) mod lease_expiry;
 pub(crate) mod peer_address;
 pub(crate) mod persistent_instances;

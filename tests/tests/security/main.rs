@@ -1,2 +1,3 @@
 //! TLS, authentication and authorization, against real server processes.
 mod access;
+mod secure;

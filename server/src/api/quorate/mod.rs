@@ -3,4 +3,5 @@
 pub(super) mod access;
 pub(super) mod admin;
 pub(super) mod calls;
+pub(super) mod certificates;
 pub(super) mod registry;

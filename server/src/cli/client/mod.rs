@@ -4,6 +4,7 @@
 
 mod admin;
 mod auth;
+mod cert;
 mod cluster_version;
 mod command;
 mod compact;
@@ -34,6 +35,7 @@ mod slots;
 mod snapshot;
 mod status;
 mod survey;
+mod token;
 mod user;
 mod variables;
 mod wait;
@@ -219,6 +221,12 @@ pub(crate) enum ClientCommand {
     /// Wait until the servers in --endpoints have caught up with their cluster
     #[command(after_help = wait::EXAMPLES)]
     Wait(wait::WaitArguments),
+    /// Issue, list or revoke the certificates of a secure cluster, or replace its CA
+    #[command(after_help = cert::EXAMPLES)]
+    Cert(cert::CertArguments),
+    /// Create, list or revoke the tokens with which servers join a secure cluster
+    #[command(after_help = token::EXAMPLES)]
+    Token(token::TokenArguments),
 }
 
 /// How a client command ends.
@@ -275,6 +283,8 @@ async fn answer(command: ClientCommand) -> Ending {
         ClientCommand::Doctor(with) => with.run(doctor::run).await,
         ClientCommand::Slots(arguments) => slots::run(arguments).await,
         ClientCommand::Resize(arguments) => resize::run(arguments).await,
+        ClientCommand::Cert(arguments) => cert::run(arguments).await,
+        ClientCommand::Token(arguments) => token::run(arguments).await,
         ClientCommand::Wait(arguments) => wait::run(arguments).await,
         ClientCommand::ClusterVersion(connection) => cluster_version::run(connection).await,
         ClientCommand::Member(arguments) => member::run(arguments).await,
