@@ -21,6 +21,7 @@ pub(crate) struct Security {
     password_file: Option<PathBuf>,
     token: Option<SecretString>,
     ignores_variables: bool,
+    skips_verification: bool,
 }
 
 /// How the client authenticates, apart from its certificate.
@@ -99,6 +100,13 @@ impl Builder {
         self
     }
 
+    /// Accepts any server certificate, for etcd's `--discovery-insecure-skip-tls-verify`.
+    #[doc(hidden)]
+    pub fn skip_tls_verification(mut self) -> Self {
+        self.security.skips_verification = true;
+        self
+    }
+
     /// For a client of another cluster than the one that the environment has credentials for.
     #[doc(hidden)]
     pub fn ignore_security_variables(mut self) -> Self {
@@ -149,7 +157,7 @@ impl Security {
                 .filter(is_set),
             password_file: path("QUORATE_PASSWORD_FILE"),
             token: text("QUORATE_TOKEN").map(SecretString::from),
-            ignores_variables: false,
+            ..Self::default()
         }
     }
 
@@ -173,7 +181,7 @@ impl Security {
                 .or(environment.tls_server_name.as_ref())
                 .map(|name| input::trim(name).to_owned())
                 .filter(|name| !name.is_empty()),
-            ..ClientOptions::default()
+            insecure_skip_verify: self.skips_verification,
         };
         (options != ClientOptions::default()).then_some(options)
     }

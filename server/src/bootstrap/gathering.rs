@@ -55,13 +55,13 @@ pub(super) async fn gather(
             "member name '{name}' cannot be used with --discovery-token; choose a --name without '=' or ','"
         ));
     }
-    let client = Client::builder()
-        .endpoints(discovery.endpoints.iter().map(PeerUrl::as_str))
+    let client = discovery
+        .client()
         .client_name("quorate-bootstrap")
         .ignore_security_variables()
         .request_timeout(ANSWERS_WITHIN)
         .build()
-        .map_err(|error| format!("invalid 'discovery-endpoints': {error}"))?;
+        .map_err(|error| format!("invalid 'discovery-endpoints' or their options: {error}"))?;
     let gathered = wait(&client, &discovery.token, name, own).await;
     client.close().await;
     let token = &discovery.token;

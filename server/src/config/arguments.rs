@@ -11,7 +11,7 @@ use clap::{Args, Command};
 use quorate_types::input;
 
 use super::cluster::{Duty, InitialClusterState, InitialMember, PeerUrl, Role};
-use super::discovery::Fallback;
+use super::discovery::{Fallback, Password};
 use super::listen::ListenAddress;
 use super::retention::CompactionMode;
 use super::secure::{JoinTarget, host_name};
@@ -38,6 +38,9 @@ macro_rules! settings {
             pub(crate) tls: TlsArguments,
             #[arg(skip)]
             pub(crate) from_etcd: bool,
+            // Only etcd has a flag for it.
+            #[arg(skip)]
+            pub(crate) discovery_password: Password,
         }
 
         impl ServeArguments {
@@ -49,6 +52,7 @@ macro_rules! settings {
                     $($name: self.$name.or(below.$name),)*
                     tls: self.tls.over(below.tls),
                     from_etcd: self.from_etcd,
+                    discovery_password: self.discovery_password,
                 }
             }
         }
@@ -245,6 +249,16 @@ settings! {
     #[arg(long, env = "QUORATE_DISCOVERY_TOKEN", value_name = "TOKEN",
           help_heading = "Cluster", hide_env_values = true)]
     discovery_token: String,
+
+    /// User to log in as at --discovery-endpoints
+    #[arg(long, env = "QUORATE_DISCOVERY_USER", value_name = "NAME",
+          help_heading = "Cluster", hide_env_values = true)]
+    discovery_user: String,
+
+    /// File with the password of --discovery-user
+    #[arg(long, env = "QUORATE_DISCOVERY_PASSWORD_FILE", value_name = "FILE",
+          help_heading = "Cluster", hide_env_values = true)]
+    discovery_password_file: PathBuf,
 
     /// What to do if all initial members have already registered under --discovery-token. Keep the flag on later
     /// starts, because it sets the member's role [default: exit]

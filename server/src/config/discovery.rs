@@ -1,7 +1,12 @@
 //! How members that are not named find each other.
 
+use std::fmt;
 use std::net::SocketAddr;
+use std::path::PathBuf;
 
+use quorate_tls::ClientOptions;
+
+use super::ServeArguments;
 use super::cluster::{PeerUrl, Role};
 
 /// The members that found a cluster, by a list in another one.
@@ -13,6 +18,52 @@ pub(crate) struct TokenDiscovery {
     pub(crate) token: String,
     /// What becomes of a member that came too late.
     pub(crate) fallback: Fallback,
+    pub(crate) access: DiscoveryAccess,
+}
+
+/// TLS and the login for the discovery service.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct DiscoveryAccess {
+    tls: ClientOptions,
+    /// Whether the settings ask for TLS, whatever the endpoints' scheme.
+    wants_tls: bool,
+    /// For etcd, only the scheme turns TLS on.
+    from_etcd: bool,
+    user: String,
+    password: Password,
+    password_file: PathBuf,
+}
+
+/// The value of etcd's `--discovery-password`.
+#[derive(Clone, Default, PartialEq, Eq)]
+pub(crate) struct Password(pub(super) String);
+
+impl fmt::Debug for Password {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Password(..)")
+    }
+}
+
+impl DiscoveryAccess {
+    pub(super) fn of(settings: &ServeArguments) -> Self {
+        let given = &settings.tls;
+        let tls = ClientOptions {
+            ca: given.discovery_cacert.clone(),
+            cert: given.discovery_cert.clone(),
+            key: given.discovery_key.clone(),
+            server_name: None,
+            insecure_skip_verify: given.discovery_insecure_skip_tls_verify.unwrap_or_default(),
+        };
+        Self {
+            wants_tls: tls != ClientOptions::default()
+                || given.discovery_insecure_transport == Some(false),
+            tls,
+            from_etcd: settings.from_etcd,
+            user: settings.discovery_user.clone().unwrap_or_default(),
+            password: settings.discovery_password.clone(),
+            password_file: settings.discovery_password_file.clone().unwrap_or_default(),
+        }
+    }
 }
 
 /// What becomes of a member when the cluster has all its founders.
@@ -36,6 +87,7 @@ impl TokenDiscovery {
         endpoints: Option<Vec<PeerUrl>>,
         token: Option<String>,
         fallback: Option<Fallback>,
+        access: DiscoveryAccess,
     ) -> Result<Option<Self>, String> {
         let endpoints = endpoints.unwrap_or_default();
         let token = token.unwrap_or_default();
@@ -48,8 +100,38 @@ impl TokenDiscovery {
                 endpoints,
                 token,
                 fallback: fallback.unwrap_or_default(),
+                access,
             })),
             _ => Err("'discovery-endpoints' and 'discovery-token' must be set together".to_owned()),
+        }
+    }
+
+    /// A client of the discovery service. To the SDK, an empty option is none.
+    pub(crate) fn client(&self) -> quorate::Builder {
+        let access = &self.access;
+        let client = quorate::Client::builder()
+            .user(&access.user)
+            .password(&access.password.0)
+            .password_file(&access.password_file);
+        let has_https = self.endpoints.iter().any(|url| *url == url.with_tls());
+        if !has_https && (!access.wants_tls || access.from_etcd) {
+            if access.wants_tls {
+                tracing::warn!(
+                    "the TLS flags for discovery have no effect; for TLS, write --discovery-endpoints with https://"
+                );
+            }
+            return client.endpoints(self.endpoints.iter().map(PeerUrl::as_str));
+        }
+        let tls = access.tls.clone();
+        let client = client
+            .endpoints(self.endpoints.iter().map(|url| url.with_tls().to_string()))
+            .tls_ca(tls.ca.unwrap_or_default())
+            .tls_cert(tls.cert.unwrap_or_default())
+            .tls_key(tls.key.unwrap_or_default());
+        if tls.insecure_skip_verify {
+            client.skip_tls_verification()
+        } else {
+            client
         }
     }
 }
@@ -110,7 +192,12 @@ mod tests {
     fn a_list_has_a_place_and_a_token() {
         let of = |endpoints: &[&str], token: &str| {
             let endpoints = endpoints.iter().map(|url| url.parse().unwrap());
-            TokenDiscovery::of(Some(endpoints.collect()), Some(token.to_owned()), None)
+            TokenDiscovery::of(
+                Some(endpoints.collect()),
+                Some(token.to_owned()),
+                None,
+                DiscoveryAccess::default(),
+            )
         };
         let found = of(&["h:1"], "t").unwrap().unwrap();
         assert_eq!(found.fallback.role(), None);

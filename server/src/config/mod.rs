@@ -125,6 +125,7 @@ impl Config {
         let settings = arguments.over(file);
         let limits = CountLimits::of(&settings);
         let secure = SecureSettings::of(&settings).map_err(usage)?;
+        let discovery_access = discovery::DiscoveryAccess::of(&settings);
         let auth = auth::options(&settings);
         let join = settings.join.unwrap_or_default().into_iter();
         let auto_compaction = Retention::parse(
@@ -136,6 +137,7 @@ impl Config {
             settings.discovery_endpoints,
             settings.discovery_token,
             settings.discovery_fallback,
+            discovery_access,
         )
         .map_err(usage)?;
         let cores = std::thread::available_parallelism().map_or(1, NonZeroUsize::get);

@@ -5,10 +5,11 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use anyhow::ensure;
-use quorate_tests::cluster::eventually;
+use quorate_tests::cluster::{Cluster, eventually};
+use quorate_tests::pki::Pki;
 use reqwest::Method;
 
-use super::metrics::{cluster, scrape};
+use super::metrics::scrape;
 use super::ok;
 
 const INTRODUCTION: &str = "\
@@ -16,17 +17,18 @@ const INTRODUCTION: &str = "\
 
 # Metrics
 
-Each member serves these metrics at `/metrics` on its client port, in the Prometheus text format. Counters start at 0
-when the process starts. [Monitoring](../operations/monitoring.md) describes the labels, the histograms' buckets, the
+Each member serves these metrics at `/metrics` on its client port and on `--listen-metrics-urls`, in the Prometheus text
+format. Counters start at 0 when the process starts. [Monitoring](../operations/monitoring.md) describes the labels, the histograms' buckets, the
 dashboard and the alerts.
 ";
 
 /// The sections of the reference page: a name prefix and a heading.
-const SECTIONS: [(&str, &str); 11] = [
+const SECTIONS: [(&str, &str); 12] = [
     ("quorate_build_", "Identity"),
     ("quorate_member_", "Identity"),
     ("quorate_request_", "Clients"),
     ("quorate_client_", "Clients"),
+    ("quorate_tls_", "TLS"),
     ("quorate_registry_", "Service registry"),
     ("quorate_cluster_", "Raft"),
     ("quorate_raft_", "Raft"),
@@ -46,7 +48,9 @@ fn read(path: &str) -> String {
 
 /// A scrape in which every metric has samples.
 async fn full_scrape() -> String {
-    let cluster = cluster(2);
+    let pki = Pki::new().unwrap();
+    let binary = Path::new(env!("CARGO_BIN_EXE_quorate"));
+    let cluster = Cluster::start_binary(binary, 2, &pki.peer_flags()).unwrap();
     let server = &cluster.members()[0];
     ok(server, Method::PUT, "/v1/services/web/instances/h:1").await;
     let scraped = eventually(async || {

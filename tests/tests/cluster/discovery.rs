@@ -6,6 +6,7 @@ use anyhow::{Context, Result, ensure};
 use quorate::Client;
 use quorate::watch::WatchOptions;
 use quorate_tests::cluster::{Cluster, PATIENCE, status};
+use quorate_tests::pki::Pki;
 use quorate_tests::server::Server;
 use tokio::net::UdpSocket;
 
@@ -14,7 +15,7 @@ use super::{get, kv, put};
 const DOMAIN: &str = "cluster.example.com";
 
 /// A DNS server's answer to a question: an SRV record with each port, if the name is that of our members.
-fn answer(question: &[u8], ports: &[u16]) -> Option<Vec<u8>> {
+fn answer(question: &[u8], service: &str, ports: &[u16]) -> Option<Vec<u8>> {
     // Behind a header of 12 bytes: the name, label by label, and two bytes each for type and class.
     let mut name = String::new();
     let mut end = 12;
@@ -24,7 +25,7 @@ fn answer(question: &[u8], ports: &[u16]) -> Option<Vec<u8>> {
         end += 1 + length;
     }
     end += 5;
-    let is_known = name.eq_ignore_ascii_case(&format!("_etcd-server._tcp.{DOMAIN}."));
+    let is_known = name.eq_ignore_ascii_case(&format!("_{service}._tcp.{DOMAIN}."));
     let ports = if is_known { ports } else { &[] };
     let code = if is_known { 0 } else { 3 };
     let mut answer = question.get(..2)?.to_vec();
@@ -42,7 +43,7 @@ fn answer(question: &[u8], ports: &[u16]) -> Option<Vec<u8>> {
 }
 
 /// Answers until the test ends; where.
-fn serve_dns(members: &[SocketAddr]) -> Result<SocketAddr> {
+fn serve_dns(service: &'static str, members: &[SocketAddr]) -> Result<SocketAddr> {
     let socket = std::net::UdpSocket::bind("127.0.0.1:0")?;
     socket.set_nonblocking(true)?;
     let address = socket.local_addr()?;
@@ -51,7 +52,7 @@ fn serve_dns(members: &[SocketAddr]) -> Result<SocketAddr> {
     tokio::spawn(async move {
         let mut question = [0; 512];
         while let Ok((length, from)) = socket.recv_from(&mut question).await {
-            if let Some(answer) = answer(&question[..length], &ports) {
+            if let Some(answer) = answer(&question[..length], service, &ports) {
                 // Who is gone asks no more.
                 let _ = socket.send_to(&answer, from).await;
             }
@@ -64,7 +65,7 @@ fn serve_dns(members: &[SocketAddr]) -> Result<SocketAddr> {
 async fn members_find_each_other_by_dns() -> Result<()> {
     let mut dns = None;
     let mut cluster = Cluster::prepare_finding(3, |members| {
-        let server = serve_dns(members).expect("a free port");
+        let server = serve_dns("etcd-server", members).expect("a free port");
         dns = Some(server.to_string());
         let flags = ["--discovery-srv", DOMAIN, "--discovery-dns"].map(str::to_owned);
         flags.into_iter().chain([server.to_string()]).collect()
@@ -90,6 +91,33 @@ async fn members_find_each_other_by_dns() -> Result<()> {
         let refused = Server::start_with(&flags).err().context("it started")?;
         ensure!(refused.to_string().contains(told), "{refused}");
     }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn members_with_tls_find_each_other_by_the_ssl_records() -> Result<()> {
+    let pki = Pki::new()?;
+    let mut cluster = Cluster::prepare_finding(2, |members| {
+        let server = serve_dns("etcd-server-ssl", members)
+            .expect("a free port")
+            .to_string();
+        let flags = ["--discovery-srv", DOMAIN, "--discovery-dns", &server];
+        flags
+            .into_iter()
+            .chain(pki.peer_flags())
+            .map(str::to_owned)
+            .collect()
+    })?;
+    cluster.start_all()?;
+    cluster.leader().await?;
+    let members = cluster.members()[0]
+        .command("member list")
+        .await?
+        .to_string();
+    ensure!(
+        members.matches("https://localhost:").count() == 2,
+        "{members}"
+    );
     Ok(())
 }
 

@@ -1,3 +1,5 @@
 //! TLS, authentication and authorization, against real server processes.
 mod access;
 mod secure;
+
+mod tls;

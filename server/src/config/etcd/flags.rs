@@ -329,12 +329,15 @@ pub(crate) const FLAGS: &[Flag] = &[
     Flag::value(
         "discovery-user",
         "",
-        Refused("authentication is not supported"),
+        sets!(|text| discovery_user = text.to_owned()),
     ),
     Flag::value(
         "discovery-password",
         "",
-        Refused("authentication is not supported"),
+        Sets("discovery_password_file", |to, text| {
+            text.clone_into(&mut to.discovery_password.0);
+            Ok(())
+        }),
     ),
     // Connections.
     Flag::value(

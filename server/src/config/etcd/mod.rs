@@ -159,7 +159,7 @@ pub(crate) fn help() -> String {
          Flags take one dash or two. --config-file FILE reads a YAML file instead of flags and variables.\n\n\
          Supported flags, with their defaults and the equivalent setting in 'quorate serve --help':\n{supported}\n\
          Flags that have no effect, and log a warning if set to anything but the default:\n{ignored}\n\
-         Flags for etcd v2 and for discovery credentials are rejected. Other etcd flags are silently ignored.\n"
+         Flags for etcd v2 are rejected. Other etcd flags are silently ignored.\n"
     )
 }
 

@@ -24,10 +24,6 @@ pub(crate) struct TlsSettings {
     pub(crate) self_signed_years: u16,
     /// For the probes of persistent instances.
     pub(crate) probe: ClientOptions,
-    /// For the discovery service.
-    pub(crate) discovery: ClientOptions,
-    /// Whether the discovery service is dialled with TLS even without files or `https://`.
-    pub(crate) discovery_requires_tls: bool,
 }
 
 /// The settings of the client port or the peer port.
@@ -98,14 +94,6 @@ impl TlsSettings {
                 key: path(given.client_key_file),
                 ..ClientOptions::default()
             },
-            discovery: ClientOptions {
-                ca: path(given.discovery_cacert),
-                cert: path(given.discovery_cert),
-                key: path(given.discovery_key),
-                server_name: None,
-                insecure_skip_verify: given.discovery_insecure_skip_tls_verify.unwrap_or_default(),
-            },
-            discovery_requires_tls: given.discovery_insecure_transport == Some(false),
         }
     }
 }
