@@ -4,7 +4,7 @@ use std::io::Write;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
 use crate::authority::files::Files;
-use crate::config::{Config, LogFormat};
+use crate::config::{Config, LogFormat, Transport};
 
 /// Says where the server answers and how to try it; nothing when logs are for programs.
 pub(super) fn print(config: &Config, client: &[SocketAddr], peers: &[SocketAddr]) {
@@ -28,6 +28,8 @@ fn text(config: &Config, client: &[SocketAddr], peers: &[SocketAddr]) -> String 
     };
     let examples = if config.secure.enabled {
         secure_examples(config, one, &flag)
+    } else if config.listen_client[0].transport() == Transport::Tls {
+        tls_examples(config, one)
     } else {
         format!(
             "\n  quorate put greeting hello{flag}\
@@ -48,6 +50,27 @@ fn text(config: &Config, client: &[SocketAddr], peers: &[SocketAddr]) -> String 
         clients = list(client),
         peers = list(peers),
         data = config.data_dir.display(),
+    )
+}
+
+/// The server does not know its clients' files, so these have placeholders.
+fn tls_examples(config: &Config, one: SocketAddr) -> String {
+    let (own, etcd) = match config.tls.client.ca {
+        Some(_) => (
+            " --tls-cert CERT_FILE --tls-key KEY_FILE",
+            " --cert CERT_FILE --key KEY_FILE",
+        ),
+        None => ("", ""),
+    };
+    let note = match config.tls.client.cert {
+        Some(_) => "the CA that issued --cert-file",
+        None => "fixtures/client/cert.pem in the data directory",
+    };
+    format!(
+        "\n  quorate put greeting hello --endpoints {one} --tls-ca CA_FILE{own}\
+         \n  etcdctl --endpoints=https://{one} --cacert CA_FILE{etcd} get greeting\
+         \n  curl --cacert CA_FILE{etcd} https://{one}/v1/services\n\
+         \nCA_FILE is {note}.\n"
     )
 }
 

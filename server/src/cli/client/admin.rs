@@ -97,7 +97,17 @@ pub(super) async fn submit(
         what: Some(what),
         signature: Some(signing.into()),
     };
-    answer(admin.decide(decision).await).map(drop)
+    let decided = admin
+        .decide(decision)
+        .await
+        .map_err(|status| match status.message() {
+            // A release without TLS does not know the kind.
+            "the probe has no kind" => tonic::Status::unimplemented(
+                "the server's release has no probes over TLS; upgrade it",
+            ),
+            _ => status,
+        });
+    answer(decided).map(drop)
 }
 
 /// `quorate audit`.

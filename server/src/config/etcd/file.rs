@@ -12,7 +12,8 @@ use super::line::{normal, unknown};
 use crate::config::file::read_text;
 
 /// Keys whose flags have another name than the file's: within these, what comes in front.
-const SECTIONS: [(&str, &str); 2] = [
+const SECTIONS: [(&str, &str); 3] = [
+    ("discovery-config", "discovery-"),
     ("client-transport-security", ""),
     ("peer-transport-security", "peer-"),
 ];
@@ -97,9 +98,14 @@ fn section(settings: &Yaml, prefix: &str, file: &mut File) -> Result<(), String>
             section(value, prefix, file)?;
             continue;
         }
+        if prefix == "discovery-" && matches!(key.as_str(), "client" | "secure" | "auth") {
+            section(value, prefix, file)?;
+            continue;
+        }
         let name = match (prefix, key.as_str()) {
             ("peer-", "allowed-cn" | "allowed-hostname") => format!("peer-cert-{key}"),
             ("", "allowed-cn" | "allowed-hostname") => format!("client-cert-{key}"),
+            ("discovery-", "username") => "discovery-user".to_owned(),
             _ => format!("{prefix}{key}"),
         };
         let Some(flag) = Flag::find(&name) else {

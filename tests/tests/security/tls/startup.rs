@@ -5,7 +5,7 @@ use std::process::{Command, Stdio};
 
 use anyhow::{Context, Result, ensure};
 use quorate_tests::cluster::eventually;
-use quorate_tests::credentials::Credentials;
+use quorate_tests::credentials::{Credentials, ROOT_PASSWORD};
 use quorate_tests::pki::{Leaf, Pki, Tls};
 use quorate_tests::process::OwnedChild;
 use quorate_tests::server::{Server, binary};
@@ -202,6 +202,31 @@ async fn etcds_file_sets_tls_and_a_port_may_have_both_schemes() -> Result<()> {
         super::connect(&other, etcd.ports[0].address()).await,
         "not allowed",
     )
+}
+
+#[tokio::test]
+async fn etcds_file_names_a_discovery_service() -> Result<()> {
+    let pki = Pki::new()?;
+    let mut service = Server::start_tls(&pki, Tls::Server, &["--bcrypt-cost", "4"])?;
+    service.enable_auth().await?;
+    service
+        .command("put /_etcd/registry/t/_config/size 1")
+        .await?;
+    let file = format!(
+        "listen-client-urls: http://CLIENT\nlisten-peer-urls: http://PEER\ndiscovery-config:\n  token: t\n  client:\n    \
+         endpoints: [{}]\n    secure: {{cacert: {}}}\n    auth: {{username: root, password: {ROOT_PASSWORD}}}\n",
+        service.url(),
+        pki.ca.cert
+    );
+    let etcd = Etcd::start(&file, true)?;
+    etcd.put(&Credentials::default()).await?;
+    let members = service
+        .command("get /_etcd/registry/t/members/ --prefix")
+        .await?
+        .to_string();
+    ensure!(members.contains(etcd.ports[0].peer_address()), "{members}");
+    ensure!(!etcd.log().contains(ROOT_PASSWORD));
+    Ok(())
 }
 
 #[tokio::test]
