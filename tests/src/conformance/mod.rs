@@ -19,6 +19,7 @@ pub mod performer;
 pub mod play;
 pub mod report;
 pub mod scenario;
+pub mod security;
 pub mod simple_client;
 pub mod values;
 pub mod world;

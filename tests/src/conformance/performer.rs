@@ -63,8 +63,11 @@ impl Performer {
         let (program, arguments) = language.command.split_first().context("no command")?;
         let mut child = Command::new(program)
             .args(arguments)
-            .env_remove("QUORATE_ENDPOINTS")
-            .env_remove("QUORATE_NAMESPACE")
+            .env_clear()
+            .envs(
+                std::env::vars_os()
+                    .filter(|(name, _)| !name.as_encoded_bytes().starts_with(b"QUORATE_")),
+            )
             .envs(env.iter().cloned())
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())

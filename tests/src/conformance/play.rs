@@ -116,6 +116,15 @@ impl Player<'_> {
                 let done = tokio::time::timeout(within, done).await;
                 done.context("timed out")?
             }
+            Action::Operator { line, server } => {
+                self.transcript.note(&format!("quorate {line}"));
+                self.world.operate(server, line).await
+            }
+            Action::Write { file, contents } => {
+                self.transcript
+                    .note(&format!("Write {contents:?} to {file}"));
+                self.world.write(file, contents)
+            }
             Action::Route { proxy, server } => {
                 self.transcript.note(&format!("Route {proxy} to {server}"));
                 self.world.route(proxy, server)

@@ -8,6 +8,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, bail};
 use serde_json::{Map, Value};
 
+use super::security::Security;
 use super::simple_client::SimpleCall;
 
 /// How long a step may take that says nothing else.
@@ -28,6 +29,8 @@ pub struct Scenario {
     pub servers: BTreeMap<String, Vec<String>>,
     /// The names of the members of a cluster of its own. The first is the initial leader.
     pub cluster: Vec<String>,
+    /// TLS and authentication of its own servers.
+    pub security: Option<Security>,
     /// Networks in front of servers: name and server.
     pub proxies: BTreeMap<String, String>,
     /// Programs beside the main one.
@@ -80,6 +83,29 @@ pub enum Action {
     },
     /// Something is done by a client without the SDK.
     Simple(SimpleCall),
+    /// An operator runs a command of `quorate` as root.
+    Operator {
+        /// The arguments, separated by spaces.
+        line: String,
+        /// The name of the server.
+        server: String,
+    },
+    /// A file is replaced.
+    Write {
+        /// Its path.
+        file: String,
+        /// Its new contents.
+        contents: Contents,
+    },
+}
+
+/// What is written to a file.
+#[derive(Clone, Debug)]
+pub enum Contents {
+    /// This text.
+    Text(String),
+    /// That of the file with this path.
+    File(String),
 }
 
 /// What can be done to servers, proxies and programs.
@@ -245,6 +271,11 @@ fn read_scenario(stem: &str, value: Value) -> Result<Scenario> {
         alone: map.remove("alone") == Some(Value::Bool(true)),
         servers,
         cluster,
+        security: map
+            .remove("security")
+            .as_ref()
+            .map(Security::read)
+            .transpose()?,
         proxies: strings(&mut map, "proxies")?,
         programs,
         except: strings(&mut map, "except")?,
@@ -304,6 +335,17 @@ fn read_step(value: Value) -> Result<Step> {
         Action::Simple(SimpleCall::Deregister(object(keys)?))
     } else if let Some(keys) = map.remove("simple_compact") {
         Action::Simple(SimpleCall::Compact(object(keys)?))
+    } else if let Some(line) = text(&mut map, "operator")? {
+        let server = text(&mut map, "at")?.unwrap_or_else(|| "server".to_owned());
+        Action::Operator { line, server }
+    } else if let Some(file) = text(&mut map, "write")? {
+        let contents = match text(&mut map, "from")? {
+            Some(other) => Contents::File(other),
+            None => {
+                Contents::Text(text(&mut map, "text")?.context("'write' needs 'text' or 'from'")?)
+            }
+        };
+        Action::Write { file, contents }
     } else if let Some(times) = map.remove("repeat") {
         let steps = array(&mut map, "steps")?.into_iter().map(read_step);
         let times = times.as_u64().context("repeat")?;
@@ -376,6 +418,9 @@ impl Scenario {
             if server != "server" && !self.has_server(server) {
                 bail!("a proxy in front of {server:?}, which is not a server");
             }
+        }
+        if self.security.is_some() && self.servers.is_empty() && self.cluster.is_empty() {
+            bail!("'security' needs 'servers' or 'cluster'");
         }
         self.check_steps(&self.steps)
     }

@@ -13,10 +13,12 @@ use tokio::task::block_in_place;
 
 use super::language::Language;
 use super::performer::Performer;
-use super::scenario::{Control, MAIN, Program, Scenario};
+use super::scenario::{Contents, Control, MAIN, Program, Scenario};
+use super::security::{add_app, certificates};
 use super::values::Variables;
 use crate::accidents::wipe;
 use crate::cluster::Cluster;
+use crate::pki::{Pki, rewrite};
 use crate::proxy::Proxy;
 use crate::server::Server;
 
@@ -35,8 +37,14 @@ pub struct World {
     shared: Option<Arc<Server>>,
     /// Bound and not listening: nobody answers there.
     _nowhere: TcpSocket,
+    _certificates: Vec<Pki>,
     /// Caches and logs.
     directory: TempDir,
+}
+
+/// For the harness's futures that the compiler cannot prove to be `Send`, since they contain async closures.
+fn block_on<T>(future: impl Future<Output = T>) -> T {
+    block_in_place(|| tokio::runtime::Handle::current().block_on(future))
 }
 
 impl World {
@@ -62,10 +70,30 @@ impl World {
         nowhere.bind(([127, 0, 0, 1], 0).into())?;
         variables.set("nowhere", nowhere.local_addr()?.to_string());
 
+        let file = directory.path().join("file");
+        variables.set("file", file.to_string_lossy().into_owned());
+        let mut pkis = Vec::new();
+        if scenario.security.is_some() {
+            pkis.push(certificates("", &mut variables)?);
+            pkis.push(certificates("other_", &mut variables)?);
+        }
+        let security = scenario.security.as_ref().zip(pkis.first());
+        let has_auth = security.is_some_and(|(security, _)| security.auth);
+        let shared_flags = security.iter().flat_map(|(security, _)| &security.flags);
+        let shared_flags: Vec<&str> = shared_flags.map(String::as_str).collect();
+
         let mut servers = BTreeMap::new();
         for (name, flags) in &scenario.servers {
-            let flags: Vec<&str> = flags.iter().map(String::as_str).collect();
-            let server = block_in_place(|| Server::start_with(&flags))?;
+            let mut flags: Vec<&str> = flags.iter().map(String::as_str).collect();
+            flags.extend(&shared_flags);
+            let mut server = block_in_place(|| match security {
+                Some((security, pki)) => Server::start_tls(pki, security.tls, &flags),
+                None => Server::start_with(&flags),
+            })?;
+            if has_auth {
+                block_on(server.enable_auth())?;
+                block_on(add_app(&server, &mut variables))?;
+            }
             variables.set(name, server.address());
             servers.insert(name.clone(), server);
         }
@@ -73,7 +101,14 @@ impl World {
         let mut members = BTreeMap::new();
         if !scenario.cluster.is_empty() {
             let size = scenario.cluster.len();
-            let cluster = cluster.insert(block_in_place(|| Cluster::start(size))?);
+            let cluster = cluster.insert(block_in_place(|| match security {
+                Some((security, pki)) => Cluster::start_tls(size, pki, security.tls, &shared_flags),
+                None => Cluster::start(size),
+            })?);
+            if has_auth {
+                block_on(cluster.enable_auth())?;
+                block_on(add_app(&cluster.members()[0], &mut variables))?;
+            }
             let leader = cluster.leader().await?;
             for (place, name) in scenario.cluster.iter().enumerate() {
                 let number = (leader + place) % size;
@@ -117,6 +152,7 @@ impl World {
             members,
             shared,
             _nowhere: nowhere,
+            _certificates: pkis,
             directory,
         })
     }
@@ -176,6 +212,31 @@ impl World {
         let target = self.server(server)?.address().to_owned();
         self.proxy(proxy)?.route_to(&target);
         Ok(())
+    }
+
+    /// Runs a command of `quorate` against a server, as root.
+    ///
+    /// # Errors
+    /// When the command fails.
+    pub async fn operate(&mut self, server: &str, line: &str) -> Result<()> {
+        let line = self.variables.key(line)?;
+        self.server(server)?.command(&line).await.map(drop)
+    }
+
+    /// Replaces a file atomically.
+    ///
+    /// # Errors
+    /// When it cannot be written.
+    pub fn write(&self, file: &str, contents: &Contents) -> Result<()> {
+        let source = match contents {
+            Contents::File(other) => self.variables.key(other)?,
+            Contents::Text(text) => {
+                let source = self.directory.path().join("text");
+                std::fs::write(&source, self.variables.put_in(text)?)?;
+                source.to_string_lossy().into_owned()
+            }
+        };
+        rewrite(&self.variables.key(file)?, &[&source])
     }
 
     fn signal(&mut self, name: &str, signal: Signal) -> Result<()> {
