@@ -28,5 +28,8 @@ def quorate_client(quorate_server: Server) -> Iterator[quorate.Client]:
     """A `quorate.Client` of `quorate_server`. Needs the distribution quorate-sdk."""
     import quorate
 
-    with quorate.Client(quorate_server.endpoint) as client:
+    # The empty options keep credentials for a real cluster, in QUORATE_* variables, out of it.
+    with quorate.Client(
+        quorate_server.endpoint, credentials="", tls_server_name="", user=""
+    ) as client:
         yield client
