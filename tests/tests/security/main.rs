@@ -1,5 +1,7 @@
 //! TLS, authentication and authorization, against real server processes.
+
 mod access;
+mod clients;
 mod secure;
 
 mod tls;

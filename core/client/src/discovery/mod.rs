@@ -122,7 +122,8 @@ impl Client {
         found.is_some_and(|service| service.balancer.may_retry(service.clock.moment()))
     }
 
-    /// The services of a namespace, sorted by name; `None` for the client's own, `"*"` for all.
+    /// The services of a namespace, sorted by name; `None` for the client's own, `"*"` for all. Services that the
+    /// user may not discover are left out.
     ///
     /// # Errors
     /// [`ErrorCode::InvalidArgument`]; [`ErrorCode::Unavailable`] or [`ErrorCode::Timeout`];
@@ -156,6 +157,12 @@ impl Client {
                 .calls
                 .call(operation.without_quorum(), Repeat::Safe, attempt)
                 .await?;
+            if page.filtered && services.is_empty() {
+                tracing::info!(
+                    namespace,
+                    "listing only the services that the user may discover"
+                );
+            }
             after = page.services.last().and_then(|last| last.service.clone());
             for summary in page.services {
                 services.push(ServiceSummary {

@@ -16,11 +16,16 @@ pub(crate) struct Etcd {
     data: tempfile::TempDir,
     client_port: u16,
     peer_port: u16,
+    flags: Vec<String>,
 }
 
 impl Etcd {
     /// Starts etcd, or says why the test is skipped.
     pub(crate) async fn start() -> Option<Self> {
+        Self::start_with(&[]).await
+    }
+
+    pub(crate) async fn start_with(flags: &[&str]) -> Option<Self> {
         let Some(binary) = std::env::var_os(VARIABLE) else {
             eprintln!("skipped: {VARIABLE} does not name an etcd binary");
             return None;
@@ -34,6 +39,7 @@ impl Etcd {
             data: tempfile::tempdir().unwrap(),
             client_port: port(&one),
             peer_port: port(&two),
+            flags: flags.iter().map(|&flag| flag.to_owned()).collect(),
         };
         drop((one, two));
         etcd.run().await;
@@ -67,6 +73,7 @@ impl Etcd {
                 "--election-timeout",
                 "200",
             ])
+            .args(&self.flags)
             .stdout(Stdio::null())
             .stderr(Stdio::null())
             .spawn()

@@ -40,10 +40,6 @@ impl Registrations {
             // The server does not know it: as good as gone.
             (Ok(_), None) => self.gone(name, version),
             (Err(error), None) if error.code() == ErrorCode::NotFound => self.gone(name, version),
-            // Nothing of it is left on the server, and nothing can be put there.
-            (Err(error), _) if error.code() == ErrorCode::PermissionDenied => {
-                self.revoke(name, &error);
-            }
             (Err(error), _) => self.refused(now, name, version, &error, random),
         }
         if self
@@ -106,6 +102,9 @@ impl Registrations {
         };
         let awaited = entry.waiting.iter().any(|(wanted, _)| *wanted <= version);
         let newest = entry.version == version;
+        if newest && !awaited && error.code() == ErrorCode::PermissionDenied {
+            return self.revoke(name, error);
+        }
         if newest && (entry.wanted.is_none() || !awaited) {
             // Nobody to tell, or to be done in any case: again later.
             let delay = entry.backoff.next(random);

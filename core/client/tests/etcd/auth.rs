@@ -1,0 +1,130 @@
+//! Login against etcd, which checks a stream's token again for every watch and renewal.
+
+use std::time::Duration;
+
+use quorate::kv::PutOptions;
+use quorate::watch::WatchOptions;
+use quorate::{Client, ErrorCode};
+
+use crate::server::{Etcd, soon};
+
+const ROOT: &str = "--user=root:root";
+
+/// An etcd with the user `app`, which may use `app/` and `kept/` once authentication is on.
+async fn start(flags: &[&str]) -> Option<(Etcd, Client)> {
+    let etcd = Etcd::start_with(&[&["--bcrypt-cost=4"], flags].concat()).await?;
+    for line in [
+        "user add root:root",
+        "user grant-role root root",
+        "user add app:app",
+        "role add app",
+        "user grant-role app app",
+        "role grant-permission app readwrite app/ --prefix",
+        "role grant-permission app readwrite kept/ --prefix",
+    ] {
+        run(&etcd, line).await;
+    }
+    let client = log_in(&etcd, "app");
+    Some((etcd, client))
+}
+
+fn log_in(etcd: &Etcd, password: &str) -> Client {
+    let builder = Client::builder().endpoints([etcd.endpoint()]);
+    builder.user("app").password(password).build().unwrap()
+}
+
+async fn run(etcd: &Etcd, line: &str) {
+    etcd.run_etcdctl(&line.split(' ').collect::<Vec<_>>()).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn everything_survives_switching_auth_on_and_outdated_tokens() {
+    let key = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(&key, "a key for signing test tokens").unwrap();
+    let jwt = format!(
+        "--auth-token=jwt,priv-key={},sign-method=HS256,ttl=2s",
+        key.path().display()
+    );
+    let Some((etcd, client)) = start(&[&jwt]).await else {
+        return;
+    };
+    let ttl = Duration::from_secs(3);
+    let lock = client.lock("app/lock").ttl(ttl).acquire().await.unwrap();
+    let mut old = client.watch("app/k", WatchOptions::new()).unwrap();
+    soon(old.started()).await.unwrap();
+
+    // The second change makes every token one of an old revision.
+    for change in ["auth enable", &format!("{ROOT} role add another")] {
+        run(&etcd, change).await;
+        let mut new = client.watch("app/k", WatchOptions::new()).unwrap();
+        client.put("app/k", change).await.unwrap();
+        for watch in [&mut old, &mut new] {
+            let batch = soon(watch.next()).await.unwrap().unwrap();
+            assert_eq!(batch.events.len(), 1);
+        }
+    }
+    let lost = tokio::time::timeout(ttl * 2, lock.lost()).await;
+    assert!(lost.is_err(), "the lock must outlive its tokens");
+    lock.unlock().await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn rejections_and_denials_have_their_codes() {
+    let Some((etcd, client)) = start(&[]).await else {
+        return;
+    };
+    run(&etcd, "auth enable").await;
+    for (client, key, code) in [
+        (client, "other", ErrorCode::PermissionDenied),
+        (log_in(&etcd, "wrong"), "app/k", ErrorCode::Unauthenticated),
+        (etcd.client(), "app/k", ErrorCode::Unauthenticated),
+    ] {
+        assert_eq!(client.put(key, "v").await.unwrap_err().code(), code);
+        let mut watch = client.watch(key, WatchOptions::new()).unwrap();
+        assert_eq!(soon(watch.next()).await.unwrap().unwrap_err().code(), code);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_denied_renewal_costs_only_its_own_lease() {
+    let Some((etcd, client)) = start(&[]).await else {
+        return;
+    };
+    run(&etcd, "auth enable").await;
+    let ttl = Duration::from_secs(4);
+    let mut leases = Vec::new();
+    for key in ["app/k", "kept/1", "kept/2"] {
+        let lease = client.lease(ttl).await.unwrap();
+        let options = PutOptions::new().lease(lease.id());
+        client.put_with(key, "v", options).await.unwrap();
+        leases.push(lease);
+    }
+    run(
+        &etcd,
+        &format!("{ROOT} role revoke-permission app app/ --prefix"),
+    )
+    .await;
+    let kept = futures::future::select(Box::pin(leases[1].lost()), Box::pin(leases[2].lost()));
+    assert!(tokio::time::timeout(ttl * 2, kept).await.is_err());
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_write_behind_a_slow_watch_needs_no_right_on_other_keys() {
+    let Some((etcd, client)) = start(&[]).await else {
+        return;
+    };
+    run(&etcd, "auth enable").await;
+    client.put("app/k", "before").await.unwrap();
+    // The write reads the revision only while the watch is unconfirmed, and that read does not always win the race.
+    for _ in 0..10 {
+        etcd.pause("-STOP");
+        let mut watch = client.watch("app/k", WatchOptions::new()).unwrap();
+        let resume = async {
+            tokio::time::sleep(Duration::from_millis(100)).await;
+            etcd.pause("-CONT");
+        };
+        let (put, ()) = tokio::join!(client.put("app/k", "after"), resume);
+        let batch = soon(watch.next()).await.unwrap().unwrap();
+        assert_eq!(batch.revision, put.unwrap().revision);
+    }
+}
