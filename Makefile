@@ -210,16 +210,21 @@ $(RELEASED_SERVER): | $(RELEASED)/Makefile
 	cd $(RELEASED) && MAKEFLAGS= $(CARGO_BUILD) --no-default-features -p quorate-server
 
 # The release's own SDK tests run against this server too. All SDKs share the core that they exercise.
-upgrade-test: debug $(RELEASED_SERVER) ## Upgrade a cluster of the last release under load, and test that release's SDK
+upgrade-test: debug $(RELEASED_SERVER) $(VENV)/etcdctl ## Upgrade a cluster of the last release under load, enable auth, and test that release's SDK
 	MAKEFLAGS= $(MAKE) -C $(RELEASED) PROFILE=dev python
 	QUORATE_BINARY=$(CURDIR)/target/debug/quorate QUORATE_RELEASED=$(RELEASED_SERVER) \
-		$(RELEASED)/.venv/bin/python -m pytest -q -s tests/upgrade
+		QUORATE_ETCDCTL=$(CURDIR)/$(VENV)/etcdctl $(RELEASED)/.venv/bin/python -m pytest -q -s tests/upgrade
 	cd $(RELEASED) && QUORATE_BINARY=$(CURDIR)/target/debug/quorate .venv/bin/python -m pytest -q bindings/python/tests
 
 # CHAOS_SEED selects the faults, CHAOS_SECONDS sets the duration and CHAOS_MEMBERS the cluster size.
-chaos: debug $(RELEASED_SERVER) ## Inject random faults, operator accidents and a rolling upgrade, and check the clients' histories
-	CHAOS_SEED=$${CHAOS_SEED:-$$RANDOM} CHAOS_SECONDS=$${CHAOS_SECONDS:-60} QUORATE_RELEASED=$(RELEASED_SERVER) \
-		$(CARGO_TEST) $(RUST) --test chaos -- --nocapture under_fire
+# One run is in plaintext and upgrades the last release; the other has TLS and authentication.
+CHAOS_SECURE ?= false true
+CHAOS = CHAOS_SEED=$${CHAOS_SEED:-$$RANDOM} CHAOS_SECONDS=$${CHAOS_SECONDS:-60} \
+	$(CARGO_TEST) $(RUST) --test chaos -- --nocapture under_fire
+chaos: debug $(if $(filter false,$(CHAOS_SECURE)),$(RELEASED_SERVER)) ## Inject random faults and operator accidents, in plaintext and secured, and check the clients' histories
+	$(if $(filter-out false true,$(CHAOS_SECURE)),$(error CHAOS_SECURE must be true or false))
+	$(if $(filter false,$(CHAOS_SECURE)),CHAOS_SECURE=false QUORATE_RELEASED=$(RELEASED_SERVER) $(CHAOS))
+	$(if $(filter true,$(CHAOS_SECURE)),CHAOS_SECURE=true QUORATE_RELEASED= $(CHAOS))
 
 # A range of seeds, or one seed, whose trace is then printed.
 SIMULATION_SEEDS ?= 0..50

@@ -1,6 +1,7 @@
-"""Replaces the members of a released cluster one at a time, under load from the released SDK.
+"""Replaces the members of a released cluster one at a time, under load from the released SDK, and then enables auth.
 
-`make upgrade-test` runs this with the release's Python SDK, and names the release's server in QUORATE_RELEASED.
+`make upgrade-test` runs this with the release's Python SDK, and names the release's server in QUORATE_RELEASED and
+etcdctl in QUORATE_ETCDCTL.
 """
 
 import contextlib
@@ -19,6 +20,10 @@ import quorate
 
 OLD = os.environ["QUORATE_RELEASED"]
 NEW = os.environ["QUORATE_BINARY"]
+ETCDCTL = os.environ["QUORATE_ETCDCTL"]
+#: The cluster version that the new server supports.
+LATEST = 3
+ROOT, READER = "root:root-password", "reader:reader-password"
 HOLD = ["--max-cluster-version", "1"]
 TIMEOUT = 60
 INSTANCES = {f"192.0.2.{number}:80" for number in range(1, 51)}
@@ -62,6 +67,14 @@ class Member:
         with contextlib.suppress(OSError), urllib.request.urlopen(f"http://{self.client}/readyz", timeout=5):
             return True
         return False
+
+    def etcdctl(self, *arguments):
+        """The output of a command, or its error, which starts with `Error:`."""
+        timeouts = [f"--{name}-timeout={TIMEOUT}s" for name in ("dial", "command")]
+        done = subprocess.run(
+            [ETCDCTL, "--endpoints", self.client, *timeouts, *arguments], capture_output=True, text=True
+        )
+        return done.stderr[done.stderr.index("Error:") :] if done.returncode else done.stdout
 
     def versions(self, *tried_first):
         """The cluster version, and by name the version that each member supports."""
@@ -163,16 +176,18 @@ def test_three_members_are_replaced_under_load_and_one_goes_back_first(tmp_path,
     load.continues()
     replace(one, NEW, *HOLD)
     replace(two, NEW)
-    assert one.versions(three) == (1, {"one": 2, "two": 2, "three": 1})
+    assert one.versions(three) == (1, {"one": LATEST, "two": LATEST, "three": 1})
+    for change in (["user", "add", ROOT], ["role", "add", "root"], ["auth", "enable"]):
+        assert "cluster version" in one.etcdctl(*change)
     shown = {"one": True, "two": True, "three": False}
     until("status works through either release", lambda: one.reports() == three.reports() == shown)
     replace(three, NEW)
     until("the leader has seen the hold", lambda: any("holds it with" in each.log.read_text() for each in members))
     replace(two, OLD)
-    assert one.versions() == (1, {"one": 2, "two": 1, "three": 2})
+    assert one.versions() == (1, {"one": LATEST, "two": 1, "three": LATEST})
     replace(two, NEW)
     replace(one, NEW)
-    until("the version has risen", lambda: all(member.versions()[0] == 2 for member in members))
+    until("the version has risen", lambda: all(member.versions()[0] == LATEST for member in members))
     load.continues()
 
     # Now the release can neither come back nor join, and its attempts do no harm.
@@ -198,3 +213,39 @@ def test_three_members_are_replaced_under_load_and_one_goes_back_first(tmp_path,
             assert client.get(load.held.key) is not None
             assert listed(client) == INSTANCES
     print(f"{len(load.acknowledged)} writes, {len(load.increments)} locks, {len(INSTANCES)} instances: none lost")
+    enable_auth_and_restart(members)
+
+
+def enable_auth_and_restart(members):
+    for change in (
+        f"user add {ROOT}",
+        "user grant-role root root",
+        f"user add {READER}",
+        "role add reader",
+        "role grant-permission reader read key/ --prefix",
+        "user grant-role reader reader",
+        "auth enable",
+    ):
+        assert not members[0].etcdctl(*change.split()).startswith("Error:")
+
+    def assert_enforced(member):
+        assert member.etcdctl("--user", READER, "get", "key/a0") == "key/a0\n0\n"
+        assert "permission denied" in member.etcdctl("--user", READER, "get", "counter")
+        assert "authentication failed" in member.etcdctl("--user", "reader:wrong", "get", "key/a0")
+        assert member.etcdctl("--user", ROOT, "user", "list").split() == ["reader", "root"]
+        # The released SDK cannot log in.
+        with quorate.Client(member.client) as client, pytest.raises(quorate.QuorateError, match="user name is empty"):
+            client.get("key/a0")
+
+    for member in members:
+        assert_enforced(member)
+    # One member starts from its checkpoint, and the others replay their logs.
+    members[0].stop()
+    for member in members:
+        member.process.kill()
+        member.process.wait()
+    for member in members:
+        member.start(NEW)
+    for member in members:
+        until(f"{member.name} is ready", member.is_ready)
+        assert_enforced(member)

@@ -9,7 +9,7 @@ use quorate_proto::etcdserverpb::PutRequest;
 use quorate_proto::etcdserverpb::kv_client::KvClient;
 use quorate_proto::etcdserverpb::maintenance_client::MaintenanceClient;
 use quorate_tests::accidents::{DirectoryCopy, flip_bit, wipe};
-use quorate_tests::cluster::{Cluster, connect, eventually, status};
+use quorate_tests::cluster::{Cluster, authorized, eventually, status};
 use quorate_tests::server::binary;
 
 use crate::plan::Accident;
@@ -46,12 +46,8 @@ pub(crate) async fn suffer(cluster: &mut Cluster, accident: Accident, number: us
                 ..PutRequest::default()
             };
             let member = &cluster.members()[number];
-            eventually(async || {
-                Ok(KvClient::new(connect(member).await?)
-                    .put(put.clone())
-                    .await?)
-            })
-            .await?;
+            eventually(async || Ok(KvClient::new(authorized(member)?).put(put.clone()).await?))
+                .await?;
             flip_bit(cluster.member(number), value.as_bytes())?;
             (5, "--join")
         }
@@ -89,8 +85,7 @@ async fn make_leader(cluster: &Cluster, number: usize) -> Result<()> {
         if leader != number {
             let header = status(&cluster.members()[number]).await?.header;
             let target_id = header.context("no header")?.member_id;
-            let mut maintenance =
-                MaintenanceClient::new(connect(&cluster.members()[leader]).await?);
+            let mut maintenance = MaintenanceClient::new(authorized(&cluster.members()[leader])?);
             maintenance
                 .move_leader(MoveLeaderRequest { target_id })
                 .await?;

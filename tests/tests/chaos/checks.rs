@@ -8,7 +8,7 @@ use quorate_proto::etcdserverpb::maintenance_client::MaintenanceClient;
 use quorate_proto::etcdserverpb::{HashKvRequest, RangeRequest};
 use quorate_proto::mvccpb::event::EventType;
 use quorate_proto::mvccpb::{Event, KeyValue};
-use quorate_tests::cluster::connect;
+use quorate_tests::cluster::authorized;
 use quorate_tests::linearizability::{self, Answer, Call, Operation};
 use quorate_tests::server::Server;
 use tokio::sync::watch;
@@ -92,8 +92,8 @@ pub(crate) struct Past {
 
 /// What a member tells of the past: every revision once, and together what it holds.
 pub(crate) async fn past(member: &Server, revision: i64) -> Result<Past> {
-    let channel = connect(member).await?;
-    let events = watches::follow(channel.clone(), watch::channel(revision).1).await;
+    let (root, address) = (member.credentials().clone(), member.address().to_owned());
+    let events = watches::follow(root, address, watch::channel(revision).1).await;
     let mut replayed: BTreeMap<&[u8], &KeyValue> = BTreeMap::new();
     let mut last = 1;
     for event in &events {
@@ -120,7 +120,7 @@ pub(crate) async fn past(member: &Server, revision: i64) -> Result<Past> {
         revision,
         ..RangeRequest::default()
     };
-    let held = KvClient::new(channel.clone())
+    let held = KvClient::new(authorized(member)?)
         .range(all)
         .await?
         .into_inner();
@@ -128,7 +128,7 @@ pub(crate) async fn past(member: &Server, revision: i64) -> Result<Past> {
         held.kvs.iter().eq(replayed.into_values()),
         "what was watched is not what there is at {revision}"
     );
-    let mut maintenance = MaintenanceClient::new(channel);
+    let mut maintenance = MaintenanceClient::new(authorized(member)?);
     let hashed = maintenance.hash_kv(HashKvRequest { revision }).await?;
     Ok(Past {
         events,

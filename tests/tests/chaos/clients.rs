@@ -10,11 +10,10 @@ use quorate_proto::etcdserverpb::kv_client::KvClient;
 use quorate_proto::etcdserverpb::request_op::Request;
 use quorate_proto::etcdserverpb::response_op::Response;
 use quorate_tests::cluster::{Cluster, PATIENCE};
+use quorate_tests::credentials::{Authorized, Credentials};
 use quorate_tests::linearizability::{Answer, Operation};
-use quorate_tests::server::Server;
 use tokio::task::JoinSet;
-use tonic::Status;
-use tonic::transport::{Channel, Endpoint};
+use tonic::{Code, Status};
 
 use crate::leases;
 use crate::locks::{self, Held};
@@ -37,7 +36,7 @@ pub(crate) struct Shared {
     answered: AtomicU64,
     /// How often the lock was held.
     pub(crate) locked: AtomicU64,
-    members: Vec<Channel>,
+    members: Vec<Authorized>,
 }
 
 impl Shared {
@@ -49,15 +48,14 @@ impl Shared {
         self.clock.fetch_add(1, Ordering::SeqCst)
     }
 
-    pub(crate) fn member(&self, number: usize) -> Channel {
+    pub(crate) fn member(&self, number: usize) -> Authorized {
         self.members[number % self.members.len()].clone()
     }
 }
 
 /// A connection to a member that is made again whenever it is needed.
-pub(crate) fn channel(member: &Server) -> Result<Channel> {
-    let endpoint = Endpoint::from_shared(member.url())?;
-    Ok(endpoint.connect_timeout(PATIENT_FOR).connect_lazy())
+pub(crate) fn channel(user: &Credentials, address: &str) -> Result<Authorized> {
+    user.authorized_with_timeout(address, PATIENT_FOR)
 }
 
 /// Clients at work.
@@ -69,8 +67,11 @@ pub(crate) struct Load {
 }
 
 impl Load {
-    pub(crate) fn start(cluster: &Cluster, seed: u64) -> Result<Self> {
-        let members = cluster.members().iter().map(channel);
+    pub(crate) fn start(cluster: &Cluster, user: &Credentials, seed: u64) -> Result<Self> {
+        let members = cluster
+            .members()
+            .iter()
+            .map(|member| channel(user, member.address()));
         let shared = Arc::new(Shared {
             stop: AtomicBool::new(false),
             clock: AtomicU64::new(0),
@@ -157,7 +158,10 @@ async fn work(
                 shared.answered.fetch_add(1, Ordering::Relaxed);
                 (Some(Answer { at, found }), Some(revision))
             }
-            Ok(Err(status)) if has_done_nothing(&status) => {
+            // If a request with an expired token had an effect, the history cannot be explained.
+            Ok(Err(status))
+                if has_done_nothing(&status) || status.code() == Code::Unauthenticated =>
+            {
                 tokio::time::sleep(PAUSE).await;
                 continue;
             }
@@ -180,7 +184,7 @@ async fn work(
     Ok(records)
 }
 
-async fn perform(kv: &mut KvClient<Channel>, request: Request) -> Result<Response, Status> {
+async fn perform(kv: &mut KvClient<Authorized>, request: Request) -> Result<Response, Status> {
     Ok(match request {
         Request::RequestRange(range) => {
             Response::ResponseRange(kv.range(range).await?.into_inner())

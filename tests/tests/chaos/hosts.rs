@@ -24,7 +24,7 @@ const INSIDE: &str = "CHAOS_IS_INSIDE";
 /// Where clients are. Their packets always pass: they reach members that nobody else does.
 const CLIENTS: &str = "10.0.0.100";
 
-fn address(member: usize) -> String {
+pub(crate) fn address(member: usize) -> String {
     format!("10.0.0.{}", member + 1)
 }
 

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, ensure};
 use quorate_proto::etcdserverpb::lease_client::LeaseClient;
 use quorate_proto::etcdserverpb::{LeaseGrantRequest, LeaseKeepAliveRequest};
-use tonic::transport::Channel;
+use quorate_tests::credentials::Authorized;
 
 use crate::clients::Shared;
 
@@ -42,7 +42,7 @@ pub(crate) async fn work(shared: Arc<Shared>, mut random: fastrand::Rng) -> Resu
 }
 
 /// The lease, and its seconds.
-async fn renew_or_grant(member: Channel, lease: Option<i64>) -> Result<(i64, i64)> {
+async fn renew_or_grant(member: Authorized, lease: Option<i64>) -> Result<(i64, i64)> {
     let mut client = LeaseClient::new(member);
     let Some(id) = lease else {
         let request = LeaseGrantRequest {

@@ -5,7 +5,7 @@
 //! asserted: nothing here depends on how fast anything is.
 //!
 //! With `QUORATE_RELEASED`, the path of an older server, the members start on that one, and are upgraded one at a time
-//! during the first half of the plan.
+//! during the first half of the plan. `CHAOS_SECURE=true` turns on TLS and authentication instead.
 
 mod accidents;
 mod checks;
@@ -17,6 +17,7 @@ mod plan;
 mod preload;
 mod registers;
 mod registry;
+mod security;
 mod simulation;
 mod watches;
 
@@ -27,7 +28,8 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use quorate_proto::etcdserverpb::kv_client::KvClient;
-use quorate_tests::cluster::{Cluster, PATIENCE, connect};
+use quorate_tests::cluster::{Cluster, PATIENCE, authorized};
+use quorate_tests::pki::Tls;
 use quorate_tests::server::Server;
 use rustix::process::Signal;
 use tokio::sync::watch;
@@ -85,26 +87,40 @@ async fn promises_are_kept_under_fire() -> Result<()> {
         );
         again += &format!(" QUORATE_RELEASED={}", released.display());
     }
+    let pki = security::pki(members)?;
+    ensure!(
+        pki.is_none() || released.is_none(),
+        "the older server has no TLS; unset QUORATE_RELEASED or CHAOS_SECURE"
+    );
+    again += &format!(" CHAOS_SECURE={}", pki.is_some());
     println!("{again}");
     let plan = plan::draw(seed, members, Duration::from_secs(seconds));
-    let flags: &[&str] = if seed % 2 == 1 {
-        &["--lease-reads"]
-    } else {
-        &[]
-    };
+    let mut flags = pki.as_ref().map(security::flags).unwrap_or_default();
+    flags.extend((seed % 2 == 1).then_some("--lease-reads"));
     let (mut hosts, mut cluster) = if hosts::is_inside() {
-        let (hosts, cluster) = Hosts::with_cluster(members, seed, flags)?;
+        let (hosts, cluster) = Hosts::with_cluster(members, seed, &flags)?;
         (Some(hosts), cluster)
     } else {
-        (None, Cluster::prepare_stopped(members, flags)?)
+        (None, Cluster::prepare_stopped(members, &flags)?)
     };
     let mut outdated = Vec::new();
     if let Some(released) = &released {
         outdated.extend(0..members);
         (0..members).for_each(|number| cluster.member(number).set_binary(released));
     }
+    if let Some(pki) = &pki {
+        cluster.set_credentials(&pki.credentials(Tls::Server));
+    }
     cluster.start_all()?;
-    let outcome = run(&mut cluster, &mut hosts, &plan, outdated, seed).await;
+    let outcome = run(
+        &mut cluster,
+        &mut hosts,
+        &plan,
+        outdated,
+        seed,
+        pki.is_some(),
+    )
+    .await;
     outcome.with_context(|| {
         let logs: Vec<String> = cluster.members().iter().map(Server::log).collect();
         let logs = logs.join("\n---\n");
@@ -119,13 +135,21 @@ async fn run(
     plan: &[Step],
     mut outdated: Vec<usize>,
     seed: u64,
+    is_secure: bool,
 ) -> Result<()> {
     cluster.leader().await?;
-    let load = Load::start(cluster, seed)?;
+    let (user, strangers) = if is_secure {
+        let (user, strangers) = security::enable(cluster).await?;
+        (user, Some(strangers))
+    } else {
+        Default::default()
+    };
+    let load = Load::start(cluster, &user, seed)?;
     let (last, until) = watch::channel(i64::MAX);
     let mut watching = JoinSet::new();
     for member in cluster.members() {
-        watching.spawn(watches::follow(clients::channel(member)?, until.clone()));
+        let address = member.address().to_owned();
+        watching.spawn(watches::follow(user.clone(), address, until.clone()));
     }
     let members = cluster.members().len();
     for (done, step) in (1..).zip(plan) {
@@ -162,6 +186,9 @@ async fn run(
         answered.count(),
         held.len()
     );
+    if let Some(strangers) = strangers {
+        strangers.stop().await?;
+    }
     checks::revisions(&records)?;
     let revision = last_write(&cluster.members()[0]).await?;
     let mut pasts = Vec::new();
@@ -245,7 +272,7 @@ async fn last_write(member: &Server) -> Result<i64> {
     let written = async {
         loop {
             let attempt = async {
-                let mut kv = KvClient::new(connect(member).await?);
+                let mut kv = KvClient::new(authorized(member)?);
                 let answer = kv.put(registers::put("last", 0, false)).await?.into_inner();
                 anyhow::Ok(answer.header.context("no header")?.revision)
             };

@@ -1,6 +1,9 @@
 //! The registry on voters, data nodes and session nodes that are killed, cut off and restarted, while instances come and
 //! go. No live one is ever missing from a consumer's cache, none that was removed comes back, and changes reach all
 //! during each fault.
+//!
+//! With `CHAOS_SECURE=true` the nodes run with `--secure` and keep renewing their certificates, and the clients' tokens
+//! keep expiring, also while there is no quorum.
 
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -12,13 +15,15 @@ use futures::StreamExt;
 use parking_lot::Mutex;
 use quorate::{Client, Registration, ServiceEvent};
 use quorate_tests::cluster::{Cluster, PATIENCE};
+use quorate_tests::credentials::Credentials;
+use quorate_tests::pki::Authority;
 use quorate_tests::server::Server;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
 use crate::hosts::{self, Hosts};
-use crate::setting;
+use crate::{security, setting};
 
 const VOTERS: Range<usize> = 0..3;
 const DATA: Range<usize> = 3..6;
@@ -44,25 +49,34 @@ async fn the_registry_is_whole_under_fire() -> Result<()> {
             Cluster::prepare_finding(SESSIONS.end, |_| Vec::new())?,
         )
     };
-    let outcome = run(&mut cluster, &mut hosts, seed).await;
+    let is_secure = setting("CHAOS_SECURE", false)?;
+    let ca = is_secure.then(|| Authority::new("chaos")).transpose()?;
+    let outcome = run(&mut cluster, &mut hosts, ca.as_ref(), seed).await;
     outcome.with_context(|| {
         let logs: Vec<String> = cluster.members().iter().map(Server::log).collect();
         format!(
-            "{}\nagain with: make chaos CHAOS_SEED={seed}",
+            "{}\nagain with: make chaos CHAOS_SEED={seed} CHAOS_SECURE={is_secure}",
             logs.join("\n---\n")
         )
     })
 }
 
-async fn run(cluster: &mut Cluster, hosts: &mut Option<Hosts>, seed: u64) -> Result<()> {
-    found(cluster).await?;
+async fn run(
+    cluster: &mut Cluster,
+    hosts: &mut Option<Hosts>,
+    ca: Option<&Authority>,
+    seed: u64,
+) -> Result<()> {
+    found(cluster, ca).await?;
+    let user = match ca {
+        Some(_) => security::add_provider(&cluster.members()[0]).await?,
+        None => Credentials::default(),
+    };
     let (live, mut load) = (Live::default(), JoinSet::new());
     let (mut clients, mut kept) = (Vec::new(), Vec::new());
     for number in SESSIONS {
         // Of the other it has to learn.
-        let client = Client::builder()
-            .endpoints([cluster.members()[number].address()])
-            .build()?;
+        let client = user.client(cluster.members()[number].address()).build()?;
         for service in SERVICES {
             let id = format!("steady:{number}");
             live.lock().insert(id.clone());
@@ -136,7 +150,7 @@ async fn run(cluster: &mut Cluster, hosts: &mut Option<Hosts>, seed: u64) -> Res
 }
 
 /// Each slot is on two of the three data nodes then.
-async fn found(cluster: &mut Cluster) -> Result<()> {
+async fn found(cluster: &mut Cluster, ca: Option<&Authority>) -> Result<()> {
     let founders = cluster
         .initial()
         .split(',')
@@ -153,9 +167,20 @@ async fn found(cluster: &mut Cluster) -> Result<()> {
         let flags = format!(
             "--name m{number} --slot-moves 1024 --election-timeout 3s --heartbeat-interval 300ms {way}"
         );
-        cluster
-            .member(number)
-            .set_flags(&flags.split(' ').collect::<Vec<_>>());
+        let member = cluster.member(number);
+        member.set_flags(&flags.split(' ').collect::<Vec<_>>());
+        if let Some(ca) = ca {
+            security::run_secure(member, ca);
+        }
+    }
+    // A secure voter is not ready before the first quorum.
+    for number in VOTERS {
+        cluster.member(number).spawn()?;
+    }
+    for number in VOTERS {
+        cluster.member(number).until_ready()?;
+    }
+    for number in VOTERS.end..SESSIONS.end {
         cluster.member(number).restart()?;
     }
     cluster.members()[0]

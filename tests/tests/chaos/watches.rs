@@ -7,16 +7,22 @@ use quorate_proto::etcdserverpb::watch_client::WatchClient;
 use quorate_proto::etcdserverpb::watch_request::RequestUnion;
 use quorate_proto::etcdserverpb::{WatchCreateRequest, WatchRequest};
 use quorate_proto::mvccpb::Event;
+use quorate_tests::credentials::Credentials;
 use tokio::sync::watch::Receiver;
-use tonic::transport::Channel;
+
+use crate::clients::channel;
 
 /// While a member is away.
 const PAUSE: Duration = Duration::from_millis(50);
 
 /// All events until a revision, which may become known only later.
-pub(crate) async fn follow(member: Channel, mut until: Receiver<i64>) -> Vec<Event> {
+pub(crate) async fn follow(
+    user: Credentials,
+    address: String,
+    mut until: Receiver<i64>,
+) -> Vec<Event> {
     let mut events = Vec::new();
-    while watch(member.clone(), &mut events, &mut until)
+    while watch(&user, &address, &mut events, &mut until)
         .await
         .is_err()
     {
@@ -28,7 +34,12 @@ pub(crate) async fn follow(member: Channel, mut until: Receiver<i64>) -> Vec<Eve
 }
 
 /// Goes on after the events there are.
-async fn watch(member: Channel, events: &mut Vec<Event>, until: &mut Receiver<i64>) -> Result<()> {
+async fn watch(
+    user: &Credentials,
+    address: &str,
+    events: &mut Vec<Event>,
+    until: &mut Receiver<i64>,
+) -> Result<()> {
     let last = |events: &[Event]| events.last().map_or(0, revision);
     let create = WatchRequest {
         request_union: Some(RequestUnion::CreateRequest(WatchCreateRequest {
@@ -40,6 +51,8 @@ async fn watch(member: Channel, events: &mut Vec<Event>, until: &mut Receiver<i6
     };
     // The stream of requests stays open; the watch would end with it.
     let requests = futures::StreamExt::chain(tokio_stream::once(create), tokio_stream::pending());
+    // A new channel each time, which has a new token.
+    let member = channel(user, address)?;
     let mut messages = WatchClient::new(member).watch(requests).await?.into_inner();
     while last(events) < *until.borrow_and_update() {
         tokio::select! {
