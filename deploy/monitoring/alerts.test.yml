@@ -368,6 +368,41 @@ tests:
               summary: "a stalled more than 3 times in 15 minutes."
               runbook: docs/operations/runbook.md#quorateprocessstalls
 
+  # Time starts at 0, so the first certificate has 7 days left after 10 minutes.
+  - name: QuorateCertificateExpiring
+    interval: 1m
+    input_series:
+      - series: 'quorate_tls_certificate_expiry_timestamp_seconds{job="quorate", instance="a", certificate="peer"}'
+        values: 605400x90
+      - series: 'quorate_tls_certificate_expiry_timestamp_seconds{job="quorate", instance="b", certificate="peer"}'
+        values: 605400x12 2592000x90
+    alert_rule_test:
+      - { alertname: QuorateCertificateExpiring, eval_time: 14m, exp_alerts: [] }
+      - alertname: QuorateCertificateExpiring
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: "quorate", instance: "a", certificate: "peer" }
+            exp_annotations:
+              summary: "The peer certificate of a has less than 7 days left."
+              runbook: docs/operations/runbook.md#quoratecertificateexpiring
+
+  - name: QuorateCertificateReloadFailing
+    interval: 1m
+    input_series:
+      - series: 'quorate_tls_reload_failing{job="quorate", instance="a", certificate="client"}'
+        values: 1x90
+      - series: 'quorate_tls_reload_failing{job="quorate", instance="b", certificate="client"}'
+        values: 1 1 0x90
+    alert_rule_test:
+      - { alertname: QuorateCertificateReloadFailing, eval_time: 4m, exp_alerts: [] }
+      - alertname: QuorateCertificateReloadFailing
+        eval_time: 10m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: "quorate", instance: "a", certificate: "client" }
+            exp_annotations:
+              summary: "a cannot load the changed files of its client certificate."
+              runbook: docs/operations/runbook.md#quoratecertificatereloadfailing
+
   - name: QuorateSlowPush
     interval: 1m
     input_series:

@@ -190,6 +190,25 @@ groups:
           summary: "{{ $labels.instance }} stalled more than 3 times in 15 minutes."
           runbook: docs/operations/runbook.md#quorateprocessstalls
 
+      # A member with --secure renews its certificate when 10 of its 30 days are left.
+      - alert: QuorateCertificateExpiring
+        expr: quorate_tls_certificate_expiry_timestamp_seconds - time() < 7 * 86400
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The {{ $labels.certificate }} certificate of {{ $labels.instance }} has less than 7 days left."
+          runbook: docs/operations/runbook.md#quoratecertificateexpiring
+
+      - alert: QuorateCertificateReloadFailing
+        expr: quorate_tls_reload_failing == 1
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} cannot load the changed files of its {{ $labels.certificate }} certificate."
+          runbook: docs/operations/runbook.md#quoratecertificatereloadfailing
+
   - name: quorate-registry
     rules:
       # Throttling alone delays an update by up to 1 s.
