@@ -1,6 +1,7 @@
 """A Kubernetes cluster in private namespaces: the real API server and controllers, Quorate as their etcd, and the
 stand-in of kubelet.py. Everything in it ends with the first process of its PID namespace."""
 
+import base64
 import json
 import re
 import shutil
@@ -109,6 +110,9 @@ class Release:
     def __init__(self, kubernetes, chart, namespace):
         self.kubernetes, self.chart, self.namespace = kubernetes, chart, namespace
         self.until = kubernetes.until
+        self.files = kubernetes.directory / namespace
+        self.files.mkdir()
+        self.server_name = f"quorate.{namespace}.svc"
         self.path = f"/api/v1/namespaces/{namespace}"
         metadata = {"name": namespace, "labels": {"pod-security.kubernetes.io/enforce": "restricted"}}
         kubernetes.api("/api/v1/namespaces", "POST", {"metadata": metadata})
@@ -118,7 +122,21 @@ class Release:
         return self.kubernetes.check("helm", "--namespace", self.namespace, *arguments)
 
     def install(self, values, *flags):
-        self.helm("install", "quorate", self.chart, "--set", f"minReadySeconds=0,{values}", *flags)
+        """Returns Helm's output. With a CA, client commands then use a root credential that it has issued."""
+        output = self.helm("install", "quorate", self.chart, "--set", f"minReadySeconds=0,{values}", *flags)
+        secure = json.loads(self.helm("get", "values", "quorate", "--all", "--output=json"))["secure"]
+        if secure["enabled"] and not (self.files / "root.pem").exists():
+            ca = self.save_secret(secure["caSecret"] or "quorate-ca")
+            flags = ["--ca-cert-file", ca["tls.crt"], "--ca-key-file", ca["tls.key"], "--out", self.files / "root.pem"]
+            self.kubernetes.check(self.kubernetes.server, "cert", "root", *flags)
+        return output
+
+    def save_secret(self, name):
+        """Writes each entry of a Secret to a file, and returns their paths."""
+        data = self.kubernetes.api(f"{self.path}/secrets/{name}")["data"]
+        for key, value in data.items():
+            (self.files / key).write_bytes(base64.b64decode(value))
+        return {key: self.files / key for key in data}
 
     def upgrade(self, values, *flags):
         self.helm("upgrade", "quorate", self.chart, "--reuse-values", "--set", values, *flags)
@@ -151,10 +169,17 @@ class Release:
             if endpoint["conditions"]["ready"]
         }
 
-    def quorate(self, *arguments, pod=None):
+    def curl(self, address, path, *flags):
+        """Requests a path without credentials, and verifies that the member's certificate has the Service's name."""
+        tls = ["--cacert", self.files / "tls.crt", "--connect-to", f"::{address}"]
+        return self.kubernetes.run("curl", "-fsSm5", *tls, *flags, f"https://{self.server_name}{path}")
+
+    def quorate(self, *arguments, pod=None, credentials="root.pem"):
         """Runs a client command against a pod, or else the client Service."""
         endpoints = self.address(pod) if pod else ",".join(self.until(self.service).values())
         flags = ["--endpoints", endpoints, "--request-timeout", "30"]
+        if (self.files / credentials).exists():
+            flags += ["--credentials", self.files / credentials, "--tls-server-name", self.server_name]
         return self.kubernetes.check(self.kubernetes.server, *arguments, *flags)
 
     def rows(self, *arguments):

@@ -7,6 +7,7 @@ The file DIRECTORY/faults/NAMESPACE.POD injects a fault: `down` kills the contai
 `isolated` cuts a pod that is created afterwards off from the other pods.
 """
 
+import base64
 import contextlib
 import http.client
 import itertools
@@ -15,6 +16,7 @@ import os
 import re
 import signal
 import socket
+import ssl
 import subprocess
 import sys
 import threading
@@ -73,7 +75,7 @@ class Pod:
         self.directory = directory
         self.metadata, self.spec = pod["metadata"], pod["spec"]
         (self.container,) = self.spec["containers"]
-        assert not {"initContainers", "lifecycle", "envFrom"} & {*self.spec, *self.container}, "not implemented"
+        assert not {"lifecycle", "envFrom"} & {*self.spec, *self.container}, "not implemented"
         self.namespace = f"/api/v1/namespaces/{self.metadata['namespace']}"
         self.path = f"{self.namespace}/pods/{self.metadata['name']}"
         self.name = f"{self.metadata['namespace']}.{self.metadata['name']}"
@@ -85,8 +87,8 @@ class Pod:
     def run(self):
         self.connect()
         while not self.deleted.is_set():
-            if self.fault() != "down" and self.prepare():
-                code = self.run_container()
+            code = None if self.fault() == "down" else self.run_containers()
+            if code is not None:
                 self.note(f"the container exited with {code}")
                 if self.spec["restartPolicy"] == "Never":
                     self.report("Failed" if code else "Succeeded", ready=False)
@@ -98,6 +100,15 @@ class Pod:
         self.log.close()
         options = {"gracePeriodSeconds": 0, "preconditions": {"uid": self.metadata["uid"]}}
         api(self.directory, self.path, "DELETE", options)
+
+    def run_containers(self):
+        """Returns the exit code of the last container that ran, or None while one cannot start."""
+        for container in self.spec.get("initContainers", []):
+            if not self.prepare(container):
+                return None
+            if code := self.start(container).wait():
+                return code
+        return self.run_container() if self.prepare(self.container) else None
 
     def connect(self):
         ordinal = int(self.metadata["labels"].get("apps.kubernetes.io/pod-index", 0))
@@ -130,10 +141,10 @@ class Pod:
             patch = {"metadata": {"uid": self.metadata["uid"]}, "status": status}
             api(self.directory, f"{self.path}/status", "PATCH", patch)
 
-    def prepare(self):
+    def prepare(self, container):
         """Resolves the environment and the volumes. Returns False while an object that they name is missing."""
         self.environment = {}
-        for variable in self.container.get("env", []):
+        for variable in container.get("env", []):
             source = variable.get("valueFrom")
             if not source:
                 value = expand(variable.get("value", ""), self.environment)
@@ -149,7 +160,7 @@ class Pod:
 
         self.mounts = [self.directory / "etc", "/etc"]
         volumes = {volume["name"]: volume for volume in self.spec.get("volumes", [])}
-        for mount in self.container.get("volumeMounts", []):
+        for mount in container.get("volumeMounts", []):
             owner = self.metadata
             if claim := volumes[mount["name"]].get("persistentVolumeClaim"):
                 found = api(self.directory, f"{self.namespace}/persistentvolumeclaims/{claim['claimName']}")
@@ -158,6 +169,13 @@ class Pod:
                 owner = found["metadata"]
             volume = self.directory / "volumes" / f"{owner['uid']}-{mount['name']}"
             volume.mkdir(exist_ok=True)
+            if secret := volumes[mount["name"]].get("secret"):
+                if not (found := api(self.directory, f"{self.namespace}/secrets/{secret['secretName']}")):
+                    return False
+                for name, value in found["data"].items():
+                    (volume / name).unlink(missing_ok=True)
+                    (volume / name).write_bytes(base64.b64decode(value))
+                    (volume / name).chmod(secret["defaultMode"])
             (self.directory / "root" / mount["mountPath"].lstrip("/")).mkdir(parents=True, exist_ok=True)
             self.mounts += [volume, mount["mountPath"]]
         return True
@@ -172,9 +190,12 @@ class Pod:
             [*line, *command], env=environment, stdout=self.log, stderr=self.log, start_new_session=True
         )
 
+    def start(self, container):
+        command = container.get("command", ENTRY_POINT) + container["args"]
+        return self.spawn([expand(word, self.environment) for word in command])
+
     def run_container(self):
-        command = self.container.get("command", ENTRY_POINT) + self.container["args"]
-        process = self.spawn([expand(word, self.environment) for word in command])
+        process = self.start(self.container)
         self.report("Running", ready=False)
         probes = ["startupProbe"] if "startupProbe" in self.container else []
         due, failures, ready = {}, {}, False
@@ -216,7 +237,13 @@ class Pod:
         if "exec" in probe:
             return self.wait(self.spawn(probe["exec"]["command"]), probe["timeoutSeconds"]) == 0
         ports = {port["name"]: port["containerPort"] for port in self.container["ports"]}
-        connection = http.client.HTTPConnection(self.address, ports[probe["httpGet"]["port"]], probe["timeoutSeconds"])
+        target = {"host": self.address, "port": ports[probe["httpGet"]["port"]], "timeout": probe["timeoutSeconds"]}
+        connection = http.client.HTTPConnection(**target)
+        if probe["httpGet"]["scheme"] == "HTTPS":
+            # A kubelet does not verify the certificate, and presents none.
+            context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+            context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
+            connection = http.client.HTTPSConnection(**target, context=context)
         with contextlib.closing(connection), contextlib.suppress(OSError, http.client.HTTPException):
             connection.request("GET", probe["httpGet"]["path"])
             return 200 <= connection.getresponse().status < 400

@@ -2,6 +2,7 @@
 
 import json
 import os
+import re
 import subprocess
 import tarfile
 from concurrent.futures import ThreadPoolExecutor
@@ -16,6 +17,7 @@ VOTERS = ("quorate-0", "quorate-1", "quorate-2")
 EVERY_VALUE = {
     "image": {"repository": "example.test/quorate", "tag": 20261226},
     "imagePullSecrets": [{"name": "pull"}],
+    "secure": {"caSecret": "own", "extraNames": ["*.example.test", "192.0.2.1"]},
     "config": {"max-instances": 5000000, "lease-reads": True, "cors": ["http://a.test", "http://b.test"]},
     "voters": {
         "replicas": 5,
@@ -104,6 +106,8 @@ def test_the_archive_passes_lint_and_has_the_version_and_licence(chart, tool):
         ("voters.replicas=0", "/voters/replicas"),
         ("replicas=5", "'replicas' not allowed"),
         ("config.initial-cluster=a=b:1", "/config/initial-cluster"),
+        ("config.secure=false", "/config/secure"),
+        ("secure.enabled=false,secure.caSecret=own", "no effect"),
         ("data.replicas=8,session.replicas=8", "15 or fewer"),
         ("voters.data=false", "no member would hold"),
         ("voters.sessions=false", "no member would serve"),
@@ -131,6 +135,85 @@ def test_the_api_server_accepts_every_field(kubernetes, chart):
     assert environment["QUORATE_MAX_INSTANCES"] == "5000000"
     assert environment["QUORATE_LEASE_READS"] == "false"
     assert environment["QUORATE_CORS"] == "http://a.test,http://b.test"
+
+
+def test_a_default_release_is_closed_and_its_notes_give_a_service_access(release):
+    notes = release.install("voters.replicas=1")
+    release.settle(1)
+    write_data(release)
+    address = release.address("quorate-0")
+    assert "401" in release.curl(address, "/v1/services/db").stderr
+    assert release.kubernetes.run("curl", "-f", f"http://{address}/v1/services/db").returncode != 0
+
+    (issue,) = re.findall(r"-- quorate (cert issue .*) >shop.pem", notes)
+    (release.files / "shop.pem").write_text(release.quorate(*issue.split()))
+    assert "192.0.2.1:5432" in release.quorate("instances", "db", credentials="shop.pem")
+    with pytest.raises(AssertionError, match="permission denied"):
+        release.quorate("get", "key", credentials="shop.pem")
+
+    with pytest.raises(AssertionError, match="cannot change"):
+        release.upgrade("secure.enabled=false")
+    rendered = release.helm("template", "quorate", release.chart, "--show-only=templates/ca.yaml")
+    assert "immutable" in release.kubernetes.run("kubectl", "apply", "--filename=-", stdin=rendered).stderr
+    release.kubernetes.api(f"{release.path}/secrets/quorate-ca", "DELETE")
+    with pytest.raises(AssertionError, match="quorate-ca is missing"):
+        release.upgrade("config.quota=1GiB")
+
+
+def test_own_ca_and_the_service_monitor(release):
+    kubectl = ["kubectl", "--namespace", release.namespace]
+    cert, key = release.files / "own.crt", release.files / "own.key"
+    create = "openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=own -days 365"
+    release.kubernetes.check(*create.split(), "-keyout", key, "-out", cert)
+    release.kubernetes.check(*kubectl, "create", "secret", "tls", "own", "--cert", cert, "--key", key)
+    release.install("voters.replicas=1,secure.caSecret=own,secure.extraNames={registry.example.test}")
+    release.settle(1)
+    release.upgrade("session.replicas=1")
+    release.settle(1, session=1)
+    write_data(release)
+    assert release.kubernetes.api(f"{release.path}/secrets/quorate-ca") is None
+    release.server_name = "registry.example.test"
+    assert_data(release)
+
+    # The Prometheus Operator does not run here, so curl scrapes as the ServiceMonitor says.
+    values = "serviceMonitor.enabled=true,serviceMonitor.credentialsSecret=scraper,secure.caSecret=own"
+    only = "--show-only=templates/servicemonitor.yaml"
+    rendered = release.helm("template", "quorate", release.chart, "--set", values, only)
+    as_json = ["label", "--local", "--filename=-", "--output=json", "read=true"]
+    monitor = json.loads(release.kubernetes.check(*kubectl, *as_json, stdin=rendered))["spec"]
+    labels = ",".join(f"{name}={value}" for name, value in monitor["selector"]["matchLabels"].items())
+    (service,) = release.kubernetes.api(f"{release.path}/services?labelSelector={labels}")["items"]
+    (endpoint,) = monitor["endpoints"]
+    assert service["spec"]["publishNotReadyAddresses"]
+    assert {port["name"]: port["port"] for port in service["spec"]["ports"]}[endpoint["port"]] == 2379
+    assert endpoint["scheme"] == "https"
+    (release.files / "scraper.pem").write_text(release.quorate("cert", "issue", "--service=prometheus", "--out=-"))
+    from_file = f"--from-file=credentials.pem={release.files / 'scraper.pem'}"
+    release.kubernetes.check(*kubectl, "create", "secret", "generic", "scraper", from_file)
+    tls = endpoint["tlsConfig"]
+    release.server_name = tls["serverName"]
+    ca, cert, key = (
+        release.save_secret(entry["name"])[entry["key"]]
+        for entry in (tls["ca"]["secret"], tls["cert"]["secret"], tls["keySecret"])
+    )
+
+    def scrape(pod, *flags):
+        return release.curl(release.address(pod), endpoint["path"], "--cacert", ca, *flags).stdout
+
+    assert all("quorate_raft_has_leader 1" in scrape(pod) for pod in release.pods())
+    release.until(lambda: 'service_name="db"' in scrape("quorate-0", "--cert", cert, "--key", key))
+    assert 'service_name="db"' not in scrape("quorate-0")
+
+
+def test_plaintext_is_available_and_stays(release):
+    assert "without TLS" in release.install("voters.replicas=3,secure.enabled=false")
+    release.settle(3)
+    write_data(release)
+    with pytest.raises(AssertionError, match="cannot change"):
+        release.upgrade("secure.enabled=true")
+    release.upgrade("voters.replicas=1")
+    release.settle(1)
+    assert_data(release)
 
 
 def test_scaling_joins_and_removes_members_and_keeps_the_data(release):
@@ -238,8 +321,7 @@ def test_a_rolling_update_waits_for_a_pod_that_cannot_catch_up(release):
     release.upgrade("config.quota=1GiB")
     release.until(lambda: release.uids().get("quorate-2", before["quorate-2"]) != before["quorate-2"])
     # Readiness alone would let the update continue.
-    url = f"http://{release.address('quorate-2')}/readyz/registry"
-    release.until(lambda: release.kubernetes.run("curl", "-fm5", url).returncode == 0)
+    release.until(lambda: release.curl(release.address("quorate-2"), "/readyz/registry").returncode == 0)
     release.until_logged("quorate-2", "startupProbe failed", times=2)
     assert release.ready() == {"quorate-0", "quorate-1"}
     assert release.uids()["quorate-1"] == before["quorate-1"]
@@ -267,7 +349,7 @@ def test_discovery_survives_a_lost_quorum_and_the_cluster_recovers(release):
     release.delete("quorate-session-0")
     release.until(lambda: set(release.service()) == {"quorate-0", "quorate-session-0"})
     for address in release.service().values():
-        assert "503" in release.kubernetes.run("curl", "-fsS", f"http://{address}/readyz").stderr
+        assert "503" in release.curl(address, "/readyz").stderr
     release.until(lambda: "192.0.2.1:5432" in release.quorate("instances", "db"))
 
     # Without a quorum, an upgrade passes unless it must remove members.

@@ -47,9 +47,9 @@ class Image:
 
 
 class Container(PrivateMachine):
-    """The image's root, read-only, with a volume and a network of its own."""
+    """The image's root, read-only, with a volume, read-only mounts by their targets, and a network of its own."""
 
-    def __init__(self, image, volume, environment=None):
+    def __init__(self, image, volume, environment=None, mounts=None):
         super().__init__()
         self.image = image
         self.variables = image.config["Env"] + [f"{name}={value}" for name, value in (environment or {}).items()]
@@ -57,6 +57,9 @@ class Container(PrivateMachine):
         if not volume.exists():
             self.run("cp", "-a", f"{image.root}{target}", volume)
         self.shell(f"mount --bind -o ro {image.root} {image.root}; mount --bind {volume} {image.root}{target}")
+        for target, source in (mounts or {}).items():
+            Path(f"{image.root}{target}").mkdir(parents=True, exist_ok=True)
+            self.shell(f"mount --bind -o ro {source} {image.root}{target}")
 
     def _as_pid_1(self, command):
         user, group = self.image.config["User"].split(":")
@@ -138,11 +141,12 @@ def test_the_entry_point_serves_as_an_unprivileged_user(arch, architecture, imag
     assert (tmp_path / "volume/IDENTITY").stat().st_uid == 65532
 
 
-def test_the_compose_file_runs_a_cluster_that_keeps_its_data(images, client, repository, tool, tmp_path):
+def test_the_compose_file_runs_a_secure_cluster_that_keeps_its_data(images, client, repository, tool, tmp_path):
     compose = [tool("docker-compose"), "--file", repository / "deploy/container/compose.yaml"]
     services = json.loads(subprocess.check_output([*compose, "config", "--format", "json"]))["services"]
     image = images["x86_64"]
-    assert [service["image"] for service in services.values()] == [image.tag] * 3
+    assert [service["image"] for service in services.values()] == [image.tag] * 4
+    ca = services.pop("ca")
     ports = {name: service["ports"][0] for name, service in services.items()}
     endpoints = [f"{port['host_ip']}:{port['published']}" for port in ports.values()]
     published = [f"{port['host_ip']}:{port['published']}:{name}:{port['target']}" for name, port in ports.items()]
@@ -151,14 +155,22 @@ def test_the_compose_file_runs_a_cluster_that_keeps_its_data(images, client, rep
         host = stack.enter_context(Host(tmp_path, published))
         running = {}
 
+        def create(service):
+            volume, *others = service["volumes"]
+            assert volume["target"] in image.config["Volumes"]
+            mounts = {other["target"]: tmp_path / other["source"] for other in others}
+            return Container(image, tmp_path / volume["source"], service.get("environment"), mounts)
+
         def up(*names):
+            with create(ca) as container:
+                container.execute(*image.config["Entrypoint"], *ca["command"])
             for name in names:
-                (volume,) = services[name]["volumes"]
-                assert volume["target"] in image.config["Volumes"]
-                container = Container(image, tmp_path / volume["source"], services[name]["environment"])
-                host.attach(name, stack.enter_context(container))
+                assert services[name]["depends_on"]["ca"]["condition"] == "service_completed_successfully"
+                container = stack.enter_context(create(services[name]))
+                host.attach(name, container)
                 running[name] = container, container.start_entry_point(services[name]["command"])
-                until_success(container.check_health)
+            for name in names:
+                until_success(running[name][0].check_health)
 
         def down(*names):
             for name in names:
@@ -170,8 +182,13 @@ def test_the_compose_file_runs_a_cluster_that_keeps_its_data(images, client, rep
         def on_host(endpoint, *arguments):
             return until_success(lambda: host.run(*client, "--endpoints", endpoint, *arguments)).strip()
 
-        # The first member is healthy without a quorum, while the others' names do not resolve.
         up(*services)
+        with pytest.raises(subprocess.CalledProcessError):
+            host.run(*client, "--endpoints", endpoints[0], "--tls-ca", tmp_path / "ca/ca.pem", "get", "greeting")
+        # As in docs/operations/containers.md.
+        issue = ["/usr/bin/quorate", "cert", "issue", "--user", "root", "--out", "-"]
+        (tmp_path / "root.pem").write_text(running["quorate-1"][0].execute(*issue))
+        client = [*client, "--credentials", tmp_path / "root.pem"]
         on_host(endpoints[0], "put", "greeting", "hello")
         assert [on_host(endpoint, "get", "greeting") for endpoint in endpoints] == ["hello"] * 3
         # The host cannot resolve the names that the members advertise, and discovery works all the same.
@@ -184,6 +201,8 @@ def test_the_compose_file_runs_a_cluster_that_keeps_its_data(images, client, rep
         down("quorate-2")
         on_host(",".join(endpoints), "put", "greeting", "again")
 
+        # The first member is healthy without a quorum, while the others' names do not resolve.
         down("quorate-1", "quorate-3")
-        up(*services)
+        up("quorate-1")
+        up("quorate-2", "quorate-3")
         assert [on_host(endpoint, "get", "greeting") for endpoint in endpoints] == ["again"] * 3

@@ -130,6 +130,19 @@ def test_an_upgrade_and_a_removal_keep_the_data(kind, system, artifact, previous
     assert system.shell("quorate get greeting --request-timeout 60").strip() == "hello"
 
 
+def test_the_secure_setting_closes_the_service(system, artifact):
+    system.install(artifact(PATTERNS["deb"]))
+    system.path(CONFIG).write_text(system.path(CONFIG).read_text().replace("#secure = true", "secure = true"))
+    server = system.start_service()
+    as_root = "--credentials /var/lib/quorate/root.pem --request-timeout 60"
+    system.shell(f"quorate put greeting hello {as_root}")
+    assert system.shell(f"quorate token create {as_root}").startswith("quorate-join-")
+    assert system.shell("stat -c '%U %a' /var/lib/quorate/root.pem") == "quorate 600\n"
+    with pytest.raises(subprocess.CalledProcessError):
+        system.shell("quorate get greeting --tls-ca /var/lib/quorate/tls/ca.pem")
+    assert terminate(server) == 0
+
+
 @each_format
 def test_man_and_the_shells_find_their_files(kind, system, artifact):
     system.install(artifact(PATTERNS[kind]))

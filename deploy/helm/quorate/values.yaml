@@ -9,6 +9,15 @@ image:
   pullPolicy: IfNotPresent
 imagePullSecrets: []
 
+# TLS for clients, mutual TLS between members, and authentication.
+secure:
+  # Without it, whoever reaches a pod can read and change everything. It cannot change after the installation.
+  enabled: true
+  # A Secret with a CA's certificate in tls.crt and its key in tls.key. Empty: the chart generates one and keeps it.
+  caSecret: ""
+  # More DNS names or IP addresses under which clients reach the members, such as a load balancer's.
+  extraNames: []
+
 # Settings of `quorate serve` for all pods, by the name of the flag. A group's `config` overrides them.
 config:
   auto-compaction-retention: 1h
@@ -59,10 +68,18 @@ session:
   tolerations: []
   affinity: {}
 
-# The Service for clients. Quorate has no TLS and no authentication, so keep it inside a trusted network.
+# The Service for clients.
 service:
   type: ClusterIP
   annotations: {}
+
+# For the Prometheus Operator.
+serviceMonitor:
+  enabled: false
+  interval: 15s
+  labels: {}
+  # A Secret with a credentials file in credentials.pem. Without it, Prometheus gets no metrics of single services.
+  credentialsSecret: ""
 
 # The Job that drains and removes members before an upgrade or a rollback. It uses the voters' node settings.
 resize:

@@ -61,3 +61,26 @@ app.kubernetes.io/version: {{ .Chart.AppVersion | quote }}
 app.kubernetes.io/managed-by: {{ .Release.Service }}
 helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" }}
 {{- end -}}
+
+{{- define "quorate.scheme" -}}
+{{ .Values.secure.enabled | ternary "https" "http" }}
+{{- end -}}
+
+{{- define "quorate.caSecret" -}}
+{{ .Values.secure.caSecret | default (print (include "quorate.name" .) "-ca") }}
+{{- end -}}
+
+{{- define "quorate.caVolume" -}}
+name: ca
+secret: {secretName: {{ include "quorate.caSecret" . | quote }}, defaultMode: 288} # 0440
+{{- end -}}
+
+{{/* The comma-separated names under which clients reach any member. */}}
+{{- define "quorate.serviceNames" -}}
+{{- $names := list -}}
+{{- range $service := list (include "quorate.name" .) (print (include "quorate.name" .) "-headless") -}}
+  {{- $short := print $service "." $.Release.Namespace -}}
+  {{- $names = concat $names (list $service $short (print $short ".svc") (print $short ".svc." $.Values.clusterDomain)) -}}
+{{- end -}}
+{{- concat $names (.Values.secure.extraNames | default list) | join "," -}}
+{{- end -}}

@@ -27,6 +27,7 @@ tolerations: {{ toJson . }}
 {{- $group := last . -}}
 {{- $values := $root.Values -}}
 {{- $own := get $values $group -}}
+{{- $scheme := include "quorate.scheme" $root -}}
 {{- $roles := list $group -}}
 {{- if eq $group "voters" -}}
   {{- $roles = list "voter" ($own.data | ternary "data" "") ($own.sessions | ternary "session" "") | compact -}}
@@ -76,12 +77,25 @@ spec:
         - name: QUORATE_LISTEN_PEER
           value: "{{ $values.listenHost }}:2380"
         - name: QUORATE_ADVERTISE_CLIENT
-          value: http://$(QUORATE_NAME).{{ include "quorate.domain" $root }}:2379
+          value: {{ $scheme }}://$(QUORATE_NAME).{{ include "quorate.domain" $root }}:2379
         - name: QUORATE_ADVERTISE_PEER
-          value: http://$(QUORATE_NAME).{{ include "quorate.domain" $root }}:2380
+          value: {{ $scheme }}://$(QUORATE_NAME).{{ include "quorate.domain" $root }}:2380
         - name: QUORATE_JOIN_OR_BOOTSTRAP
           valueFrom:
             configMapKeyRef: {name: {{ include "quorate.name" $root }}-members, key: peers}
+        {{- if $values.secure.enabled }}
+        - name: QUORATE_SECURE
+          value: "true"
+        - name: QUORATE_CA_CERT_FILE
+          value: /run/quorate-ca/tls.crt
+        - name: QUORATE_CA_KEY_FILE
+          value: /run/quorate-ca/tls.key
+        - name: QUORATE_TLS_SAN
+          value: {{ include "quorate.serviceNames" $root | quote }}
+        # For the startup probe and `kubectl exec`.
+        - name: QUORATE_CREDENTIALS
+          value: /var/lib/quorate/root.pem
+        {{- end }}
         {{- if not (hasKey $config "zone") }}
         - name: QUORATE_ZONE
           valueFrom:
@@ -98,7 +112,7 @@ spec:
       # ready until it has caught up. The file lasts as long as the pod, so a restarted container needs no quorum.
       startupProbe:
         {{- if eq $group "session" }}
-        httpGet: {path: /livez, port: client}
+        httpGet: {path: /livez, port: client, scheme: {{ upper $scheme }}}
         {{- else }}
         exec:
           command:
@@ -115,11 +129,11 @@ spec:
         # A restart does not help a member that waits for the others, or receives a large snapshot.
         failureThreshold: 1000000
       readinessProbe:
-        httpGet: {path: /readyz/registry, port: client}
+        httpGet: {path: /readyz/registry, port: client, scheme: {{ upper $scheme }}}
         periodSeconds: 2
         timeoutSeconds: 5
       livenessProbe:
-        httpGet: {path: /livez, port: client}
+        httpGet: {path: /livez, port: client, scheme: {{ upper $scheme }}}
         periodSeconds: 10
         timeoutSeconds: 5
         failureThreshold: 6
@@ -129,7 +143,13 @@ spec:
       volumeMounts:
         - {name: data, mountPath: /var/lib/quorate}
         - {name: run, mountPath: /run/quorate}
+        {{- if $values.secure.enabled }}
+        - {name: ca, mountPath: /run/quorate-ca, readOnly: true}
+        {{- end }}
   volumes:
     - name: run
       emptyDir: {}
+    {{- if $values.secure.enabled }}
+    - {{ include "quorate.caVolume" $root | indent 6 | trim }}
+    {{- end }}
 {{- end -}}

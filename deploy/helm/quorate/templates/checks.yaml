@@ -15,6 +15,16 @@
 {{- if not (or $voters.sessions .Values.session.replicas) }}
   {{- fail "no member would serve clients; set voters.sessions=true, or session.replicas to 1 or more" }}
 {{- end }}
+{{- if and .Values.secure.caSecret (not .Values.secure.enabled) }}
+  {{- fail "secure.caSecret has no effect without secure.enabled; set both or neither" }}
+{{- end }}
+
+{{- with lookup "apps/v1" "StatefulSet" .Release.Namespace $name }}
+  {{- $was := dig "metadata" "annotations" "quorate/secure" "false" . }}
+  {{- if ne $was (toString $.Values.secure.enabled) }}
+    {{- fail (printf "secure.enabled cannot change after the installation; set secure.enabled=%s, or install a new release" $was) }}
+  {{- end }}
+{{- end }}
 
 {{- /*
 With parallel pod management, a rolling update restarts the last pod even while others are down. If the last pod is

@@ -25,6 +25,28 @@ spec:
     spec:
       {{- include "quorate.podSettings" (list . "voters") | nindent 6 }}
       restartPolicy: Never
+      {{- if .Values.secure.enabled }}
+      volumes:
+        - name: run
+          emptyDir: {medium: Memory}
+        - {{ include "quorate.caVolume" . | indent 10 | trim }}
+      initContainers:
+        - name: credentials
+          image: {{ include "quorate.image" . | quote }}
+          imagePullPolicy: {{ .Values.image.pullPolicy }}
+          args:
+            - cert
+            - root
+            - --ca-cert-file=/run/quorate-ca/tls.crt
+            - --ca-key-file=/run/quorate-ca/tls.key
+            - --out=/run/quorate/root.pem
+          resources: {{ toJson .Values.resize.resources }}
+          securityContext: {{ toJson .Values.securityContext }}
+          terminationMessagePolicy: FallbackToLogsOnError
+          volumeMounts:
+            - {name: run, mountPath: /run/quorate}
+            - {name: ca, mountPath: /run/quorate-ca, readOnly: true}
+      {{- end }}
       containers:
         - name: resize
           image: {{ include "quorate.image" . | quote }}
@@ -39,6 +61,11 @@ spec:
             - --timeout={{ .Values.resize.timeoutSeconds }}s
             - --by=helm
             - --why=replica count
+            {{- if .Values.secure.enabled }}
+            - --credentials=/run/quorate/root.pem
+          volumeMounts:
+            - {name: run, mountPath: /run/quorate, readOnly: true}
+            {{- end }}
           env:
             - name: DEPLOYED_SIZES
               valueFrom:

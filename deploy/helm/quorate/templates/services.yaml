@@ -23,6 +23,7 @@ metadata:
   namespace: {{ .Release.Namespace | quote }}
   labels:
     {{- include "quorate.labels" . | nindent 4 }}
+    app.kubernetes.io/component: headless
 spec:
   clusterIP: None
   # Members must reach each other in order to become ready.

@@ -14,6 +14,7 @@ metadata:
     {{- include "quorate.labels" $ | nindent 4 }}
   annotations:
     quorate/pod-checksum: {{ fromYaml $pod | toJson | sha256sum | quote }}
+    quorate/secure: {{ $.Values.secure.enabled | quote }}
 spec:
   replicas: {{ $own.replicas }}
   serviceName: {{ include "quorate.name" $ }}-headless
