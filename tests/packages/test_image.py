@@ -186,7 +186,7 @@ def test_the_compose_file_runs_a_secure_cluster_that_keeps_its_data(images, clie
         with pytest.raises(subprocess.CalledProcessError):
             host.run(*client, "--endpoints", endpoints[0], "--tls-ca", tmp_path / "ca/ca.pem", "get", "greeting")
         # As in docs/operations/containers.md.
-        issue = ["/usr/bin/quorate", "cert", "issue", "--user", "root", "--out", "-"]
+        issue = ["/usr/bin/quorate", "cert", "issue", "--for-user", "root", "--out", "-"]
         (tmp_path / "root.pem").write_text(running["quorate-1"][0].execute(*issue))
         client = [*client, "--credentials", tmp_path / "root.pem"]
         on_host(endpoints[0], "put", "greeting", "hello")
