@@ -5,7 +5,7 @@
 //! With `CHAOS_SECURE=true` the nodes run with `--secure` and keep renewing their certificates, and the clients' tokens
 //! keep expiring, also while there is no quorum.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
@@ -30,8 +30,8 @@ const DATA: Range<usize> = 3..6;
 const SESSIONS: Range<usize> = 6..8;
 const SERVICES: [&str; 6] = ["a", "b", "c", "d", "e", "f"];
 
-/// Ids whose programs want them registered.
-type Live = Arc<Mutex<BTreeSet<String>>>;
+/// The ids of acknowledged registrations, and whether their programs still want them.
+type Live = Arc<Mutex<BTreeMap<String, bool>>>;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_registry_is_whole_under_fire() -> Result<()> {
@@ -79,7 +79,7 @@ async fn run(
         let client = user.client(cluster.members()[number].address()).build()?;
         for service in SERVICES {
             let id = format!("steady:{number}");
-            live.lock().insert(id.clone());
+            live.lock().insert(id.clone(), true);
             let steady = Registration::new(service, id).ttl(Duration::from_secs(20));
             let registering = async {
                 loop {
@@ -201,9 +201,16 @@ async fn consume(client: Client, service: &str, live: Live) -> Result<()> {
             continue;
         };
         let now: BTreeSet<_> = view.instances.iter().map(|one| one.id.clone()).collect();
-        gone.extend(before.difference(&now).cloned());
+        let live = live.lock();
+        // An unacknowledged registration may vanish with the only node that has it, and return with the SDK's retry.
+        gone.extend(
+            before
+                .difference(&now)
+                .filter(|id| live.contains_key(*id))
+                .cloned(),
+        );
         ensure!(
-            gone.is_disjoint(&live.lock()),
+            gone.iter().all(|id| !live[id]),
             "a live one is missing: {event:?}"
         );
         ensure!(gone.is_disjoint(&now), "a removed one is back: {event:?}");
@@ -226,7 +233,7 @@ async fn churn(clients: Vec<Client>, live: Live, rounds: watch::Sender<u64>) -> 
                     break registered;
                 }
             };
-            live.lock().insert(registered.id().to_owned());
+            live.lock().insert(registered.id().to_owned(), true);
             for client in &clients {
                 let mut changes = client.watch_service(service)?;
                 while !client
@@ -240,7 +247,7 @@ async fn churn(clients: Vec<Client>, live: Live, rounds: watch::Sender<u64>) -> 
             kept.push_back(registered);
         }
         for old in kept.drain(..kept.len() - SERVICES.len()) {
-            live.lock().remove(old.id());
+            live.lock().insert(old.id().to_owned(), false);
         }
         rounds.send_modify(|round| *round += 1);
         // Long enough for pushes not to be held back.
