@@ -280,7 +280,7 @@ dist: ## Build the server with profile-guided optimization: target/dist/quorate
 	# The same binary takes etcd's place in the benchmark.
 	cp target/$(HOST)/dist/quorate $(PGO) && ln $(PGO)/quorate $(PGO)/etcd
 	cargo run --locked --release -q -p quorate-tests --bin quorate-bench -- --quorate $(PGO)/quorate --etcd $(PGO)/etcd \
-		--only alone,three,registry --clients 64 --turns 1
+		--only alone,three,secure,registry --clients 64 --turns 1
 	$(LLVM_PROFDATA) merge -o $(PGO)/merged.profdata $(PGO)/*.profraw
 	RUSTFLAGS="$${RUSTFLAGS:-} -Cprofile-use=$(PGO)/merged.profdata" $(DIST)
 	install target/$(HOST)/dist/quorate target/dist
