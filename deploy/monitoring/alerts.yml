@@ -190,7 +190,7 @@ groups:
           summary: "{{ $labels.instance }} stalled more than 3 times in 15 minutes."
           runbook: docs/operations/runbook.md#quorateprocessstalls
 
-      # A member with --secure renews its certificate when 10 of its 30 days are left.
+      # A member with --secure renews its certificate when 30 of its 90 days are left.
       - alert: QuorateCertificateExpiring
         expr: quorate_tls_certificate_expiry_timestamp_seconds - time() < 7 * 86400
         for: 5m
