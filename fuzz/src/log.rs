@@ -138,6 +138,19 @@ pub(crate) fn commands() -> Vec<Command> {
             member_id: OWNER.member_id,
             alarm: 1,
         }),
+        Op::Auth(wire::AuthChange {
+            change: Some(wire::auth_change::Change::AddRole("role".to_owned())),
+        }),
+        Op::Attributed(Box::new(wire::Attributed {
+            user: "user".to_owned(),
+            command: Some(Box::new(Command {
+                op: Some(Op::DeleteRange(DeleteRangeRequest {
+                    key: b"b".to_vec(),
+                    ..DeleteRangeRequest::default()
+                })),
+            })),
+            ..wire::Attributed::default()
+        })),
     ];
     ops.map(|op| Command { op: Some(op) }).into()
 }

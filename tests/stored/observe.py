@@ -9,6 +9,7 @@ import subprocess
 import tempfile
 import time
 from pathlib import Path
+from unittest import mock
 
 import quorate
 
@@ -97,6 +98,28 @@ def leases(address):
 def contents(address):
     # Listing leases is linearizable, so the local reads after it see the whole log.
     return {read.__name__: read(address) for read in (leases, history, catalog, persistent_instances)}
+
+
+@contextlib.contextmanager
+def logged_in(user, password):
+    """The commands above run as this user."""
+    variables = {"ETCDCTL_USER": f"{user}:{password}", "QUORATE_USER": user, "QUORATE_PASSWORD": password}
+    with mock.patch.dict(os.environ, variables):
+        yield
+
+
+def users_and_roles(address):
+    """The auth revision, each user's roles and each role's rights. Needs root."""
+
+    def body(*arguments):
+        return without("header", etcdctl(address, *arguments))
+
+    return {
+        "status": body("auth", "status"),
+        "users": {name: body("user", "get", name) for name in body("user", "list")["users"]},
+        "keys": {name: body("role", "get", name) for name in body("role", "list")["roles"]},
+        "services": cli(address, "role", "get", "service/shop"),
+    }
 
 
 def cached_instances(cache):

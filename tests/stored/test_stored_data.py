@@ -2,6 +2,7 @@
 
 import json
 import signal
+import subprocess
 import tarfile
 from pathlib import Path
 
@@ -55,6 +56,23 @@ def test_a_snapshot_restores(expected):
     observe.run(observe.QUORATE, "snapshot", "restore", "snapshot.db", "--data-dir", "restored")
     with serving("restored") as address:
         assert observe.contents(address) == expected["single"]["contents"]
+
+
+@pytest.mark.parametrize("directory", ["secured", "restored"])
+def test_users_and_roles_are_still_enforced(expected, directory):
+    if "secured" not in expected:
+        pytest.skip("that release has no users")
+    observe.run(observe.QUORATE, "snapshot", "restore", "secured.db", "--data-dir", "restored")
+    with serving(directory) as address:
+        with observe.logged_in("root", "root"):
+            assert observe.users_and_roles(address) == expected["secured"]["auth"]
+            assert observe.contents(address) == expected["secured"]["contents"]
+        with pytest.raises(subprocess.CalledProcessError):
+            observe.etcdctl(address, "get", "alice/key")
+        with observe.logged_in("alice", "new"):
+            observe.etcdctl(address, "put", "alice/key", "again")
+            with pytest.raises(subprocess.CalledProcessError):
+                observe.etcdctl(address, "put", "other", "denied")
 
 
 def test_a_client_cache_is_read(expected):

@@ -9,6 +9,7 @@ when a test opens their directories. The network namespace lets them use ports o
 import contextlib
 import json
 import os
+import subprocess
 import sys
 import tarfile
 import tempfile
@@ -82,6 +83,31 @@ def write_cluster():
         return {name: describe(addresses[name]) for name in ("initial", "joined")}
 
 
+def write_secured():
+    with serving("secured", "--bcrypt-cost", "4") as address:
+        fill(address)
+        for line in ("user add root:root", "user grant-role root root", "user add alice:old", "role add own"):
+            observe.run(observe.ETCDCTL, "--endpoints", address, *line.split())
+        etcdctl(address, "role", "grant-permission", "own", "readwrite", "alice/", "--prefix")
+        etcdctl(address, "user", "grant-role", "alice", "own")
+        cli(address, "user", "add-service", "shop", "--no-password")
+        cli(address, "defrag")
+        # From here on, only the log has the changes.
+        observe.run(observe.ETCDCTL, "--endpoints", address, "auth", "enable")
+        with observe.logged_in("root", "root"):
+            etcdctl(address, "user", "passwd", "alice", "--interactive=false", stdin="new\n")
+            cli(address, "override", "out", "--host", "192.0.2.9", "--by", "operator")
+            foreign = next(name for name, lease in observe.leases(address).items() if lease["keys"])
+        with observe.logged_in("alice", "new"):
+            etcdctl(address, "put", "alice/key", "allowed")
+            # The log has this command, which is rejected on apply.
+            with contextlib.suppress(subprocess.CalledProcessError):
+                etcdctl(address, "lease", "revoke", foreign)
+        with observe.logged_in("root", "root"):
+            cli(address, "snapshot", "save", "secured.db")
+            return {"auth": observe.users_and_roles(address), "contents": observe.contents(address)}
+
+
 def write_cache():
     with serving("registry") as address, quorate.Client(address) as provider:
         _registrations = [
@@ -98,9 +124,9 @@ def write_cache():
 def main():
     with tarfile.open(sys.argv[1], "w:xz") as archive, tempfile.TemporaryDirectory() as scratch:
         os.chdir(scratch)
-        expected = {"single": write_single(), **write_cluster(), "cache": write_cache()}
+        expected = {"single": write_single(), **write_cluster(), "secured": write_secured(), "cache": write_cache()}
         Path("expected.json").write_text(json.dumps(expected))
-        for name in [*expected, "snapshot.db", "expected.json"]:
+        for name in [*expected, "snapshot.db", "secured.db", "expected.json"]:
             archive.add(name)
 
 

@@ -44,6 +44,8 @@ errors! {
     PermissionDenied = PermissionDenied, "permission denied";
     /// This member cannot know yet whether authentication is enabled.
     NotReady = Unavailable, "this member has not received the cluster's state yet; use another member, or try again";
+    /// A server asks to be added over a peer port that does not authenticate it.
+    JoinNeedsRoot = PermissionDenied, "authentication is enabled and the peer port requires no certificate, so only root can add a member; run 'quorate member add PEER_URL', then start the member with an empty directory";
     /// A login while authentication is disabled.
     NotEnabled = FailedPrecondition, "authentication is not enabled";
     /// Authentication cannot be enabled without the user `root`.

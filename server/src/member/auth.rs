@@ -3,11 +3,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate_auth::{Actor, AuthState, Change};
+use quorate_auth::{Actor, AuthError, AuthState, Change};
 use quorate_proto::log::command::Op;
 use quorate_proto::log::{Amendment, Attributed, AuthChange, Command};
-use quorate_proto::v1::ServiceScope;
-use quorate_raft::Reply;
+use quorate_proto::v1::change_answer::Outcome;
+use quorate_proto::v1::{ChangeAnswer, ServiceScope};
+use quorate_raft::{PeerAnswer, PeerRequest, Reply};
 use quorate_types::ErrorCode;
 use tonic::Status;
 
@@ -46,6 +47,26 @@ impl Member {
             Reply::Amended(done) => Ok(done),
             other => Err(mismatch(&other)),
         }
+    }
+
+    /// Rejects a server that asks to be added, unless anybody may change the members or the peer port has verified its
+    /// certificate.
+    pub(crate) fn rejects_join(&self, from: u64, request: &PeerRequest) -> Option<PeerAnswer> {
+        let PeerRequest::Change(_) = request else {
+            return None;
+        };
+        let mut listeners = self.options().tls.listeners.iter();
+        let is_verified = listeners.all(|one| one.purpose != "peer" || one.requires_certificate);
+        let is_member = self
+            .node()
+            .status()
+            .members
+            .iter()
+            .any(|known| known.id == from);
+        (self.auth_state().is_enabled() && !is_verified && !is_member).then(|| {
+            let outcome = Some(Outcome::Refused(AuthError::JoinNeedsRoot.to_string()));
+            PeerAnswer::Change(ChangeAnswer { outcome })
+        })
     }
 
     /// Waits for a linearizable read, and reports a missing leader as such.

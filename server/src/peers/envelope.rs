@@ -115,7 +115,7 @@ mod tests {
                 Err(Refused::Outdated(1)),
             ),
             (
-                from(5, 5),
+                from(MAX_PROTOCOL + 1, MAX_PROTOCOL + 1),
                 Err(Refused::Outdated(2)),
                 Err(Refused::Outdated(2)),
             ),

@@ -323,7 +323,10 @@ impl PeerDoor {
                 peer_answer::Body::Registry(self.registry.answer(from, request))
             }
             Some(Body::Detour(detour)) => self.pass_on(detour).await,
-            Some(body) => node.answer(from, body).await,
+            Some(body) => match self.member.rejects_join(from, &body) {
+                Some(rejection) => rejection,
+                None => node.answer(from, body).await,
+            },
             None => peer_answer::Body::Refused(Refusal {
                 reason: RefusalReason::Invalid.into(),
                 message: "this version does not support the request".to_owned(),

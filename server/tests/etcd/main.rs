@@ -5,7 +5,6 @@ mod calls;
 use std::path::Path;
 use std::time::Duration;
 
-use quorate_proto::etcdserverpb::auth_client::AuthClient;
 use quorate_proto::etcdserverpb::cluster_client::ClusterClient;
 use quorate_proto::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};
 use quorate_proto::etcdserverpb::kv_client::KvClient;
@@ -14,7 +13,7 @@ use quorate_proto::etcdserverpb::maintenance_client::MaintenanceClient;
 use quorate_proto::etcdserverpb::watch_client::WatchClient;
 use quorate_proto::etcdserverpb::watch_request::RequestUnion;
 use quorate_proto::etcdserverpb::{
-    AuthStatusRequest, CompactionRequest, Compare, DeleteRangeRequest, LeaseGrantRequest,
+    CompactionRequest, Compare, DeleteRangeRequest, DowngradeRequest, LeaseGrantRequest,
     LeaseKeepAliveRequest, LeaseLeasesRequest, LeaseRevokeRequest, LeaseTimeToLiveRequest,
     MemberAddRequest, PutRequest, RangeRequest, RequestOp, ResponseHeader, StatusRequest,
     TxnRequest, WatchCreateRequest, WatchRequest, request_op,
@@ -183,10 +182,16 @@ async fn wrong_and_oversized_requests_get_etcds_words() {
 #[tokio::test]
 async fn what_is_not_there_yet_says_so() {
     let (_server, channel) = start().await;
-    let mut auth = AuthClient::new(channel);
-    let refused = auth.auth_status(AuthStatusRequest {}).await.unwrap_err();
+    let mut maintenance = MaintenanceClient::new(channel);
+    let refused = maintenance
+        .downgrade(DowngradeRequest::default())
+        .await
+        .unwrap_err();
     assert_eq!(refused.code(), Code::Unimplemented);
-    assert!(refused.message().contains("Auth.AuthStatus"), "{refused}");
+    assert!(
+        refused.message().contains("Maintenance.Downgrade"),
+        "{refused}"
+    );
 }
 
 #[tokio::test]

@@ -4,4 +4,5 @@ mod access;
 mod clients;
 mod secure;
 
+mod auth;
 mod tls;

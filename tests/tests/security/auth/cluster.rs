@@ -1,0 +1,119 @@
+//! Users and roles in a cluster: versions, restarts, the loss of a quorum, and new members.
+
+use anyhow::{Context, Result, ensure};
+use quorate_proto::etcdserverpb::{AuthRoleAddRequest, AuthenticateRequest};
+use quorate_tests::cluster::{Cluster, connect, eventually};
+use tonic::Code;
+
+use super::*;
+
+fn local(key: &str) -> RangeRequest {
+    RangeRequest {
+        serializable: true,
+        ..range(key, "")
+    }
+}
+
+async fn log_in_locally(server: &Server, password: &str) -> Result<Result<String, Status>> {
+    let (name, password) = ("alice".into(), password.into());
+    let mut request = tonic::Request::new(AuthenticateRequest { name, password });
+    request
+        .metadata_mut()
+        .insert("quorate-login", "local".parse()?);
+    let response = AuthClient::new(connect(server).await?)
+        .authenticate(request)
+        .await;
+    Ok(response.map(|response| response.into_inner().token))
+}
+
+#[tokio::test]
+async fn an_older_cluster_version_has_no_users_and_says_what_to_do() -> Result<()> {
+    let server = Server::start_with(&["--max-cluster-version", "2"])?;
+    let role = AuthRoleAddRequest { name: "r".into() };
+    let error = AuthClient::new(connect(&server).await?)
+        .role_add(role)
+        .await
+        .unwrap_err();
+    assert_eq!(error.code(), Code::FailedPrecondition);
+    ensure!(
+        error
+            .message()
+            .contains("holds it with --max-cluster-version"),
+        "{error}"
+    );
+    let login = rejection(log_in_locally(&server, "secret").await?);
+    assert_eq!(login, "etcdserver: authentication is not enabled");
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_member_that_restarts_alone_logs_users_in_and_remembers_a_revocation() -> Result<()> {
+    let mut cluster = Cluster::start_with(2, &CHEAP)?;
+    cluster.enable_auth().await?;
+    let first = &cluster.members()[0];
+    add_alice(first).await?;
+    let token = log_in(first, "secret").await?;
+    // Enough that replaying the log takes a while.
+    let large = PutRequest {
+        value: vec![1; 1 << 20],
+        ..put("b")
+    };
+    for _ in 0..6 {
+        KvClient::new(authorized(first)?).put(large.clone()).await?;
+    }
+    revoke_alices_keys(first).await?;
+    cluster.member(0).kill();
+    cluster.member(1).kill();
+    cluster.member(0).restart()?;
+    let first = &cluster.members()[0];
+    for token in [token, log_in_locally(first, "secret").await??] {
+        let mut alice = KvClient::new(with_token(first, &token).await?);
+        assert_eq!(rejection(alice.range(local("a/1")).await), DENIED);
+    }
+    ensure!(log_in_locally(first, "wrong").await?.is_err());
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_member_that_missed_the_enabling_serves_no_stranger() -> Result<()> {
+    let mut cluster = Cluster::start_with(3, &CHEAP)?;
+    let role = AuthRoleAddRequest { name: "r".into() };
+    // All members must be up for the cluster version to rise.
+    AuthClient::new(connect(&cluster.members()[0]).await?)
+        .role_add(role)
+        .await?;
+    cluster.member(2).kill();
+    cluster.leader().await?;
+    cluster.member(0).enable_auth().await?;
+    cluster.member(2).restart()?;
+    let mut stranger = KvClient::new(connect(&cluster.members()[2]).await?);
+    assert_eq!(rejection(stranger.range(local("a")).await), ANONYMOUS);
+    Ok(())
+}
+
+#[tokio::test]
+async fn only_root_adds_a_member_and_that_serves_nobody_before_it_has_the_users() -> Result<()> {
+    let mut cluster = Cluster::start_with(1, &CHEAP)?;
+    cluster.enable_auth().await?;
+    let error = cluster.join(&[]).err().context("a stranger has joined")?;
+    ensure!(
+        format!("{error:#}").contains("quorate member add"),
+        "{error:#}"
+    );
+
+    let added = cluster.prepare_existing()?;
+    let url = format!("http://{}", cluster.members()[added].peer_address());
+    cluster.members()[0]
+        .command(&format!("member add {url}"))
+        .await?;
+    let peer = cluster.members()[0].peer_address().to_owned();
+    cluster.member(added).set_flags(&["--join", &peer]);
+    cluster.member(added).spawn()?;
+    eventually(async || {
+        let mut stranger = KvClient::new(connect(&cluster.members()[added]).await?);
+        // Unavailable at first, and never served.
+        ensure!(rejection(stranger.range(local("a")).await) == ANONYMOUS);
+        Ok(())
+    })
+    .await
+}
