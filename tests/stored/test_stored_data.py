@@ -66,7 +66,7 @@ def test_users_and_roles_are_still_enforced(expected, directory):
     with serving(directory) as address:
         with observe.logged_in("root", "root"):
             assert observe.users_and_roles(address) == expected["secured"]["auth"]
-            assert observe.contents(address) == expected["secured"]["contents"]
+            assert observe.history(address) == expected["secured"]["history"]
         with pytest.raises(subprocess.CalledProcessError):
             observe.etcdctl(address, "get", "alice/key")
         with observe.logged_in("alice", "new"):

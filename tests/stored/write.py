@@ -105,7 +105,7 @@ def write_secured():
                 etcdctl(address, "lease", "revoke", foreign)
         with observe.logged_in("root", "root"):
             cli(address, "snapshot", "save", "secured.db")
-            return {"auth": observe.users_and_roles(address), "contents": observe.contents(address)}
+            return {"auth": observe.users_and_roles(address), "history": observe.history(address)}
 
 
 def write_cache():

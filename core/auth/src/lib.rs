@@ -10,6 +10,7 @@ mod change;
 mod error;
 mod key_set;
 mod rights;
+pub mod serial;
 mod services;
 mod state;
 #[cfg(test)]

@@ -25,6 +25,8 @@ pub enum Actor<'a> {
         name: &'a str,
         /// [`User::generation`] at the login; 0 for a certificate, which no password change affects.
         generation: u64,
+        /// Of the user's certificate; empty after a login.
+        serial: &'a [u8],
     },
 }
 
@@ -46,7 +48,9 @@ impl AuthState {
             _ if !self.is_enabled() => None,
             Actor::Server => None,
             Actor::Anonymous => return Err(AuthError::UserEmpty),
-            Actor::User { name, generation } => match (self.user(name), generation) {
+            Actor::User {
+                name, generation, ..
+            } => match (self.user(name), generation) {
                 (None, 0) => return Err(AuthError::PermissionDenied),
                 (Some(user), _) if generation == 0 || generation == user.generation() => {
                     (!user.is_root()).then_some(user)

@@ -56,7 +56,11 @@ fn enabled() -> AuthState {
 
 fn certificate(name: &str) -> Actor<'_> {
     let generation = 0;
-    Actor::User { name, generation }
+    Actor::User {
+        name,
+        generation,
+        serial: &[],
+    }
 }
 
 fn in_range(key: &[u8], start: &[u8], end: &[u8]) -> bool {
@@ -198,7 +202,11 @@ fn a_login_ends_with_a_new_password_or_a_new_user_of_that_name() {
     let state = after(enabled(), [add_user("a")]);
     let generation = state.user("a").unwrap().generation();
     let name = "a";
-    let login = Actor::User { name, generation };
+    let login = Actor::User {
+        name,
+        generation,
+        serial: &[],
+    };
     assert!(state.rights(login).is_ok());
     let password = Change::ChangePassword(UserPassword {
         user: "a".to_owned(),

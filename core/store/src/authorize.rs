@@ -1,15 +1,21 @@
 //! Checks a command's sender when the command is applied, against the users and roles at that place in the log.
 
-use quorate_auth::{Access, Actor, AuthError, Rights, ServiceRight};
+use std::time::Duration;
+
+use prost::Message as _;
+use quorate_auth::{Access, Actor, AuthError, ROOT, Rights, ServiceRight, serial};
 use quorate_proto::log::bounded_write::Write;
 use quorate_proto::log::command::Op;
 use quorate_proto::log::{Attributed, Command};
 use quorate_proto::v1::ServiceScope;
 
+use crate::catalog::Catalog;
 use crate::writing::Writing;
 
-/// The catalog directory of revoked certificates, which the server keeps.
+/// The documents of the cluster's CA that checks depend on. `server/src/authority/records.rs` writes them.
+const AUTHORITY: &str = "authority/state";
 const REVOKED: &str = "revoked/";
+const ROOT_REVOKED: &str = "revoked/root";
 
 /// Whether a command can take a right away. A member must not forget such a command when it restarts.
 #[must_use]
@@ -38,12 +44,20 @@ impl Writing<'_> {
                     generation,
                     command,
                     operates,
+                    serial,
                 } = *attributed;
                 let actor = match &*user {
                     "" => Actor::Server,
-                    name => Actor::User { name, generation },
+                    name => Actor::User {
+                        name,
+                        generation,
+                        serial: &serial,
+                    },
                 };
                 let rights = auth.rights(actor)?;
+                if !serial.is_empty() && is_revoked(&self.standing.catalog, &user, &serial) {
+                    return Err(AuthError::CertificateRevoked);
+                }
                 match command.and_then(|command| command.op) {
                     Some(op) if !rights.is_root() && !self.permits(&rights, &op, &operates) => {
                         Err(AuthError::PermissionDenied)
@@ -86,6 +100,27 @@ impl Writing<'_> {
             | Op::Attributed(_) => false,
         }
     }
+}
+
+/// Whether the cluster's own CA has revoked a certificate, or issued it to an earlier user of that name.
+fn is_revoked(catalog: &Catalog, user: &str, number: &[u8]) -> bool {
+    let (Some(_), Some(holder)) = (catalog.get(AUTHORITY), catalog.auth().user(user)) else {
+        return false;
+    };
+    let is_listed = || {
+        let digits = number.iter().flat_map(|byte| [byte >> 4, byte & 15]);
+        let hex = digits.filter_map(|digit| char::from_digit(digit.into(), 16));
+        catalog
+            .get(&REVOKED.chars().chain(hex).collect::<String>())
+            .is_some()
+    };
+    let predates_revocation = || {
+        let until_ms = u64::decode(catalog.get(ROOT_REVOKED)?).ok()?;
+        Some(serial::issued_at(number)? <= Duration::from_millis(until_ms))
+    };
+    serial::is_of_another_user(number, holder.created())
+        || (catalog.usage(REVOKED).0 > 0 && is_listed())
+        || (user == ROOT && predates_revocation() == Some(true))
 }
 
 #[cfg(test)]

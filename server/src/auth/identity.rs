@@ -40,12 +40,14 @@ impl Identity {
             Self::Certificate(certificate) => Actor::User {
                 name: &certificate.user,
                 generation: 0,
+                serial: &certificate.serial,
             },
             Self::Token {
                 user, generation, ..
             } => Actor::User {
                 name: user,
                 generation: *generation,
+                serial: &[],
             },
         }
     }

@@ -2,10 +2,11 @@
 //!
 //! An attempt waits in three queues in turn: that of its connection and user name, that of its address and user name,
 //! and that of its address. So an address has one hash computed at a time, addresses share the pool evenly, and a flood
-//! of attempts delays a user only if it comes from the user's own address. Nobody is ever locked out.
+//! of attempts delays a user only if it comes from the user's own address. No account is ever locked.
 //!
 //! A password that was right before is recognized without bcrypt after the second queue, so that many clients can log
 //! in at once. That does not speed guessing up: a miss keeps its turns until its hash is done, even if the client leaves.
+//! Any other attempt leaves the queues with its client.
 
 use std::collections::HashMap;
 use std::net::{IpAddr, Ipv6Addr};
@@ -36,6 +37,8 @@ const MAX_WORKERS: usize = 4;
 const MAX_PER_CONNECTION: usize = 1_024;
 /// Waiting attempts of an address: with one user name, and of different names.
 const MAX_PER_ADDRESS: usize = 8_192;
+/// Attempts of all addresses that stay queued although their client may have left. Beyond, there is no shortcut.
+const MAX_MISSES: usize = 16_384;
 /// A failed attempt takes at least so long, however cheap the hash is.
 const FAILURE_TIME: Duration = Duration::from_millis(50);
 
@@ -52,6 +55,8 @@ pub(super) struct Passwords {
     by_connection: Turns,
     by_address_and_name: Turns,
     by_address: Turns,
+    /// One for each wrong password of a remembered user that waits for its hash.
+    misses: Arc<Semaphore>,
     pool: Arc<Pool>,
 }
 
@@ -72,6 +77,7 @@ impl Passwords {
             by_connection: Turns::new(MAX_PER_CONNECTION),
             by_address_and_name: Turns::new(MAX_PER_ADDRESS),
             by_address: Turns::new(MAX_PER_ADDRESS),
+            misses: Arc::new(Semaphore::new(MAX_MISSES)),
             pool: Arc::new(Pool {
                 cost,
                 workers: Arc::new(Semaphore::new((cores / 2).clamp(1, MAX_WORKERS))),
@@ -107,23 +113,41 @@ impl Passwords {
         if name.len() > MAX_NAME_BYTES {
             return Ok(false);
         }
+        // A new, small buffer, since it may outlive the request.
+        let password: Vec<u8> = password
+            .into_bytes()
+            .iter()
+            .take(MAX_PASSWORD_BYTES)
+            .copied()
+            .collect();
         let network = source.address.map(network);
         let place = self.by_connection.join((source.connection, name));
         let first_turn = place.ok_or_else(too_many)?.first().await;
         let place = self.by_address_and_name.join((network, name));
         let second_turn = place.ok_or_else(too_many)?.first().await;
-        // Before the shortcut: a quick rejection would show that the password is wrong.
-        let place = self.by_address.join(network).ok_or_else(too_many)?;
 
         let (name, pool, exists) = (name.to_owned(), Arc::clone(&self.pool), hash.is_some());
         let hash = hash.unwrap_or_else(|| decoy(pool.cost));
-        let tag = hmac::sign(&pool.key, format!("{hash} {password}").as_bytes());
-        let is_same = |known: &hmac::Tag| known.as_ref().ct_eq(tag.as_ref()).into();
-        if pool.accepted.lock().get(&name).is_some_and(is_same) {
-            return Ok(true);
-        }
+        let tag = hmac::sign(&pool.key, &[hash.as_bytes(), b" ", &password].concat());
+        let remembered = pool.accepted.lock().get(&name).copied();
+        let miss = remembered.and_then(|_| Arc::clone(&self.misses).try_acquire_owned().ok());
+        let place = match remembered.filter(|_| miss.is_some()) {
+            Some(known) if known.as_ref().ct_eq(tag.as_ref()).into() => return Ok(true),
+            // The delay shows that the password is wrong, so the address pays even if the client leaves now.
+            Some(_) => self
+                .by_address
+                .join_up_to(network, usize::MAX)
+                .ok_or_else(too_many)?,
+            None => {
+                self.by_address
+                    .join(network)
+                    .ok_or_else(too_many)?
+                    .first()
+                    .await
+            }
+        };
         let attempt = tokio::spawn(async move {
-            let _turns = (first_turn, second_turn, place.first().await);
+            let _held = (first_turn, second_turn, miss, place.first().await);
             let began = Instant::now();
             let matches = pool.run(move || bcrypt::verify(password, &hash)).await?;
             if exists && matches.unwrap_or(false) {

@@ -35,10 +35,15 @@ impl Turns {
 
     /// `None` if the queue of this key is full.
     pub(super) fn join(&self, key: impl Hash) -> Option<Place> {
+        self.join_up_to(key, self.max_length)
+    }
+
+    /// For a caller with a bound of its own.
+    pub(super) fn join_up_to(&self, key: impl Hash, max_length: usize) -> Option<Place> {
         let key = self.hasher.hash_one(key);
         let mut queues = self.queues.lock();
         let (lock, length) = queues.entry(key).or_default();
-        if *length >= self.max_length {
+        if *length >= max_length {
             return None;
         }
         *length += 1;
@@ -54,7 +59,9 @@ impl Turns {
 impl Place {
     /// Waits until this place is the first. The turn lasts until it is dropped.
     pub(super) async fn first(mut self) -> Self {
-        self.turn = Some(Arc::clone(&self.lock).lock_owned().await);
+        if self.turn.is_none() {
+            self.turn = Some(Arc::clone(&self.lock).lock_owned().await);
+        }
         self
     }
 }

@@ -113,14 +113,16 @@ impl Member {
         command: Command,
     ) -> Command {
         let is_enabled = || self.store().auth().with(AuthState::is_enabled);
-        let (user, generation) = match by {
-            Actor::User { name, generation } if is_enabled() && !name.is_empty() => {
-                (name, generation)
-            }
+        let (user, generation, serial) = match by {
+            Actor::User {
+                name,
+                generation,
+                serial,
+            } if is_enabled() && !name.is_empty() => (name, generation, serial),
             Actor::Server
                 if self.options().cluster_version.get() >= version::AUTH || is_enabled() =>
             {
-                ("", 0)
+                ("", 0, &[][..])
             }
             _ => return command,
         };
@@ -129,6 +131,7 @@ impl Member {
             generation,
             command: Some(Box::new(command)),
             operates,
+            serial: serial.to_vec(),
         };
         Command {
             op: Some(Op::Attributed(Box::new(attributed))),

@@ -315,11 +315,10 @@ impl Member {
         self.0.node.read_barrier().await.map_err(status::unanswered)
     }
 
-    /// As [`read_barrier`](Self::read_barrier) if there is a leader, but only briefly, and it does not fail.
-    pub(crate) async fn catch_up(&self) {
-        if self.has_leader() {
-            let _ = tokio::time::timeout(CATCH_UP_TIMEOUT, self.read_barrier()).await;
-        }
+    /// As [`read_barrier`](Self::read_barrier) if there is a leader, but only briefly, and says whether it passed.
+    pub(crate) async fn catch_up(&self) -> bool {
+        let barrier = || tokio::time::timeout(CATCH_UP_TIMEOUT, self.read_barrier());
+        self.has_leader() && matches!(barrier().await, Ok(Ok(())))
     }
 
     /// Reads the local state as it is.

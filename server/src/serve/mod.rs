@@ -324,7 +324,7 @@ impl Server {
             let joined = bootstrap::join(self.member.node(), config, identity).await;
             joined.map_err(|why| Failure::new(Exit::Failed, why))?;
         }
-        self.auth.until_has_copy().await;
+        auth_copy::before_ready(&self.auth).await;
         self.secured.cancelled().await;
         check_advertised(&self.member);
         for warning in self

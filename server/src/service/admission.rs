@@ -118,9 +118,9 @@ impl Service {
         Ok((caller.pinned(identity), end))
     }
 
-    /// Waits briefly for the newest state, if there is a leader.
-    pub(super) async fn catch_up(&self) {
-        self.0.member.catch_up().await;
+    /// Waits briefly for the newest state, if there is a leader; `false` if the local copy may be old.
+    pub(super) async fn catch_up(&self) -> bool {
+        self.0.member.catch_up().await
     }
 
     /// A response header at the local state's revision.

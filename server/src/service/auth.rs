@@ -8,10 +8,14 @@ use quorate_proto::etcdserverpb as pb;
 use quorate_proto::log::{RoleKeys, UserPassword, UserRole};
 use quorate_types::ErrorCode;
 use tonic::Status;
+use tonic::metadata::MetadataValue;
 
 use super::{Caller, Service};
 use crate::auth::{imported_hash, new_token_key};
 use crate::status::{denied, from_code, from_error};
+
+/// The metadata of a failed login at a member that could not confirm its copy: another member may know the password.
+const STALE: &str = "quorate-stale";
 
 /// Defines operations that only turn their request into a change.
 macro_rules! changes {
@@ -133,10 +137,19 @@ impl Service {
         password: String,
     ) -> Result<String, Status> {
         // The user may have been added through another member a moment ago.
-        self.catch_up().await;
-        self.auth()
+        let is_current = self.catch_up().await;
+        let token = self
+            .auth()
             .log_in(caller.login_source, name, password)
-            .await
+            .await;
+        token.map_err(|mut status| {
+            if !is_current {
+                status
+                    .metadata_mut()
+                    .insert(STALE, MetadataValue::from_static("true"));
+            }
+            status
+        })
     }
 
     /// Needs a quorum, as in etcd, unless the caller accepts the local copy.

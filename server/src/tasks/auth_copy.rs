@@ -11,6 +11,8 @@ use crate::peers::Admission;
 
 /// How long the other members may take to report, since requests are rejected meanwhile.
 const REPORT_TIMEOUT: Duration = Duration::from_millis(300);
+/// Long enough for an election.
+const READY_TIMEOUT: Duration = Duration::from_secs(5);
 const POLL: Duration = Duration::from_millis(5);
 
 /// Lets the first connections wait for the copy instead of being rejected. A member that needs longer, such as one that
@@ -18,6 +20,11 @@ const POLL: Duration = Duration::from_millis(5);
 pub(crate) async fn briefly_after(admitted: impl Future<Output = ()>, auth: Auth) {
     admitted.await;
     let _ = tokio::time::timeout(2 * REPORT_TIMEOUT, auth.until_has_copy()).await;
+}
+
+/// Delays the announcement that a member is ready. Its copy may depend on members that start only after it.
+pub(crate) async fn before_ready(auth: &Auth) {
+    let _ = tokio::time::timeout(READY_TIMEOUT, auth.until_has_copy()).await;
 }
 
 /// Tells `auth` when the member may serve by its own copy.
@@ -37,18 +44,26 @@ pub(crate) async fn await_copy(
     while has_joined && !is_added() {
         tokio::time::sleep(POLL).await;
     }
-    if !member.auth_state().is_enabled() && member.node().status().members.len() > 1 {
-        let statuses = member.member_statuses(REPORT_TIMEOUT).await;
-        let reports = statuses.into_iter().filter_map(|status| status.report);
-        let enforced = reports.filter(|report| report.auth_enabled);
-        let newest = enforced.map(|report| report.auth_revision).max();
-        let is_behind = |revision| {
-            let state = member.auth_state();
-            !state.is_enabled() && state.revision() <= revision
-        };
-        while newest.is_some_and(is_behind) {
-            tokio::time::sleep(POLL).await;
+    let state = member.auth_state();
+    let is_alone = member.node().status().members.len() == 1;
+    if !state.is_enabled()
+        && !is_alone
+        && (state.is_configured() || is_enabled_elsewhere(&member).await)
+    {
+        while !member.auth_state().is_enabled() && member.read_barrier().await.is_err() {
+            tracing::warn!(
+                "rejecting client requests until there is a quorum: the cluster has users, and authentication may \
+                 have been enabled while this member was down"
+            );
+            tokio::time::sleep(REPORT_TIMEOUT).await;
         }
     }
     auth.set_has_copy();
+}
+
+/// Only this can stop a member whose copy has no users: a cluster without any must serve discovery with no quorum.
+async fn is_enabled_elsewhere(member: &Member) -> bool {
+    let statuses = member.member_statuses(REPORT_TIMEOUT).await;
+    let mut reports = statuses.into_iter().filter_map(|status| status.report);
+    reports.any(|report| report.auth_enabled)
 }

@@ -19,6 +19,7 @@ fn by(user: &str, operates: Vec<ServiceScope>, op: Op) -> Op {
         generation: 0,
         command: Some(Box::new(Command { op: Some(op) })),
         operates,
+        serial: Vec::new(),
     }))
 }
 
@@ -173,4 +174,43 @@ fn users_survive_a_restart_and_reach_a_member_by_snapshot() {
     assert_eq!(to.store.auth().state(), state);
     assert_eq!(to.reopened().store.auth().state(), state);
     assert_eq!(from.reopened().store.auth().state(), state);
+}
+
+#[test]
+fn a_certificate_that_is_revoked_earlier_in_the_log_writes_nothing() {
+    let fixture = prepared();
+    fixture.propose(enable()).unwrap();
+    let record = |name: &str, content: Vec<u8>| {
+        let name = name.to_owned();
+        let amendment = Amendment {
+            version: fixture.store.catalog().borrow().version(),
+            put: vec![Document { name, content }],
+            delete: Vec::new(),
+        };
+        fixture.propose(as_server(Op::Amend(amendment))).unwrap();
+    };
+    let may_write = |user: &str, serial: Vec<u8>| {
+        let Op::Attributed(mut attributed) = by(user, Vec::new(), put("a", "")) else {
+            unreachable!()
+        };
+        attributed.serial = serial;
+        fixture.propose(Op::Attributed(attributed)).is_ok()
+    };
+    const NOW_MS: u64 = 1_800_000_000_000;
+    let issued = |at_ms, created| serial::new(Duration::from_millis(at_ms), created, [0; 8]);
+    let created = fixture
+        .store
+        .auth()
+        .state()
+        .user("alice")
+        .unwrap()
+        .created();
+    record(AUTHORITY, Vec::new());
+    assert!(may_write("alice", vec![0x0a, 0xb1]) && may_write("root", issued(NOW_MS, 0)));
+    record("revoked/0ab1", Vec::new());
+    record(ROOT_REVOKED, NOW_MS.encode_to_vec());
+    assert!(!may_write("alice", vec![0x0a, 0xb1]) && !may_write("root", issued(NOW_MS, 0)));
+    assert!(may_write("root", issued(NOW_MS + 1, 0)));
+    assert!(may_write("alice", issued(NOW_MS, created)));
+    assert!(!may_write("alice", issued(NOW_MS, created - 1)));
 }

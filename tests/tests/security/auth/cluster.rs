@@ -70,7 +70,8 @@ async fn a_member_that_restarts_alone_logs_users_in_and_remembers_a_revocation()
         let mut alice = KvClient::new(with_token(first, &token).await?);
         assert_eq!(rejection(alice.range(local("a/1")).await), DENIED);
     }
-    ensure!(log_in_locally(first, "wrong").await?.is_err());
+    let failed = log_in_locally(first, "wrong").await?.unwrap_err();
+    ensure!(failed.metadata().contains_key("quorate-stale"));
     Ok(())
 }
 
@@ -82,13 +83,23 @@ async fn a_member_that_missed_the_enabling_serves_no_stranger() -> Result<()> {
     AuthClient::new(connect(&cluster.members()[0]).await?)
         .role_add(role)
         .await?;
+    KvClient::new(connect(&cluster.members()[2]).await?)
+        .range(range("a", ""))
+        .await?;
     cluster.member(2).kill();
     cluster.leader().await?;
     cluster.member(0).enable_auth().await?;
+    cluster.member(0).kill();
+    cluster.member(1).kill();
     cluster.member(2).restart()?;
     let mut stranger = KvClient::new(connect(&cluster.members()[2]).await?);
-    assert_eq!(rejection(stranger.range(local("a")).await), ANONYMOUS);
-    Ok(())
+    ensure!(rejection(stranger.range(local("a")).await).contains("has not received"));
+    cluster.member(0).restart()?;
+    eventually(async || {
+        ensure!(rejection(stranger.range(local("a")).await) == ANONYMOUS);
+        Ok(())
+    })
+    .await
 }
 
 #[tokio::test]

@@ -152,6 +152,25 @@ async fn a_thousand_clients_log_in_during_a_flood_of_guesses_at_their_password()
     Ok(())
 }
 
+#[tokio::test]
+async fn attempts_that_were_abandoned_delay_no_login() -> Result<()> {
+    let server = start(&[]).await?;
+    let guesser = AuthClient::new(connect(&server).await?);
+    let mut guesses = tokio::task::JoinSet::new();
+    // At 20 a second, they would need longer than the test waits.
+    for number in 0..2_000 {
+        let mut guesser = guesser.clone();
+        guesses.spawn(async move { guesser.authenticate(login(&number.to_string(), "")).await });
+    }
+    for _ in 0..40 {
+        guesses.join_next().await;
+    }
+    guesses.shutdown().await;
+    drop(guesser);
+    tokio::time::timeout(PATIENCE, log_in(&server, "secret")).await??;
+    Ok(())
+}
+
 /// Writes a new key pair, and returns the value of `--auth-token` for each of its files.
 fn jwt_keys(directory: &std::path::Path, method: &str) -> Result<[String; 2]> {
     let pair = rcgen::KeyPair::generate_for(match method {
