@@ -75,7 +75,7 @@ pub(super) fn signed(signature: Option<v1::Signature>, user: &User) -> v1::Signa
 
 /// Writes a record to the process log, which is not bounded and needs no quorum.
 pub(super) fn log(action: &str, signature: &v1::Signature) {
-    tracing::info!(target: "quorate::audit", user = ?signature.user, ?action, "audit");
+    tracing::info!(user = ?signature.user, ?action, "audit");
 }
 
 fn outcome(status: &Status) -> String {

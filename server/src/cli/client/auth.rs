@@ -209,6 +209,10 @@ fn advised(status: &Status) -> Option<Failure> {
         ),
         "user name already exists" => (Exit::Failed, "'quorate user get' shows it"),
         "role name already exists" => (Exit::Failed, "'quorate role get' shows it"),
+        "user name is empty" => (
+            Exit::Failed,
+            "authentication is enabled, so log in with --user or --credentials",
+        ),
         "root user does not exist" => (Exit::Failed, "create it with 'quorate user add root'"),
         "invalid auth management" => (
             Exit::Usage,

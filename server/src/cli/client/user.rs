@@ -3,6 +3,7 @@
 use std::io::{BufRead, IsTerminal, Read};
 use std::path::{Path, PathBuf};
 
+use clap::builder::NonEmptyStringValueParser;
 use clap::{Args, Subcommand};
 use quorate_proto::authpb::UserAddOptions;
 use quorate_proto::etcdserverpb::{
@@ -42,6 +43,7 @@ enum UserCommand {
     /// Create a user
     Add {
         /// User name
+        #[arg(value_parser = NonEmptyStringValueParser::new())]
         name: String,
         #[command(flatten)]
         password: FirstPassword,
