@@ -131,6 +131,7 @@ fn rpcs() -> BTreeMap<String, (Rule, Vec<u8>)> {
     rule!(Anyone, "quorate.v1.Certificates", "TrustBundle Enroll");
     rule!(Root, "quorate.v1.Certificates", "CreateJoinToken ListJoinTokens RevokeJoinToken RotateCa");
     rule!(Root, "quorate.v1.Certificates", "IssueCertificate ListCertificates RevokeCertificates");
+    rule!(Anyone, "grpc.health.v1.Health", "Check Watch");
     rule!(Members, "quorate.v1.Peer", "Identify CompareHistory Exchange InstallSnapshot GroupSize");
     all
 }
@@ -221,7 +222,9 @@ fn sources(directory: &str) -> Vec<String> {
 
 /// Every RPC, and whether its requests are a stream.
 fn defined_rpcs() -> BTreeMap<String, bool> {
-    let mut rpcs = BTreeMap::new();
+    // These come from a crate.
+    let health = ["Check", "Watch"].map(|name| (format!("grpc.health.v1.Health/{name}"), false));
+    let mut rpcs = BTreeMap::from(health);
     for text in sources("../core/proto/proto") {
         let (mut package, mut service) = ("", "");
         for line in text.lines() {
