@@ -73,6 +73,43 @@ impl Plane {
         })
     }
 
+    /// As [`explain`](Self::explain), in the visible services only.
+    pub(crate) async fn explain_where(
+        &self,
+        request: &v1::ExplainRequest,
+        is_visible: impl Fn(Option<&v1::ServiceKey>) -> bool,
+    ) -> Result<v1::ExplainResponse, Error> {
+        let mut response = self.explain(request).await?;
+        let is_cut = response.stories.len() >= MOST;
+        response.filtered = true;
+        response
+            .stories
+            .retain(|one| is_visible(one.service.as_ref()));
+        if !is_cut || response.stories.len() >= MOST {
+            return Ok(response);
+        }
+        // Hidden stories have taken the place of visible ones, so each visible service is searched by itself.
+        let listing = v1::ListServicesRequest {
+            namespace: request.namespace.clone(),
+            limit: MOST as u32,
+            ..Default::default()
+        };
+        let visible = self.list_where(listing, is_visible).await?;
+        response.complete &= !visible.more;
+        response.stories.clear();
+        for summary in visible.services {
+            let request = v1::ExplainRequest {
+                service: summary.service.unwrap_or_default().name,
+                ..request.clone()
+            };
+            response
+                .stories
+                .extend(self.explain(&request).await?.stories);
+            response.stories.truncate(MOST);
+        }
+        Ok(response)
+    }
+
     /// Adds the persistent instances that no replica has heard of, such as those whose first probe is still running.
     fn add_unregistered(
         &self,

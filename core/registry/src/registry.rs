@@ -231,6 +231,18 @@ impl Registry {
         self.plane.explain(request).await
     }
 
+    /// As [`explain`](Self::explain) for a namespace, leaving out the services that are not visible.
+    ///
+    /// # Errors
+    /// As [`explain`](Self::explain).
+    pub async fn explain_where(
+        &self,
+        request: &v1::ExplainRequest,
+        is_visible: impl Fn(Option<&v1::ServiceKey>) -> bool,
+    ) -> Result<v1::ExplainResponse, Error> {
+        self.plane.explain_where(request, is_visible).await
+    }
+
     /// Adds to stories what only the instances' owner nodes know: missed heartbeats and failed probes. The stories
     /// stay valid if this is cancelled.
     pub async fn ask_owners(&self, stories: &mut [v1::InstanceStory]) {

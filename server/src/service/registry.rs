@@ -74,18 +74,18 @@ impl RegistryService {
         request: v1::ExplainRequest,
     ) -> Result<v1::ExplainResponse, Error> {
         let (registry, user) = self.admit_user(caller)?;
-        let filtered = if request.service.is_empty() {
-            user.admit_listing(&request.namespace)?
-        } else {
+        let mut response = if !request.service.is_empty() {
             let service = ServiceKey::new(&request.namespace, &request.service)?;
             user.require(&service, Discover)?;
-            false
+            registry.explain(&request).await?
+        } else if user.admit_listing(&request.namespace)? {
+            let is_visible = |service: Option<&v1::ServiceKey>| user.may_discover(service);
+            registry.explain_where(&request, is_visible).await?
+        } else {
+            registry.explain(&request).await?
         };
-        let mut response = registry.explain(&request).await?;
-        response.filtered = filtered;
-        let stories = &mut response.stories;
-        stories.retain(|story| user.may_discover(story.service.as_ref()));
-        drop(tokio::time::timeout(OWNER_TIMEOUT, registry.ask_owners(stories)).await);
+        let asking = registry.ask_owners(&mut response.stories);
+        drop(tokio::time::timeout(OWNER_TIMEOUT, asking).await);
         Ok(response)
     }
 

@@ -9,10 +9,13 @@ use quorate_proto::{convert, v1};
 use quorate_registry::{Registry, Rights};
 use quorate_types::service::MAX_NAME;
 use quorate_types::{DEFAULT_NAMESPACE, Error, ErrorCode, ServiceKey};
+use tonic::Status;
+use tonic::metadata::MetadataValue;
 
 use super::Caller;
 use crate::auth::{Auth, Identity};
 use crate::printable::printable;
+use crate::status::from_error;
 
 /// As a scope's namespace: all of them.
 pub(super) const ALL_NAMESPACES: &str = "*";
@@ -22,11 +25,38 @@ pub(super) const ALL_NAMESPACES: &str = "*";
 pub(crate) struct RegistryService {
     registry: Registry,
     auth: Auth,
+    /// Without a leader, this member may lack a newer user or grant.
+    has_leader: Arc<dyn Fn() -> bool + Send + Sync>,
 }
 
 impl RegistryService {
-    pub(crate) fn new(registry: Registry, auth: Auth) -> Self {
-        Self { registry, auth }
+    pub(crate) fn new(
+        registry: Registry,
+        auth: Auth,
+        has_leader: impl Fn() -> bool + Send + Sync + 'static,
+    ) -> Self {
+        Self {
+            registry,
+            auth,
+            has_leader: Arc::new(has_leader),
+        }
+    }
+
+    /// An error for gRPC. If rejected credentials may be valid at a member that is up to date, the SDK is told so.
+    pub(crate) fn status(&self, error: Error) -> Status {
+        let is_stale = error.code() == ErrorCode::Unauthenticated && !(self.has_leader)();
+        let mut status = from_error(error);
+        if is_stale {
+            let yes = MetadataValue::from_static("true");
+            status.metadata_mut().insert("quorate-stale", yes);
+        }
+        status
+    }
+
+    /// The rights of a session.
+    pub(super) fn session_rights(&self, user: User) -> Arc<dyn Rights> {
+        let has_leader = Arc::clone(&self.has_leader);
+        Arc::new(SessionRights { user, has_leader })
     }
 
     /// Finds the caller's user.
@@ -79,9 +109,15 @@ pub(crate) struct User {
 
 impl User {
     pub(crate) fn of(auth: &Auth, caller: &Caller) -> Result<Self, Error> {
-        let identity = auth.require_user(&caller.credentials);
+        // A certificate names nobody while authentication is off. Enabling it then treats all open streams alike.
+        let identity = if auth.is_enabled() {
+            auth.require_user(&caller.credentials)
+                .map_err(unidentified)?
+        } else {
+            Identity::Anonymous
+        };
         Ok(Self {
-            identity: identity.map_err(unidentified)?,
+            identity,
             auth: auth.clone(),
         })
     }
@@ -165,10 +201,6 @@ impl User {
         })
     }
 
-    pub(super) fn into_rights(self) -> Arc<dyn Rights> {
-        Arc::new(self)
-    }
-
     fn holds(&self, look: impl FnOnce(&quorate_auth::Rights<'_>) -> bool) -> Result<bool, Error> {
         let held = self.auth.with_rights(&self.identity, look);
         held.map_err(unidentified)
@@ -189,36 +221,51 @@ impl std::fmt::Debug for User {
     }
 }
 
-impl Rights for User {
+struct SessionRights {
+    user: User,
+    has_leader: Arc<dyn Fn() -> bool + Send + Sync>,
+}
+
+impl std::fmt::Debug for SessionRights {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        self.user.fmt(f)
+    }
+}
+
+impl Rights for SessionRights {
     fn user(&self) -> Option<&str> {
-        self.identity.name()
+        self.user.identity.name()
     }
 
     fn revision(&self) -> u64 {
-        self.auth.epoch()
+        self.user.auth.epoch()
+    }
+
+    fn may_be_outdated(&self) -> bool {
+        !(self.has_leader)()
     }
 
     fn check_credentials(&self) -> Result<(), Error> {
-        self.holds(|_| true).map(drop)
+        self.user.holds(|_| true).map(drop)
     }
 
     fn check_discover(&self, service: &ServiceKey) -> Result<(), Error> {
-        self.require(service, ServiceRight::Discover)
+        self.user.require(service, ServiceRight::Discover)
     }
 
     fn check_register(&self, service: &ServiceKey) -> Result<(), Error> {
-        self.require(service, ServiceRight::Register)
+        self.user.require(service, ServiceRight::Register)
     }
 
     /// Turning authentication on, or changing a password, must not empty a service: the instances stay for their TTL,
     /// in which their client logs in again.
     fn check_registered(&self, service: &ServiceKey) -> Result<(), Error> {
         let checked = self.check_register(service);
-        let Some(name) = self.identity.name() else {
+        let Some(name) = self.user.identity.name() else {
             return Ok(());
         };
         checked.or_else(|error| {
-            let state = self.auth.state();
+            let state = self.user.auth.state();
             let roles = state.user(name).into_iter().flat_map(|user| user.roles());
             let this = scope_of(service.namespace(), service.name());
             let allows = |one: &v1::ServicePermission| {

@@ -24,7 +24,7 @@ impl RegistryService {
         // A stranger is not waited for.
         let caller = match self.pin(caller) {
             Ok(caller) => caller,
-            Err(error) => return stream::iter([Err(from_error(error))]).boxed(),
+            Err(error) => return stream::iter([Err(self.status(error))]).boxed(),
         };
         // The stream exists before the first request: some clients wait for the response headers before they send.
         let opening = converse(self.clone(), caller, requests, open_timeout);
@@ -57,7 +57,7 @@ async fn converse(
         return Ok(stream::empty().boxed());
     };
     let (registry, user) = service.admit_user(&caller).map_err(from_error)?;
-    let session = match registry.open_as(user.into_rights(), first) {
+    let session = match registry.open_as(service.session_rights(user), first) {
         Ok(session) => Arc::new(session),
         Err(error) => {
             let referral = registry.referral().into_iter().map(Ok);

@@ -149,7 +149,7 @@ impl Session {
 
     fn register(&self, held: &mut Held, register: v1::SessionRegister) -> Result<Standing, Error> {
         let key = convert::service_key(register.service.as_ref())?;
-        self.require(|rights| rights.check_register(&key))?;
+        self.require_register(&key, register.resumes > 0)?;
         let instance = convert::instance(register.instance)?;
         check_not_ended(held)?;
         let limit = self.plane.options.limits.instances_per_session;
@@ -183,7 +183,7 @@ impl Session {
 
     fn update(&self, held: &mut Held, update: v1::SessionUpdate) -> Result<Standing, Error> {
         let key = convert::service_key(update.service.as_ref())?;
-        self.require(|rights| rights.check_register(&key))?;
+        self.require_register(&key, false)?;
         let changes = Changes {
             status: update.status.map(convert::status).transpose()?,
             weight: update.weight.map(check_weight).transpose()?,

@@ -4,7 +4,7 @@ use std::fmt::Debug;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use quorate_types::{Error, RemovalReason, ServiceKey};
+use quorate_types::{Error, ErrorCode, RemovalReason, ServiceKey};
 
 use super::{Session, SessionEnd, SessionState};
 use crate::plane::Plane;
@@ -16,6 +16,9 @@ pub trait Rights: Debug + Send + Sync + 'static {
 
     /// Changes whenever a result of the methods below may have changed.
     fn revision(&self) -> u64;
+
+    /// Whether other nodes may know of newer rules.
+    fn may_be_outdated(&self) -> bool;
 
     /// Whether the connection's credentials are still valid.
     fn check_credentials(&self) -> Result<(), Error>;
@@ -69,6 +72,21 @@ impl Session {
         check: impl FnOnce(&dyn Rights) -> Result<(), Error>,
     ) -> Result<(), Error> {
         self.rights.as_deref().map_or(Ok(()), check)
+    }
+
+    /// A client gives up an instance whose resumption is denied, so only a node that is up to date may deny that.
+    pub(super) fn require_register(
+        &self,
+        service: &ServiceKey,
+        resumes: bool,
+    ) -> Result<(), Error> {
+        self.require(|rights| match rights.check_register(service) {
+            Err(error) if resumes && rights.may_be_outdated() => Err(Error::new(
+                ErrorCode::Unavailable,
+                format!("{error}, as far as this server knows; it has no leader"),
+            )),
+            checked => checked,
+        })
     }
 
     /// Ends the connection if its credentials, or its right to a subscription, were lost since the last call.

@@ -24,7 +24,7 @@ fn registry() -> Registry {
 fn door(registry: &Registry, origins: &[&'static str]) -> Routes {
     let origins = origins.iter().copied().map(http::HeaderValue::from_static);
     add_registry(
-        &RegistryService::new(registry.clone(), crate::auth::Auth::disabled()),
+        &RegistryService::new(registry.clone(), crate::auth::Auth::disabled(), || true),
         &Origins::new(origins),
         Routes::default(),
     )

@@ -48,7 +48,7 @@ impl Registry for RegistryApi {
         request: Request<v1::RegisterRequest>,
     ) -> Result<Response<v1::RegisterResponse>, Status> {
         let (caller, request) = caller::split(request);
-        encode(self.service.register(&caller, request).await)
+        self.encode(self.service.register(&caller, request).await)
     }
 
     async fn deregister(
@@ -56,7 +56,7 @@ impl Registry for RegistryApi {
         request: Request<v1::DeregisterRequest>,
     ) -> Result<Response<v1::DeregisterResponse>, Status> {
         let (caller, request) = caller::split(request);
-        encode(self.service.deregister(&caller, request).await)
+        self.encode(self.service.deregister(&caller, request).await)
     }
 
     async fn heartbeat(
@@ -64,7 +64,7 @@ impl Registry for RegistryApi {
         request: Request<v1::HeartbeatRequest>,
     ) -> Result<Response<v1::HeartbeatResponse>, Status> {
         let (caller, request) = caller::split(request);
-        encode(self.service.heartbeat(&caller, request).await)
+        self.encode(self.service.heartbeat(&caller, request).await)
     }
 
     async fn discover(
@@ -73,7 +73,7 @@ impl Registry for RegistryApi {
     ) -> Result<Response<v1::DiscoverResponse>, Status> {
         let (caller, request) = caller::split(request);
         let response = budget::read(|| self.service.discover(&caller, request.clone())).await;
-        encode(response.map(Held::send))
+        self.encode(response.map(Held::send))
     }
 
     async fn list_services(
@@ -82,7 +82,7 @@ impl Registry for RegistryApi {
     ) -> Result<Response<v1::ListServicesResponse>, Status> {
         let (caller, request) = caller::split(request);
         let response = budget::read(|| self.service.list_services(&caller, request.clone())).await;
-        encode(response.map(Held::send))
+        self.encode(response.map(Held::send))
     }
 
     async fn explain(
@@ -91,7 +91,7 @@ impl Registry for RegistryApi {
     ) -> Result<Response<v1::ExplainResponse>, Status> {
         let (caller, request) = caller::split(request);
         let response = budget::read(|| self.service.explain(&caller, request.clone())).await;
-        encode(response.map(Held::send))
+        self.encode(response.map(Held::send))
     }
 
     async fn watch_service(
@@ -99,7 +99,8 @@ impl Registry for RegistryApi {
         request: Request<v1::WatchServiceRequest>,
     ) -> Result<Response<Self::WatchServiceStream>, Status> {
         let (caller, request) = caller::split(request);
-        let watch = self.service.watch(&caller, &request).map_err(from_error)?;
+        let watch = self.service.watch(&caller, &request);
+        let watch = watch.map_err(|error| self.service.status(error))?;
         // Polled only when the client can take more, so a slow one gets fewer and newer responses.
         let responses = stream::unfold(Some(watch), |watch| async {
             let mut watch = watch?;
@@ -112,8 +113,12 @@ impl Registry for RegistryApi {
     }
 }
 
-fn encode<T>(result: Result<T, Error>) -> Result<Response<T>, Status> {
-    result.map(Response::new).map_err(from_error)
+impl RegistryApi {
+    fn encode<T>(&self, result: Result<T, Error>) -> Result<Response<T>, Status> {
+        result
+            .map(Response::new)
+            .map_err(|error| self.service.status(error))
+    }
 }
 
 #[cfg(test)]

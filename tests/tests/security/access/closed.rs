@@ -25,6 +25,8 @@ enum Rule {
     /// A user with a right on the key or the service.
     Right,
     Root,
+    /// The holder of a join token, which none of the callers is.
+    JoinToken,
     /// Not served on the client port.
     Members,
 }
@@ -45,6 +47,7 @@ impl Rule {
     fn expected(self, caller: &str) -> Option<Outcome> {
         Some(match (self, caller) {
             (Self::Members, _) => Outcome::NotServed,
+            (Self::JoinToken, _) => Outcome::Unauthenticated,
             // Some open operations reject a bad token, as in etcd.
             (Self::Anyone, "forged") => return None,
             (Self::Anyone, _) => Outcome::Admitted,
@@ -128,7 +131,8 @@ fn rpcs() -> BTreeMap<String, (Rule, Vec<u8>)> {
     rule!(Root, "quorate.v1.Access", "RevokeService", v1::RevokeServiceRequest { role: "everybody", scope: permission.scope });
     rule!(Root, "quorate.v1.Access", "ServiceRights", v1::ServiceRightsRequest { role: "root" });
     rule!(Root, "quorate.v1.Access", "CreateServiceIdentity", v1::CreateServiceIdentityRequest { service: service("web") });
-    rule!(Anyone, "quorate.v1.Certificates", "TrustBundle Enroll");
+    rule!(Anyone, "quorate.v1.Certificates", "TrustBundle");
+    rule!(JoinToken, "quorate.v1.Certificates", "Enroll");
     rule!(Root, "quorate.v1.Certificates", "CreateJoinToken ListJoinTokens RevokeJoinToken RotateCa");
     rule!(Root, "quorate.v1.Certificates", "IssueCertificate ListCertificates RevokeCertificates");
     rule!(Anyone, "grpc.health.v1.Health", "Check Watch");

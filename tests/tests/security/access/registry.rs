@@ -2,11 +2,13 @@
 
 use quorate_proto::v1::registry_admin_client::RegistryAdminClient;
 use quorate_tests::cluster::{Cluster, eventually};
+use quorate_tests::pki::{Leaf, Pki, Tls};
+use quorate_types::ErrorCode;
 use tonic::Code;
 
 use super::*;
 
-const DENIED: u32 = quorate_types::ErrorCode::PermissionDenied.number() as u32;
+const DENIED: u32 = ErrorCode::PermissionDenied.number() as u32;
 
 async fn put(server: &Server, user: &str, name: &str, address: &str) -> Result<(), Status> {
     let request = v1::RegisterRequest {
@@ -125,6 +127,9 @@ async fn listings_and_explanations_are_filtered_and_say_so() -> Result<()> {
             "{line}: {stderr}"
         );
     }
+    // More instances of hidden services match than a response holds.
+    session.command(register("z2", "h:1")).await?;
+    ensure!(json(&server, "app", "why h:1").await?[0]["service"] == "z2");
     let why = run(&server, "app", "why h:2 --service hidden-0", "").await?;
     ensure!(why.code == Some(1) && why.stderr.contains("lacks the discover right"));
     Ok(())
@@ -293,6 +298,20 @@ async fn enabling_auth_or_a_new_password_ends_connections_but_empties_no_service
 }
 
 #[tokio::test]
+async fn enabling_auth_keeps_the_instances_of_a_certificate_that_names_no_user() -> Result<()> {
+    let pki = Pki::new()?;
+    let mut server = Server::start_tls(&pki, Tls::Mutual, &FAST_HASHES)?;
+    let machine = pki.ca.issue(&Leaf::client("machine"))?;
+    let machine = pki.credentials(Tls::Server).with_identity(&machine);
+    let mut session = Session::open(machine.authorized(server.address())?, None).await?;
+    ensure!(session.command(register("web", "h:1")).await?.code == 0);
+    server.enable_auth().await?;
+    ensure!(session.end().await?.0.code() == Code::Unauthenticated);
+    ensure!(server.command("instances web").await?[0]["id"] == "h:1");
+    Ok(())
+}
+
+#[tokio::test]
 async fn logins_rights_and_denials_need_no_quorum() -> Result<()> {
     let mut cluster = Cluster::start_with(3, &FAST_HASHES)?;
     cluster.enable_auth().await?;
@@ -317,5 +336,21 @@ async fn logins_rights_and_denials_need_no_quorum() -> Result<()> {
     ensure!(status("GET /v1/services/web", &[]).await? == 401);
     ensure!(json(server, "app", "instances web").await?[0]["id"] == "h:1");
     ensure!(json(server, "app", "auth whoami").await?["user"] == "app");
+
+    // The others may know of a newer user or grant, so these rejections are not final.
+    let mut session = Session::open(channel(server, "app")?, None).await?;
+    for (resumes, expected) in [(0, DENIED), (1, ErrorCode::Unavailable.number().into())] {
+        let command = Command::Register(v1::SessionRegister {
+            service: service("db"),
+            instance: instance("h:1"),
+            resumes,
+            majority: false,
+        });
+        ensure!(session.command(command).await?.code == expected);
+    }
+    let plain = credentials("").channel(server.address()).await?;
+    let rejected = Session::open(Authorized::with_token(plain, "unknown")?, None).await;
+    let rejected: Status = rejected.err().context("admitted")?.downcast()?;
+    ensure!(rejected.metadata().contains_key("quorate-stale"));
     Ok(())
 }
