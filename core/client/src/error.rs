@@ -90,10 +90,19 @@ pub(crate) enum Reach {
 pub(crate) enum Rejection {
     /// TLS failed. This may be a server's fault, such as an expired certificate, so it counts as an outage.
     Tls,
+    /// The server has no leader, so its copy of the users may be out of date.
+    Stale,
     /// The password was rejected a short while ago, and its file may still be updated.
     PasswordFile,
     /// Nothing that the client can do will help.
     Final,
+}
+
+impl Rejection {
+    /// Whether another server may accept the client.
+    pub(crate) fn is_local(self) -> bool {
+        matches!(self, Self::Tls | Self::Stale)
+    }
 }
 
 /// A failed TLS handshake: its cause and fix.
@@ -120,9 +129,10 @@ impl Failure {
         if let Some((rejection, cause)) = rejection(status) {
             return Self {
                 code: ErrorCode::Unauthenticated,
-                reach: match rejection {
-                    Rejection::Tls => Reach::NotTaken,
-                    _ => Reach::Answered,
+                reach: if rejection.is_local() {
+                    Reach::NotTaken
+                } else {
+                    Reach::Answered
                 },
                 cause,
                 retry_after: None,
@@ -158,10 +168,11 @@ impl Failure {
         }
     }
 
-    /// The same failure, where another server or another login may succeed.
+    /// The same rejection, where another server or another login may succeed.
     pub(crate) fn retryable(self) -> Self {
         Self {
             code: ErrorCode::Unavailable,
+            reach: Reach::NotTaken,
             rejection: None,
             ..self
         }
@@ -219,6 +230,11 @@ pub(crate) fn is_denial(error: &Error) -> bool {
 fn rejection(status: &Status) -> Option<(Rejection, String)> {
     if status.message().starts_with(quorate_tls::TLS_REQUIRED) {
         return Some((Rejection::Tls, status.message().to_owned()));
+    }
+    if status.metadata().contains_key("quorate-stale")
+        && code_of(status.code(), status.message()) == ErrorCode::Unauthenticated
+    {
+        return Some((Rejection::Stale, explained(status.message())));
     }
     std::iter::successors(status.source(), |&error| error.source()).find_map(|error| {
         match error.downcast_ref::<TlsFailure>() {

@@ -3,11 +3,11 @@
 
 use std::process::Stdio;
 
-use anyhow::{Result, ensure};
+use anyhow::{Context, Result, ensure};
 use futures::future::join_all;
 use quorate::{Client, ErrorCode};
-use quorate_tests::cluster::Cluster;
-use quorate_tests::credentials::ROOT_PASSWORD;
+use quorate_tests::cluster::{Cluster, eventually};
+use quorate_tests::credentials::{Credentials, ROOT_PASSWORD};
 use quorate_tests::pki::{Leaf, Pki, Tls};
 use quorate_tests::server::{Server, binary};
 use tokio::io::AsyncWriteExt;
@@ -217,31 +217,117 @@ async fn waiting_calls_share_a_login_and_a_wrong_password_backs_off() -> Result<
     Ok(())
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn a_client_with_credentials_survives_switching_auth_on_and_off() -> Result<()> {
-    let mut server = Server::start_with(&CHEAP)?;
-    let client = root(&server, ROOT_PASSWORD)?;
-    let registered = client
-        .register(quorate::Registration::new("web", "h:1"))
-        .await?;
-    let lock = client.lock("l").acquire().await?;
-    let mut watch = client.watch("k", quorate::watch::WatchOptions::new())?;
-    for enables in [true, false] {
-        if enables {
-            server.enable_auth().await?;
-        } else {
-            server.command("auth disable").await?;
-        }
-        let revision = client.put("k", "v").await?.revision;
-        assert_eq!(
-            watch.next().await.transpose()?.map(|batch| batch.revision),
-            Some(revision)
-        );
+/// A lock, a watch and a registration, which must all survive whatever happens to the client's identity.
+struct Running {
+    client: Client,
+    lock: quorate::lock::LockGuard,
+    watch: quorate::watch::KeyWatch,
+    registered: quorate::Registered,
+    weight: u16,
+}
+
+impl Running {
+    async fn start(client: Client) -> Result<Self> {
+        let registration = quorate::Registration::new("web", "h:1");
+        let mut running = Self {
+            registered: client.register(registration).await?,
+            lock: client.lock("l").acquire().await?,
+            watch: client.watch("k", quorate::watch::WatchOptions::new())?,
+            client,
+            weight: 0,
+        };
+        running.check().await?;
+        Ok(running)
+    }
+
+    async fn check(&mut self) -> Result<()> {
+        let revision = eventually(async || Ok(self.client.put("k", "v").await?.revision)).await?;
+        while self
+            .watch
+            .next()
+            .await
+            .context("the watch ended")??
+            .revision
+            < revision
+        {}
+        self.weight += 1;
         let update = quorate::InstanceUpdate {
-            weight: Some(u16::from(enables) + 1),
+            weight: Some(self.weight),
             ..Default::default()
         };
-        registered.update(update).await?;
+        self.registered.update(update).await?;
+        ensure!(!self.lock.is_lost());
+        Ok(())
     }
-    Ok(lock.unlock().await?)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_client_with_credentials_survives_switching_auth_on_and_off() -> Result<()> {
+    let pki = Pki::new()?;
+    // Until the client logs in, a server with mutual TLS takes it for this user.
+    let nobody = pki.ca.issue(&Leaf::client("nobody"))?;
+    for tls in [Tls::Server, Tls::Mutual] {
+        let mut server = Server::start_tls(&pki, tls, &CHEAP)?;
+        let builder = Client::builder().endpoints([server.address()]);
+        let builder = builder.credentials(&nobody.credentials).user("root");
+        let mut running = Running::start(builder.password(ROOT_PASSWORD).build()?).await?;
+        server.enable_auth().await?;
+        running.check().await?;
+        server.command("auth disable").await?;
+        running.check().await?;
+    }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn revoking_a_certificate_that_was_renewed_ends_nothing() -> Result<()> {
+    let mut server = Server::start_with(&["--secure"])?;
+    let root = server.data_directory().join("root.pem");
+    server.set_credentials(Credentials::from_file(&root.to_string_lossy()));
+    let directory = tempfile::tempdir()?;
+    let (file, old) = (
+        directory.path().join("me.pem"),
+        directory.path().join("old.pem"),
+    );
+    let issue = format!("cert issue --for-user root --out {}", file.display());
+    server.command(&issue).await?;
+    let builder = Client::builder().endpoints([server.address()]);
+    let mut running = Running::start(builder.credentials(&file).build()?).await?;
+    std::fs::copy(&file, &old)?;
+    server.command(&issue).await?;
+    server
+        .command(&format!("cert revoke --file {}", old.display()))
+        .await?;
+    running.check().await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_leaderless_member_that_does_not_know_the_user_is_passed_over() -> Result<()> {
+    let mut cut_off = Cluster::start_with(2, &CHEAP)?;
+    cut_off.enable_auth().await?;
+    cut_off.members()[0].command("put k v").await?;
+    cut_off.member(1).kill();
+    // It stands for the majority that has added the user since.
+    let mut healthy = Server::start_with(&CHEAP)?;
+    healthy.enable_auth().await?;
+    let root = healthy.credentials();
+    root.add_user(healthy.address(), "app", "p", "app/").await?;
+    let (stale, healthy) = (cut_off.members()[0].address(), healthy.address());
+    let connect = async |endpoints: &[&str]| {
+        let builder = Client::builder().endpoints(endpoints.iter().copied());
+        let builder = builder.request_timeout(std::time::Duration::from_secs(60));
+        builder.user("app").password("p").build()?.connected().await
+    };
+    eventually(async || {
+        let error = connect(&[stale]).await.err().context("logged in")?;
+        ensure!(error.code() == ErrorCode::Unauthenticated, "{error}");
+        ensure!(error.message().contains("no leader"), "{error}");
+        Ok(())
+    })
+    .await?;
+    // Each client shuffles its endpoints.
+    for _ in 0..6 {
+        connect(&[stale, healthy]).await?;
+    }
+    Ok(())
 }

@@ -6,7 +6,8 @@
 //! - a request whose outcome is unknown (the connection broke, the server lost its leader, no
 //!   answer in time) is repeated only if doing it twice is the same as doing it once
 //!   ([`Repeat::Safe`]); otherwise the caller gets the error, which says that the outcome is unknown;
-//! - an answer, good or bad, ends the call, and so does a TLS failure once it has happened with every server.
+//! - an answer, good or bad, ends the call, and so does a TLS failure or a leaderless server's rejection, once it
+//!   has happened with every server.
 
 use std::convert::Infallible;
 use std::future::Future;
@@ -202,7 +203,7 @@ impl Calls {
         let mut previous: Option<Failure> = None;
         // A server without a leader explains the failure better than the dead ones that are tried after it.
         let mut leaderless: Option<ServerId> = None;
-        // So does one with which TLS fails.
+        // So does one that rejects the client.
         let mut untrusted: Option<(ServerId, String)> = None;
         loop {
             let time = self.attempt_time(deadline, repeat);
@@ -240,8 +241,11 @@ impl Calls {
                     return Ok(response.into_inner());
                 }
                 Ok(Err(status)) => {
-                    let failure = self.servers.failure(server, &status);
-                    if Failure::from_status(&status).rejection == Some(Rejection::Tls) {
+                    let failure = self.servers.failure(server, &connection.channel(), &status);
+                    if Failure::from_status(&status)
+                        .rejection
+                        .is_some_and(Rejection::is_local)
+                    {
                         untrusted = Some((server, failure.cause.clone()));
                     }
                     failure

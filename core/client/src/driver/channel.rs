@@ -19,6 +19,7 @@ use tonic::Status;
 use tonic::body::Body;
 use tonic::codegen::Service;
 
+use super::dialer::{Certificate, Dialer};
 use super::login::{Login, Token};
 use super::now;
 use crate::error::{Failure, denial};
@@ -51,7 +52,10 @@ pub struct Channel {
 #[derive(Debug)]
 struct Link {
     transport: tonic::transport::Channel,
-    identity: Identity,
+    address: String,
+    dialer: Dialer,
+    /// The client's certificate when the connection was opened.
+    certificate: Option<Certificate>,
     /// The login that all requests on this connection wait for. It is not shared further, so that a silent server does
     /// not hold up a failover.
     pending_login: Mutex<Option<Shared<oneshot::Receiver<LoginResult>>>>,
@@ -70,14 +74,25 @@ type UsedToken = Arc<Mutex<Option<Arc<Token>>>>;
 /// The login under which a stream was opened.
 #[derive(Debug)]
 pub(crate) struct StreamLogin {
-    identity: Identity,
+    channel: Channel,
     token: UsedToken,
 }
 
 impl StreamLogin {
+    pub(super) fn channel(&self) -> &Channel {
+        &self.channel
+    }
+
+    /// Whether the stream has no token because authentication was off. A denial on it is then one of the certificate's
+    /// user, and a login may help.
+    pub(crate) fn was_skipped(&self) -> bool {
+        let token = self.token.lock();
+        token.as_ref().is_some_and(|token| token.header.is_none())
+    }
+
     /// Whether the stream got as far as its request, and did not fail at the login.
     pub(super) fn was_sent(&self) -> bool {
-        !matches!(self.identity, Identity::Login(_)) || self.token.lock().is_some()
+        !matches!(self.channel.identity(), Identity::Login(_)) || self.token.lock().is_some()
     }
 
     pub(super) fn is_rejected_by(&self, status: &Status) -> bool {
@@ -86,7 +101,8 @@ impl StreamLogin {
 
     /// Discards the stream's token after the server has rejected it. Returns whether the next stream logs in again.
     pub(crate) fn rejected(&self) -> bool {
-        let (Identity::Login(login), Some(token)) = (&self.identity, &*self.token.lock()) else {
+        let (Identity::Login(login), Some(token)) = (self.channel.identity(), &*self.token.lock())
+        else {
             return false;
         };
         login.discard(token);
@@ -95,11 +111,13 @@ impl StreamLogin {
 }
 
 impl Channel {
-    pub(super) fn new(transport: tonic::transport::Channel, identity: Identity) -> Self {
+    pub(super) fn new(transport: tonic::transport::Channel, address: &str, dialer: Dialer) -> Self {
         Self {
             link: Arc::new(Link {
                 transport,
-                identity,
+                address: address.to_owned(),
+                certificate: dialer.certificate(),
+                dialer,
                 pending_login: Mutex::default(),
                 denial: Mutex::default(),
             }),
@@ -110,7 +128,7 @@ impl Channel {
     /// The channel for one bidirectional stream.
     pub(crate) fn for_stream(&self) -> (Self, StreamLogin) {
         let login = StreamLogin {
-            identity: self.link.identity.clone(),
+            channel: self.clone(),
             token: UsedToken::default(),
         };
         let purpose = Purpose::Stream(Arc::clone(&login.token));
@@ -123,6 +141,24 @@ impl Channel {
         self.link.denial.lock().clone()
     }
 
+    pub(super) fn address(&self) -> &str {
+        &self.link.address
+    }
+
+    /// Whether the client's certificate has been renewed since this connection was opened.
+    pub(super) fn has_old_certificate(&self) -> bool {
+        let both = self
+            .link
+            .certificate
+            .as_ref()
+            .zip(self.link.dialer.certificate());
+        both.is_some_and(|(then, now)| !Arc::ptr_eq(then, &now))
+    }
+
+    fn identity(&self) -> &Identity {
+        &self.link.dialer.identity
+    }
+
     fn with_purpose(&self, purpose: Purpose) -> Self {
         Self {
             link: Arc::clone(&self.link),
@@ -131,7 +167,7 @@ impl Channel {
     }
 
     async fn send(&self, request: Request) -> Result<Response, Status> {
-        match (&self.link.identity, &self.purpose) {
+        match (self.identity(), &self.purpose) {
             (Identity::Anonymous, _) | (_, Purpose::Login) => self.transmit(request, None).await,
             (Identity::Token(token), _) => self.transmit(request, Some(token)).await,
             (Identity::Login(login), Purpose::Stream(used)) => {

@@ -1,5 +1,6 @@
 //! What all connections of a client have in common: flow control, TLS or plaintext, and the identity.
 
+use std::any::Any;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -23,11 +24,14 @@ const STREAM_WINDOW: u32 = 2 << 20;
 /// With this ratio, the backlog of a paused process runs into its stream's window first.
 const CONNECTION_WINDOW: u32 = 128 * STREAM_WINDOW;
 
+/// A client certificate, only to be compared by its address.
+pub(super) type Certificate = Arc<dyn Any + Send + Sync>;
+
 /// Opens connections with a client's TLS options and credentials; cheap to clone. Clones share their login.
 #[derive(Clone, Debug)]
 pub struct Dialer {
     tls: Option<quorate_tls::Connector>,
-    identity: Identity,
+    pub(super) identity: Identity,
 }
 
 impl Dialer {
@@ -98,7 +102,7 @@ impl Dialer {
             denial(&status)
                 .unwrap_or_else(|| Error::new(ErrorCode::Unavailable, root_cause(&status)))
         })?;
-        Ok(self.authenticated(transport))
+        Ok(Channel::new(transport, authority, self.clone()))
     }
 
     pub(super) fn connector(
@@ -109,8 +113,9 @@ impl Dialer {
         Connector::new(Some(timeout), self.tls.clone(), route)
     }
 
-    pub(super) fn authenticated(&self, transport: tonic::transport::Channel) -> Channel {
-        Channel::new(transport, self.identity.clone())
+    /// The certificate that a new connection presents. A renewal makes it another allocation.
+    pub(super) fn certificate(&self) -> Option<Certificate> {
+        Some(self.tls.as_ref()?.identity()?.get())
     }
 }
 

@@ -105,11 +105,20 @@ impl<O: Send + 'static, I: HasHeader + Send + 'static> Duplex<O, I> {
         self.broken_before = true;
     }
 
-    /// Closes it because the server has rejected its token in a message. Returns whether the next one logs in again.
+    /// Closes it because the server has rejected its token in a message. Returns whether the next one may be accepted,
+    /// with a new login or a renewed certificate.
     pub(crate) fn reject(&mut self) -> bool {
-        let logs_in = matches!(&self.state, State::Open { login, .. } if login.rejected());
+        let may_pass = matches!(
+            &self.state,
+            State::Open { login, .. } if login.rejected() || login.channel().has_old_certificate()
+        );
         self.give_up();
-        logs_in
+        may_pass
+    }
+
+    /// See [`StreamLogin::was_skipped`].
+    pub(crate) fn skipped_login(&self) -> bool {
+        matches!(&self.state, State::Open { login, .. } if login.was_skipped())
     }
 
     /// Cuts a pause before the next attempt short.

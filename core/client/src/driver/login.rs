@@ -1,5 +1,6 @@
 //! The token that all connections of a client share, and the login that replaces it.
 
+use std::collections::HashMap;
 use std::io::Read;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -30,6 +31,8 @@ const PASSWORD_FILE_GRACE: Duration = Duration::from_secs(120);
 /// If this many tokens in a row are rejected within [`FIRST_PAUSE`] of their login, further logins wait that long. Members
 /// with different signing keys would otherwise get a login for every attempt to open a stream.
 const MAX_SHORT_LIVED: u32 = 3;
+/// The pause after a rejection by one server whose copy of the users may be out of date.
+const STALE_PAUSE: Duration = Duration::from_secs(2);
 const MAX_PASSWORD_BYTES: u64 = 4096;
 
 /// The result of a login.
@@ -55,6 +58,8 @@ struct State {
     short_lived: u32,
     /// Set while the servers reject `password`.
     rejected: Option<Rejected>,
+    /// The recent rejections by servers without a leader, by address, with the end of their pause.
+    stale: HashMap<String, (Instant, Status)>,
 }
 
 #[derive(Debug)]
@@ -82,6 +87,7 @@ impl Login {
                 token: None,
                 short_lived: 0,
                 rejected: None,
+                stale: HashMap::new(),
             }),
         })
     }
@@ -119,7 +125,11 @@ impl Login {
         }
         self.reload_password().await;
         let password = {
-            let state = self.state.lock();
+            let mut state = self.state.lock();
+            state.stale.retain(|_, (until, _)| now() < *until);
+            if let Some((_, status)) = state.stale.get(channel.address()) {
+                return Err(status.clone());
+            }
             match &state.rejected {
                 Some(rejected) if now() < rejected.retry_at => return Err(self.status(rejected)),
                 _ => state.password.expose_secret().to_owned(),
@@ -130,13 +140,13 @@ impl Login {
         // A Quorate server then checks its own copy of the users, which needs no quorum.
         let local = MetadataValue::from_static("local");
         request.metadata_mut().insert("quorate-login", local);
-        let header = match AuthClient::new(channel).authenticate(request).await {
+        let header = match AuthClient::new(channel.clone()).authenticate(request).await {
             Ok(response) => Some(
                 header(&response.get_ref().token)
                     .ok_or_else(|| Status::internal("the server returned a malformed token"))?,
             ),
             Err(status) if has_authentication_off(&status) => None,
-            Err(status) => return Err(self.failed(status)),
+            Err(status) => return Err(self.failed(channel.address(), status)),
         };
         let token = Arc::new(Token {
             header,
@@ -157,6 +167,7 @@ impl Login {
                 let mut state = self.state.lock();
                 if password.expose_secret() != state.password.expose_secret() {
                     state.password = password;
+                    state.stale.clear();
                     if let Some(rejected) = &mut state.rejected {
                         (rejected.retry_at, rejected.pause) = (now(), Duration::ZERO);
                     }
@@ -167,13 +178,22 @@ impl Login {
         }
     }
 
-    fn failed(&self, status: Status) -> Status {
+    fn failed(&self, address: &str, status: Status) -> Status {
         let failure = Failure::from_status(&status);
         if failure.rejection == Some(Rejection::Tls) {
             return status;
         }
         let cause = format!("cannot log in as {:?}: {}", self.user, failure.cause);
         let mut state = self.state.lock();
+        if failure.rejection == Some(Rejection::Stale) {
+            let status = with_rejection(
+                &format!("{cause} (the server has no leader, and may not know of recent changes)"),
+                Rejection::Stale,
+            );
+            let entry = (now() + STALE_PAUSE, status.clone());
+            state.stale.insert(address.to_owned(), entry);
+            return status;
+        }
         let is_throttled = failure.code == ErrorCode::ResourceExhausted;
         // etcd has no code for a user who has no password.
         let is_rejected = failure.code == ErrorCode::Unauthenticated
@@ -208,10 +228,14 @@ impl Login {
         } else {
             Rejection::Final
         };
-        let mut status = Status::unauthenticated(&rejected.cause);
-        status.set_source(Arc::new(rejection));
-        status
+        with_rejection(&rejected.cause, rejection)
     }
+}
+
+fn with_rejection(cause: &str, rejection: Rejection) -> Status {
+    let mut status = Status::unauthenticated(cause);
+    status.set_source(Arc::new(rejection));
+    status
 }
 
 /// Releases without authentication do not have the call.

@@ -181,15 +181,20 @@ impl Servers {
         (server, connection.channel())
     }
 
-    /// Reads the status of a call to this server. A TLS failure is final only once it has happened with every server.
-    pub(crate) fn failure(&self, server: ServerId, status: &Status) -> Failure {
+    /// Reads the status of a call to this server. A rejection is not final while another server, or a new connection with
+    /// a renewed certificate, may accept the client.
+    pub(crate) fn failure(&self, server: ServerId, channel: &Channel, status: &Status) -> Failure {
         let failure = Failure::from_status(status);
-        if failure.rejection == Some(Rejection::Tls)
-            && !self.shared.set.lock().tls_failed(server, now())
-        {
-            return failure.retryable();
+        let may_pass = match failure.rejection {
+            Some(kind) if kind.is_local() => !self.shared.set.lock().rejected(server, now()),
+            Some(_) => channel.has_old_certificate(),
+            None => false,
+        };
+        if may_pass {
+            failure.retryable()
+        } else {
+            failure
         }
-        failure
     }
 
     /// The same for the status that ended a stream. A rejected token is not final if a new login can replace it.
@@ -199,8 +204,11 @@ impl Servers {
         login: &StreamLogin,
         status: &Status,
     ) -> Failure {
-        let failure = self.failure(server, status);
-        if failure.rejection == Some(Rejection::Final) && login.rejected() {
+        let failure = self.failure(server, login.channel(), status);
+        if !failure.rejection.is_some_and(Rejection::is_local)
+            && login.is_rejected_by(status)
+            && login.rejected()
+        {
             return failure.retryable();
         }
         failure
@@ -402,7 +410,7 @@ impl Server {
     fn connect(&self, server: ServerId) -> Current {
         let connector = self.connector.clone();
         let channel = self.endpoint.connect_with_connector_lazy(connector);
-        let channel = self.dialer.authenticated(channel);
+        let channel = Channel::new(channel, &self.address, self.dialer.clone());
         Current {
             connection: Arc::new(Connection::new(channel, self.cluster.clone())),
             opened_for: server,

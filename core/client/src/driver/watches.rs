@@ -24,7 +24,7 @@ use super::servers::Servers;
 use super::watch_buffer::WatchBuffer;
 use super::watch_starts::WatchStarts;
 use crate::engine::watches::{Command, End, WatchKey, WatchSet, WatchSpec};
-use crate::error::{Operation, Rejection};
+use crate::error::{Operation, Rejection, code_of_text};
 use crate::watch::WatchBatch;
 
 /// The longest wait before another attempt while something is watched.
@@ -257,13 +257,22 @@ impl Task {
     fn happened(&mut self, event: Event<WatchResponse>) -> Vec<Command> {
         match event {
             Event::Opened => self.set.connected(now()),
+            Event::Message(response)
+                if response.canceled
+                    && self.stream.skipped_login()
+                    && code_of_text(&response.cancel_reason)
+                        == Some(ErrorCode::PermissionDenied) =>
+            {
+                let error = Error::new(ErrorCode::PermissionDenied, response.cancel_reason);
+                vec![Command::Rejected(error)]
+            }
             Event::Message(response) => self.set.received(response),
             Event::Broken(failure) => {
                 self.set.disconnected();
                 self.is_rejected = failure.rejection.is_some();
                 let error = Error::new(failure.code, format!("watch: {}", failure.cause));
                 match (failure.code, failure.rejection) {
-                    (_, Some(Rejection::Tls | Rejection::PasswordFile)) => self.set.end_new(&error),
+                    (_, Some(kind)) if kind != Rejection::Final => self.set.end_new(&error),
                     // Asking again would be refused again.
                     (ErrorCode::Unimplemented | ErrorCode::PermissionDenied, _)
                     | (_, Some(Rejection::Final)) => self.set.end_all(&error),

@@ -11,8 +11,8 @@ use std::time::{Duration, Instant};
 
 use super::backoff::Backoff;
 
-/// How long a TLS failure counts against a server that has not been tried since.
-const TLS_FAILURE_COUNTS_FOR: Duration = Duration::from_secs(60);
+/// How long a rejection counts against a server that has not been tried since.
+const REJECTION_COUNTS_FOR: Duration = Duration::from_secs(60);
 
 /// One use of a server: which one, and since which of its failures. A failure that many calls
 /// notice at once counts once.
@@ -51,7 +51,7 @@ struct Server {
     quarantined_until: Option<Instant>,
     /// Asked for by the server; survives when quarantines are lifted.
     asked_until: Option<Instant>,
-    tls_failed_at: Option<Instant>,
+    rejected_at: Option<Instant>,
 }
 
 impl Server {
@@ -177,14 +177,14 @@ impl ServerSet {
         true
     }
 
-    /// Notes that TLS failed with `server`. Returns whether it now fails with all of them.
-    pub(crate) fn tls_failed(&mut self, server: ServerId, now: Instant) -> bool {
+    /// Notes that `server` rejected the client for a reason that others may not have. Returns whether all have done so.
+    pub(crate) fn rejected(&mut self, server: ServerId, now: Instant) -> bool {
         if let Some(state) = self.servers.get_mut(server.index) {
-            state.tls_failed_at = Some(now);
+            state.rejected_at = Some(now);
         }
-        let is_recent = |at| now < at + TLS_FAILURE_COUNTS_FOR;
+        let is_recent = |at| now < at + REJECTION_COUNTS_FOR;
         self.in_use()
-            .all(|server| server.tls_failed_at.is_some_and(is_recent))
+            .all(|server| server.rejected_at.is_some_and(is_recent))
     }
 
     /// Moves on to the next server, though this one works.
@@ -206,7 +206,7 @@ impl ServerSet {
         state.backoff.reset();
         state.quarantined_until = None;
         state.asked_until = None;
-        state.tls_failed_at = None;
+        state.rejected_at = None;
         self.backoff.reset();
         self.pause_until.take().is_some()
     }

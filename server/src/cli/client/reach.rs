@@ -30,8 +30,8 @@ pub(super) struct Unanswered {
 /// Asks servers in turn, each for at most this long, until one answers. For what does no harm if it is asked twice.
 ///
 /// # Errors
-/// If none does: that one has no leader, that TLS failed with one, or else the last one's reason. A rejected login or a
-/// denial ends it at once.
+/// If none does: that one has no leader, that one rejected the client, or else the last one's reason. A denial
+/// ends it at once.
 pub(super) async fn first<T, Answer: Future<Output = Result<T, String>>>(
     connection: &Connection,
     timeout: Duration,
@@ -76,7 +76,13 @@ pub(super) async fn try_each<T, Answer: Future<Output = Result<T, String>>>(
             Err(_) => format!("no response within {timeout:?}"),
         };
         if let Some(error) = connected.as_ref().and_then(Channel::denial) {
-            return Err(at_once(rejected_by(endpoint, &error)));
+            let failure = rejected_by(endpoint, &error);
+            if error.code() == ErrorCode::PermissionDenied {
+                return Err(at_once(failure));
+            }
+            // This member may not know of a new user yet.
+            untrusted = Some(failure);
+            continue;
         }
         if unanswered.leaderless.is_some() {
             continue;

@@ -9,6 +9,7 @@ use futures::stream::BoxStream;
 use futures::{StreamExt, TryStreamExt};
 use quorate_proto::v1;
 use quorate_proto::v1::registry_client::RegistryClient;
+use quorate_types::ErrorCode;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::Status;
@@ -46,6 +47,12 @@ pub(super) enum LinkEvent {
     Message(v1::SessionResponse),
     Ended(Option<Status>),
     Room,
+}
+
+fn has_denial(message: &v1::SessionResponse) -> bool {
+    let denied = u32::from(ErrorCode::PermissionDenied.number());
+    let mut bodies = message.events.iter().flat_map(|event| &event.body);
+    bodies.any(|body| matches!(body, v1::session_event::Body::Ack(ack) if ack.code == denied))
 }
 
 impl Link {
@@ -107,10 +114,16 @@ impl Link {
                 LinkEvent::Found
             }
             Self::Open {
-                outgoing, incoming, ..
+                outgoing,
+                incoming,
+                login,
+                ..
             } => {
                 tokio::select! {
                     message = incoming.next() => match message {
+                        Some(Ok(message)) if login.was_skipped() && has_denial(&message) => {
+                            LinkEvent::Ended(Some(Status::permission_denied("authentication was enabled")))
+                        }
                         Some(Ok(message)) => LinkEvent::Message(message),
                         Some(Err(status)) => LinkEvent::Ended(Some(status)),
                         None => LinkEvent::Ended(None),
