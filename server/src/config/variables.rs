@@ -4,8 +4,12 @@ use super::ServeArguments;
 use super::etcd::{FLAGS, Meaning};
 use super::file::{kebab_case, near_misses};
 
-/// Variables that `quorate elect` sets for its command, and that resemble `QUORATE_ELECTION_TIMEOUT`.
-const NOT_SETTINGS: [&str; 2] = ["QUORATE_ELECTION_NAME", "QUORATE_ELECTION_TOKEN"];
+/// Variables that `quorate elect` sets for its command, or that clients read, and that resemble a setting.
+const NOT_SETTINGS: [&str; 3] = [
+    "QUORATE_TLS_CA",
+    "QUORATE_ELECTION_NAME",
+    "QUORATE_ELECTION_TOKEN",
+];
 
 /// One warning for each of these variable names that is close to a setting's. Other `QUORATE_*` names are not
 /// mistakes: clients read some, and Kubernetes sets some for a Service named `quorate`.

@@ -9,10 +9,10 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use antidote::Mutex;
-use futures::FutureExt;
 use futures::future::{BoxFuture, Shared};
+use futures::{FutureExt, StreamExt, stream};
 use http::HeaderValue;
-use http_body_util::{BodyExt, Full};
+use http_body_util::{BodyExt, BodyStream, Full, StreamBody};
 use quorate_types::{Error, ErrorCode};
 use tokio::sync::oneshot;
 use tonic::Status;
@@ -241,13 +241,47 @@ impl Channel {
         if let Some(token) = token {
             request.headers_mut().insert("token", token.clone());
         }
+        let needs_status = matches!(self.purpose, Purpose::Call)
+            && (token.is_some() || self.link.dialer.uses_tls())
+            // Its first message may take longer than any request.
+            && !request.uri().path().ends_with("/Snapshot");
         let mut transport = self.link.transport.clone();
         let sent = async {
             poll_fn(|context| transport.poll_ready(context)).await?;
             transport.call(request).await
         };
-        sent.await.map_err(|error| Status::from_error(error.into()))
+        let response = sent
+            .await
+            .map_err(|error| Status::from_error(error.into()))?;
+        if needs_status {
+            with_early_status(response).await
+        } else {
+            Ok(response)
+        }
     }
+}
+
+/// Moves the status of a response without a message into its headers, where most servers put it. etcd over TLS sends
+/// the headers first.
+async fn with_early_status(response: Response) -> Result<Response, Status> {
+    let (mut head, mut body) = response.into_parts();
+    let body = match body
+        .frame()
+        .await
+        .transpose()?
+        .map(|frame| frame.into_trailers())
+    {
+        None => Body::empty(),
+        Some(Ok(trailers)) => {
+            head.headers.extend(trailers);
+            Body::empty()
+        }
+        Some(Err(data)) => {
+            let frames = stream::iter([Ok(data)]).chain(BodyStream::new(body));
+            Body::new(StreamBody::new(frames))
+        }
+    };
+    Ok(Response::from_parts(head, body))
 }
 
 /// Whether a status rejects the identity of a request, which had the token of this login.

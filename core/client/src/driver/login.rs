@@ -140,7 +140,10 @@ impl Login {
         // A Quorate server then checks its own copy of the users, which needs no quorum.
         let local = MetadataValue::from_static("local");
         request.metadata_mut().insert("quorate-login", local);
-        let header = match AuthClient::new(channel.clone()).authenticate(request).await {
+        let mut server = AuthClient::new(channel.clone());
+        let response = tokio::time::timeout(self.timeout, server.authenticate(request)).await;
+        let late = |_| Err(Status::deadline_exceeded("no response in time"));
+        let header = match response.unwrap_or_else(late) {
             Ok(response) => Some(
                 header(&response.get_ref().token)
                     .ok_or_else(|| Status::internal("the server returned a malformed token"))?,

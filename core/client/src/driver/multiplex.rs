@@ -186,7 +186,17 @@ async fn run(
     let (channel, login) = channel.for_stream();
     let mut client = CallsClient::new(channel).max_decoding_message_size(MAX_ANSWER);
     let mut unsent = None;
-    let opening = client.exchange(UnboundedReceiverStream::new(outbound));
+    // Headers alone do not mean that the server has the call: etcd over TLS sends them before any error.
+    let opening = async {
+        let response = client
+            .exchange(UnboundedReceiverStream::new(outbound))
+            .await?;
+        let mut answers = response.into_inner();
+        match answers.message().await? {
+            Some(_greeting) => Ok(answers),
+            None => Err(Status::unavailable("the server ended the stream")),
+        }
+    };
     match tokio::time::timeout(open_timeout, opening).await {
         Err(_) => {
             let cause = format!("no response within {} ms", open_timeout.as_millis());
@@ -199,9 +209,7 @@ async fn run(
                 last_number: 0,
                 login,
             };
-            let ended = open
-                .serve(&mut queue, answers.into_inner(), &somebody_left)
-                .await;
+            let ended = open.serve(&mut queue, answers, &somebody_left).await;
             queue.close();
             if let Err(status) = ended {
                 open.fail(&status);

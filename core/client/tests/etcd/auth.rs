@@ -11,8 +11,8 @@ use crate::server::{Etcd, soon};
 const ROOT: &str = "--user=root:root";
 
 /// An etcd with the user `app`, which may use `app/` and `kept/` once authentication is on.
-async fn start(flags: &[&str]) -> Option<(Etcd, Client)> {
-    let etcd = Etcd::start_with(&[&["--bcrypt-cost=4"], flags].concat()).await?;
+async fn start(tls: bool, flags: &[&str]) -> Option<(Etcd, Client)> {
+    let etcd = Etcd::start_with(tls, &[&["--bcrypt-cost=4"], flags].concat()).await?;
     for line in [
         "user add root:root",
         "user grant-role root root",
@@ -29,8 +29,11 @@ async fn start(flags: &[&str]) -> Option<(Etcd, Client)> {
 }
 
 fn log_in(etcd: &Etcd, password: &str) -> Client {
-    let builder = Client::builder().endpoints([etcd.endpoint()]);
-    builder.user("app").password(password).build().unwrap()
+    etcd.builder()
+        .user("app")
+        .password(password)
+        .build()
+        .unwrap()
 }
 
 async fn run(etcd: &Etcd, line: &str) {
@@ -39,13 +42,18 @@ async fn run(etcd: &Etcd, line: &str) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn everything_survives_switching_auth_on_and_outdated_tokens() {
+    // With TLS, etcd serves gRPC through another HTTP/2 server, which frames errors differently.
+    tokio::join!(Box::pin(survive(false)), Box::pin(survive(true)));
+}
+
+async fn survive(tls: bool) {
     let key = tempfile::NamedTempFile::new().unwrap();
     std::fs::write(&key, "a key for signing test tokens").unwrap();
     let jwt = format!(
         "--auth-token=jwt,priv-key={},sign-method=HS256,ttl=2s",
         key.path().display()
     );
-    let Some((etcd, client)) = start(&[&jwt]).await else {
+    let Some((etcd, client)) = start(tls, &[&jwt]).await else {
         return;
     };
     let ttl = Duration::from_secs(3);
@@ -53,9 +61,15 @@ async fn everything_survives_switching_auth_on_and_outdated_tokens() {
     let mut old = client.watch("app/k", WatchOptions::new()).unwrap();
     soon(old.started()).await.unwrap();
 
-    // The second change makes every token one of an old revision.
+    // Each change makes every token one of an old revision: first for a call, then for a new watch.
     for change in ["auth enable", &format!("{ROOT} role add another")] {
         run(&etcd, change).await;
+        client.get("app/k").await.unwrap();
+        run(
+            &etcd,
+            &format!("{ROOT} role grant-permission app read {}", change.len()),
+        )
+        .await;
         let mut new = client.watch("app/k", WatchOptions::new()).unwrap();
         client.put("app/k", change).await.unwrap();
         for watch in [&mut old, &mut new] {
@@ -70,7 +84,7 @@ async fn everything_survives_switching_auth_on_and_outdated_tokens() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn rejections_and_denials_have_their_codes() {
-    let Some((etcd, client)) = start(&[]).await else {
+    let Some((etcd, client)) = start(true, &[]).await else {
         return;
     };
     run(&etcd, "auth enable").await;
@@ -87,7 +101,7 @@ async fn rejections_and_denials_have_their_codes() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_denied_renewal_costs_only_its_own_lease() {
-    let Some((etcd, client)) = start(&[]).await else {
+    let Some((etcd, client)) = start(true, &[]).await else {
         return;
     };
     run(&etcd, "auth enable").await;
@@ -110,7 +124,7 @@ async fn a_denied_renewal_costs_only_its_own_lease() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_write_behind_a_slow_watch_needs_no_right_on_other_keys() {
-    let Some((etcd, client)) = start(&[]).await else {
+    let Some((etcd, client)) = start(false, &[]).await else {
         return;
     };
     run(&etcd, "auth enable").await;

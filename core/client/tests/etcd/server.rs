@@ -17,15 +17,17 @@ pub(crate) struct Etcd {
     client_port: u16,
     peer_port: u16,
     flags: Vec<String>,
+    /// A self-signed certificate and its key, if clients use TLS.
+    tls: Option<tempfile::NamedTempFile>,
 }
 
 impl Etcd {
     /// Starts etcd, or says why the test is skipped.
     pub(crate) async fn start() -> Option<Self> {
-        Self::start_with(&[]).await
+        Self::start_with(false, &[]).await
     }
 
-    pub(crate) async fn start_with(flags: &[&str]) -> Option<Self> {
+    pub(crate) async fn start_with(tls: bool, flags: &[&str]) -> Option<Self> {
         let Some(binary) = std::env::var_os(VARIABLE) else {
             eprintln!("skipped: {VARIABLE} does not name an etcd binary");
             return None;
@@ -39,6 +41,7 @@ impl Etcd {
             data: tempfile::tempdir().unwrap(),
             client_port: port(&one),
             peer_port: port(&two),
+            tls: tls.then(self_signed),
             flags: flags.iter().map(|&flag| flag.to_owned()).collect(),
         };
         drop((one, two));
@@ -74,6 +77,8 @@ impl Etcd {
                 "200",
             ])
             .args(&self.flags)
+            .args(self.tls_flag("--cert-file"))
+            .args(self.tls_flag("--key-file"))
             .stdout(Stdio::null())
             .stderr(Stdio::null())
             .spawn()
@@ -110,9 +115,16 @@ impl Etcd {
         format!("127.0.0.1:{}", self.client_port)
     }
 
+    pub(crate) fn builder(&self) -> quorate::Builder {
+        let builder = Client::builder().endpoints([self.endpoint()]);
+        match &self.tls {
+            Some(file) => builder.tls_ca(file.path()),
+            None => builder,
+        }
+    }
+
     pub(crate) fn client(&self) -> Client {
-        Client::builder()
-            .endpoints([self.endpoint()])
+        self.builder()
             .request_timeout(Duration::from_secs(5))
             .build()
             .unwrap()
@@ -123,7 +135,8 @@ impl Etcd {
         let mut command = tokio::process::Command::new(self.binary.with_file_name("etcdctl"));
         command
             .env("ETCDCTL_API", "3")
-            .args(["--endpoints", &self.endpoint()])
+            .args(["--endpoints", &self.endpoint_url()])
+            .args(self.tls.iter().map(|_| "--insecure-skip-tls-verify"))
             .args(arguments)
             .stdin(Stdio::null())
             .stdout(Stdio::piped())
@@ -139,7 +152,12 @@ impl Etcd {
     }
 
     fn endpoint_url(&self) -> String {
-        format!("http://{}", self.endpoint())
+        let scheme = if self.tls.is_some() { "https" } else { "http" };
+        format!("{scheme}://{}", self.endpoint())
+    }
+
+    fn tls_flag(&self, flag: &str) -> Option<String> {
+        Some(format!("{flag}={}", self.tls.as_ref()?.path().display()))
     }
 
     fn peer_url(&self) -> String {
@@ -151,6 +169,13 @@ impl Drop for Etcd {
     fn drop(&mut self) {
         self.kill();
     }
+}
+
+fn self_signed() -> tempfile::NamedTempFile {
+    let made = rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()]).unwrap();
+    let file = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(&file, made.cert.pem() + &made.signing_key.serialize_pem()).unwrap();
+    file
 }
 
 fn free_port() -> TcpListener {
