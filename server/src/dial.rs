@@ -125,7 +125,10 @@ fn root_cause(error: &dyn std::error::Error) -> String {
     while let Some(source) = cause.source() {
         cause = source;
     }
-    cause.to_string()
+    match cause.to_string() {
+        text if text == "deadline has elapsed" => "timed out while connecting".to_owned(),
+        text => text,
+    }
 }
 
 /// Replaces the HTTP/2 library's words for a broken connection. A status that the server has sent stays as it is.
@@ -133,15 +136,7 @@ pub(crate) fn readable(status: Status) -> Status {
     let Some(error) = std::error::Error::source(&status) else {
         return status;
     };
-    let mut chain = std::iter::successors(Some(error), |error| error.source());
-    let is_timeout = |error: &(dyn std::error::Error + 'static)| {
-        let hyper = error.downcast_ref::<hyper::Error>();
-        hyper.is_some_and(hyper::Error::is_timeout)
-    };
-    Status::unavailable(if chain.any(is_timeout) {
-        "it has stopped responding; the process may be paused, or the network down".to_owned()
-    } else {
-        let lost = || format!("the connection was lost: {}", root_cause(error));
-        quorate_tls::explain(error).unwrap_or_else(lost)
-    })
+    // A keep-alive timeout reaches an open stream as a broken pipe, so the library's cause would mislead.
+    let lost = "the connection was closed or timed out; the process may be stopped or paused";
+    Status::unavailable(quorate_tls::explain(error).unwrap_or_else(|| lost.to_owned()))
 }

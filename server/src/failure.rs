@@ -4,6 +4,7 @@ use std::fmt;
 use std::io::Write;
 use std::process::ExitCode;
 
+use crate::authority::JoinToken;
 use crate::printable::printable;
 
 /// The longest message on stderr, in characters.
@@ -48,7 +49,8 @@ impl Failure {
     /// A failure; line breaks in the message become spaces, so that it stays one line.
     pub(crate) fn new(exit: Exit, message: impl fmt::Display) -> Self {
         let message = message.to_string();
-        let message = message.split_whitespace().collect::<Vec<_>>().join(" ");
+        let message = message.split_whitespace().map(JoinToken::hidden_in);
+        let message = message.collect::<Vec<_>>().join(" ");
         Self { exit, message }
     }
 

@@ -165,8 +165,11 @@ pub(crate) fn write(path: &Path, content: &[u8], mode: u32) -> Result<(), Error>
             if !old.is_file() {
                 return Err(io::Error::other("not a regular file"));
             }
-            // When root replaces the file, its user must still be able to read it. Others cannot change the owner.
-            let _ = fchown(&file, Some(old.uid()), Some(old.gid()));
+            // When root replaces the file, its user must still be able to read it. But in a directory such as /tmp,
+            // anybody may have put the old one there.
+            if fs::metadata(directory)?.mode() & 0o002 == 0 {
+                let _ = fchown(&file, Some(old.uid()), Some(old.gid()));
+            }
         }
         file.write_all(content)?;
         file.sync_all()?;

@@ -35,6 +35,18 @@ impl JoinToken {
         !text.contains(':') && (text.contains(PREFIX) || (text.len() > 64 && !text.contains('.')))
     }
 
+    /// A word of an error message, without the secret if it quotes a token that was given in the wrong place.
+    pub(crate) fn hidden_in(word: &str) -> String {
+        let is_data = |letter: char| letter.is_ascii_alphanumeric() || "-_".contains(letter);
+        let hide = |part: &str| match part.trim_start_matches(is_data) {
+            after if part.len() - after.len() > 64 => format!("{PREFIX}...{after}"),
+            _ => format!("{PREFIX}{part}"),
+        };
+        let mut parts = word.split(PREFIX);
+        let before = parts.next().unwrap_or_default().to_owned();
+        parts.fold(before, |all, part| all + &hide(part))
+    }
+
     /// The ID in what is either an ID or a whole token.
     pub(crate) fn id_in(text: &str) -> &str {
         let rest = text.trim().trim_start_matches(PREFIX);

@@ -75,9 +75,11 @@ fn tls_examples(config: &Config, one: SocketAddr) -> String {
 }
 
 fn secure_examples(config: &Config, mut one: SocketAddr, flag: &str) -> String {
-    let root = Files::in_directory(&config.data_dir).root;
-    let root = std::path::absolute(&root).unwrap_or(root);
-    let root = format!("'{}'", root.display().to_string().replace('\'', r"'\''"));
+    let files = Files::in_directory(&config.data_dir);
+    let [root, ca] = [files.root, files.ca].map(|path| {
+        let path = std::path::absolute(&path).unwrap_or(path);
+        format!("'{}'", path.display().to_string().replace('\'', r"'\''"))
+    });
     // A wildcard address is not in the certificate.
     match one.ip() {
         IpAddr::V4(ip) if ip.is_unspecified() => one.set_ip(Ipv4Addr::LOCALHOST.into()),
@@ -89,7 +91,7 @@ fn secure_examples(config: &Config, mut one: SocketAddr, flag: &str) -> String {
     } else {
         format!(" QUORATE_ENDPOINTS={one}")
     };
-    let files = "--cacert \"$QUORATE_CREDENTIALS\" --cert \"$QUORATE_CREDENTIALS\"";
+    let files = format!("--cacert {ca} --cert \"$QUORATE_CREDENTIALS\"");
     format!(
         "\n  export QUORATE_CREDENTIALS={root}{endpoints}\
          \n  quorate put greeting hello\

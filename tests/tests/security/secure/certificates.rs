@@ -205,8 +205,8 @@ async fn a_revoked_certificate_loses_its_streams_and_never_returns() -> Result<(
         })
         .await
     };
-    let _old = spawn(&old, "register shop 127.0.0.1:1 --ttl 1h")?;
-    let _new = spawn(&new, "register shop 127.0.0.1:2 --ttl 1h")?;
+    let _old = spawn(&old, "register shop 127.0.0.1:1 --ttl 3s")?;
+    let _new = spawn(&new, "register shop 127.0.0.1:2 --ttl 3s")?;
     instances(2).await?;
     let serial = server.command("cert list").await?[0]["serial"].clone();
     run(
@@ -219,6 +219,9 @@ async fn a_revoked_certificate_loses_its_streams_and_never_returns() -> Result<(
     instances(1).await?;
     assert_fails(run_as(&old, &server, "services"), "unauthenticated");
     run_as(&new, &server, "services")?;
+    // The running process takes up a replaced file.
+    quorate_tests::pki::rewrite(&old, &[&new])?;
+    instances(2).await?;
 
     run(&server, "put key value")?;
     let mut watch = spawn(&admin, "watch key --revision 1")?;
@@ -231,7 +234,7 @@ async fn a_revoked_certificate_loses_its_streams_and_never_returns() -> Result<(
     let newest = issue(&server, directory.path(), "newest", "--service shop")?;
     server.restart()?;
     run_as(&newest, &server, "services")?;
-    for credentials in [&old, &new, &admin] {
+    for credentials in [&new, &admin] {
         assert_fails(run_as(credentials, &server, "services"), "unauthenticated");
     }
     run(&server, "cert revoke --service shop")?;

@@ -1,9 +1,13 @@
 //! Join tokens.
 
 use std::fs;
+use std::sync::Arc;
 
+use parking_lot::Mutex;
 use quorate_proto::v1::EnrollRequest;
 use quorate_proto::v1::certificates_client::CertificatesClient;
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::net::TcpListener;
 use tonic::Code;
 
 use super::*;
@@ -84,6 +88,7 @@ async fn a_bad_token_has_a_clear_error_and_leaves_nothing() -> Result<()> {
         &["--initial-cluster", "default=127.0.0.1:1"],
         "mutually exclusive",
     )?;
+    assert_rejected(&good, &["--join-or-bootstrap", &good], "expected HOST:PORT")?;
     assert!(failed_start(&mut other, &["--join", &good])?.contains("is for another one"));
     assert_eq!(
         server
@@ -122,5 +127,77 @@ async fn a_member_keeps_the_role_of_its_token() -> Result<()> {
     proxy.restart()?;
     assert_eq!(run(&proxy, "get key")?, "value");
     assert_fails(run(&proxy, "put key other"), "read-only");
+    Ok(())
+}
+
+/// Relays to a server under the certificate in `file`. Returns its address, and what its clients have sent.
+async fn relay(file: &str, server: &Server) -> Result<(String, Arc<Mutex<Vec<u8>>>)> {
+    let chain = quorate_tls::read_certificates(file.as_ref())?;
+    let mut config = rustls::ServerConfig::builder_with_provider(quorate_tls::provider())
+        .with_safe_default_protocol_versions()?
+        .with_no_client_auth()
+        .with_single_cert(chain, quorate_tls::read_key(file.as_ref())?)?;
+    config.alpn_protocols = vec![b"h2".to_vec()];
+    let acceptor = tokio_rustls::TlsAcceptor::from(Arc::new(config));
+    let listener = TcpListener::bind("127.0.0.1:0").await?;
+    let (address, sent) = (
+        listener.local_addr()?.to_string(),
+        Arc::<Mutex<Vec<u8>>>::default(),
+    );
+    let (credentials, target) = (
+        server.credentials().anonymous(),
+        server.address().to_owned(),
+    );
+    let seen = Arc::clone(&sent);
+    tokio::spawn(async move {
+        while let Ok((socket, _)) = listener.accept().await {
+            let Ok(client) = acceptor.accept(socket).await else {
+                continue;
+            };
+            let upstream = credentials.tls_stream(&target, &["h2"]).await.unwrap();
+            let (mut requests, mut to_client) = tokio::io::split(client);
+            let (mut responses, mut to_server) = tokio::io::split(upstream);
+            tokio::spawn(async move { tokio::io::copy(&mut responses, &mut to_client).await });
+            let seen = Arc::clone(&seen);
+            tokio::spawn(async move {
+                let mut buffer = vec![0; 4096];
+                while let Ok(count @ 1..) = requests.read(&mut buffer).await {
+                    seen.lock().extend(&buffer[..count]);
+                    drop(to_server.write_all(&buffer[..count]).await);
+                }
+            });
+        }
+    });
+    Ok((address, sent))
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_secret_goes_only_to_a_member_of_the_pinned_ca() -> Result<()> {
+    let (server, other) = (start(&["--secure"])?, start(&["--secure"])?);
+    let directory = tempfile::tempdir()?;
+    let service = path(directory.path(), "service");
+    run(
+        &server,
+        &format!("cert issue --service shop --out {service}"),
+    )?;
+    let mut attempts = Vec::new();
+    for (certificate, is_member) in [
+        (service, false),
+        (file(&other, "tls/member.pem"), false),
+        (file(&server, "tls/member.pem"), true),
+    ] {
+        let (address, sent) = relay(&certificate, &server).await?;
+        let token = run(&server, &format!("token create --address {address}"))?;
+        let mut joiner = Server::prepare_stopped(&["--name", "joiner", "--join", &token])?;
+        joiner.spawn()?;
+        attempts.push((joiner, token, sent, is_member));
+    }
+    for (mut joiner, token, sent, is_member) in attempts {
+        assert_eq!(joiner.until_ready().is_ok(), is_member, "{}", joiner.log());
+        let sent = String::from_utf8_lossy(&sent.lock()).into_owned();
+        assert!(!sent.is_empty());
+        // The ID and the secret are in one message.
+        assert_eq!(sent.contains(&token[13..25]), is_member);
+    }
     Ok(())
 }
