@@ -104,8 +104,7 @@ impl Auth {
         self.0.feed.signal();
     }
 
-    /// Rejects these certificates too from now on. None is forgotten: a connection can outlive the record of its
-    /// expired certificate.
+    /// Rejects these certificates too from now on. None is forgotten, so the order of concurrent calls does not matter.
     pub(crate) fn revoke(&self, more: Revocations) {
         self.0.revocations.rcu(|known| {
             let all = known

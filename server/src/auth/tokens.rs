@@ -89,7 +89,8 @@ impl Tokens {
         let (claims, mac) = token.rsplit_once('.')?;
         let (name, expiry) = claims.split_once('.')?;
         let name = String::from_utf8(BASE64.decode(name).ok()?).ok()?;
-        let user = state.user(&name)?;
+        // Without a password's hash, the key alone would make a token, and every snapshot has the key.
+        let user = state.user(&name).filter(|user| user.has_password())?;
         let key = hmac::Key::new(hmac::HMAC_SHA256, key);
         hmac::verify(&key, &self.signed(claims, user), &BASE64.decode(mac).ok()?).ok()?;
         let idle_ms = millis(self.simple_ttl);
@@ -147,4 +148,32 @@ fn unix_ms() -> u64 {
             .duration_since(UNIX_EPOCH)
             .unwrap_or_default(),
     )
+}
+
+#[cfg(test)]
+mod tests {
+    use quorate_auth::{Change, ROOT};
+    use quorate_proto::log::{UserPassword, UserRole};
+
+    use super::*;
+
+    #[test]
+    fn the_key_alone_makes_no_token_for_a_user_without_a_password() {
+        for (hash, is_valid) in [("", false), ("hash", true)] {
+            let (user, role) = (ROOT.to_owned(), ROOT.to_owned());
+            let changes = [
+                Change::AddUser(UserPassword {
+                    user: user.clone(),
+                    password_hash: hash.to_owned(),
+                }),
+                Change::GrantRole(UserRole { user, role }),
+                Change::Enable(vec![1; 32]),
+            ];
+            let apply = |state: AuthState, change| state.apply(change).unwrap().0;
+            let state = changes.into_iter().fold(AuthState::default(), apply);
+            let tokens = Tokens::new(1, Duration::from_secs(300), None);
+            let token = tokens.issue(&state, ROOT).unwrap();
+            assert_eq!(tokens.verify(&state, token.as_bytes()).is_ok(), is_valid);
+        }
+    }
 }

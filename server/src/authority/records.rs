@@ -45,13 +45,15 @@ pub(crate) fn trust_changed(before: &Catalog, now: &Catalog) -> bool {
     names.any(|name| name == AUTHORITY || name.starts_with(REVOKED))
 }
 
+/// Also removes the join tokens: one that outlived its CA would lead to the key of the next.
 pub(crate) fn set_authority(catalog: &Catalog, new: Authority) -> Amendment {
     let revision = authority(catalog).map_or(0, |old| old.revision()) + 1;
     let document = Document {
         name: AUTHORITY.to_owned(),
         content: new.at_revision(revision).encode(),
     };
-    amendment(catalog, vec![document], Vec::new())
+    let tokens = catalog.under(TOKENS).map(|(name, _)| name.to_owned());
+    amendment(catalog, vec![document], tokens.collect())
 }
 
 /// The tokens that have not expired.

@@ -212,6 +212,7 @@ impl Config {
         }
         self.tls.client.cert_optional = true;
         self.tls.client.cert_auth = true;
+        self.tls.client.closes_at_expiry = true;
         self.tls.peer.uri_prefix = Some(MEMBER_URI_PREFIX.to_owned());
         self.secure.enabled = true;
         self.settle_schemes();

@@ -22,6 +22,7 @@ pub(crate) mod secure;
 
 use std::ffi::OsString;
 use std::fs::{self, File};
+use std::os::unix::fs::{DirBuilderExt as _, MetadataExt as _, PermissionsExt as _};
 use std::path::{Path, PathBuf};
 use std::{fmt, io};
 
@@ -150,6 +151,26 @@ impl DataDir {
     /// Whether a server ran on it before: clients may come back that know more than we do.
     pub(crate) fn used_before(&self) -> bool {
         self.used_before
+    }
+
+    /// Creates the directories of the log and the store for their owner only, and closes them if everyone may enter.
+    /// They hold password hashes and keys, and the data directory itself may be a volume that is open to all.
+    ///
+    /// # Errors
+    /// The disk's.
+    pub(crate) fn create_private_parts(&self) -> io::Result<()> {
+        for part in [self.wal(), self.store()] {
+            fs::DirBuilder::new()
+                .recursive(true)
+                .mode(0o700)
+                .create(&part)?;
+            if part.metadata()?.mode() & 0o007 != 0
+                && let Err(error) = fs::set_permissions(&part, fs::Permissions::from_mode(0o700))
+            {
+                tracing::warn!(%error, path = %part.display(), "other users of this machine can read this directory; run 'chmod 700' on it");
+            }
+        }
+        sync(&self.path)
     }
 
     /// Where the log lives.

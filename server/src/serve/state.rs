@@ -24,7 +24,8 @@ pub(super) fn open(
     thread: ConsensusThread,
 ) -> Result<(Store, Node), Failure> {
     let directory = data_dir.store();
-    std::fs::create_dir_all(&directory)
+    data_dir
+        .create_private_parts()
         .map_err(|error| failure(data_dir.path(), ErrorCode::Io, &error))?;
     let store_options = StoreOptions {
         most_answer_bytes: options.max_answer_bytes,

@@ -109,10 +109,12 @@ impl Acceptor {
         let leaf = chain(&stream)
             .first()
             .and_then(|der| Certificate::parse(der));
+        let not_after = leaf.as_ref().map(|leaf| leaf.not_after);
+        let not_after = not_after.filter(|_| self.settings.closes_at_expiry);
         let session = self.session(leaf, from).await;
         Some(Handshake {
             session: session.inspect_err(|why| self.rejected(from, why)),
-            stream: Revocable::new(stream, self.revocations.as_deref(), chain),
+            stream: Revocable::new(stream, self.revocations.as_deref(), chain).until(not_after),
         })
     }
 

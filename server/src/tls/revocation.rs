@@ -10,6 +10,7 @@ use std::pin::Pin;
 use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
 use std::sync::{Arc, Weak};
 use std::task::{Context, Poll};
+use std::time::Duration;
 
 use futures::task::AtomicWaker;
 use parking_lot::Mutex;
@@ -18,6 +19,7 @@ use quorate_types::{Error, ErrorCode};
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, CertificateRevocationListDer};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::time::{Sleep, sleep};
 use x509_parser::prelude::FromDer;
 use x509_parser::revocation_list::CertificateRevocationList;
 
@@ -106,6 +108,7 @@ fn read(path: &Path) -> Result<HashSet<CertificateId>, String> {
 pub(crate) struct Revocable<S> {
     stream: S,
     connection: Option<Arc<Connection>>,
+    expiry: Option<Pin<Box<Sleep>>>,
 }
 
 impl<S> Revocable<S> {
@@ -127,7 +130,20 @@ impl<S> Revocable<S> {
             revocations.open.lock().push(Arc::downgrade(&connection));
             connection
         });
-        Self { stream, connection }
+        Self {
+            stream,
+            connection,
+            expiry: None,
+        }
+    }
+
+    /// Also fails once this Unix time in seconds has passed.
+    pub(super) fn until(mut self, not_after: Option<i64>) -> Self {
+        self.expiry = not_after.map(|last_second| {
+            let end = Duration::from_secs(last_second.unsigned_abs().saturating_add(1));
+            Box::pin(sleep(end.saturating_sub(crate::authority::now())))
+        });
+        self
     }
 
     fn stream(&mut self) -> io::Result<Pin<&mut S>>
@@ -150,6 +166,12 @@ impl<S: AsyncRead + Unpin> AsyncRead for Revocable<S> {
         context: &mut Context<'_>,
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
+        if let Some(expiry) = &mut self.expiry
+            && expiry.as_mut().poll(context).is_ready()
+        {
+            let why = "the other side's certificate has expired";
+            return Poll::Ready(Err(io::Error::new(io::ErrorKind::ConnectionAborted, why)));
+        }
         if let Some(connection) = &self.connection {
             connection.reader.register(context.waker());
         }

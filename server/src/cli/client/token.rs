@@ -21,7 +21,7 @@ use crate::failure::warn;
 
 pub(super) const EXAMPLES: &str = "\
 Examples:
-  quorate token create > join-token
+  (umask 077; quorate token create > join-token)
       On the new machine: quorate serve --name two --join-token-file join-token
   quorate token create --role proxy --ttl 10m
   quorate token revoke 3f9a1c0be472

@@ -36,6 +36,8 @@ pub(crate) struct PortTls {
     /// Makes a certificate mandatory for the other side, unless `cert_optional`.
     pub(crate) ca: Option<PathBuf>,
     pub(crate) cert_optional: bool,
+    /// Whether a connection ends when the other side's certificate expires. etcd checks only at the handshake.
+    pub(crate) closes_at_expiry: bool,
     /// Requires `ca`. On the client port, the common name is the user.
     pub(crate) cert_auth: bool,
     pub(crate) crl: Option<PathBuf>,

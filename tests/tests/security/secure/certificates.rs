@@ -242,6 +242,34 @@ async fn a_revoked_certificate_loses_its_streams_and_never_returns() -> Result<(
     Ok(())
 }
 
+#[test]
+fn an_open_connection_ends_when_its_certificate_expires() -> Result<()> {
+    let (server, directory) = (start(&["--secure"])?, tempfile::tempdir()?);
+    run(&server, "put key value")?;
+    let admin = issue(
+        &server,
+        directory.path(),
+        "admin",
+        "--for-user root --ttl 8s",
+    )?;
+    let mut command = Command::new(binary()?);
+    command.args([
+        "watch",
+        "key",
+        "--revision",
+        "1",
+        "--endpoints",
+        server.address(),
+        "--credentials",
+        &admin,
+    ]);
+    let mut watch = OwnedChild::spawn(command.stdout(Stdio::piped()).stderr(Stdio::null()))?;
+    let mut events = BufReader::new(watch.child().stdout.take().unwrap());
+    assert!(events.read_line(&mut String::new())? > 0);
+    assert!(!watch.wait(PATIENCE)?.success());
+    Ok(())
+}
+
 #[tokio::test]
 async fn a_lost_root_credential_is_replaced_and_revoked() -> Result<()> {
     let (server, directory) = (start(&["--secure"])?, tempfile::tempdir()?);

@@ -62,6 +62,7 @@ async fn the_ca_is_replaced_in_three_steps() -> Result<()> {
     three.restart()?;
     eventually(async || run(&one, "cert ca switch")).await?;
     run(&one, &format!("cert issue --service shop --out {new}"))?;
+    assert_eq!(run(&one, "token list --output json")?, "[]");
     run_as(&old, &one, "services")?;
     run_as(&new, &three, "services")?;
 

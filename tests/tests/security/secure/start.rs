@@ -20,11 +20,21 @@ fn assert_closed(server: &Server) {
 
 #[test]
 fn a_new_server_is_closed_and_stays_so_without_the_flag() -> Result<()> {
-    let mut server = start(&["--secure"])?;
+    // As a volume is mounted.
+    let mut server = Server::prepare_stopped(&["--secure"])?;
+    fs::create_dir(server.data_directory())?;
+    fs::set_permissions(server.data_directory(), fs::Permissions::from_mode(0o755))?;
+    server.restart()?;
     assert_closed(&server);
-    for name in ["root.pem", "tls/member.pem", "tls/AUTHORITY"] {
+    for name in [
+        "root.pem",
+        "tls/member.pem",
+        "tls/AUTHORITY",
+        "wal",
+        "store",
+    ] {
         let mode = fs::metadata(file(&server, name))?.permissions().mode();
-        assert_eq!(mode & 0o777, 0o600, "{name}");
+        assert_eq!(mode & 0o077, 0, "{name}");
     }
     run(&server, "put key value")?;
     assert_fails(run(&server, "auth disable"), "--secure");
