@@ -72,7 +72,12 @@ def history(address):
 def catalog(address):
     """Overrides, persistent instances and the audit log. Needs no quorum."""
     commands = ("override", "persistent", "audit")
-    return {command: [without("seconds_ago", row) for row in cli(address, command)] for command in commands}
+
+    def stored(row):
+        # Releases without authentication print no user.
+        return without("seconds_ago", row if row.get("user") else without("user", row))
+
+    return {command: [stored(row) for row in cli(address, command)] for command in commands}
 
 
 def persistent_instances(address):

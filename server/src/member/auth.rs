@@ -1,6 +1,7 @@
 //! Puts a command's sender into the log, and proposes changes of users and roles.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use quorate_auth::{Actor, AuthError, AuthState, Change};
@@ -23,6 +24,15 @@ impl Member {
     /// The users and roles as they are applied here.
     pub(crate) fn auth_state(&self) -> Arc<AuthState> {
         self.store().auth().state()
+    }
+
+    /// Whether this member rejects requests until a quorum has confirmed its users and roles.
+    pub(crate) fn awaits_users(&self) -> bool {
+        self.0.awaits_users.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn set_awaits_users(&self, awaits: bool) {
+        self.0.awaits_users.store(awaits, Ordering::Relaxed);
     }
 
     /// Changes users, roles or rights.

@@ -13,7 +13,7 @@ pub(crate) mod versions;
 
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicI64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use std::time::Duration;
 
 use futures::future::BoxFuture;
@@ -104,6 +104,8 @@ struct Inner {
     draining: CancellationToken,
     pulse: Pulse,
     next_lease_id: AtomicI64,
+    /// Whether requests are rejected until the users and roles are known to be current.
+    awaits_users: AtomicBool,
     /// Held while it is written to the log how much time leases have left.
     lease_checkpoints: tokio::sync::Mutex<()>,
     /// What must be done although its caller has gone, such as leaving a queue.
@@ -145,6 +147,7 @@ impl Member {
             draining: CancellationToken::new(),
             pulse: Pulse::new(),
             next_lease_id: AtomicI64::new(fastrand::i64(1..1 << 62)),
+            awaits_users: AtomicBool::new(false),
             lease_checkpoints: tokio::sync::Mutex::default(),
             chores: TaskTracker::new(),
             background: tokio::runtime::Handle::current(),

@@ -97,8 +97,12 @@ pub(super) fn registry_checks(member: &Member, registry: &Registry) -> [Check; 3
     [
         (
             "membership",
-            is_member,
-            "this node has not joined its cluster yet",
+            is_member && !member.awaits_users(),
+            if is_member {
+                "this node needs a quorum to learn whether authentication is enabled"
+            } else {
+                "this node has not joined its cluster yet"
+            },
         ),
         ("data_nodes", !own.is_cut_off, "no data node is reachable"),
         ("shutdown", is_running, "the server is shutting down"),

@@ -50,6 +50,7 @@ pub(crate) async fn await_copy(
         && !is_alone
         && (state.is_configured() || is_enabled_elsewhere(&member).await)
     {
+        member.set_awaits_users(true);
         while !member.auth_state().is_enabled() && member.read_barrier().await.is_err() {
             tracing::warn!(
                 "rejecting client requests until there is a quorum: the cluster has users, and authentication may \
@@ -57,6 +58,7 @@ pub(crate) async fn await_copy(
             );
             tokio::time::sleep(REPORT_TIMEOUT).await;
         }
+        member.set_awaits_users(false);
     }
     auth.set_has_copy();
 }

@@ -94,6 +94,10 @@ async fn a_member_that_missed_the_enabling_serves_no_stranger() -> Result<()> {
     cluster.member(2).restart()?;
     let mut stranger = KvClient::new(connect(&cluster.members()[2]).await?);
     ensure!(rejection(stranger.range(local("a")).await).contains("has not received"));
+    let url = format!("{}/readyz/registry", cluster.members()[2].url());
+    let client = reqwest::Client::builder().no_proxy().build()?;
+    let health = client.get(url).send().await?;
+    ensure!(health.text().await?.contains("needs a quorum"));
     cluster.member(0).restart()?;
     eventually(async || {
         ensure!(rejection(stranger.range(local("a")).await) == ANONYMOUS);
