@@ -96,7 +96,7 @@ async fn open(tls: Outgoing, uri: Uri) -> Result<TokioIo<Revocable<Stream>>, Box
     let stream = match tls.connector.connect(host, socket(&uri).await?).await {
         Ok(stream) => stream,
         Err(error) if tls.policy == Policy::Preferred => {
-            tracing::info!(%uri, %error, "trying plaintext, which is still allowed");
+            tracing::info!(%uri, %error, "connecting without TLS, because plaintext is still allowed");
             socket(&uri).await?.into()
         }
         Err(error) => return Err(error.into()),

@@ -4,9 +4,13 @@ use std::fmt;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 use arc_swap::ArcSwap;
 use quorate_types::Error;
+
+/// How soon files that did not load are tried again without a change: the cause may be a passing one.
+const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The inode, size and change time of a file; `None` if it is missing, or a pipe that cannot be read twice.
 type Stamp = Option<(u64, u64, i64, i64)>;
@@ -24,6 +28,7 @@ struct State<T> {
     value: Arc<T>,
     /// Why the files cannot replace `value`.
     error: Option<Error>,
+    tried: Instant,
 }
 
 impl<T> Reloading<T> {
@@ -40,6 +45,7 @@ impl<T> Reloading<T> {
             stamps: stamps(&paths),
             value: Arc::new(load()?),
             error: None,
+            tried: Instant::now(),
         };
         Ok(Self {
             paths,
@@ -48,11 +54,10 @@ impl<T> Reloading<T> {
         })
     }
 
-    /// The current value, at the cost of one `stat` per file. Files that do not load leave the previous value in
-    /// use, and are tried again at each call: the cause may be a passing one.
+    /// The current value, at the cost of one `stat` per file. Files that do not load leave the previous value in use.
     pub fn get(&self) -> Arc<T> {
         let (old, stamps) = (self.state.load_full(), stamps(&self.paths));
-        if old.stamps == stamps && old.error.is_none() {
+        if old.stamps == stamps && (old.error.is_none() || old.tried.elapsed() < RETRY_INTERVAL) {
             return Arc::clone(&old.value);
         }
         let file = self.paths.first().map(|path| path.display().to_string());
@@ -72,6 +77,7 @@ impl<T> Reloading<T> {
             stamps,
             value: Arc::clone(&value),
             error,
+            tried: Instant::now(),
         };
         // If another thread was faster, its result stands until the next call compares the stamps.
         self.state.compare_and_swap(&old, Arc::new(new));

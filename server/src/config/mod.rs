@@ -51,8 +51,7 @@ pub(crate) struct Config {
     pub(crate) listen_peer: Vec<ListenAddress>,
     pub(crate) listen_metrics: Vec<ListenAddress>,
     pub(crate) tls: TlsSettings,
-    /// Whether the settings came from `quorate etcd`. Its TLS flags and `--listen-metrics-urls` were once ignored, so
-    /// they stop the start only if a client or peer address uses TLS.
+    /// Whether the settings came from `quorate etcd`.
     pub(crate) from_etcd: bool,
     /// Empty: made of the addresses actually listened on.
     pub(crate) advertise_client: Vec<String>,

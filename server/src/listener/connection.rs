@@ -6,6 +6,7 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::Sleep;
 use tokio_rustls::server::TlsStream;
 use tonic::transport::server::Connected;
@@ -22,6 +23,7 @@ pub(super) struct Connection {
     /// While all that was read is an incomplete HTTP/2 preface: its rest, and the deadline for it.
     preface: Option<(&'static [u8], Pin<Box<Sleep>>)>,
     has_written: bool,
+    _place: Option<OwnedSemaphorePermit>,
 }
 
 enum Stream {
@@ -61,6 +63,15 @@ impl Connection {
             stream,
             preface: Some((HTTP2_PREFACE, Box::pin(tokio::time::sleep(PREFACE_TIMEOUT)))),
             has_written: false,
+            _place: None,
+        }
+    }
+
+    /// Keeps a place among the admitted connections until it closes.
+    pub(super) fn holding(self, place: OwnedSemaphorePermit) -> Self {
+        Self {
+            _place: Some(place),
+            ..self
         }
     }
 

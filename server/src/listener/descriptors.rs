@@ -32,6 +32,15 @@ pub(crate) fn connections(wanted: usize, threads: usize) -> usize {
     allowed
 }
 
+/// How many of the `wanted` connections that strangers can open on another port fit into the reserve, which is smaller
+/// under a low limit.
+pub(super) fn of_reserve(wanted: usize) -> usize {
+    let limit = getrlimit(Resource::Nofile).current;
+    limit.map_or(wanted, |limit| {
+        (limit / 16).clamp(1, wanted as u64) as usize
+    })
+}
+
 fn allowed(limit: Option<u64>, wanted: usize, threads: usize) -> usize {
     let Some(limit) = limit else {
         return wanted;

@@ -16,7 +16,7 @@ use super::rejection::reject;
 use super::socket::Socket;
 use crate::api::Router;
 use crate::config::Transport;
-use crate::tls::{Acceptor, Handshake};
+use crate::tls::{Acceptor, Handshake, Session};
 
 /// How long a connection to a TLS port may take until it is served.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
@@ -46,6 +46,13 @@ impl Port {
             allows_plaintext: transport != Transport::Tls,
             handshakes: Semaphore::new(MAX_HANDSHAKES),
         }))
+    }
+
+    /// Counts and logs a connection that is not served.
+    pub(super) fn rejected(&self, from: IpAddr, why: &str) {
+        if let Some(acceptor) = &self.acceptor {
+            acceptor.rejected(from, why);
+        }
     }
 }
 
@@ -100,7 +107,7 @@ async fn negotiate(
     };
     let (connection, why) = if first == TLS_HANDSHAKE {
         let _permit = port.handshakes.acquire().await;
-        let accepting = acceptor.accept(socket, from);
+        let accepting = acceptor.accept(socket, from, port.allows_plaintext);
         let Some(Handshake { stream, session }) =
             unless_crowded(accepting, &[places, &port.handshakes]).await?
         else {
@@ -108,7 +115,7 @@ async fn negotiate(
         };
         match session {
             Ok(session) => return Ok(Some(Connection::tls(stream, session))),
-            Err(why) => (Connection::tls(stream, crate::tls::Session::default()), why),
+            Err(why) => (Connection::tls(stream, Session::default()), why),
         }
     } else if port.allows_plaintext {
         return Ok(Some(Connection::plain(socket)));

@@ -9,6 +9,7 @@ pub(crate) mod descriptors;
 mod flood_limits;
 mod handshake;
 mod http;
+mod peer_gate;
 mod rejection;
 mod socket;
 
@@ -20,9 +21,7 @@ use std::time::Duration;
 
 use futures::{FutureExt as _, StreamExt as _};
 use tokio::runtime::Handle;
-use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
-use tokio_stream::wrappers::ReceiverStream;
 use tokio_util::sync::CancellationToken;
 use tonic::Status;
 use tonic::service::Routes;
@@ -31,19 +30,16 @@ use tonic::transport::Server;
 use self::client_threads::Dealer;
 #[allow(unused_imports)]
 pub(crate) use self::connection::PeerConnection;
-use self::connection_limit::ConnectionLimit;
 use self::flood_limits::{MAX_ERROR_RESETS, MAX_PENDING_RESETS};
-use self::handshake::{Accepted, Port};
+use self::handshake::Port;
 use crate::api::Router;
-use crate::config::{Config, ListenAddress, Transport};
+use crate::config::{Config, ListenAddress};
 use crate::failure::{Exit, Failure, no_resources};
 use crate::peers::{CONNECTION_WINDOW, STREAM_WINDOW};
 use crate::tls::Tls;
 
-/// Connections of other members at a time: one each would do.
-const PEER_CONNECTIONS: usize = 32;
 /// Connections to the addresses of `--listen-metrics-urls` at a time.
-const METRICS_CONNECTIONS: usize = 64;
+const METRICS_CONNECTIONS: usize = 32;
 
 /// Bound sockets whose TLS is not set up yet.
 pub(crate) struct Bound {
@@ -91,10 +87,8 @@ impl Listeners {
         };
         let clients = bind_all(&config.listen_client, "clients", "--listen-client")?;
         let peers = bind_all(&config.listen_peer, "peers", "--listen-peer")?;
-        let transports = [config.client_transport(), config.peer_transport()];
         let metrics = match bind_all(&config.listen_metrics, "metrics", "--listen-metrics-urls") {
-            // See `Config::from_etcd`.
-            Err(failure) if config.from_etcd && transports == [Transport::Plaintext; 2] => {
+            Err(failure) if config.is_lenient() => {
                 tracing::error!("{failure}; serving metrics only on the client port");
                 config.listen_metrics.clear();
                 Vec::new()
@@ -145,7 +139,11 @@ impl Listeners {
         let may_serve = may_serve.shared();
         let mut tasks = Vec::new();
         let full = "too many metrics connections; closed the newest";
-        let metrics = dealer.for_routes(metrics_routes, METRICS_CONNECTIONS, full);
+        let metrics = dealer.for_routes(
+            metrics_routes,
+            descriptors::of_reserve(METRICS_CONNECTIONS),
+            full,
+        );
         let clients = self
             .clients
             .into_iter()
@@ -171,7 +169,12 @@ impl Listeners {
             }));
         }
         let _on_peers_runtime = peers_runtime.enter();
-        let (peers, accepted) = peer_dealer();
+        let handshakes = match self.tls.peer {
+            Some(_) => peer_gate::handshake_thread().map_err(no_resources)?,
+            None => peers_runtime.clone(),
+        };
+        let (peers, admitted, admitting) = peer_gate::new(handshakes);
+        tokio::spawn(admitting);
         for (listener, port) in self.peers {
             let accepting = peers
                 .clone()
@@ -179,9 +182,6 @@ impl Listeners {
             tasks.push(tokio::spawn(accepting));
         }
         drop(peers);
-        let opened = accepted.map(|accepted| accepted.open(None));
-        let opened = opened.buffer_unordered(PEER_CONNECTIONS);
-        let peers = opened.filter_map(|opened| std::future::ready(opened.map(Ok::<_, io::Error>)));
         // Members are heard to the end: what is under way when this one is asked to stop needs them.
         tokio::spawn(async move {
             let served = Server::builder()
@@ -192,7 +192,7 @@ impl Listeners {
                 .http2_keepalive_interval(Some(Duration::from_secs(5)))
                 .http2_keepalive_timeout(Some(Duration::from_secs(5)))
                 .add_routes(peer_routes)
-                .serve_with_incoming(peers)
+                .serve_with_incoming(admitted.map(Ok::<_, io::Error>))
                 .await;
             if let Err(error) = served {
                 tracing::error!(%error, "the peer listener stopped");
@@ -235,28 +235,18 @@ impl Bound {
     }
 }
 
-/// The dealer for the peer sockets, and the connections that it admits.
-fn peer_dealer() -> (Dealer, ReceiverStream<Accepted>) {
-    let (way, accepted) = mpsc::channel(PEER_CONNECTIONS);
-    let full = "too many peer connections; closed the newest";
-    let dealer = Dealer::new(vec![way], ConnectionLimit::new(PEER_CONNECTIONS), full);
-    (dealer, ReceiverStream::new(accepted))
-}
-
 /// Responds to every request on the peer sockets with `status`, until the future is dropped.
 pub(crate) async fn reject_all(listeners: Vec<SharedListener>, status: Status) -> Infallible {
-    let (dealer, accepted) = peer_dealer();
+    let (dealer, admitted, admitting) = peer_gate::new(Handle::current());
     let accepting = listeners.into_iter().map(|SharedListener(listener, port)| {
         dealer
             .clone()
             .accept_from(listener, port, CancellationToken::new())
     });
-    let rejecting = accepted.for_each_concurrent(None, async |accepted| {
-        if let Some(connection) = accepted.open(None).await {
-            rejection::reject(connection, status.clone()).await;
-        }
+    let rejecting = admitted.for_each_concurrent(None, |connection| {
+        rejection::reject(connection, status.clone())
     });
-    tokio::join!(futures::future::join_all(accepting), rejecting);
+    tokio::join!(futures::future::join_all(accepting), admitting, rejecting);
     std::future::pending().await
 }
 

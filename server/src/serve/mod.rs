@@ -67,8 +67,14 @@ pub(crate) fn run(mut config: Config) -> Result<(), Failure> {
     let initial = InitialCluster::of(&config)
         .map_err(|contradiction| Failure::new(Exit::Usage, contradiction))?;
     // Before anything is written.
-    let jwt = config.auth.jwt.as_ref().map(Jwt::load).transpose();
-    jwt.map_err(|why| Failure::new(Exit::Usage, why))?;
+    match config.auth.jwt.as_ref().map(Jwt::load) {
+        Some(Err(why)) if config.is_lenient() => {
+            tracing::warn!("ignoring --auth-token, so no JWT is accepted: {why}");
+            config.auth.jwt = None;
+        }
+        Some(Err(why)) => return Err(Failure::new(Exit::Usage, why)),
+        Some(Ok(_)) | None => {}
+    }
     let listeners = Listeners::bind(&mut config)?;
     advertised::derive_peer_urls(&mut config, &listeners.addresses);
     // Everything that serves neither clients nor members runs here, on this thread.

@@ -4,6 +4,7 @@ use std::io;
 use std::net::IpAddr;
 use std::path::Path;
 use std::sync::{Arc, OnceLock};
+use std::time::Duration;
 
 use quorate_tls::Reloading;
 use quorate_types::{Error, ErrorCode};
@@ -23,6 +24,9 @@ use super::revocation::{Revocable, Revocations};
 use super::verifier::Verifier;
 use super::{Session, Side, UserCertificate, source};
 use crate::config::PortTls;
+
+/// How long the names of a member are resolved while plaintext is allowed: well below the dialler's timeout.
+const LENIENT_LOOKUP_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Accepts the TLS connections of the client port or the peer port.
 #[derive(Debug)]
@@ -78,11 +82,12 @@ impl Acceptor {
         self.failures.record(self.side.name(), from, why);
     }
 
-    /// Shakes hands, without a timeout. A failure is logged.
+    /// Shakes hands, without a timeout. A failure is logged. `allows_plaintext` says so of the address.
     pub(crate) async fn accept<S: AsyncRead + AsyncWrite + Unpin>(
         &self,
         socket: S,
         from: IpAddr,
+        allows_plaintext: bool,
     ) -> Option<Handshake<S>> {
         let verifier = self.authorities.as_ref().map(|authorities| {
             Arc::new(Verifier {
@@ -111,7 +116,22 @@ impl Acceptor {
             .and_then(|der| Certificate::parse(der));
         let not_after = leaf.as_ref().map(|leaf| leaf.not_after);
         let not_after = not_after.filter(|_| self.settings.closes_at_expiry);
-        let session = self.session(leaf, from).await;
+        let session = self.session(leaf, from);
+        let session = if allows_plaintext {
+            // The dialler's handshake has succeeded, so it would not try plaintext, and might lose the quorum.
+            let late = |_| {
+                Err(format!(
+                    "the names of the certificate from {from} do not resolve in time"
+                ))
+            };
+            let session = tokio::time::timeout(LENIENT_LOOKUP_TIMEOUT, session).await;
+            session.unwrap_or_else(late).or_else(|why| {
+                self.failures.tolerate(from, &why);
+                Ok(Session::default())
+            })
+        } else {
+            session.await
+        };
         Some(Handshake {
             session: session.inspect_err(|why| self.rejected(from, why)),
             stream: Revocable::new(stream, self.revocations.as_deref(), chain).until(not_after),

@@ -30,18 +30,26 @@ struct Logged {
 impl Failures {
     pub(super) fn record(&self, port: &str, from: IpAddr, why: &str) {
         self.count.fetch_add(1, Relaxed);
-        let why = printable(why, MAX_CAUSE);
-        let is_new = {
-            let mut logged = self.logged.lock();
-            if logged.since.is_none_or(|since| since.elapsed() > INTERVAL) {
-                logged.since = Some(Instant::now());
-                logged.lines.clear();
-            }
-            logged.lines.len() < MAX_LINES && logged.lines.insert((from, why.clone()))
-        };
-        if is_new {
+        if let Some(why) = self.unless_logged(from, why) {
             tracing::warn!(%from, %why, "rejected a connection to the {port} port");
         }
+    }
+
+    /// Logs a member that would be rejected if the port required TLS.
+    pub(super) fn tolerate(&self, from: IpAddr, why: &str) {
+        if let Some(why) = self.unless_logged(from, why) {
+            tracing::warn!(%from, %why, "admitting a member only because plaintext is still allowed");
+        }
+    }
+
+    fn unless_logged(&self, from: IpAddr, why: &str) -> Option<String> {
+        let why = printable(why, MAX_CAUSE);
+        let mut logged = self.logged.lock();
+        if logged.since.is_none_or(|since| since.elapsed() > INTERVAL) {
+            logged.since = Some(Instant::now());
+            logged.lines.clear();
+        }
+        (logged.lines.len() < MAX_LINES && logged.lines.insert((from, why.clone()))).then_some(why)
     }
 
     pub(super) fn count(&self) -> u64 {

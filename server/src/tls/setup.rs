@@ -30,9 +30,8 @@ impl Tls {
             &config.listen_metrics,
         ]
         .map(|addresses| addresses.iter().any(ListenAddress::is_tls));
-        // See `Config::from_etcd`.
         let unless_optional = |loaded: anyhow::Result<()>| match loaded {
-            Err(error) if config.from_etcd && !client_tls && !peer_tls => {
+            Err(error) if config.is_lenient() => {
                 tracing::warn!("ignoring a TLS setting: {error:#}");
                 Ok(())
             }

@@ -13,8 +13,12 @@ pub(crate) use self::flags::{FLAGS, Flag, Meaning};
 use super::{ListenAddress, LogFormat, ServeArguments};
 
 /// Flags for which earlier releases took any value. Those had no TLS, so without it a wrong value is only a warning.
-const ONCE_IGNORED: [&str; 5] = [
+const ONCE_IGNORED: [&str; 9] = [
+    "auth-token",
+    "auth-token-ttl",
+    "bcrypt-cost",
     "cipher-suites",
+    "host-whitelist",
     "listen-metrics-urls",
     "self-signed-cert-validity",
     "tls-max-version",

@@ -139,6 +139,13 @@ impl Config {
         }
     }
 
+    /// Whether an unusable setting for TLS, tokens or the metrics port is only a warning: earlier releases of
+    /// `quorate etcd` ignored those, and started with any command line that had no TLS address.
+    pub(crate) fn is_lenient(&self) -> bool {
+        self.from_etcd
+            && [self.client_transport(), self.peer_transport()] == [Transport::Plaintext; 2]
+    }
+
     /// What the peer addresses accept, taken together.
     pub(crate) fn peer_transport(&self) -> Transport {
         Transport::of_all(&self.listen_peer)

@@ -7,6 +7,7 @@ use quorate_tests::cluster::{Cluster, eventually};
 use quorate_tests::credentials::Credentials;
 use quorate_tests::pki::{Identity, Leaf, Pki, Tls};
 use quorate_tests::server::Server;
+use tokio::net::{TcpSocket, TcpStream};
 
 use super::{connect, connector, fails_with, peer_flags, until_logged};
 
@@ -185,4 +186,38 @@ async fn a_revoked_member_is_cut_off_until_it_has_a_new_certificate() -> Result<
             .contains("secret")
     );
     Ok(())
+}
+
+#[tokio::test]
+async fn idle_connections_do_not_keep_a_member_out() -> Result<()> {
+    let pki = Pki::new()?;
+    let server = Server::start_with(&pki.peer_flags())?;
+    // From another address, and older than all of them.
+    let member = TcpSocket::new_v4()?;
+    member.bind("127.0.0.2:0".parse()?)?;
+    let member = member.connect(server.peer_address().parse()?).await?;
+    let mut idle = Vec::new();
+    for _ in 0..150 {
+        idle.push(TcpStream::connect(server.peer_address()).await?);
+    }
+    identify(&server, &pki, &pki.peer).await?;
+    connector(&pki, Some(&pki.peer))?
+        .connect("127.0.0.1", member)
+        .await?;
+    until_logged(
+        &server,
+        "too many connections are waiting for their handshake",
+    )
+    .await
+}
+
+#[tokio::test]
+async fn a_wrong_source_address_costs_no_quorum_while_plaintext_is_allowed() -> Result<()> {
+    let pki = Pki::new()?;
+    let behind_nat = pki.ca.issue(&Leaf::peer().named(&["127.0.0.9"]))?;
+    let server =
+        Server::start_with(&[&pki.peer_flags()[..], &["--allow-plaintext", "peer"]].concat())?;
+    identify(&server, &pki, &behind_nat).await?;
+    until_logged(&server, "plaintext is still allowed").await?;
+    until_logged(&server, "but its certificate is for 127.0.0.9").await
 }

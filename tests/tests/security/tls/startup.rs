@@ -233,6 +233,7 @@ async fn etcds_file_names_a_discovery_service() -> Result<()> {
 async fn a_command_line_whose_tls_flags_were_ignored_still_starts() -> Result<()> {
     let flags = "--listen-client-urls CLIENT --listen-peer-urls http://PEER --cert-file /nowhere --client-cert-auth \
                  --peer-cert-file /nowhere --peer-key-file /nowhere --client-cert-file /nowhere --tls-min-version TLS1.0 \
+                 --host-whitelist *.example.com --auth-token jwt,pub-key=/nowhere,sign-method=RS256 \
                  --cipher-suites fast --self-signed-cert-validity 0 --advertise-client-urls https://proxy:443";
     for metrics in ["http://CLIENT", "https://METRICS", "unix://metrics"] {
         let etcd = Etcd::start(&format!("{flags} --listen-metrics-urls {metrics}"), false)?;
