@@ -31,14 +31,6 @@ enum Stream {
     Tls(Box<Revocable<TlsStream<Socket>>>, Session),
 }
 
-/// Among the extensions of each request on the peer port.
-#[derive(Clone, Copy, Debug)]
-#[allow(dead_code)]
-pub(crate) struct PeerConnection {
-    /// Whether the other side has proved with a certificate that it is a member.
-    pub(crate) is_verified: bool,
-}
-
 /// Calls a method of whichever stream the connection has.
 macro_rules! delegate {
     ($connection:ident.$method:ident($($argument:expr),*)) => {
@@ -85,13 +77,9 @@ impl Connection {
 }
 
 impl Connected for Connection {
-    type ConnectInfo = PeerConnection;
+    type ConnectInfo = ();
 
-    fn connect_info(&self) -> PeerConnection {
-        PeerConnection {
-            is_verified: self.session().is_some_and(|session| session.is_verified),
-        }
-    }
+    fn connect_info(&self) {}
 }
 
 impl AsyncRead for Connection {

@@ -28,8 +28,6 @@ use tonic::service::Routes;
 use tonic::transport::Server;
 
 use self::client_threads::Dealer;
-#[allow(unused_imports)]
-pub(crate) use self::connection::PeerConnection;
 use self::flood_limits::{MAX_ERROR_RESETS, MAX_PENDING_RESETS};
 use self::handshake::Port;
 use crate::api::Router;

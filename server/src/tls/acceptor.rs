@@ -170,7 +170,6 @@ impl Acceptor {
         let is_user =
             self.side == Side::Client && settings.cert_auth && !leaf.common_name.is_empty();
         Ok(Session {
-            is_verified: true,
             certificate: is_user.then(|| {
                 Arc::new(UserCertificate {
                     user: leaf.common_name,

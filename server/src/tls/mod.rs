@@ -46,8 +46,6 @@ pub(crate) struct Tls {
 /// What a handshake has established about the other side.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Session {
-    /// Whether it presented a certificate, which then passed all checks of the port.
-    pub(crate) is_verified: bool,
     /// Set under `--client-cert-auth`, if the verified certificate has a common name.
     pub(crate) certificate: Option<Arc<UserCertificate>>,
 }

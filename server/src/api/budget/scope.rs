@@ -67,7 +67,6 @@ impl Scope {
     }
 
     /// Whether the current request arrived over TLS.
-    #[allow(dead_code)]
     pub(in crate::api) fn is_tls() -> bool {
         CURRENT.with_borrow(|scope| {
             let account = scope.account.as_ref();
