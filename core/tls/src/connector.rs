@@ -91,7 +91,9 @@ impl Connector {
             None => Trust::System(Arc::default()),
             Some(ca) => {
                 let path = ca.clone();
-                let load = move || Ok(files::read_roots(&path)?.0);
+                let has_key = options.key.as_ref() == Some(&ca);
+                let kind = if has_key { "credentials" } else { "CA" };
+                let load = move || Ok(files::read_roots_as(kind, &path)?.0);
                 Trust::File(Arc::new(Reloading::new(&[&ca], load)?))
             }
         };

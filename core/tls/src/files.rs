@@ -88,6 +88,9 @@ pub fn read_key(path: &Path) -> Result<PrivateKeyDer<'static>, Error> {
             _ if contains(b"ENCRYPTED PRIVATE KEY") || contains(b"Proc-Type: 4,ENCRYPTED") => {
                 "is encrypted; decrypt it with 'openssl pkey -in FILE -out NEW_FILE'"
             }
+            pem::Error::NoItemsFound if contains(b"BEGIN CERTIFICATE") => {
+                "has no private key, but a certificate; check whether the two files are swapped"
+            }
             pem::Error::NoItemsFound => {
                 "has no private key in PEM format; check the path, or convert a DER key with 'openssl pkey'"
             }
@@ -121,7 +124,15 @@ fn read_identity(cert: &Path, key: &Path, usage: Usage) -> Result<CertifiedKey, 
 /// # Errors
 /// `InvalidArgument` if the file cannot be read or has none.
 pub fn read_roots(path: &Path) -> Result<(RootCertStore, Vec<CertificateDer<'static>>), Error> {
-    roots(&read("CA", path)?).map_err(|why| invalid("CA", path, why))
+    read_roots_as("CA", path)
+}
+
+/// `kind` is what errors call the file.
+pub(crate) fn read_roots_as(
+    kind: &str,
+    path: &Path,
+) -> Result<(RootCertStore, Vec<CertificateDer<'static>>), Error> {
+    roots(&read(kind, path)?).map_err(|why| invalid(kind, path, why))
 }
 
 /// A credentials file also has its holder's certificate, which must not become a CA: whoever has the key could then
@@ -163,6 +174,9 @@ const DAMAGED: &str = "is not valid PEM; it may be truncated or damaged";
 
 fn certificates(text: &[u8]) -> Result<Vec<CertificateDer<'static>>, &'static str> {
     match CertificateDer::pem_slice_iter(text).collect::<Result<Vec<_>, _>>() {
+        Ok(found) if found.is_empty() && PrivateKeyDer::from_pem_slice(text).is_ok() => {
+            Err("has no certificate, but a private key; check whether the two files are swapped")
+        }
         Ok(found) if found.is_empty() => Err(
             "has no certificate in PEM format; check the path, or convert a DER certificate with 'openssl x509'",
         ),

@@ -491,7 +491,9 @@ fn check_advertised(member: &Member) {
         .members
         .iter()
         .flat_map(|known| known.member.peer_urls.clone());
-    for warning in advertised::warnings(&options.client_urls, own, &all.collect::<Vec<_>>()) {
+    let warnings = advertised::warnings(&options.client_urls, own, &all.collect::<Vec<_>>());
+    let unnamed = options.tls.name_warning(&options.client_urls);
+    for warning in warnings.into_iter().chain(unnamed) {
         tracing::warn!("{warning}");
     }
 }

@@ -1,12 +1,15 @@
 //! The state of the TLS files, for metrics and `quorate doctor`.
 
+use http::Uri;
 use quorate_proto::v1::CertificateStatus;
 use quorate_tls::Reloading;
-use rustls::pki_types::CertificateDer;
+use rustls::client::verify_server_name;
+use rustls::pki_types::{CertificateDer, ServerName};
+use rustls::server::ParsedCertificate;
 use rustls::sign::CertifiedKey;
 
 use super::certificate::Certificate;
-use super::{Acceptor, Tls};
+use super::{Acceptor, Side, Tls};
 
 /// One file, as it is in use.
 pub(crate) struct FileStatus {
@@ -101,6 +104,40 @@ impl Tls {
     pub(crate) fn handshake_failures(&self) -> Vec<(&'static str, u64)> {
         let count = |port: &Acceptor| (port.side.name(), port.failures.count());
         self.acceptors().map(count).collect()
+    }
+
+    /// A warning if clients that verify the certificate can use none of these `https://` URLs.
+    pub(crate) fn name_warning(&self, client_urls: &[String]) -> Option<String> {
+        let mut ports = self.acceptors();
+        let port = ports.find(|port| matches!(port.side, Side::Client))?;
+        let identity = port.identity.get();
+        let leaf = identity.cert.first()?;
+        let parsed = ParsedCertificate::try_from(leaf).ok()?;
+        let urls = client_urls.iter().filter(|url| url.starts_with("https://"));
+        let hosts: Vec<_> = urls
+            .filter_map(|url| {
+                Some(
+                    url.parse::<Uri>()
+                        .ok()?
+                        .host()?
+                        .trim_matches(['[', ']'])
+                        .to_owned(),
+                )
+            })
+            .collect();
+        let is_named = |host: &String| {
+            ServerName::try_from(host.as_str())
+                .is_ok_and(|name| verify_server_name(&parsed, &name).is_ok())
+        };
+        if hosts.is_empty() || hosts.iter().any(is_named) {
+            return None;
+        }
+        Some(format!(
+            "the client port's certificate is for none of the advertised hosts ({}), but for {}; add them to its \
+             subjectAltName, or set --advertise-client",
+            hosts.join(", "),
+            Certificate::parse(leaf)?.hosts()
+        ))
     }
 
     /// Warnings about addresses that other machines can reach, and that lack TLS or authentication.

@@ -39,7 +39,7 @@ fn a_mistake_is_named_before_the_data_directory_exists() -> Result<()> {
             serving("/nowhere/cert.pem", key),
             "/nowhere/cert.pem cannot be read",
         ),
-        (serving(key, cert), "has no certificate in PEM format"),
+        (serving(key, cert), "the two files are swapped"),
         (serving(cert, cert), "has no private key"),
         (serving(cert, &encrypted), "is encrypted"),
         (serving(cert, &pki.peer.key), "does not match"),
@@ -285,5 +285,19 @@ async fn an_exposed_port_gets_a_warning() -> Result<()> {
             quiet.log()
         );
     }
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_certificate_for_none_of_the_advertised_hosts_gets_a_warning() -> Result<()> {
+    let pki = Pki::new()?;
+    let start = |urls| {
+        let advertise = vec!["--advertise-client", urls];
+        Server::start_with(&[pki.client_flags(Tls::Server), advertise].concat())
+    };
+    let warning = "is for none of the advertised hosts";
+    until_logged(&start("https://db.example:2379")?, warning).await?;
+    let quiet = start("https://db.example:2379,https://[::1]:2379")?;
+    ensure!(!quiet.log().contains(warning), "{}", quiet.log());
     Ok(())
 }
