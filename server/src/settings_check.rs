@@ -31,6 +31,8 @@ pub fn etcd(flags: &[&str], variables: &[(&str, &str)]) -> Result<String, String
 }
 
 fn resolve(arguments: ServeArguments) -> Result<String, String> {
-    let config = Config::resolve(arguments).map_err(|failure| failure.to_string())?;
+    let mut config = Config::resolve(arguments).map_err(|failure| failure.to_string())?;
+    // Callers compare the settings of different notations.
+    config.from_etcd = false;
     Ok(format!("{config:?}"))
 }
