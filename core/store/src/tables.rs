@@ -339,7 +339,7 @@ mod tests {
             fault,
             StoreFault::Newer {
                 found: 99,
-                known: 1,
+                known: SCHEMA_VERSION,
                 ..
             }
         ));
