@@ -4,7 +4,7 @@ use clap::{Args, Command};
 
 use super::Connection;
 use super::security::SECRET_SETTINGS;
-use crate::config::near_misses;
+use crate::config::{ServeArguments, near_misses};
 
 /// One warning for each of these variable names that is close to a client command's variable.
 pub(super) fn misspelt(names: impl IntoIterator<Item = String>) -> Vec<String> {
@@ -17,7 +17,11 @@ pub(super) fn misspelt(names: impl IntoIterator<Item = String>) -> Vec<String> {
         let upper = name.to_uppercase();
         let near = near_misses(upper.strip_prefix("QUORATE_")?, &flags);
         let meant = format!("QUORATE_{}", near.first()?.to_uppercase().replace('-', "_"));
-        (meant != name)
+        let setting = upper
+            .strip_prefix("QUORATE_")?
+            .to_lowercase()
+            .replace('_', "-");
+        (meant != name && !ServeArguments::setting_names().contains(&setting))
             .then(|| format!("ignoring unknown environment variable {name}; did you mean {meant}?"))
     };
     names.into_iter().filter_map(warning).collect()
@@ -26,7 +30,6 @@ pub(super) fn misspelt(names: impl IntoIterator<Item = String>) -> Vec<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::config::ServeArguments;
 
     #[test]
     fn variables_of_the_server_and_of_wrapped_commands_are_no_mistakes() {
