@@ -10,7 +10,7 @@ use quorate_auth::ServiceRight::{Discover, Register};
 use quorate_proto::{convert, v1};
 use quorate_types::{Error, ServiceKey};
 
-use super::{Caller, RegistryService};
+use super::{Caller, RegistryService, audit};
 
 /// How long an explanation waits for the nodes that own its instances. It is returned without their part after that.
 const OWNER_TIMEOUT: Duration = Duration::from_secs(1);
@@ -34,7 +34,15 @@ impl RegistryService {
         request: v1::DeregisterRequest,
     ) -> Result<v1::DeregisterResponse, Error> {
         let registry = self.admit(caller, request.service.as_ref(), Register)?;
-        registry.deregister(&request).await
+        let user = self.user(caller)?;
+        let response = registry.deregister(&request).await?;
+        // Only the removal of a session's instance has a warning. The replicated log would need a quorum.
+        if !response.warning.is_empty() && user.identity().name().is_some() {
+            let service = convert::service_key(request.service.as_ref())?;
+            let action = format!("deregister instance {} of {service}", request.id);
+            audit::log(&action, &audit::signed(None, &user));
+        }
+        Ok(response)
     }
 
     pub(crate) async fn heartbeat(

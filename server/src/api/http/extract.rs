@@ -7,6 +7,7 @@ use axum::body::Bytes;
 use axum::extract::rejection::{BytesRejection, FailedToBufferBody};
 use axum::extract::{FromRequest, FromRequestParts, Path, Query, Request};
 use http::request::Parts;
+use quorate_types::ErrorCode;
 use serde::de::DeserializeOwned;
 
 use super::error::HttpError;
@@ -30,8 +31,17 @@ impl FromRequestParts<Api> for Known {
         {
             caller.credentials.set_token(token);
         }
+        let has_password = login::basic(&parts.headers).is_some();
         // Pinned, so that a long poll outlasts its token as a stream does.
-        Ok(Self(api.registry.pin(caller)?))
+        match api.registry.pin(caller) {
+            Err(error) if has_password && error.code() == ErrorCode::Unauthenticated => {
+                Err(HttpError::new(
+                    error.code(),
+                    "only POST /v1/login accepts a user and password; send the token that it returns",
+                ))
+            }
+            pinned => Ok(Self(pinned?)),
+        }
     }
 }
 

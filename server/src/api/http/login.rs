@@ -105,7 +105,8 @@ fn form(mut fields: Map<String, Value>, headers: &HeaderMap) -> Option<(String, 
     fields.is_empty().then_some((user, password, wants_cookie))
 }
 
-fn basic(headers: &HeaderMap) -> Option<(String, String)> {
+/// The user and the password of Basic authentication.
+pub(super) fn basic(headers: &HeaderMap) -> Option<(String, String)> {
     let given = headers.get(header::AUTHORIZATION)?.to_str().ok()?;
     let (scheme, encoded) = given.split_once(' ')?;
     let pair = String::from_utf8(BASE64_STANDARD.decode(encoded.trim()).ok()?).ok()?;

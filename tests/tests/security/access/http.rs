@@ -60,6 +60,9 @@ async fn a_token_or_a_cookie_comes_from_a_login_and_never_from_a_url() -> Result
         ensure!(login.status() == expected, "{body}: {}", login.text());
         ensure!(!login.body().await?.contains("31337"));
     }
+    let basic = ["authorization: Basic YTpi"];
+    let mut basic = Exchange::send(&server, "GET /v1/services", &basic, b"").await?;
+    ensure!(basic.status() == 401 && basic.body().await?.contains("only POST /v1/login"));
     let header = bearer(&server, "root").await?;
     ensure!(status(&server, REGISTER, &[&header]).await? == 200);
     let token = header.rsplit(' ').next().unwrap();
