@@ -113,6 +113,11 @@ async fn the_audit_log_names_the_user_of_each_change_and_holds_no_secret() -> Re
     add_user(&server, "alice", &["discover web"]).await?;
     json(&server, "root", "user grant-role alice root").await?;
     json(&server, "alice", "put k v").await?;
+    let mut session = Session::open(channel(&server, "root")?, None).await?;
+    session.command(register("web", "h:1")).await?;
+    json(&server, "alice", "deregister web h:1").await?;
+    let logged = r#"user="alice" action="deregister instance h:1 of web""#;
+    ensure!(server.log().contains(logged));
     for line in [
         "user delete absent",
         "compact --all",
