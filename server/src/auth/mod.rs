@@ -299,8 +299,9 @@ impl Auth {
     ) -> Result<Rights<'a>, AuthError> {
         if let Identity::Certificate(certificate) = identity
             && let Some(revocations) = &*self.0.revocations.load()
-            && let Some(user) = state.user(&certificate.user)
-            && revocations.contains(&certificate.user, user.created(), &certificate.serial)
+            && state.user(&certificate.user).is_none_or(|user| {
+                revocations.contains(&certificate.user, user.created(), &certificate.serial)
+            })
         {
             return Err(AuthError::CertificateRevoked);
         }

@@ -3,6 +3,7 @@
 //! | Name | Content |
 //! |---|---|
 //! | `authority/state` | the CAs and their keys |
+//! | `authority/switched`, `authority/dropped` | the time of the last switch, and of the one whose old CA is dropped |
 //! | `cluster/token/ID` | a join token's hash; a saved snapshot omits it |
 //! | `certificate/SERIAL`, `revoked/SERIAL` | a client certificate, until it expires |
 //! | `revoked/root` | the time up to which all of root's certificates are revoked |
@@ -13,7 +14,7 @@ use std::time::Duration;
 use prost::Message;
 use quorate_auth::ROOT;
 use quorate_proto::log::{Amendment, Document};
-use quorate_proto::v1::{IssuedCertificate, JoinToken};
+use quorate_proto::v1::{IssuedCertificate, JoinToken, RotationStep};
 use quorate_store::Catalog;
 use quorate_types::{Error, ErrorCode};
 use subtle::ConstantTimeEq as _;
@@ -21,6 +22,8 @@ use subtle::ConstantTimeEq as _;
 use super::{Authority, hex, serial, sha256};
 
 const AUTHORITY: &str = "authority/state";
+const SWITCHED: &str = "authority/switched";
+const DROPPED: &str = "authority/dropped";
 const TOKENS: &str = "cluster/token/";
 const ISSUED: &str = "certificate/";
 const REVOKED: &str = "revoked/";
@@ -54,6 +57,33 @@ pub(crate) fn set_authority(catalog: &Catalog, new: Authority) -> Amendment {
     };
     let tokens = catalog.under(TOKENS).map(|(name, _)| name.to_owned());
     amendment(catalog, vec![document], tokens.collect())
+}
+
+/// Records which certificates are the old CA's after a step of a rotation.
+pub(crate) fn note_rotation(
+    catalog: &Catalog,
+    step: RotationStep,
+    now: Duration,
+) -> Option<Document> {
+    let (name, at) = match step {
+        RotationStep::Switch => (SWITCHED, now),
+        RotationStep::Drop => (DROPPED, time(catalog, SWITCHED)),
+        _ => return None,
+    };
+    Some(document(name.to_owned(), &(at.as_millis() as u64)))
+}
+
+/// Whether a certificate is of a CA that has been dropped. It is for listings: the handshake rejects it.
+pub(crate) fn is_of_dropped_ca(catalog: &Catalog, serial: &[u8]) -> bool {
+    serial::issued_at(serial).is_some_and(|at| at <= time(catalog, DROPPED))
+}
+
+/// The Unix time in a document; 0 if there is none.
+fn time(catalog: &Catalog, name: &str) -> Duration {
+    let millis = catalog
+        .get(name)
+        .and_then(|content| u64::decode(content).ok());
+    Duration::from_millis(millis.unwrap_or(0))
 }
 
 /// The tokens that have not expired.
@@ -164,7 +194,7 @@ pub(crate) fn put_certificates(
 
 /// The document that revokes all of root's certificates so far. Members issue those without a record.
 pub(crate) fn revoke_root(catalog: &Catalog, now: Duration) -> Document {
-    let until = now.max(Revocations::of(catalog).root_until);
+    let until = now.max(time(catalog, ROOT_REVOKED));
     document(ROOT_REVOKED.to_owned(), &(until.as_millis() as u64))
 }
 
@@ -179,10 +209,9 @@ impl Revocations {
     pub(crate) fn of(catalog: &Catalog) -> Self {
         let records = decoded::<IssuedCertificate>(catalog, REVOKED);
         let records = records.filter(|(name, _)| *name != ROOT_REVOKED);
-        let root_until = catalog.get(ROOT_REVOKED).map(u64::decode);
         Self {
             serials: records.map(|(_, record)| record.serial).collect(),
-            root_until: Duration::from_millis(root_until.and_then(Result::ok).unwrap_or(0)),
+            root_until: time(catalog, ROOT_REVOKED),
         }
     }
 

@@ -127,6 +127,11 @@ pub(super) async fn ask(url: &str) -> Result<IdentifyResponse, String> {
             "this is a client address; use the member's peer address (its --listen-peer)"
                 .to_owned(),
         ),
+        Ok(Err(status)) if status.message().contains(quorate_tls::TLS_REQUIRED) => Err(
+            "this member requires TLS; if it runs with --secure, join with a token from 'quorate token create' \
+             (--join-token-file), or else set --peer-cert-file"
+                .to_owned(),
+        ),
         Ok(Err(status)) => Err(status.message().to_owned()),
         Err(_) => Err("no response".to_owned()),
     }

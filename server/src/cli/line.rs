@@ -23,6 +23,17 @@ pub(super) struct Line {
 }
 
 impl Line {
+    /// A warning for each `--flag=~/path`, in which a shell leaves the tilde as it is.
+    pub(super) fn unexpanded_homes(&self) -> impl Iterator<Item = String> {
+        let own = self.arguments.iter().take_while(|word| *word != "--");
+        own.filter_map(|word| {
+            let (flag, value) = word.to_str()?.strip_prefix("--")?.split_once('=')?;
+            value.starts_with("~/").then(|| {
+                format!("the ~ in --{flag} names a directory called ~; for your home, write a space instead of the =")
+            })
+        })
+    }
+
     /// Whatever it does not recognize stays as it is, for clap to report.
     pub(super) fn normalize(root: &Command, line: impl IntoIterator<Item = OsString>) -> Self {
         let connection = Connection::augment_args(Command::new("connection"));

@@ -129,6 +129,7 @@ pub(crate) fn run(line: impl IntoIterator<Item = OsString>) -> ExitCode {
         Ok(command) => command,
         Err(error) => return usage::report(&error, &line),
     };
+    line.unexpanded_homes().for_each(crate::failure::warn);
     match command {
         Command::Serve(arguments) => {
             let names = std::env::vars_os().filter_map(|(name, _)| name.into_string().ok());

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use clap::ValueEnum as _;
-use quorate_auth::{Actor, AuthState, Change, ROOT, service_user};
+use quorate_auth::{Actor, AuthState, Change, ROOT, service_role, service_user};
 use quorate_proto::convert;
 use quorate_proto::log::{Amendment, ServiceIdentity};
 use quorate_proto::v1::certificate_subject::Kind;
@@ -158,6 +158,16 @@ impl Service {
         let key = requested_key(&request.csr).map_err(from_error)?;
         let (service, name) = subject(request.subject).map_err(from_error)?;
         if let Some(service) = &service {
+            let state = admin.member.auth_state();
+            if state
+                .user(&name)
+                .is_some_and(|user| !user.roles().contains(&service_role(service)))
+            {
+                let why = format!(
+                    "the user {name:?} exists, and is not this service's identity; for that user's certificate, use --for-user"
+                );
+                return Err(from_error(Error::new(ErrorCode::FailedPrecondition, why)));
+            }
             let identity = ServiceIdentity {
                 service: Some(service.into()),
                 ..ServiceIdentity::default()
@@ -207,7 +217,8 @@ impl Service {
         let revocations = Revocations::of(&catalog);
         let mut certificates = records::certificates(&catalog, now());
         for one in &mut certificates {
-            one.revoked |= !authenticates(one, &state, &revocations);
+            one.revoked |= !authenticates(one, &state, &revocations)
+                || records::is_of_dropped_ca(&catalog, &one.serial);
         }
         Ok(v1::CertificateList { certificates })
     }
@@ -269,7 +280,11 @@ impl Service {
                     "the CA was changed at the same time; see its state with 'quorate cert ca'";
                 return Err(Error::new(ErrorCode::Conflict, why));
             }
-            Ok((records::set_authority(catalog, next.clone()), next.bundle()))
+            let mut amendment = records::set_authority(catalog, next.clone());
+            amendment
+                .put
+                .extend(records::note_rotation(catalog, step, now()));
+            Ok((amendment, next.bundle()))
         });
         replacing.await
     }

@@ -231,6 +231,19 @@ async fn a_revoked_certificate_loses_its_streams_and_never_returns() -> Result<(
     assert!(!watch.wait(PATIENCE)?.success());
 
     run(&server, "user delete shop")?;
+    assert_fails(run_as(&new, &server, "services"), "revoked");
+    run(&server, "user add bob --no-password")?;
+    assert_fails(
+        run(&server, "cert issue --service bob --out -"),
+        "--for-user",
+    );
+    assert_fails(
+        run(
+            &server,
+            "cert issue --service shop --out=~/missing/shop.pem",
+        ),
+        "for your home",
+    );
     let newest = issue(&server, directory.path(), "newest", "--service shop")?;
     server.restart()?;
     run_as(&newest, &server, "services")?;

@@ -89,6 +89,8 @@ async fn a_bad_token_has_a_clear_error_and_leaves_nothing() -> Result<()> {
         "mutually exclusive",
     )?;
     assert_rejected(&good, &["--join-or-bootstrap", &good], "expected HOST:PORT")?;
+    let log = failed_start(&mut joiner, &["--join", server.peer_address()])?;
+    assert!(log.contains("quorate token create"), "{log}");
     assert!(failed_start(&mut other, &["--join", &good])?.contains("is for another one"));
     assert_eq!(
         server

@@ -74,6 +74,11 @@ async fn the_ca_is_replaced_in_three_steps() -> Result<()> {
         })
         .await?;
     }
+    let listed = eventually(async || one.command("cert list").await).await?;
+    assert!(
+        listed[0]["revoked"] == true && listed[1]["revoked"] == false,
+        "{listed}"
+    );
     one.restart()?;
     three.restart()?;
     until_voters(&one, 3).await?;

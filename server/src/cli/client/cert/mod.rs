@@ -204,8 +204,21 @@ async fn ca(connection: &Connection, command: Option<CaCommand>) -> Result<(), F
         Some(CaCommand::Drop) => Some(RotationStep::Drop),
     };
     if let Some(step) = step {
+        let is_drop = step == RotationStep::Drop;
+        let before = if is_drop {
+            count_valid(connection, &mut server).await?
+        } else {
+            0
+        };
         let rotating = server.rotate_ca(v1::RotateCaRequest { step: step.into() });
         bundle = answer(call(connection, rotating).await)?;
+        // A new connection may fail now, if the caller's own certificate was of the old CA.
+        if is_drop && let Ok(after) = count_valid(connection, &mut server).await {
+            let ended = before.saturating_sub(after);
+            warn(format_args!(
+                "issued certificates that ended with the old CA: {ended}; 'quorate cert list' shows them as revoked"
+            ));
+        }
     }
     let mut rows = Vec::new();
     for (index, der) in (0..).zip(&bundle.certificates) {
@@ -218,6 +231,15 @@ async fn ca(connection: &Connection, command: Option<CaCommand>) -> Result<(), F
         ]);
     }
     printer.rows(&["name", "signs", "expires_at_ms", "key_sha256"], rows)
+}
+
+async fn count_valid(
+    connection: &Connection,
+    server: &mut CertificatesClient<Channel>,
+) -> Result<usize, Failure> {
+    let listing = server.list_certificates(v1::ListCertificatesRequest {});
+    let all = answer(call(connection, listing).await)?.certificates;
+    Ok(all.iter().filter(|one| !one.revoked).count())
 }
 
 /// The subject of a request, and the name of its user.
