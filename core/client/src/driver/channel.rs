@@ -83,6 +83,12 @@ impl StreamLogin {
         &self.channel
     }
 
+    /// Whether the client's certificate alone says who it is.
+    pub(crate) fn is_by_certificate(&self) -> bool {
+        matches!(self.channel.identity(), Identity::Anonymous)
+            && self.channel.link.certificate.is_some()
+    }
+
     /// Whether the stream has no token because authentication was off. A denial on it is then one of the certificate's
     /// user, and a login may help.
     pub(crate) fn was_skipped(&self) -> bool {

@@ -25,9 +25,9 @@ use crate::security::{Password, without_line_break};
 /// A rejected password is not sent again for this long; the pause doubles up to the maximum.
 const FIRST_PAUSE: Duration = Duration::from_millis(500);
 const MAX_PAUSE: Duration = Duration::from_secs(10);
-/// How long watches, locks and registrations wait for a rejected password file to be updated. Kubernetes takes up to
+/// How long a client waits for the file with its rejected password or certificate to be updated. Kubernetes takes up to
 /// about a minute and a half to update a mounted secret.
-const PASSWORD_FILE_GRACE: Duration = Duration::from_secs(120);
+pub(super) const FILE_GRACE: Duration = Duration::from_secs(120);
 /// If this many tokens in a row are rejected within [`FIRST_PAUSE`] of their login, further logins wait that long. Members
 /// with different signing keys would otherwise get a login for every attempt to open a stream.
 const MAX_SHORT_LIVED: u32 = 3;
@@ -226,7 +226,7 @@ impl Login {
     }
 
     fn status(&self, rejected: &Rejected) -> Status {
-        let rejection = if self.file.is_some() && now() < rejected.since + PASSWORD_FILE_GRACE {
+        let rejection = if self.file.is_some() && now() < rejected.since + FILE_GRACE {
             Rejection::PasswordFile
         } else {
             Rejection::Final

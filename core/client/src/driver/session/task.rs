@@ -14,9 +14,10 @@ use super::link::{Link, LinkEvent};
 use super::{Core, Shared, patience};
 use crate::discovery::service::{Confirmed, Published, Service};
 use crate::driver::disk::{Disk, Kept};
+use crate::driver::login::FILE_GRACE;
 use crate::driver::now;
 use crate::driver::servers::Servers;
-use crate::engine::session::{Output, Parting};
+use crate::engine::session::{Ends, Output, Parting};
 use crate::engine::view::CacheState;
 use crate::error::Rejection;
 
@@ -47,6 +48,8 @@ pub(crate) struct Task {
     unsaved: BTreeSet<ServiceKey>,
     saving: JoinSet<()>,
     unreachable: Option<Arc<str>>,
+    /// Since when sessions are rejected for the client's certificate.
+    certificate_rejected_at: Option<Instant>,
     ticks: u64,
     closed: bool,
 }
@@ -75,6 +78,7 @@ impl Task {
             unsaved: BTreeSet::new(),
             saving: JoinSet::new(),
             unreachable: None,
+            certificate_rejected_at: None,
             ticks: 0,
             closed: false,
         }
@@ -174,6 +178,7 @@ impl Task {
                 }
             }
             Output::Opened => {
+                self.certificate_rejected_at = None;
                 if let Some(server) = self.link.server() {
                     self.servers.succeeded(server);
                 }
@@ -242,9 +247,23 @@ impl Task {
                         code @ (ErrorCode::Unauthenticated | ErrorCode::PermissionDenied),
                         rejection,
                     )) => {
-                        let is_final = rejection.is_none_or(|kind| kind == Rejection::Final);
-                        core.engine
-                            .rejected(now(), &Error::new(code, why), is_final);
+                        let by_certificate = matches!(&self.link, Link::Open { login, .. } if login.is_by_certificate());
+                        let ends = match rejection {
+                            Some(Rejection::Final) if by_certificate => {
+                                // A revoked certificate's file may be replaced a moment later.
+                                let since = self
+                                    .certificate_rejected_at
+                                    .get_or_insert_with(Instant::now);
+                                if since.elapsed() < FILE_GRACE {
+                                    Ends::Subscriptions
+                                } else {
+                                    Ends::Registrations
+                                }
+                            }
+                            Some(Rejection::Final) | None => Ends::Registrations,
+                            Some(_) => Ends::Calls,
+                        };
+                        core.engine.rejected(now(), &Error::new(code, why), ends);
                     }
                     _ => core.engine.ended(now(), &why),
                 }

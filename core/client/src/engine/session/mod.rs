@@ -90,6 +90,14 @@ pub(crate) enum Parting {
     Closed,
 }
 
+/// What a rejection of the client ends; each includes those before it. The rest waits, as in an outage.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Ends {
+    Calls,
+    Subscriptions,
+    Registrations,
+}
+
 /// What the driver must do.
 #[derive(Debug, PartialEq)]
 pub(crate) enum Output {
@@ -226,15 +234,15 @@ impl Session {
     }
 
     /// The stream ended for the client's credentials or rights. If it had been open, the next one shows what is still
-    /// allowed. Otherwise callers get the error at once, and if it `is_final`, registrations end.
-    pub(crate) fn rejected(&mut self, now: Instant, error: &Error, is_final: bool) {
+    /// allowed. Otherwise callers get the error at once.
+    pub(crate) fn rejected(&mut self, now: Instant, error: &Error, ends: Ends) {
         if matches!(self.phase, Phase::Opening { .. }) {
             self.is_rejected = true;
             for ticket in self.registrations.tickets() {
                 self.fail(ticket, error.clone());
             }
-            self.subscriptions.rejected(error, is_final);
-            if is_final {
+            self.subscriptions.rejected(error, ends != Ends::Calls);
+            if ends == Ends::Registrations {
                 self.registrations.revoke_all(error);
             }
             if self.closing.is_some() {

@@ -183,18 +183,20 @@ fn a_registration_that_is_denied_in_a_new_session_ends() {
     let told = bench.pull();
     bench.refuse(&told[0], ErrorCode::PermissionDenied);
     assert_eq!(bench.evicted(), Some((1, RemovalReason::Operator)));
-    assert_eq!(bench.reopen(false), ["subscribe other 1"]);
+    assert_eq!(bench.session.registered(), 0);
 }
 
 #[test]
 fn a_rejected_client_fails_its_callers_and_keeps_registrations_unless_that_is_final() {
-    for is_final in [false, true] {
+    use crate::engine::session::Ends;
+    for ends in [Ends::Calls, Ends::Subscriptions, Ends::Registrations] {
+        let is_final = ends == Ends::Registrations;
         let mut bench = registered();
         bench.break_stream();
         bench.connect();
         let ticket = bench.register("b", 2);
         let error = quorate_types::Error::new(ErrorCode::Unauthenticated, "rejected");
-        bench.session.rejected(bench.now, &error, is_final);
+        bench.session.rejected(bench.now, &error, ends);
         assert_eq!(bench.answer(ticket), Some(Err(error)));
         assert_eq!(bench.evicted().is_some(), is_final);
         assert_eq!(bench.session.registered(), usize::from(!is_final));
