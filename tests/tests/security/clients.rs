@@ -147,6 +147,10 @@ async fn flags_win_over_variables_and_a_child_gets_no_new_secret() -> Result<()>
     let (code, text) = quorate(&server, &line, &variables, "").await?;
     ensure!(code == 0, "{text}");
 
+    let line = "get k --tls-cert= --tls-key=";
+    let (code, text) = quorate(&server, line, &variables, "").await?;
+    ensure!(code == 1 && text.contains("--credentials"), "{text}");
+
     let login = "--user root --password-file - lock l --";
     let stdin = format!("{ROOT_PASSWORD}\nfor the child\n");
     let (code, text) = quorate(&server, &format!("{login} cat"), &variables, &stdin).await?;
@@ -298,7 +302,27 @@ async fn revoking_a_certificate_that_was_renewed_ends_nothing() -> Result<()> {
     server
         .command(&format!("cert revoke --file {}", old.display()))
         .await?;
-    running.check().await
+    running.check().await?;
+
+    // In the other order, only the registration waits for the new file.
+    server
+        .command(&format!("cert revoke --file {}", file.display()))
+        .await?;
+    let update = async || {
+        let weight = Some(running.weight + 1);
+        let update = quorate::InstanceUpdate {
+            weight,
+            ..Default::default()
+        };
+        running.registered.update(update).await
+    };
+    eventually(async || {
+        let error = running.client.discover("web").await.err();
+        error.context("still accepted")
+    })
+    .await?;
+    server.command(&issue).await?;
+    eventually(async || Ok(update().await?)).await
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -50,6 +50,10 @@ pub(super) async fn run(connection: Connection) -> Ending {
 }
 
 /// The size of a server's file before and after.
+fn cause(status: &tonic::Status) -> String {
+    super::denied(status).map_or_else(|| status.message().to_owned(), |denied| denied.to_string())
+}
+
 async fn defragment(
     connection: &Connection,
     endpoint: &str,
@@ -59,7 +63,7 @@ async fn defragment(
     let asked = async {
         let mut server = MaintenanceClient::new(connect(connection, endpoint).await?);
         let status = server.status(StatusRequest {}).await;
-        let status = status.map_err(|status| status.message().to_owned())?;
+        let status = status.map_err(|status| cause(&status))?;
         Ok((server, status.into_inner().db_size))
     };
     let asked = tokio::time::timeout(within, asked).await;
@@ -72,7 +76,7 @@ async fn defragment(
     };
     let size = size(before.unsigned_abs());
     let describe = || format!("defragmenting {size} on {endpoint}, {place}");
-    let status = progress::during(describe, said).await;
-    let status = status.map_err(|status: tonic::Status| status.message().to_owned())?;
+    let status: Result<_, tonic::Status> = progress::during(describe, said).await;
+    let status = status.map_err(|status| cause(&status))?;
     Ok((before, status.into_inner().db_size))
 }

@@ -353,6 +353,8 @@ fn failure(error: &Error) -> Failure {
         "delete keys and run 'quorate compact', raise --quota, or free disk space on the servers"
     } else if reach::reports_no_leader(error.message()) {
         reach::QUORUM_ADVICE
+    } else if code == ErrorCode::Unauthenticated {
+        "check --credentials, or --tls-ca with --user or --tls-cert"
     } else {
         code.next_step()
     };

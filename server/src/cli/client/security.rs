@@ -5,6 +5,7 @@ use std::io::{IsTerminal, Read, stdin};
 use std::path::PathBuf;
 
 use clap::Args;
+use clap::builder::{OsStringValueParser, TypedValueParser};
 use quorate::{Builder, Error, ErrorCode};
 use quorate_types::input;
 
@@ -21,7 +22,7 @@ pub(super) struct Security {
         long = "credentials",
         global = true,
         env = "QUORATE_CREDENTIALS",
-        value_name = "FILE"
+        value_name = "FILE", value_parser = path()
     )]
     credentials: Option<PathBuf>,
     /// PEM file with the CAs that sign the servers' certificates. Any TLS option turns TLS on; an https:// endpoint
@@ -31,7 +32,7 @@ pub(super) struct Security {
         long = "tls-ca",
         global = true,
         env = "QUORATE_TLS_CA",
-        value_name = "FILE"
+        value_name = "FILE", value_parser = path()
     )]
     tls_ca: Option<PathBuf>,
     /// PEM file with the client certificate, for mutual TLS
@@ -40,7 +41,7 @@ pub(super) struct Security {
         long = "tls-cert",
         global = true,
         env = "QUORATE_TLS_CERT",
-        value_name = "FILE"
+        value_name = "FILE", value_parser = path()
     )]
     tls_cert: Option<PathBuf>,
     /// PEM file with the private key of the client certificate
@@ -49,7 +50,7 @@ pub(super) struct Security {
         long = "tls-key",
         global = true,
         env = "QUORATE_TLS_KEY",
-        value_name = "FILE"
+        value_name = "FILE", value_parser = path()
     )]
     tls_key: Option<PathBuf>,
     /// Name that the servers' certificates must have, instead of the host of each address
@@ -78,7 +79,7 @@ pub(super) struct Security {
         long = "password-file",
         global = true,
         env = "QUORATE_PASSWORD_FILE",
-        value_name = "FILE"
+        value_name = "FILE", value_parser = path()
     )]
     password_file: Option<PathBuf>,
 }
@@ -115,6 +116,11 @@ impl Security {
             },
         })
     }
+}
+
+/// Unlike clap's own parser, it accepts the empty path, which unsets the option.
+fn path() -> impl TypedValueParser<Value = PathBuf> {
+    OsStringValueParser::new().map(PathBuf::from)
 }
 
 /// An option's value, unless it comes from its variable. The SDK reads those itself, and lets any flag win over them:

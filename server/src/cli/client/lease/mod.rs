@@ -298,7 +298,7 @@ fn code(status: &Status) -> ErrorCode {
 }
 
 fn rejected(status: &Status) -> Failure {
-    failure(&Error::new(code(status), status.message()))
+    super::denied(status).unwrap_or_else(|| failure(&Error::new(code(status), status.message())))
 }
 
 pub(super) fn not_found(id: i64) -> Failure {
