@@ -34,6 +34,11 @@ pub(crate) async fn await_copy(
     auth: Auth,
     has_joined: bool,
 ) {
+    // An empty directory may be a lost one. Plaintext members have always served discovery before their first quorum.
+    let listeners = &member.options().tls.listeners;
+    let must_confirm = !has_joined
+        && member.node().status().applied == 0
+        && listeners.iter().any(|listener| listener.accepts_tls);
     admission.until_open().await;
     // The entry that added this member is newer than everything that the cluster had then.
     let is_added = || {
@@ -48,13 +53,13 @@ pub(crate) async fn await_copy(
     let is_alone = member.node().status().members.len() == 1;
     if !state.is_enabled()
         && !is_alone
-        && (state.is_configured() || is_enabled_elsewhere(&member).await)
+        && (must_confirm || state.is_configured() || is_enabled_elsewhere(&member).await)
     {
         member.set_awaits_users(true);
         while !member.auth_state().is_enabled() && member.read_barrier().await.is_err() {
             tracing::warn!(
-                "rejecting client requests until there is a quorum: the cluster has users, and authentication may \
-                 have been enabled while this member was down"
+                "rejecting client requests until there is a quorum: authentication may have been enabled without \
+                 this member"
             );
             tokio::time::sleep(REPORT_TIMEOUT).await;
         }
@@ -63,7 +68,7 @@ pub(crate) async fn await_copy(
     auth.set_has_copy();
 }
 
-/// Only this can stop a member whose copy has no users: a cluster without any must serve discovery with no quorum.
+/// For a member whose copy has no users, silence counts as disabled: a cluster without any must serve discovery with no quorum.
 async fn is_enabled_elsewhere(member: &Member) -> bool {
     let statuses = member.member_statuses(REPORT_TIMEOUT).await;
     let mut reports = statuses.into_iter().filter_map(|status| status.report);

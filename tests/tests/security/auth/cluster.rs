@@ -3,6 +3,7 @@
 use anyhow::{Context, Result, ensure};
 use quorate_proto::etcdserverpb::{AuthRoleAddRequest, AuthenticateRequest};
 use quorate_tests::cluster::{Cluster, connect, eventually};
+use quorate_tests::pki::{Pki, Tls};
 use tonic::Code;
 
 use super::*;
@@ -104,6 +105,21 @@ async fn a_member_that_missed_the_enabling_serves_no_stranger() -> Result<()> {
         Ok(())
     })
     .await
+}
+
+#[tokio::test]
+async fn a_tls_member_that_lost_its_directory_serves_no_stranger() -> Result<()> {
+    let pki = Pki::new()?;
+    let mut cluster = Cluster::start_tls(3, &pki, Tls::Server, &CHEAP)?;
+    cluster.enable_auth().await?;
+    for number in 0..3 {
+        cluster.member(number).kill();
+    }
+    std::fs::remove_dir_all(cluster.members()[2].data_directory())?;
+    cluster.member(2).restart()?;
+    let mut stranger = KvClient::new(connect(&cluster.members()[2]).await?);
+    ensure!(rejection(stranger.range(local("a")).await).contains("has not received"));
+    Ok(())
 }
 
 #[tokio::test]

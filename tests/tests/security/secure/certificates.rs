@@ -255,8 +255,8 @@ async fn a_revoked_certificate_loses_its_streams_and_never_returns() -> Result<(
     Ok(())
 }
 
-#[test]
-fn an_open_connection_ends_when_its_certificate_expires() -> Result<()> {
+#[tokio::test]
+async fn an_open_connection_ends_when_its_certificate_expires() -> Result<()> {
     let (server, directory) = (start(&["--secure"])?, tempfile::tempdir()?);
     run(&server, "put key value")?;
     let admin = issue(
@@ -279,8 +279,12 @@ fn an_open_connection_ends_when_its_certificate_expires() -> Result<()> {
     let mut watch = OwnedChild::spawn(command.stdout(Stdio::piped()).stderr(Stdio::null()))?;
     let mut events = BufReader::new(watch.child().stdout.take().unwrap());
     assert!(events.read_line(&mut String::new())? > 0);
-    assert!(!watch.wait(PATIENCE)?.success());
-    Ok(())
+    // The watch reconnects, and that handshake fails.
+    eventually(async || {
+        ensure!(server.log().contains("expired"), "{}", server.log());
+        Ok(())
+    })
+    .await
 }
 
 #[tokio::test]
