@@ -44,6 +44,7 @@ impl Service {
         caller: &Caller,
         request: ProclaimRequest,
     ) -> Result<ProclaimResponse, Status> {
+        self.admit_anyone(caller)?;
         let ProclaimRequest { leader, value } = request;
         let leader = leader.ok_or_else(missing_leader)?;
         let put = RequestOp {
@@ -116,6 +117,7 @@ impl Service {
         caller: &Caller,
         request: ResignRequest,
     ) -> Result<ResignResponse, Status> {
+        self.admit_anyone(caller)?;
         let leader = request.leader.ok_or_else(missing_leader)?;
         let resigned = self
             .txn(

@@ -105,13 +105,13 @@ impl BrowserPolicy {
                 return Ok(());
             }
             "with --cors '*', a page of another origin cannot use a cookie or a client certificate; send a token, or \
-             list the origin in 'quorate serve --cors'"
+             list the origin in the server's --cors"
         } else if request.method().is_safe() && !super::wants_websocket(headers) {
             // The browser hides the response from the page.
             return Ok(());
         } else {
             "a page of another origin is not allowed to make changes or open a WebSocket; allow its origin with \
-             'quorate serve --cors'"
+             the server's --cors"
         };
         Err(HttpError::new(ErrorCode::PermissionDenied, why))
     }
