@@ -304,6 +304,8 @@ pub(crate) fn code_of_text(text: &str) -> Option<ErrorCode> {
         NO_USER | "invalid auth token" | "revision of auth store is old" => {
             ErrorCode::Unauthenticated
         }
+        // etcd 3.5.1 says this for a token of an old revision.
+        "auth: revision in header is old" => ErrorCode::Unauthenticated,
         "requested lease not found" => ErrorCode::NotFound,
         "mvcc: required revision has been compacted"
         | "mvcc: required revision is a future revision" => ErrorCode::OutOfRange,

@@ -137,6 +137,8 @@ impl Etcd {
             .env("ETCDCTL_API", "3")
             .args(["--endpoints", &self.endpoint_url()])
             .args(self.tls.iter().map(|_| "--insecure-skip-tls-verify"))
+            // Without it, etcdctl 3.5 ignores the flag above.
+            .args(self.tls.iter().map(|_| "--insecure-transport=false"))
             .args(arguments)
             .stdin(Stdio::null())
             .stdout(Stdio::piped())
