@@ -70,9 +70,10 @@ async fn survive(tls: bool) {
             &format!("{ROOT} role grant-permission app read {}", change.len()),
         )
         .await;
-        let mut new = client.watch("app/k", WatchOptions::new()).unwrap();
+        let mut new = (!etcd.denies_watches_for_their_token())
+            .then(|| client.watch("app/k", WatchOptions::new()).unwrap());
         client.put("app/k", change).await.unwrap();
-        for watch in [&mut old, &mut new] {
+        for watch in std::iter::once(&mut old).chain(&mut new) {
             let batch = soon(watch.next()).await.unwrap().unwrap();
             assert_eq!(batch.events.len(), 1);
         }
@@ -88,14 +89,23 @@ async fn rejections_and_denials_have_their_codes() {
         return;
     };
     run(&etcd, "auth enable").await;
-    for (client, key, code) in [
-        (client, "other", ErrorCode::PermissionDenied),
-        (log_in(&etcd, "wrong"), "app/k", ErrorCode::Unauthenticated),
-        (etcd.client(), "app/k", ErrorCode::Unauthenticated),
+    let (denied, rejected) = (ErrorCode::PermissionDenied, ErrorCode::Unauthenticated);
+    let anonymous = if etcd.denies_watches_for_their_token() {
+        denied
+    } else {
+        rejected
+    };
+    for (client, key, code, watch_code) in [
+        (client, "other", denied, denied),
+        (log_in(&etcd, "wrong"), "app/k", rejected, rejected),
+        (etcd.client(), "app/k", rejected, anonymous),
     ] {
         assert_eq!(client.put(key, "v").await.unwrap_err().code(), code);
         let mut watch = client.watch(key, WatchOptions::new()).unwrap();
-        assert_eq!(soon(watch.next()).await.unwrap().unwrap_err().code(), code);
+        assert_eq!(
+            soon(watch.next()).await.unwrap().unwrap_err().code(),
+            watch_code
+        );
     }
 }
 

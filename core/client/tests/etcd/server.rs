@@ -93,6 +93,12 @@ impl Etcd {
         panic!("etcd does not answer");
     }
 
+    /// etcd 3.5.1 responds "permission denied" to a watch whose token is missing or outdated.
+    pub(crate) fn denies_watches_for_their_token(&self) -> bool {
+        let output = Command::new(&self.binary).arg("--version").output();
+        output.unwrap().stdout.starts_with(b"etcd Version: 3.5.1\n")
+    }
+
     pub(crate) fn kill(&mut self) {
         if let Some(mut child) = self.child.take() {
             child.kill().unwrap();
