@@ -1,0 +1,1 @@
+//! Transcodes between the JSON of etcd's gateway and protobuf.
