@@ -50,7 +50,7 @@ STEP := @printf '==> %s\n'
 .PHONY: help demo check test docs clean
 
 help: ## List the targets
-	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 20
+	@grep -hE '^[a-z0-9-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 20
 
 # With -j, npm downloads while cargo compiles.
 demo: ## Run discovery, a lock and an election in four languages, then kill processes and check the recovery
@@ -75,7 +75,7 @@ test: ## Run everything that CI runs
 .PHONY: suites idle-work
 suites:
 	MAKEFLAGS= $(MAKE) PROFILE=$(PROFILE) -o workspace -o debug \
-		test-python test-node test-parity test-conformance test-stored test-packages-quick
+		test-python test-node test-parity test-conformance test-stored test-etcd test-packages-quick
 	MAKEFLAGS= $(MAKE) PROFILE=$(PROFILE) test-rust test-c test-docs test-foreign
 
 idle-work:
@@ -139,7 +139,7 @@ lint-c: $(VENV)/created
 # Tests
 
 .PHONY: test-rust test-python test-node test-c test-foreign test-conformance test-parity test-docs
-.PHONY: test-stored upgrade-test chaos simulation
+.PHONY: test-stored test-etcd upgrade-test chaos simulation
 
 test-rust: ## Run the unit, property, process and end-to-end tests in Rust
 	$(CARGO_TEST) $(RUST)
@@ -186,15 +186,10 @@ test-stored: debug python $(VENV)/etcdctl ## Open the data that released version
 test-docs: debug python node c $(VENV)/etcdctl ## Run the examples in the documentation
 	$(VENV_PYTHON) -m pytest -q tests/docs
 
-.PHONY: interop interop-etcd
-interop: interop-etcd ## Run other projects' own test suites against the server (needs Go)
+test-etcd: debug python $(VENV)/etcdctl ## Test etcd's HTTP APIs, flags and endpoints with real clients
+	$(VENV_PYTHON) -m pytest -q tests/etcd
 
-ETCD_DIR := target/etcd-3.7.4
-# More arguments for the runner, such as --run Auth --jobs 4.
-INTEROP ?=
-interop-etcd: debug $(addprefix $(ETCD_DIR)/,etcdctl etcdutl common.test) ## Run etcd's tests/common against `quorate etcd`
-	$(PYTHON) tests/interop/etcd_common.py --quorate target/debug/quorate --etcd-dir $(ETCD_DIR) \
-		--logs target/interop/etcd $(INTEROP)
+include tests/interop/interop.mk
 
 # The last release, built from this repository's history.
 RELEASE := 6ea089f

@@ -1,0 +1,1 @@
+../etcd/conftest.py

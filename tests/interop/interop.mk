@@ -1,0 +1,25 @@
+# Other projects' programs and test suites, run unmodified against the server. Each target fetches what it needs into
+# target/, and fails if it cannot.
+
+ETCD_DIR := target/etcd-3.7.4
+TOOLS := target/interop
+# More arguments for a target's runner, such as --run Auth --jobs 4 for interop-etcd, or -k NAME for the others.
+INTEROP ?=
+# What every pytest target needs, and its command.
+INTEROP_NEEDS := debug $(VENV)/created $(addprefix $(ETCD_DIR)/,etcd etcdctl etcdutl)
+INTEROP_PYTEST = QUORATE_ETCD_DIR=$(abspath $(ETCD_DIR)) $(VENV_PYTHON) -m pytest -q $(INTEROP)
+
+# $(call conda,DIRECTORY,PACKAGES) installs packages of conda-forge.
+define conda
+	$(call need,micromamba --version,install micromamba to get $(2) from conda-forge)
+	micromamba create -q -y -p $(abspath $(1)) --override-channels -c conda-forge $(2)
+endef
+
+.PHONY: interop
+interop: ## Run other projects' programs and test suites against the server (needs Go, micromamba and Maven)
+
+.PHONY: interop-etcd
+interop: interop-etcd
+interop-etcd: debug $(addprefix $(ETCD_DIR)/,etcdctl etcdutl common.test) ## Run etcd's tests/common against `quorate etcd`
+	$(PYTHON) tests/interop/etcd_common.py --quorate target/debug/quorate --etcd-dir $(ETCD_DIR) \
+		--logs $(TOOLS)/etcd $(INTEROP)
