@@ -1,0 +1,1 @@
+//! Reads and bulk-writes bbolt files, the format of etcd's snapshots.
