@@ -34,5 +34,6 @@ fn resolve(arguments: ServeArguments) -> Result<String, String> {
     let mut config = Config::resolve(arguments).map_err(|failure| failure.to_string())?;
     // Callers compare the settings of different notations.
     config.from_etcd = false;
+    config.etcd = crate::config::EtcdOptions::default();
     Ok(format!("{config:?}"))
 }

@@ -12,6 +12,7 @@ use quorate_types::input;
 
 use super::cluster::{Duty, InitialClusterState, InitialMember, PeerUrl, Role};
 use super::discovery::{Fallback, Password};
+use super::etcd::EtcdOptions;
 use super::listen::ListenAddress;
 use super::retention::CompactionMode;
 use super::secure::{JoinTarget, host_name};
@@ -38,6 +39,8 @@ macro_rules! settings {
             pub(crate) tls: TlsArguments,
             #[arg(skip)]
             pub(crate) from_etcd: bool,
+            #[arg(skip)]
+            pub(crate) etcd: EtcdOptions,
             // Only etcd has a flag for it.
             #[arg(skip)]
             pub(crate) discovery_password: Password,
@@ -52,6 +55,7 @@ macro_rules! settings {
                     $($name: self.$name.or(below.$name),)*
                     tls: self.tls.over(below.tls),
                     from_etcd: self.from_etcd,
+                    etcd: self.etcd,
                     discovery_password: self.discovery_password,
                 }
             }
@@ -108,6 +112,16 @@ settings! {
     #[arg(long, env = "QUORATE_HOST_WHITELIST", value_name = "HOST", value_delimiter = ',',
           help_heading = "Addresses", hide_env_values = true)]
     host_whitelist: Vec<AllowedHost>,
+
+    /// Serve etcd's v2 keys API under /v2 [default: false]
+    #[arg(long, env = "QUORATE_ENABLE_V2", value_name = "BOOL", num_args = 0..=1,
+          default_missing_value = "true", help_heading = "Addresses", hide_env_values = true)]
+    enable_v2: bool,
+
+    /// Serve etcd's JSON gateway under /v3 [default: true]
+    #[arg(long, env = "QUORATE_ENABLE_GRPC_GATEWAY", value_name = "BOOL", num_args = 0..=1,
+          default_missing_value = "true", help_heading = "Addresses", hide_env_values = true)]
+    enable_grpc_gateway: bool,
 
     /// Write the listen addresses to this file as JSON once the server is ready. The file is removed at shutdown
     #[arg(long, env = "QUORATE_READY_FILE", value_name = "FILE",
@@ -250,6 +264,12 @@ settings! {
           help_heading = "Cluster", hide_env_values = true)]
     discovery_token: String,
 
+    /// Bootstrap through the v2 keys API of another Quorate or etcd cluster: the URL of a directory whose key
+    /// _config/size holds the number of initial members
+    #[arg(long, env = "QUORATE_DISCOVERY", value_name = "URL",
+          help_heading = "Cluster", hide_env_values = true)]
+    discovery: String,
+
     /// User to log in as at --discovery-endpoints
     #[arg(long, env = "QUORATE_DISCOVERY_USER", value_name = "NAME",
           help_heading = "Cluster", hide_env_values = true)]
@@ -260,8 +280,8 @@ settings! {
           help_heading = "Cluster", hide_env_values = true)]
     discovery_password_file: PathBuf,
 
-    /// What to do if all initial members have already registered under --discovery-token. Keep the flag on later
-    /// starts, because it sets the member's role [default: exit]
+    /// What to do if all initial members have already registered under --discovery-token or --discovery. Keep the flag
+    /// on later starts, because it sets the member's role [default: exit]
     #[arg(long, env = "QUORATE_DISCOVERY_FALLBACK", value_name = "ACTION", value_enum,
           help_heading = "Cluster", hide_env_values = true)]
     discovery_fallback: Fallback,
@@ -358,6 +378,11 @@ settings! {
     #[arg(long, env = "QUORATE_MAX_ANSWER_SIZE", value_name = "SIZE",
           help_heading = "Limits", hide_env_values = true)]
     max_answer_size: ByteSize,
+
+    /// Maximum number of comparisons, or of operations in one branch, of a transaction [default: 128]
+    #[arg(long, env = "QUORATE_MAX_TXN_OPS", value_name = "N",
+          help_heading = "Limits", hide_env_values = true)]
+    max_txn_ops: Count,
 
     /// Maximum number of client connections. Further connections are closed immediately [default: 10000]
     #[arg(long, env = "QUORATE_MAX_CONNECTIONS", value_name = "N", value_parser = input::count::<usize>,

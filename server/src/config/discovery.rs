@@ -21,6 +21,23 @@ pub(crate) struct TokenDiscovery {
     pub(crate) access: DiscoveryAccess,
 }
 
+/// The initial members, by a directory in the v2 keys API of another cluster.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct V2Discovery {
+    /// As the user gave it; not empty.
+    pub(crate) url: String,
+    pub(crate) fallback: Fallback,
+}
+
+impl V2Discovery {
+    pub(super) fn of(url: Option<String>, fallback: Option<Fallback>) -> Option<Self> {
+        Some(Self {
+            url: url.filter(|url| !url.is_empty())?,
+            fallback: fallback.unwrap_or_default(),
+        })
+    }
+}
+
 /// TLS and the login for the discovery service.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct DiscoveryAccess {

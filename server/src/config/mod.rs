@@ -23,8 +23,8 @@ use quorate_registry::{DEFAULT_CAPACITY, EvictionBudget, MAX_CAPACITY};
 
 pub(crate) use arguments::ServeArguments;
 pub(crate) use cluster::{Duty, InitialClusterState, InitialMember, PeerUrl, Role};
-pub(crate) use discovery::{SrvDiscovery, TokenDiscovery};
-pub(crate) use etcd::{EtcdRequest, help as etcd_help};
+pub(crate) use discovery::{SrvDiscovery, TokenDiscovery, V2Discovery};
+pub(crate) use etcd::{EtcdOptions, EtcdRequest, help as etcd_help};
 #[cfg(test)]
 pub(crate) use etcd::{FLAGS as ETCD_FLAGS, Meaning as EtcdMeaning};
 #[cfg(test)]
@@ -53,6 +53,9 @@ pub(crate) struct Config {
     pub(crate) tls: TlsSettings,
     /// Whether the settings came from `quorate etcd`.
     pub(crate) from_etcd: bool,
+    pub(crate) etcd: EtcdOptions,
+    pub(crate) enable_v2: bool,
+    pub(crate) enable_grpc_gateway: bool,
     /// Empty: made of the addresses actually listened on.
     pub(crate) advertise_client: Vec<String>,
     /// Empty: those of the initial cluster, or made of the address actually listened on.
@@ -66,6 +69,7 @@ pub(crate) struct Config {
     pub(crate) discovery_srv: Option<SrvDiscovery>,
     /// Who founds the cluster, if that is for a list in another one to say.
     pub(crate) discovery: Option<TokenDiscovery>,
+    pub(crate) discovery_v2: Option<V2Discovery>,
     pub(crate) initial_cluster_state: InitialClusterState,
     pub(crate) initial_cluster_token: String,
     /// Members of the cluster to join; empty: none.
@@ -100,6 +104,7 @@ pub(crate) struct Config {
     pub(crate) quota_bytes: usize,
     pub(crate) max_request_bytes: usize,
     pub(crate) max_answer_bytes: usize,
+    pub(crate) max_txn_ops: usize,
     pub(crate) max_connections: usize,
     pub(crate) max_streams_per_connection: u32,
     pub(crate) limits: CountLimits,
@@ -153,6 +158,9 @@ impl Config {
             listen_metrics: settings.listen_metrics_urls.unwrap_or_default(),
             tls: TlsSettings::of(settings.tls),
             from_etcd: settings.from_etcd,
+            etcd: settings.etcd,
+            enable_v2: settings.enable_v2.unwrap_or_default(),
+            enable_grpc_gateway: settings.enable_grpc_gateway.unwrap_or(true),
             advertise_client: settings.advertise_client.unwrap_or_default(),
             advertise_peer: settings.advertise_peer.unwrap_or_default(),
             cors: settings.cors.unwrap_or_default(),
@@ -170,6 +178,7 @@ impl Config {
                 settings.discovery_dns,
             ),
             discovery,
+            discovery_v2: V2Discovery::of(settings.discovery, settings.discovery_fallback),
             initial_cluster_state: settings.initial_cluster_state.unwrap_or_default(),
             initial_cluster_token: settings
                 .initial_cluster_token
@@ -231,6 +240,7 @@ impl Config {
             quota_bytes: settings.quota.map_or(8 << 30, |size| size.0),
             max_request_bytes: settings.max_request_size.map_or(1536 << 10, |size| size.0),
             max_answer_bytes: settings.max_answer_size.map_or(256 << 20, |size| size.0),
+            max_txn_ops: settings.max_txn_ops.map_or(128, |count| count.0),
             max_connections: settings.max_connections.unwrap_or(10_000),
             max_streams_per_connection: settings.max_streams_per_connection.unwrap_or(10_000),
             limits,
@@ -285,6 +295,7 @@ impl Config {
             ("'initial-cluster'", !self.initial_cluster.is_empty()),
             ("'discovery-srv'", self.discovery_srv.is_some()),
             ("'discovery-token'", self.discovery.is_some()),
+            ("'discovery'", self.discovery_v2.is_some()),
         ];
         let chosen: Vec<&str> = ways
             .iter()

@@ -8,7 +8,7 @@ use quorate_types::input;
 
 use crate::config::cluster::{InitialMember, PeerUrl};
 use crate::config::values::{ByteSize, LogFormat, LogLevel, Period, cause, positive};
-use crate::config::{ListenAddress, ServeArguments, auth};
+use crate::config::{ListenAddress, Role, ServeArguments, auth};
 
 /// One flag.
 #[derive(Debug)]
@@ -241,12 +241,29 @@ pub(crate) const FLAGS: &[Flag] = &[
     Flag::switch(
         "strict-reconfig-check",
         true,
-        Absent("changes that would lose quorum are always rejected"),
+        Sets("", |to, text| {
+            to.etcd.strict_reconfig_check = text == "true";
+            Ok(())
+        }),
     ),
-    Flag::value("max-learners", "", Moot),
+    Flag::value(
+        "max-learners",
+        "1",
+        Sets("", |to, text| {
+            to.etcd.max_learners = Some(input::count(text).map_err(cause)?);
+            Ok(())
+        }),
+    ),
     Flag::value("raft-read-timeout", "", Moot),
     Flag::value("raft-write-timeout", "", Moot),
-    Flag::value("corrupt-check-time", "", Moot),
+    Flag::value(
+        "corrupt-check-time",
+        "0s",
+        Sets("corruption_check_interval", |to, text| {
+            to.corruption_check_interval = time_or_default(text)?;
+            Ok(())
+        }),
+    ),
     Flag::switch("initial-corrupt-check", false, Moot),
     Flag::switch("compact-hash-check-enabled", false, Moot),
     Flag::value("compact-hash-check-time", "", Moot),
@@ -254,13 +271,7 @@ pub(crate) const FLAGS: &[Flag] = &[
     Flag::switch("enable-lease-checkpoint", false, Moot),
     Flag::switch("enable-lease-checkpoint-persist", false, Moot),
     // Finding the others.
-    Flag::value(
-        "discovery",
-        "",
-        Refused(
-            "v2 discovery was removed in etcd 3.6; use --discovery-token and --discovery-endpoints",
-        ),
-    ),
+    Flag::value("discovery", "", sets!(|text| discovery = text.to_owned())),
     Flag::value(
         "discovery-srv",
         "",
@@ -289,7 +300,15 @@ pub(crate) const FLAGS: &[Flag] = &[
     Flag::value(
         "proxy",
         "off",
-        Refused("the v2 proxy was removed in etcd 3.6"),
+        Sets("", |to, text| {
+            to.etcd.proxy = match text {
+                "off" => None,
+                "on" => Some(Role::Proxy),
+                "readonly" => Some(Role::ReadOnlyProxy),
+                _ => return Err("expected off, on or readonly".to_owned()),
+            };
+            Ok(())
+        }),
     ),
     Flag::value("proxy-failure-wait", "", Moot),
     Flag::value("proxy-refresh-interval", "", Moot),
@@ -343,7 +362,7 @@ pub(crate) const FLAGS: &[Flag] = &[
     Flag::value(
         "max-txn-ops",
         "128",
-        Absent("the limit is fixed at 128 operations per transaction"),
+        sets!(|text| max_txn_ops = text.parse()?),
     ),
     Flag::value("grpc-keepalive-min-time", "", Moot),
     Flag::value("grpc-keepalive-interval", "", Moot),
@@ -363,18 +382,18 @@ pub(crate) const FLAGS: &[Flag] = &[
         "",
         Absent("HTTP is served on the same port as gRPC"),
     ),
-    Flag::switch("enable-grpc-gateway", true, Moot),
+    Flag::switch(
+        "enable-grpc-gateway",
+        true,
+        sets!(|text| enable_grpc_gateway = text == "true"),
+    ),
     Flag::value("cors", "", sets!(|text| cors = listed(text, str::parse)?)),
     Flag::value(
         "host-whitelist",
         "*",
         sets!(|text| host_whitelist = listed(text, str::parse)?),
     ),
-    Flag::switch(
-        "enable-v2",
-        false,
-        Refused("the v2 API was removed in etcd 3.6"),
-    ),
+    Flag::switch("enable-v2", false, sets!(|text| enable_v2 = text == "true")),
     Flag::value("v2-deprecation", "", Moot),
     // Encryption and users.
     Flag::value("cert-file", "", sets!(|text| tls.cert_file = text.into())),
@@ -530,7 +549,14 @@ pub(crate) const FLAGS: &[Flag] = &[
         "",
         sets!(|text| listen_metrics_urls = listed(text, address)?),
     ),
-    Flag::value("metrics", "basic", Moot),
+    Flag::value(
+        "metrics",
+        "basic",
+        Sets("", |to, text| {
+            to.etcd.extensive_metrics = text == "extensive";
+            Ok(())
+        }),
+    ),
     Flag::switch(
         "enable-pprof",
         false,

@@ -6,10 +6,12 @@
 mod file;
 mod flags;
 mod line;
+mod options;
 
 use std::path::PathBuf;
 
 pub(crate) use self::flags::{FLAGS, Flag, Meaning};
+pub(crate) use self::options::EtcdOptions;
 use super::{ListenAddress, LogFormat, ServeArguments};
 
 /// Flags for which earlier releases took any value. Those had no TLS, so without it a wrong value is only a warning.
@@ -95,6 +97,12 @@ impl EtcdSettings {
     fn of(given: Vec<Given>, mut warnings: Vec<String>) -> Result<Self, String> {
         let mut arguments = ServeArguments {
             from_etcd: true,
+            etcd: EtcdOptions {
+                strict_reconfig_check: true,
+                max_learners: Some(1),
+                slow_request: Some(std::time::Duration::from_millis(300)),
+                ..EtcdOptions::default()
+            },
             ..ServeArguments::default()
         };
         let mut tls_errors = Vec::new();
