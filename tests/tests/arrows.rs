@@ -62,6 +62,7 @@ fn the_client_side_does_not_reach_the_server_side() {
         assert_not_reached(
             package,
             &[
+                "flate2",
                 "openraft",
                 "redb",
                 "quorate-wal",

@@ -23,16 +23,26 @@ impl Reader<'_> {
     /// Answers a Range in a transaction: all of it, or [`EtcdError::AnswerTooLarge`]. The header has the current
     /// revision, even of a read in the past.
     pub(crate) fn range(&self, request: &RangeRequest) -> Result<RangeResponse, Stop> {
-        self.read_range(request, false)
+        self.read_range(request, false, true)
     }
 
     /// Answers a plain Range. One with a limit ends early, with `more`, where the response would grow too large, but
     /// has at least one key.
     pub(crate) fn page(&self, request: &RangeRequest) -> Result<RangeResponse, Stop> {
-        self.read_range(request, request.limit > 0)
+        self.read_range(request, request.limit > 0, true)
     }
 
-    fn read_range(&self, request: &RangeRequest, may_cut: bool) -> Result<RangeResponse, Stop> {
+    /// As [`page`](Self::page), but `count` is not valid: counting the rest for each chunk would take quadratic time.
+    pub(crate) fn chunk(&self, request: &RangeRequest) -> Result<RangeResponse, Stop> {
+        self.read_range(request, true, false)
+    }
+
+    fn read_range(
+        &self,
+        request: &RangeRequest,
+        may_cut: bool,
+        counts: bool,
+    ) -> Result<RangeResponse, Stop> {
         let at = self.at(request.revision)?;
         let order = Order::of(request)?;
         // So many versions are certain to exceed the response size.
@@ -49,7 +59,7 @@ impl Reader<'_> {
             // One more shows that there are more.
             wanted: limit + 1,
         };
-        let (mut found, count) = self.search(request, order, &query)?;
+        let (mut found, count) = self.search(request, order, &query, counts)?;
         let mut response = RangeResponse {
             header: header(self.revision),
             count: i64::try_from(count).unwrap_or(i64::MAX),
@@ -98,6 +108,7 @@ impl Reader<'_> {
         request: &RangeRequest,
         order: Order,
         query: &Query,
+        counts: bool,
     ) -> Result<(Vec<Seen>, usize), EtcdError> {
         // The most frequent read.
         if request.range_end.is_empty() {
@@ -118,7 +129,7 @@ impl Reader<'_> {
             SortTarget::Mod => self.first_by(Rank::Modified, &range, query)?,
             SortTarget::Version | SortTarget::Value => self.select(&range, &query.exhaustive())?,
         };
-        let count = if found.len() < query.wanted && !query.has_filters() {
+        let count = if !counts || (found.len() < query.wanted && !query.has_filters()) {
             found.len()
         } else {
             self.count(&range, query.at)?

@@ -362,6 +362,22 @@ impl Store {
         self.read(request.revision > 0, |reader| reader.page(request))
     }
 
+    /// Reads the start of a range: at least one key, and otherwise at most `max_bytes`. `count` is not valid.
+    ///
+    /// # Errors
+    /// The request is invalid, or its revision is not kept or not there yet.
+    pub fn range_chunk(
+        &self,
+        request: &RangeRequest,
+        max_bytes: usize,
+    ) -> Result<RangeResponse, EtcdError> {
+        validate::range(request)?;
+        self.read(request.revision > 0, |reader| {
+            reader.room.set(max_bytes);
+            reader.chunk(request)
+        })
+    }
+
     /// Answers a transaction that only reads (see [`crate::is_read_only`]) from the local state.
     ///
     /// # Errors

@@ -43,6 +43,7 @@ impl Member {
             is_learner: own.is_some_and(|known| known.is_learner),
             storage_version: STORAGE_VERSION.to_owned(),
             db_size_quota: i64::try_from(self.options().quota_bytes).unwrap_or(i64::MAX),
+            downgrade_info: None,
         }
     }
 
@@ -72,6 +73,7 @@ impl Member {
             unix_ms: unix_ms(),
             auth_enabled: auth.is_enabled(),
             auth_revision: auth.revision(),
+            file_bytes: self.store().size_bytes(),
         }
     }
 

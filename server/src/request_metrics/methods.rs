@@ -13,6 +13,7 @@ const RPCS: &[&str] = &[
     "etcdserverpb.Lease/LeaseGrant",
     "etcdserverpb.Lease/LeaseRevoke",
     "etcdserverpb.KV/Compact",
+    "etcdserverpb.KV/RangeStream",
     "etcdserverpb.Lease/LeaseKeepAlive",
     "etcdserverpb.Lease/LeaseTimeToLive",
     "etcdserverpb.Lease/LeaseLeases",

@@ -3,7 +3,7 @@
 //! An operation is a method of [`Service`] or [`RegistryService`] that takes a [`Caller`]. It gets the member or the
 //! registry from `admission` or `registry_admission`, where requests are checked.
 //!
-//! - `kv`, `watch`, `lease`, `lock`, `election`, `cluster`, `maintenance`, `auth`: etcd's operations;
+//! - `kv`, `range_stream`, `watch`, `lease`, `lock`, `election`, `cluster`, `maintenance`, `auth`: etcd's operations;
 //! - `registry`, `session`: registration and discovery; `admin`: operators' changes to the registry;
 //! - `access`: rights on services; `audit`: the record of who changed what;
 //! - `wait_queue`, `key_events`: the queue behind locks and elections.
@@ -22,6 +22,7 @@ mod kv;
 mod lease;
 mod lock;
 mod maintenance;
+mod range_stream;
 mod registry;
 mod registry_admission;
 mod session;

@@ -241,6 +241,15 @@ impl Kv for Service {
         self.run(&self.counts.range, &self.scripts.range, q).await
     }
 
+    type RangeStreamStream = BoxStream<'static, Result<RangeStreamResponse, Status>>;
+
+    async fn range_stream(
+        &self,
+        _: Request<RangeRequest>,
+    ) -> Result<Response<Self::RangeStreamStream>, Status> {
+        Err(Status::unimplemented("not in the script"))
+    }
+
     async fn put(&self, q: Request<PutRequest>) -> Result<Response<PutResponse>, Status> {
         self.run(&self.counts.put, &self.scripts.put, q).await
     }

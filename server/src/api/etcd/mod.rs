@@ -40,6 +40,9 @@ handlers! {
         txn(pb::TxnRequest) -> pb::TxnResponse, read if Service::is_read_only;
         compact(pb::CompactionRequest) -> pb::CompactionResponse;
     }
+    streams {
+        range_stream(pb::RangeRequest) -> RangeStreamStream<pb::RangeStreamResponse>, Some(Subscription);
+    }
 }
 
 handlers! {

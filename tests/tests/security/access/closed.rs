@@ -85,7 +85,7 @@ fn rpcs() -> BTreeMap<String, (Rule, Vec<u8>)> {
     let put = etcd::request_op::Request::RequestPut(message!(etcd::PutRequest { key: "t" }));
     let watch = RequestUnion::CreateRequest(message!(etcd::WatchCreateRequest { key: "k" }));
     let leader = message!(election::LeaderKey { name: "x", key: "x/1", rev: 1, lease: 7 });
-    rule!(Right, "etcdserverpb.KV", "Range Put DeleteRange", etcd::RangeRequest { key: "t" });
+    rule!(Right, "etcdserverpb.KV", "Range RangeStream Put DeleteRange", etcd::RangeRequest { key: "t" });
     rule!(Right, "etcdserverpb.KV", "Txn", etcd::TxnRequest { success: [message!(etcd::RequestOp { request: put })] });
     rule!(Root, "etcdserverpb.KV", "Compact", etcd::CompactionRequest { revision: 1 });
     rule!(Right, "etcdserverpb.Watch", "Watch", etcd::WatchRequest { request_union: watch });
