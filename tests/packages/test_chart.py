@@ -248,15 +248,19 @@ def test_node_groups_take_over_slots_and_clients(release):
     holds = {name: (row["holds"], row["zone"]) for name, row in release.rows("slots", "--wait").items() if row["holds"]}
     assert holds == {"quorate-data-0": (1024, "a"), "quorate-data-1": (1024, "b")}
 
-    # A drain that cannot finish removes nothing, and an upgrade with the old counts cancels it.
+    # A drain that cannot finish removes nothing. Whether it starts depends on when the failure is detected.
     members = release.members()
     release.fault("down", "quorate-data-0")
     with pytest.raises(AssertionError, match="pre-upgrade hooks failed"):
         release.upgrade("data.replicas=1,resize.timeoutSeconds=5")
-    assert release.rows("slots")["quorate-data-1"]["state"] == "draining"
-    release.upgrade("data.replicas=2")
     release.fault("", "quorate-data-0")
     assert release.settle(1, data=2, session=1) == members
+
+    # An upgrade with the old counts cancels a drain.
+    release.until(lambda: release.rows("slots")["quorate-data-0"]["holds"] == 1024)
+    release.quorate("slots", "drain", "quorate-data-1")
+    assert release.rows("slots")["quorate-data-1"]["state"] in ("draining", "drained")
+    release.upgrade("data.replicas=2")
     assert release.rows("slots", "--wait")["quorate-data-1"]["state"] == "up"
 
     release.upgrade("data.replicas=1,session.replicas=2")
