@@ -44,6 +44,8 @@ pub(crate) struct AuthOptions {
     /// How long a simple token stays valid while it is not used.
     pub(crate) token_ttl: Duration,
     pub(crate) bcrypt_cost: u32,
+    /// `--expect-auth`: an empty data directory does not mean that the cluster has no users.
+    pub(crate) is_expected: bool,
 }
 
 impl Default for AuthOptions {
@@ -52,6 +54,7 @@ impl Default for AuthOptions {
             jwt: None,
             token_ttl: Duration::from_secs(300),
             bcrypt_cost: 10,
+            is_expected: false,
         }
     }
 }
@@ -172,11 +175,7 @@ impl Auth {
         credentials: &Credentials,
         is_allowed: impl FnOnce(&Rights<'_>) -> bool,
     ) -> Result<Identity, AuthError> {
-        self.with_state(|state| {
-            let identity = credentials.identify(state, &self.0.tokens)?;
-            self.check(state, &identity, is_allowed)?;
-            Ok(identity)
-        })
+        self.admit(credentials, |_, _| false, is_allowed)
     }
 
     /// As [`require`](Self::require), for keys: as in etcd, a JWT must be as new as the last change of any user or role.
@@ -185,9 +184,18 @@ impl Auth {
         credentials: &Credentials,
         is_allowed: impl FnOnce(&Rights<'_>) -> bool,
     ) -> Result<Identity, AuthError> {
+        self.admit(credentials, Identity::predates, is_allowed)
+    }
+
+    fn admit(
+        &self,
+        credentials: &Credentials,
+        is_outdated: impl FnOnce(&Identity, &AuthState) -> bool,
+        is_allowed: impl FnOnce(&Rights<'_>) -> bool,
+    ) -> Result<Identity, AuthError> {
         self.with_state(|state| {
             let identity = credentials.identify(state, &self.0.tokens)?;
-            if identity.predates(state) {
+            if is_outdated(&identity, state) {
                 return Err(AuthError::OldRevision);
             }
             self.check(state, &identity, is_allowed)?;

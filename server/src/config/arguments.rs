@@ -457,6 +457,12 @@ settings! {
           help_heading = "Authentication", hide_env_values = true)]
     bcrypt_cost: u32,
 
+    /// On an empty data directory, reject clients until a quorum confirms whether authentication is enabled. A member
+    /// with TLS always does [default: false]
+    #[arg(long, env = "QUORATE_EXPECT_AUTH", value_name = "BOOL", num_args = 0..=1,
+          default_missing_value = "true", help_heading = "Authentication", hide_env_values = true)]
+    expect_auth: bool,
+
     /// Number of threads that serve client connections, from 1 to 1024 [default: one per CPU core]
     #[arg(long, env = "QUORATE_CLIENT_THREADS", value_name = "N", value_parser = input::count::<usize>,
           help_heading = "Limits", hide_env_values = true)]

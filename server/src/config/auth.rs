@@ -22,6 +22,7 @@ pub(super) fn options(settings: &ServeArguments) -> AuthOptions {
         jwt: settings.auth_token.clone().and_then(|kind| kind.0),
         token_ttl: settings.auth_token_ttl.unwrap_or(default.token_ttl),
         bcrypt_cost: settings.bcrypt_cost.unwrap_or(default.bcrypt_cost),
+        is_expected: settings.expect_auth.unwrap_or(false),
     }
 }
 

@@ -108,6 +108,7 @@ impl Server {
             Arc::clone(&admission),
             auth.clone(),
             identity.origin() == Origin::Joined,
+            config.auth.is_expected,
         ));
         keepers.spawn(history_check::save_marks(
             member.clone(),

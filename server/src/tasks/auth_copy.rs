@@ -33,12 +33,13 @@ pub(crate) async fn await_copy(
     admission: Arc<Admission>,
     auth: Auth,
     has_joined: bool,
+    is_expected: bool,
 ) {
-    // An empty directory may be a lost one. Plaintext members have always served discovery before their first quorum.
+    // An empty directory may be a lost one. By default, a plaintext member serves discovery before its first quorum.
     let listeners = &member.options().tls.listeners;
     let must_confirm = !has_joined
         && member.node().status().applied == 0
-        && listeners.iter().any(|listener| listener.accepts_tls);
+        && (is_expected || listeners.iter().any(|listener| listener.accepts_tls));
     admission.until_open().await;
     // The entry that added this member is newer than everything that the cluster had then.
     let is_added = || {

@@ -110,7 +110,17 @@ async fn a_member_that_missed_the_enabling_serves_no_stranger() -> Result<()> {
 #[tokio::test]
 async fn a_tls_member_that_lost_its_directory_serves_no_stranger() -> Result<()> {
     let pki = Pki::new()?;
-    let mut cluster = Cluster::start_tls(3, &pki, Tls::Server, &CHEAP)?;
+    stays_closed_when_wiped(Cluster::start_tls(3, &pki, Tls::Server, &CHEAP)?).await
+}
+
+#[tokio::test]
+async fn a_plaintext_member_that_expects_auth_serves_nobody_from_an_empty_directory() -> Result<()>
+{
+    let flags = [&CHEAP[..], &["--expect-auth"]].concat();
+    stays_closed_when_wiped(Cluster::start_with(3, &flags)?).await
+}
+
+async fn stays_closed_when_wiped(mut cluster: Cluster) -> Result<()> {
     cluster.enable_auth().await?;
     for number in 0..3 {
         cluster.member(number).kill();
