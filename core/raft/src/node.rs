@@ -248,6 +248,9 @@ impl Node {
             leader_changes: self.inner.leadership.leader_changes(),
             commit_times: self.inner.proposer.commit_times(),
             fsync_times: self.inner.log.sync_times().all(),
+            etcd_fsync_times: self.inner.log.sync_times().in_etcd_buckets(),
+            failed_proposals: self.inner.proposer.failures(),
+            queued_proposals: self.inner.proposer.queued(),
         }
     }
 

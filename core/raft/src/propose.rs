@@ -14,7 +14,7 @@ mod queue;
 mod waiters;
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use futures::FutureExt as _;
@@ -95,6 +95,16 @@ struct Shared {
     drained: Notify,
     /// From proposing a batch as the leader until it is applied.
     commit_times: Histogram,
+    failures: AtomicU64,
+}
+
+/// Counts a failure when it is dropped.
+struct Unfinished<'a>(&'a AtomicU64);
+
+impl Drop for Unfinished<'_> {
+    fn drop(&mut self) {
+        self.0.fetch_add(1, Ordering::Relaxed);
+    }
 }
 
 impl Proposer {
@@ -111,6 +121,7 @@ impl Proposer {
             queue: Mutex::new(Queue::new(limits)),
             drained: Notify::new(),
             commit_times: Histogram::default(),
+            failures: AtomicU64::new(0),
         });
         let runtime = shared.parts.runtime.clone();
         runtime.spawn(follow_routes(
@@ -123,7 +134,17 @@ impl Proposer {
     /// Proposes a command and waits for its outcome. Dropping the future withdraws a command that still waits
     /// for a batch; one that is under way takes effect or not.
     pub(crate) async fn propose(&self, command: Command) -> Answer {
-        self.enqueue(command, false).await
+        let unfinished = Unfinished(&self.shared.failures);
+        let answer = self.enqueue(command, false).await;
+        // A command that the state machine rejects has been committed.
+        if matches!(answer, Ok(_) | Err(ProposeError::Etcd(_))) {
+            std::mem::forget(unfinished);
+        }
+        answer
+    }
+
+    pub(crate) fn failures(&self) -> u64 {
+        self.shared.failures.load(Ordering::Relaxed)
     }
 
     async fn enqueue(&self, command: Command, passed_on: bool) -> Answer {
@@ -240,7 +261,6 @@ impl Proposer {
         }
     }
 
-    #[cfg(test)]
     pub(crate) fn queued(&self) -> usize {
         self.shared.queue.lock().waiting()
     }

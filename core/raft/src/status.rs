@@ -42,6 +42,12 @@ pub struct NodeMetrics {
     pub commit_times: Distribution,
     /// The durations of its log's fsyncs.
     pub fsync_times: Distribution,
+    /// The same in etcd's buckets.
+    pub etcd_fsync_times: Distribution,
+    /// Proposals that were not committed, or whose caller stopped waiting for the outcome.
+    pub failed_proposals: u64,
+    /// Proposals that wait to be put into a batch.
+    pub queued_proposals: usize,
 }
 
 /// A member, as the newest membership that is applied has it.

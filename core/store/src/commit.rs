@@ -5,6 +5,7 @@
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::time::Instant;
 
 use bytes::Bytes;
 use redb::{Durability, WriteTransaction};
@@ -193,7 +194,9 @@ impl Pending {
             txn.set_quick_repair(is_durable);
             self.layers.write(&self.memtable, &self.standing, &txn)?;
             also(&txn)?;
+            let started = Instant::now();
             txn.commit().map_err(disk("committing a transaction"))?;
+            shared.commit_times.observe(started.elapsed());
             Layers::open(&self.layers.file, &self.standing)
         };
         let layers = write().map_err(|fault| shared.fail(&fault))?;

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use parking_lot::{Mutex, RwLock};
 use quorate_disk::{Directory, Disk};
+use quorate_histogram::{Distribution, Histogram, Scale};
 use quorate_proto::etcdserverpb::{
     AlarmMember, RangeRequest, RangeResponse, TxnRequest, TxnResponse,
 };
@@ -111,6 +112,7 @@ pub(crate) struct Shared {
     pub(crate) compaction_holds: Holds,
     /// The rows' sizes, with their keys'.
     pub(crate) stored_bytes: AtomicU64,
+    pub(crate) commit_times: Histogram,
 }
 
 impl Shared {
@@ -194,6 +196,7 @@ impl Store {
         let view = View::of(&layers, &standing);
         Ok(Self {
             shared: Arc::new(Shared {
+                commit_times: Histogram::new(Scale::EtcdDisk),
                 directory,
                 state: RwLock::new(State {
                     index,
@@ -441,6 +444,12 @@ impl Store {
     #[must_use]
     pub fn alarms(&self) -> Vec<AlarmMember> {
         self.shared.state.read().view.standing.alarms.list()
+    }
+
+    /// The durations of the database's commits: memtable flushes, checkpoints and compaction steps.
+    #[must_use]
+    pub fn commit_times(&self) -> Distribution {
+        self.shared.commit_times.read()
     }
 
     /// The size of the database's file.

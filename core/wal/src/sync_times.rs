@@ -4,22 +4,34 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use quorate_histogram::{Distribution, Histogram};
+use quorate_histogram::{Distribution, Histogram, Scale};
 
 /// How many of the latest durations are kept.
 const RECENT: usize = 128;
 
 /// The durations of the `fdatasync` calls on the active segment.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub struct SyncTimes {
     all: Histogram,
+    in_etcd_buckets: Histogram,
     /// Only the writer thread and a rare reader take this lock.
     recent: Mutex<VecDeque<Duration>>,
+}
+
+impl Default for SyncTimes {
+    fn default() -> Self {
+        Self {
+            all: Histogram::default(),
+            in_etcd_buckets: Histogram::new(Scale::EtcdDisk),
+            recent: Mutex::default(),
+        }
+    }
 }
 
 impl SyncTimes {
     pub(crate) fn observe(&self, duration: Duration) {
         self.all.observe(duration);
+        self.in_etcd_buckets.observe(duration);
         let mut recent = self.recent.lock();
         if recent.len() == RECENT {
             recent.pop_front();
@@ -31,6 +43,12 @@ impl SyncTimes {
     #[must_use]
     pub fn all(&self) -> Distribution {
         self.all.read()
+    }
+
+    /// The same as [`all`](Self::all), in etcd's buckets.
+    #[must_use]
+    pub fn in_etcd_buckets(&self) -> Distribution {
+        self.in_etcd_buckets.read()
     }
 
     /// The latest 128 at most, shortest first.

@@ -14,6 +14,7 @@ mod ready_file;
 mod rebuild;
 mod secure;
 mod server;
+mod service_manager;
 mod signals;
 mod state;
 

@@ -6,7 +6,6 @@ use std::time::Duration;
 
 use quorate_raft::{ConsensusThread, Peers};
 use quorate_registry::{Planner, Registry, SystemClock};
-use sd_notify::NotifyState;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 use tonic::service::Routes;
@@ -15,6 +14,7 @@ use tonic_health::server::HealthReporter;
 
 use super::options::{client_limits, member_options, registry_options};
 use super::ready_file::{Ready, ReadyFile};
+use super::service_manager;
 use super::signals::StopSignals;
 use super::{CHORES_WITHIN, advertised, banner, history_check, state};
 use crate::api::{self, BrowserPolicy, Origins};
@@ -257,7 +257,7 @@ impl Server {
             data = %data_dir.path().display(),
             "ready to serve client requests"
         );
-        tell_manager(NotifyState::Ready);
+        service_manager::notify(service_manager::READY);
         banner::print(config, &addresses.clients, &addresses.peers);
         std::future::pending().await
     }
@@ -271,7 +271,7 @@ impl Server {
         tokio::select! {
             (name, _) = signals.next() => {
                 tracing::info!("{name}, draining");
-                tell_manager(NotifyState::Stopping);
+                service_manager::notify(service_manager::STOPPING);
                 tokio::spawn(signals.exit_at_next());
                 Ok(())
             }
@@ -346,13 +346,6 @@ fn check_advertised(member: &Member) {
     let unnamed = options.tls.name_warning(&options.client_urls);
     for warning in warnings.into_iter().chain(unnamed) {
         tracing::warn!("{warning}");
-    }
-}
-
-/// Tells the service manager, such as systemd, if one wants to know.
-fn tell_manager(state: NotifyState<'_>) {
-    if let Err(error) = sd_notify::notify(&[state]) {
-        tracing::warn!(%error, "cannot notify the service manager");
     }
 }
 
