@@ -15,6 +15,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
             "quorate/peer.proto",
             "quorate/log.proto",
             "quorate/snapshot.proto",
+            "quorate/standby.proto",
         ],
         ["proto"],
     )?;

@@ -122,7 +122,7 @@ impl Writing<'_> {
                 changed.map_err(EtcdError::Auth)?;
                 Reply::Amended(true)
             }
-            Op::Attributed(_) => return Err(unknown_command().into()),
+            Op::Attributed(_) | Op::Standby(_) => return Err(unknown_command().into()),
             Op::Alarm(request) => Reply::Alarm(self.alarm(&request)),
             Op::Amend(amendment) => Reply::Amended(self.standing.catalog.amend(amendment)),
         })

@@ -96,6 +96,7 @@ impl Writing<'_> {
             Op::Compact(_)
             | Op::Alarm(_)
             | Op::Auth(_)
+            | Op::Standby(_)
             | Op::LeaseCheckpoint(_)
             | Op::Attributed(_) => false,
         }

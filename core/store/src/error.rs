@@ -124,6 +124,22 @@ errors! {
     NotLeader = FailedPrecondition, Unavailable, "not leader";
     /// Another member's state took the place of the one that was being saved.
     TakenOver = Unavailable, Unavailable, "this member installed a snapshot from the leader during the request; try again";
+    /// Only the mirror writes to a standby.
+    Standby = FailedPrecondition, FailedPrecondition, "this cluster is a standby; write to the primary, or run 'quorate standby promote'";
+    /// A standby has only a part of its source's keys.
+    CopyIncomplete = Unavailable, Unavailable, "this standby's copy of its source is incomplete; wait for 'quorate mirror' to finish it";
+    /// The request is for a standby.
+    NotStandby = FailedPrecondition, FailedPrecondition, "this cluster is not a standby";
+    /// The standby has attached to another cluster.
+    OtherSource = FailedPrecondition, FailedPrecondition, "this standby follows another source";
+    /// Another mirror has attached, or an operator has detached this one.
+    MirrorReplaced = FailedPrecondition, Conflict, "this mirror is no longer attached to the standby";
+    /// The request was made for another revision, or a part of its batch is missing.
+    StandbyMoved = FailedPrecondition, Conflict, "the standby is not at the expected position";
+    /// A mirrored event does not follow from the standby's state.
+    MirrorDiverged = FailedPrecondition, FailedPrecondition, "the mirrored changes do not continue the standby's history";
+    /// A malformed or oversized request of a mirror, or a revision bump out of range.
+    InvalidStandbyChange = InvalidArgument, InvalidArgument, "invalid standby request";
     /// The local state could not be read; see [`crate::Store::fault`].
     Corrupt = DataLoss, Corrupt, "corrupt cluster";
 }

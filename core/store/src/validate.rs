@@ -42,7 +42,8 @@ pub(crate) fn command(command: &Command, max_ops: usize) -> Result<(), EtcdError
             | Op::LeaseRevoke(_)
             | Op::LeaseCheckpoint(_)
             | Op::Alarm(_)
-            | Op::Auth(_),
+            | Op::Auth(_)
+            | Op::Standby(_),
         ) => Ok(()),
     }
 }

@@ -139,7 +139,12 @@ impl Model {
                 }
                 Reply::LeaseCheckpoint
             }
-            Op::Alarm(_) | Op::Amend(_) | Op::Bounded(_) | Op::Attributed(_) | Op::Auth(_) => {
+            Op::Alarm(_)
+            | Op::Amend(_)
+            | Op::Bounded(_)
+            | Op::Attributed(_)
+            | Op::Auth(_)
+            | Op::Standby(_) => {
                 unreachable!("the model knows only keys and leases")
             }
         };
