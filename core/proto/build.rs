@@ -40,6 +40,8 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         .bytes(".quorate.v1.SessionOpened.resume_token")
         // Rare and large: it must not grow every peer response.
         .boxed(".quorate.v1.PeerAnswer.body.report")
+        .boxed(".quorate.v1.ForwardOutcome.outcome.v2")
+        .boxed(".quorate.log.v1.Command.op.v2")
         // They hold secrets.
         .skip_debug([
             ".quorate.v1.EnrollRequest",

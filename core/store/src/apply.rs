@@ -64,6 +64,8 @@ pub enum Reply {
     Alarm(AlarmResponse),
     /// To an Amendment: whether it was made. Also to an AuthChange, which is always made unless it is rejected.
     Amended(bool),
+    /// To a V2Write: its event, or the v2 error with which it was rejected.
+    V2(Box<quorate_v2::V2Outcome>),
 }
 
 /// What became of one command.
@@ -123,6 +125,7 @@ impl Writing<'_> {
                 Reply::Amended(true)
             }
             Op::Attributed(_) | Op::Standby(_) => return Err(unknown_command().into()),
+            Op::V2(write) => Reply::V2(Box::new(self.write_v2(&write)?)),
             Op::Alarm(request) => Reply::Alarm(self.alarm(&request)),
             Op::Amend(amendment) => Reply::Amended(self.standing.catalog.amend(amendment)),
         })

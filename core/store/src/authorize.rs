@@ -87,6 +87,7 @@ impl Writing<'_> {
                 Some(Write::Txn(txn)) => rights.may_txn(txn, &may_use),
                 None => false,
             },
+            Op::V2(write) => quorate_v2::rights::may_send(rights, write),
             Op::LeaseGrant(_) => true,
             Op::LeaseRevoke(revoke) => may_use(revoke.id),
             Op::Amend(_) => {

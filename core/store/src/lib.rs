@@ -50,6 +50,7 @@ mod tables;
 #[cfg(test)]
 mod testing;
 mod txn;
+mod v2;
 mod validate;
 mod view;
 mod watch;
@@ -72,4 +73,5 @@ pub use leases::{DueCheckpoint, LeaseInfo, Leases};
 pub use snapshot::{Incoming, Received};
 pub use store::{Store, StoreOptions};
 pub use txn::is_read_only;
+pub use v2::{V2Keys, V2ReadError};
 pub use watch::{StreamOverrun, WatchLimits, WatchStream, watched_key};

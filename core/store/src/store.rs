@@ -390,6 +390,19 @@ impl Store {
         self.read(true, |reader| reader.read_txn(request))
     }
 
+    /// Reads the v2 tree in the local state, at one revision.
+    ///
+    /// # Errors
+    /// A listing is too large.
+    pub fn read_v2<R>(
+        &self,
+        read: impl Fn(&crate::V2Keys<'_>) -> Result<R, crate::V2ReadError>,
+    ) -> Result<R, EtcdError> {
+        self.read(false, |reader| {
+            read(&crate::V2Keys(reader)).map_err(|error| error.0)
+        })
+    }
+
     fn read<R>(
         &self,
         only_once: bool,

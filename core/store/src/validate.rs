@@ -41,6 +41,7 @@ pub(crate) fn command(command: &Command, max_ops: usize) -> Result<(), EtcdError
             Op::Compact(_)
             | Op::LeaseRevoke(_)
             | Op::LeaseCheckpoint(_)
+            | Op::V2(_)
             | Op::Alarm(_)
             | Op::Auth(_)
             | Op::Standby(_),

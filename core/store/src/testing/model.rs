@@ -141,6 +141,7 @@ impl Model {
             }
             Op::Alarm(_)
             | Op::Amend(_)
+            | Op::V2(_)
             | Op::Bounded(_)
             | Op::Attributed(_)
             | Op::Auth(_)

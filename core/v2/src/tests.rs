@@ -1,0 +1,1 @@
+//! The tree on a map in memory.
