@@ -3,6 +3,9 @@
 //! Two puts of a key are a mistake, and a put inside a deleted range is too; two deletes are
 //! not. The branches of a nested transaction exclude each other, so each is compared with what
 //! surrounds them, not with the other.
+//!
+//! As in etcd, a delete to the end of the key space may overlap a put, so a transaction can clear the keys and write
+//! new ones. Such a key does change twice in its revision. A later put that needs the old version is still a conflict.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
@@ -17,6 +20,10 @@ use crate::error::EtcdError;
 pub(crate) struct ChangedKeys<'a> {
     puts: BTreeSet<&'a [u8]>,
     deletes: Ranges,
+    /// The deletes to the end of the key space.
+    open_deletes: Ranges,
+    /// The puts with `ignore_value` or `ignore_lease`.
+    updates: BTreeSet<&'a [u8]>,
 }
 
 impl<'a> ChangedKeys<'a> {
@@ -29,11 +36,18 @@ impl<'a> ChangedKeys<'a> {
                 Some(Request::RequestPut(request)) => {
                     let mut one = Self::default();
                     one.puts.insert(&request.key);
+                    if request.ignore_value || request.ignore_lease {
+                        one.updates.insert(&request.key);
+                    }
                     all.add([one])?;
                 }
                 Some(Request::RequestDeleteRange(request)) => {
                     let mut one = Self::default();
-                    one.deletes.delete(&request.key, &request.range_end);
+                    let ranges = match request.range_end[..] {
+                        [0] => &mut one.open_deletes,
+                        _ => &mut one.deletes,
+                    };
+                    ranges.delete(&request.key, &request.range_end);
                     all.add([one])?;
                 }
                 Some(Request::RequestTxn(request)) => {
@@ -51,13 +65,18 @@ impl<'a> ChangedKeys<'a> {
                 .puts
                 .iter()
                 .any(|key| self.puts.contains(key) || self.deletes.contain(key))
-                || other.deletes.hit(&self.puts);
+                || other.deletes.hit(&self.puts)
+                || self.open_deletes.hit(&other.updates);
             if twice {
                 return Err(EtcdError::DuplicateKey);
             }
         }
         for other in alternatives {
             self.puts.extend(other.puts);
+            self.updates.extend(other.updates);
+            for (start, end) in other.open_deletes.0 {
+                self.open_deletes.insert(start, end);
+            }
             for (start, end) in other.deletes.0 {
                 self.deletes.insert(start, end);
             }

@@ -121,7 +121,7 @@ fn no_key_changes_twice_in_one_transaction() {
     );
     assert_eq!(
         check_success(vec![op_delete("a", "\0"), op_put("zz", "1")]),
-        duplicate
+        Ok(())
     );
     assert_eq!(
         check_success(vec![op_put("c", "1"), op_delete("a", "c")]),
