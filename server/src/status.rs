@@ -71,7 +71,7 @@ pub(crate) fn too_large() -> Status {
     Status::invalid_argument("etcdserver: request is too large")
 }
 
-/// An RPC of etcd's that this version does not have.
+/// An operation that this version does not have.
 pub(crate) fn unimplemented(name: &str) -> Status {
     Status::unimplemented(format!(
         "quorate {} does not implement {name}",

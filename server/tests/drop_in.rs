@@ -91,7 +91,7 @@ fn programs_that_ask_for_its_version_can_read_it() {
     }] {
         let output = command.arg("--version").output().unwrap();
         let text = String::from_utf8(output.stdout).unwrap();
-        assert!(text.starts_with("etcd Version: 3.6."), "{text}");
+        assert!(text.starts_with("etcd Version: 3.7."), "{text}");
         assert!(text.contains("\nGit SHA: ") && text.contains("\nGo OS/Arch: "));
         assert!(output.status.success());
     }

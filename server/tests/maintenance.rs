@@ -83,7 +83,10 @@ async fn a_hash_is_of_a_revision_and_outlives_a_restart() {
         "etcdserver: mvcc: required revision has been compacted"
     );
     let kept = hash_kv(&channel, 3).await.unwrap();
-    assert_eq!((kept.compact_revision, kept.hash_revision), (3, 3));
+    assert_eq!(
+        (kept.hash, kept.compact_revision, kept.hash_revision),
+        (at_three.hash, -1, 3)
+    );
 
     let (before, whole) = (hash_kv(&channel, 0).await.unwrap(), hash(&channel).await);
     server.restart().unwrap();

@@ -23,3 +23,8 @@ interop: interop-etcd
 interop-etcd: debug $(addprefix $(ETCD_DIR)/,etcdctl etcdutl common.test) ## Run etcd's tests/common against `quorate etcd`
 	$(PYTHON) tests/interop/etcd_common.py --quorate target/debug/quorate --etcd-dir $(ETCD_DIR) \
 		--logs $(TOOLS)/etcd $(INTEROP)
+
+.PHONY: interop-etcdctl
+interop: interop-etcdctl
+interop-etcdctl: $(INTEROP_NEEDS) ## Compare etcdctl 3.7's newer commands against etcd and the server
+	$(INTEROP_PYTEST) tests/interop/test_etcdctl_37.py

@@ -1,6 +1,7 @@
 //! The way to the other members, as this room needs it. Sockets are the business of whoever implements it.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use futures::FutureExt as _;
@@ -31,6 +32,11 @@ pub trait Peers: Send + Sync + 'static {
 
     /// It is a member no longer: the way to it ends, and with it what is under way there.
     fn part(&self, id: u64);
+
+    /// For how long the connection to a member has been up; `None` if it is down or unknown.
+    fn connected_for(&self, _id: u64) -> Option<Duration> {
+        None
+    }
 
     /// Sends a request to a member, and returns its answer.
     ///

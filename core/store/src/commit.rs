@@ -157,7 +157,8 @@ impl Store {
                 }
                 Ok(())
             })?;
-            shared.stored_bytes.fetch_sub(freed, Ordering::AcqRel);
+            let before = shared.stored_bytes.fetch_sub(freed, Ordering::AcqRel);
+            shared.peak_bytes.fetch_max(before, Ordering::AcqRel);
         }
         committer.compaction_cursor = found.resume.map(|key| (target, key));
         if finished {

@@ -92,6 +92,7 @@ impl Store {
         // Whoever still reads it may go on.
         writer.layers.file.abandon();
         writer.layers = layers;
+        shared.peak_bytes.store(0, Ordering::Release);
         writer.durable = writer.standing.mark.clone();
         writer.publish(shared);
         Ok(Some(writer.durable.clone()))

@@ -38,6 +38,11 @@ use crate::writer::Writer;
 /// How often a read of the newest state starts over when a compaction overtakes it.
 const READ_ATTEMPTS: usize = 8;
 
+/// The peak of the stored bytes is not recorded, so a start estimates it from the file's length. A file without holes is
+/// up to so many times as long as its rows, plus the spare bytes: its pages are partly filled, and it grows by doubling.
+const FILE_PER_STORED: u64 = 3;
+const SPARE_BYTES: u64 = 4 << 20;
+
 /// How a store behaves.
 #[derive(Clone)]
 pub struct StoreOptions {
@@ -112,6 +117,8 @@ pub(crate) struct Shared {
     pub(crate) compaction_holds: Holds,
     /// The rows' sizes, with their keys'.
     pub(crate) stored_bytes: AtomicU64,
+    /// The most that `stored_bytes` was before a compaction, in this file.
+    pub(crate) peak_bytes: AtomicU64,
     pub(crate) commit_times: Histogram,
 }
 
@@ -191,6 +198,7 @@ impl Store {
         };
         let received = tables::received(&db)?;
         let (index, stored_bytes) = load_index(&db, standing.revision)?;
+        let peak_bytes = db.size().saturating_sub(SPARE_BYTES) / FILE_PER_STORED;
         let leases = load_leases(&db, &index)?;
         let layers = Layers::open(&Arc::new(db), &standing)?;
         let view = View::of(&layers, &standing);
@@ -208,6 +216,7 @@ impl Store {
                 compacted_rows: watch::Sender::new(standing.compacted_rows),
                 compaction_holds: Holds::default(),
                 stored_bytes: AtomicU64::new(stored_bytes),
+                peak_bytes: AtomicU64::new(peak_bytes),
                 catalog: watch::Sender::new(standing.catalog.clone()),
                 auth: AuthFeed::of(standing.catalog.auth()),
                 hub: Hub::new(standing.revision),
@@ -356,6 +365,14 @@ impl Store {
         validate::command(command, self.shared.options.max_txn_ops)
     }
 
+    /// As [`validate`](Self::validate), for a command that another member has admitted by its own `max_txn_ops`.
+    ///
+    /// # Errors
+    /// The command can never be applied.
+    pub fn validate_forwarded(&self, command: &Command) -> Result<(), EtcdError> {
+        validate::command(command, usize::MAX)
+    }
+
     /// Reads from the local state, which may be behind the leader's.
     ///
     /// # Errors
@@ -475,6 +492,13 @@ impl Store {
     #[must_use]
     pub fn stored_bytes(&self) -> u64 {
         self.shared.stored_bytes.load(Ordering::Acquire)
+    }
+
+    /// What compaction has freed in the file and writes have not filled again, about. Defragmentation makes it 0.
+    #[must_use]
+    pub fn reclaimable_bytes(&self) -> u64 {
+        let peak = self.shared.peak_bytes.load(Ordering::Acquire);
+        peak.saturating_sub(self.stored_bytes())
     }
 
     /// Hashes the history up to `revision`; 0 is the newest. Reads all of it, so call it where

@@ -48,6 +48,7 @@ pub(super) fn from_headers(headers: &HeaderMap) -> Caller {
             "forwarded" | "x-forwarded-for" => caller.source = None,
             "hasleader" => caller.requires_leader = value == "true",
             "quorate-progress" => caller.wants_compaction_progress = value == "compaction",
+            "quorate-roles" => caller.wants_exact_roles = value == "exact",
             "quorate-login" => caller.wants_local_login = value == "local",
             _ => {}
         }

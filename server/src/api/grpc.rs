@@ -10,14 +10,12 @@ pub(super) struct Grpc(pub(super) Service);
 /// - `read if PREDICATE` marks the requests that change nothing, and so can be repeated when their response has no
 ///   room in the [budget](super::budget).
 /// - Those under `streams` name the generated stream type, its messages, and the limit that pauses it.
-/// - Those under `unimplemented` fail with the name that is given.
 macro_rules! handlers {
     (
         $api:path {
             $($method:ident($request:ty) -> $response:ty $(, read if $is_read:path)?;)*
         }
         $(streams { $($open:ident($opening:ty) -> $stream:ident<$item:ty>, $kind:expr;)* })?
-        $(unimplemented { $($missing:ident($ignored:ty) -> $never:ty, $name:literal;)* })?
     ) => {
         #[tonic::async_trait]
         impl $api for $crate::api::Grpc {
@@ -46,15 +44,6 @@ macro_rules! handlers {
                     let (caller, request) = $crate::api::caller::split(request);
                     let messages = self.0.$open(&caller, request).await?;
                     Ok($crate::api::grpc_stream::respond(messages, $kind))
-                }
-            )*)?
-            $($(
-                async fn $missing(
-                    &self,
-                    request: tonic::Request<$ignored>,
-                ) -> Result<tonic::Response<$never>, tonic::Status> {
-                    let (caller, _) = $crate::api::caller::split(request);
-                    Err(self.0.unimplemented(&caller, $name))
                 }
             )*)?
         }

@@ -17,6 +17,7 @@ use tonic::body::Body;
 use tonic::{Response, Status};
 
 use super::budget::{Paced, StreamKind};
+use super::grpc_size;
 
 /// Messages that are ready together are sent together, up to about this many bytes.
 const BATCH_BYTES: usize = 32 << 10;
@@ -80,7 +81,7 @@ impl<T: Message, S: Stream<Item = Result<T, Status>> + Unpin> hyper::body::Body 
             let next = next.unwrap_or_else(|| Err(Status::ok("")));
             if let Err(status) = next.and_then(|message| encode(&message, &mut batch)) {
                 self.messages = None;
-                self.status = Some(status);
+                self.status = Some(grpc_size::translate(&status).unwrap_or(status));
             }
         }
         if !batch.is_empty() {

@@ -3,12 +3,13 @@
 //!
 //! - `etcd`: etcd v3's gRPC services; `quorate`: our own; `http`: the registry in JSON;
 //! - `budget`: the bound on unsent responses;
-//! - `caller`, `grpc`, `grpc_stream`, `request_body`, `router`: what they share.
+//! - `caller`, `grpc`, `grpc_size`, `grpc_stream`, `request_body`, `router`: what they share.
 
 mod budget;
 mod caller;
 mod etcd;
 mod grpc;
+mod grpc_size;
 mod grpc_stream;
 mod http;
 mod quorate;

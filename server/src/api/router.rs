@@ -13,7 +13,7 @@ use tonic::service::Routes;
 use tower::Service;
 
 use super::request_body::RequestBody;
-use super::{BrowserPolicy, Budget, grpc_stream};
+use super::{BrowserPolicy, Budget, grpc_size, grpc_stream};
 
 type Answer = BoxFuture<'static, Result<Response<Body>, Infallible>>;
 type Handler = Arc<dyn Fn(Request<RequestBody>) -> Answer + Send + Sync>;
@@ -98,12 +98,18 @@ impl Service<Request<Incoming>> for &Router {
     }
 
     fn call(&mut self, request: Request<Incoming>) -> Self::Future {
+        let finish: fn(Response<Body>) -> Response<Body> =
+            if grpc_size::is_from_sdk(request.headers()) {
+                grpc_stream::install
+            } else {
+                |response| grpc_stream::install(grpc_size::in_response(response))
+            };
         let request = RequestBody::wrap(request);
         let response = if self.browsers.concerns(request.headers()) {
             self.route_checked(request)
         } else {
             self.route(request)
         };
-        response.map_ok(grpc_stream::install)
+        response.map_ok(finish)
     }
 }

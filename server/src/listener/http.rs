@@ -21,6 +21,9 @@ use crate::request_metrics::{Method, Timer};
 /// What a client takes, at most, from being accepted to being heard.
 const JUST_COME: Duration = Duration::from_millis(10);
 
+/// The headers of one HTTP/2 request. hyper's default of 16 KiB is too small for tracing baggage and long tokens.
+const MAX_METADATA_BYTES: u32 = 256 << 10;
+
 /// Serves connections on the runtime it is used on.
 pub(super) struct HttpServer {
     protocol: Arc<Builder<Executor>>,
@@ -46,6 +49,7 @@ impl HttpServer {
             .initial_connection_window_size(CONNECTION_WINDOW)
             .max_pending_accept_reset_streams(MAX_PENDING_RESETS)
             .max_local_error_reset_streams(MAX_ERROR_RESETS)
+            .max_header_list_size(MAX_METADATA_BYTES)
             .max_concurrent_streams(streams_per_connection);
         protocol
             .http1()

@@ -283,7 +283,9 @@ mod tests {
             watch_progress_interval: Duration::from_secs(600),
             read_only: false,
             max_request_bytes: 1 << 20,
+            max_txn_ops: 128,
             max_answer_bytes: 1 << 20,
+            etcd: crate::member::EtcdBehaviour::default(),
             limits: crate::member::limits::Limits::default(),
         };
         let stopping = CancellationToken::new();

@@ -3,10 +3,12 @@
 mod auth;
 pub(crate) mod blocking;
 pub(crate) mod catalog;
+mod downgrade;
 pub(crate) mod hash_check;
 mod leases;
 pub(crate) mod limits;
 pub(crate) mod quota;
+mod reconfig_check;
 mod report;
 pub(crate) mod stall;
 pub(crate) mod versions;
@@ -43,7 +45,7 @@ use crate::status;
 use crate::version::{self, ClusterVersion};
 
 /// The version of etcd whose protocol is spoken; clients decide by it what they dare use.
-pub(crate) const ETCD_VERSION: &str = "3.6.0";
+pub(crate) const ETCD_VERSION: &str = "3.7.0";
 /// Room for what surrounds a request: etcd's own allowance for the message around it.
 pub(crate) const MESSAGE_OVERHEAD: usize = 512 << 10;
 /// Leases whose time left is written to the log at a time.
@@ -79,6 +81,7 @@ pub(crate) struct MemberOptions {
     pub(crate) read_only: bool,
     /// Largest request, encoded.
     pub(crate) max_request_bytes: usize,
+    pub(crate) max_txn_ops: usize,
     /// Largest response of a read or a write.
     pub(crate) max_answer_bytes: usize,
     pub(crate) cluster_version: ClusterVersion,
@@ -87,6 +90,20 @@ pub(crate) struct MemberOptions {
     /// Whether this member bootstrapped an empty cluster, with a release that has cluster versions.
     pub(crate) began_new_cluster: bool,
     pub(crate) limits: limits::Limits,
+    pub(crate) etcd: EtcdBehaviour,
+}
+
+/// Where `quorate etcd` follows etcd. The default is the behaviour of `quorate serve`.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct EtcdBehaviour {
+    /// Whether MemberAdd and MemberRemove need a healthy cluster.
+    pub(crate) strict_reconfig_check: bool,
+    /// The most learners that MemberAdd allows, among those that wait for a promotion.
+    pub(crate) max_learners: Option<usize>,
+    /// Whether a member that will get its vote by itself is listed as a voter.
+    pub(crate) lists_future_voters: bool,
+    /// Whether the `NOSPACE` alarm waits a while for an `alarm disarm` before it clears itself.
+    pub(crate) awaits_disarm: bool,
 }
 
 /// This member, as the doors see it; cheap to clone.

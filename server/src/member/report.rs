@@ -12,15 +12,17 @@ use super::quota::Space;
 use super::{ETCD_VERSION, Member};
 use crate::status::no_leader;
 
-/// As `ETCD_VERSION`, of what is stored.
-const STORAGE_VERSION: &str = "3.6.0";
+/// An empty store is reported as one page: etcd's tools divide by the size.
+const MIN_DB_SIZE: u64 = 4096;
 
 impl Member {
     /// This member's state, as etcd reports it.
     pub(crate) fn status(&self) -> StatusResponse {
         let node = self.node().status();
-        let size = i64::try_from(self.store().size_bytes()).unwrap_or(i64::MAX);
-        let in_use = i64::try_from(Space::of(self).used()).unwrap_or(i64::MAX);
+        let in_use = Space::of(self).used().max(MIN_DB_SIZE);
+        // Not the file's length, which grows in large steps: etcd's tools take the difference of the two sizes for what
+        // a defragmentation would free, and compare this one with the quota.
+        let size = in_use.saturating_add(self.store().reclaimable_bytes());
         let own = node.members.iter().find(|known| known.id == node.member_id);
         // Raft remembers the last leader until another is elected, which never happens without a quorum.
         let leader = node.leader.filter(|_| self.has_leader());
@@ -32,18 +34,17 @@ impl Member {
         StatusResponse {
             header: Some(self.header()),
             version: ETCD_VERSION.to_owned(),
-            // etcd's tools subtract the one from the other, and the index is not in the file.
-            db_size: size.max(in_use),
+            db_size: i64::try_from(size).unwrap_or(i64::MAX),
             leader: leader.unwrap_or(0),
             raft_index: node.committed,
             raft_term: node.term,
             raft_applied_index: node.applied,
             errors,
-            db_size_in_use: in_use,
+            db_size_in_use: i64::try_from(in_use).unwrap_or(i64::MAX),
             is_learner: own.is_some_and(|known| known.is_learner),
-            storage_version: STORAGE_VERSION.to_owned(),
+            storage_version: self.etcd_cluster_version().to_owned(),
             db_size_quota: i64::try_from(self.options().quota_bytes).unwrap_or(i64::MAX),
-            downgrade_info: None,
+            downgrade_info: Some(self.downgrade_info()),
         }
     }
 

@@ -56,6 +56,7 @@ pub(crate) fn service(
         inner: HealthService::from_health_reporter(reporter.clone()),
         stopping: stopping.clone(),
     })
+    .accept_compressed(tonic::codec::CompressionEncoding::Gzip)
 }
 
 #[tonic::async_trait]

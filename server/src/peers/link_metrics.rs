@@ -1,6 +1,6 @@
 //! The health of the link to one member, and its round-trip times.
 
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 
 use quorate_histogram::{Distribution, Histogram};
@@ -43,19 +43,19 @@ impl RequestKind {
 /// Written by the link's task, read by a scrape.
 #[derive(Default)]
 pub(crate) struct LinkMetrics {
-    is_up: AtomicBool,
+    up_since: parking_lot::Mutex<Option<std::time::Instant>>,
     disconnects: AtomicU64,
     round_trips: [Histogram; RequestKind::ALL.len()],
 }
 
 impl LinkMetrics {
     pub(super) fn connected(&self) {
-        self.is_up.store(true, Relaxed);
+        *self.up_since.lock() = Some(std::time::Instant::now());
     }
 
     pub(super) fn disconnected(&self) {
         self.disconnects.fetch_add(1, Relaxed);
-        self.is_up.store(false, Relaxed);
+        *self.up_since.lock() = None;
     }
 
     pub(super) fn responded(&self, kind: RequestKind, after: Duration) {
@@ -64,7 +64,11 @@ impl LinkMetrics {
 
     /// Whether the stream is open. The registry's pings keep it in use, and keepalives end it if the peer hangs.
     pub(crate) fn is_up(&self) -> bool {
-        self.is_up.load(Relaxed)
+        self.connected_for().is_some()
+    }
+
+    pub(super) fn connected_for(&self) -> Option<Duration> {
+        self.up_since.lock().map(|since| since.elapsed())
     }
 
     pub(crate) fn disconnects(&self) -> u64 {

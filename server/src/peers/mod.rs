@@ -95,6 +95,10 @@ impl Peers for PeerLinks {
         self.links.lock().remove(&id);
     }
 
+    fn connected_for(&self, id: u64) -> Option<std::time::Duration> {
+        self.metrics(id)?.connected_for()
+    }
+
     fn call(&self, id: u64, request: PeerRequest) -> PeerCall {
         match self.links.lock().get(&id) {
             Some(link) => link.call(request).boxed(),

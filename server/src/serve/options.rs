@@ -12,7 +12,7 @@ use crate::config::{Config, Duty, Role};
 use crate::data_dir::DataDir;
 use crate::listener::Listeners;
 use crate::listener::client_threads::ClientLimits;
-use crate::member::MemberOptions;
+use crate::member::{EtcdBehaviour, MemberOptions};
 use crate::version::ClusterVersion;
 
 pub(super) fn member_options(
@@ -43,6 +43,13 @@ pub(super) fn member_options(
         read_only: config.role == Role::ReadOnlyProxy,
         limits: config.limits.for_member(config.max_connections),
         max_request_bytes: config.max_request_bytes,
+        max_txn_ops: config.max_txn_ops,
+        etcd: EtcdBehaviour {
+            strict_reconfig_check: config.etcd.strict_reconfig_check,
+            max_learners: config.etcd.max_learners,
+            lists_future_voters: config.from_etcd,
+            awaits_disarm: config.from_etcd,
+        },
         max_answer_bytes: config.max_answer_bytes,
         cluster_version: ClusterVersion::new(data_dir.identity().cluster_version()),
         max_cluster_version: config.max_cluster_version,

@@ -28,6 +28,7 @@ pub(super) fn open(
         .create_private_parts()
         .map_err(|error| failure(data_dir.path(), ErrorCode::Io, &error))?;
     let store_options = StoreOptions {
+        max_txn_ops: options.max_txn_ops,
         most_answer_bytes: options.max_answer_bytes,
         lease_extension: 2 * options.timing.election,
         ..StoreOptions::default()
@@ -49,6 +50,10 @@ pub(super) fn open(
     config.founding = bootstrap::founding(data_dir.identity());
     config.timing = options.timing.clone();
     config.lease_reads = options.lease_reads;
+    config.limits.learners = config
+        .limits
+        .learners
+        .max(options.etcd.max_learners.unwrap_or(0));
     config.promotes = options.auto_promote;
     if let Some(lost) = data_dir.identity().lost() {
         quorate_raft::rebuild_alone(&config, lost, &store)

@@ -141,18 +141,6 @@ impl Service {
         Ok((&self.0.admin, self.0.registry.user(caller)?))
     }
 
-    /// The error for an etcd RPC that this version lacks. All of those are root's.
-    pub(crate) fn unimplemented(&self, caller: &Caller, rpc: &str) -> Status {
-        let as_root = || {
-            self.0
-                .auth
-                .require_root(&caller.credentials)
-                .map_err(denied)
-        };
-        let rejected = self.admit_anyone(caller).and_then(|_| as_root()).err();
-        rejected.unwrap_or_else(|| status::unimplemented(rpc))
-    }
-
     /// The largest message that an API should decode for a write.
     pub(crate) fn max_message_bytes(&self) -> usize {
         self.0.member.options().max_request_bytes + MESSAGE_OVERHEAD

@@ -24,6 +24,8 @@ pub(crate) struct Caller {
     /// The SDK's `quorate-progress: compaction`: idle watches get a progress notification after each compaction. etcd
     /// sends none then, so other clients get none.
     pub(crate) wants_compaction_progress: bool,
+    /// The CLI's `quorate-roles: exact`: a member is listed as a learner for as long as it has no vote.
+    pub(crate) wants_exact_roles: bool,
     /// The address that the request came from, unless it names a proxy on its way.
     pub(crate) source: Option<IpAddr>,
 }

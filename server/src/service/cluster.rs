@@ -1,7 +1,8 @@
 //! `etcdserverpb.Cluster`: who the members are, and changing that while they run.
 //!
-//! As etcd 3.6, with one difference: a member that is added to vote is a learner until it has caught up, and then gets
-//! its vote by itself. So it never counts for a majority that it can't help to make.
+//! As in etcd, with one difference: a member that is added to vote is a learner until it has caught up, and then gets
+//! its vote by itself. So it never counts for a majority that it can't help to make. etcd's clients expect a voter, so
+//! it is listed as one in the response to MemberAdd, and under `quorate etcd` in every list.
 
 use quorate_proto::etcdserverpb::{
     self as pb, MemberAddRequest, MemberAddResponse, MemberListRequest, MemberListResponse,
@@ -18,14 +19,17 @@ use crate::data_dir::random_id;
 use crate::member::Member;
 use crate::status::refused;
 
-fn members(member: &Member) -> Vec<pb::Member> {
+fn members(member: &Member, caller: &Caller) -> Vec<pb::Member> {
+    let lists_future_voters =
+        member.options().etcd.lists_future_voters && !caller.wants_exact_roles;
     let members = member.node().status().members.into_iter();
     let members = members.map(|known| pb::Member {
         id: known.id,
         name: known.member.name,
         peer_ur_ls: known.member.peer_urls,
         client_ur_ls: known.member.client_urls,
-        is_learner: known.is_learner,
+        is_learner: known.is_learner
+            && !(lists_future_voters && known.member.suffrage == Suffrage::OnceInSync),
     });
     members.collect()
 }
@@ -84,7 +88,7 @@ impl Service {
         }
         Ok(MemberListResponse {
             header: header(member),
-            members: members(member),
+            members: members(member, caller),
         })
     }
 
@@ -95,8 +99,14 @@ impl Service {
     ) -> Result<MemberAddResponse, Status> {
         let member = self.admit_member_change(caller).await?;
         let id = random_id().0;
+        let peer_urls = peer_urls(request.peer_ur_ls)?;
+        // Concurrent requests must see each other's learners.
+        let _turn = self.maintenance().adding_member.lock().await;
+        member
+            .check_addition(&peer_urls, request.is_learner)
+            .map_err(refused)?;
         let added = NodeMember {
-            peer_urls: peer_urls(request.peer_ur_ls)?,
+            peer_urls,
             suffrage: if request.is_learner {
                 Suffrage::OnPromotion
             } else {
@@ -106,10 +116,17 @@ impl Service {
         };
         let change = MemberChange::Add { id, member: added };
         self.change_members(caller, member, change).await?;
-        let members = members(member);
+        let mut members = members(member, caller);
+        let added = members
+            .iter_mut()
+            .find(|member| member.id == id)
+            .map(|added| {
+                added.is_learner = request.is_learner;
+                added.clone()
+            });
         Ok(MemberAddResponse {
             header: header(member),
-            member: members.iter().find(|member| member.id == id).cloned(),
+            member: added,
             members,
         })
     }
@@ -121,12 +138,13 @@ impl Service {
     ) -> Result<MemberRemoveResponse, Status> {
         let member = self.admit_member_change(caller).await?;
         let id = request.id;
+        member.check_removal(id).map_err(refused)?;
         let change = MemberChange::Remove { id };
         self.change_members(caller, member, change).await?;
         member.withdraw_alarms(id).await;
         Ok(MemberRemoveResponse {
             header: header(member),
-            members: members(member),
+            members: members(member, caller),
         })
     }
 
@@ -143,7 +161,7 @@ impl Service {
         self.change_members(caller, member, change).await?;
         Ok(MemberUpdateResponse {
             header: header(member),
-            members: members(member),
+            members: members(member, caller),
         })
     }
 
@@ -158,7 +176,7 @@ impl Service {
         self.change_members(caller, member, change).await?;
         Ok(MemberPromoteResponse {
             header: header(member),
-            members: members(member),
+            members: members(member, caller),
         })
     }
 }

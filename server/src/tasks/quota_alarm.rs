@@ -8,17 +8,23 @@ use quorate_proto::etcdserverpb::alarm_request::AlarmAction;
 use quorate_proto::etcdserverpb::{AlarmRequest, AlarmType};
 
 use crate::member::Member;
-use crate::member::quota::{QUOTA_ADVICE, Space};
+use crate::member::quota::{QUOTA_ADVICE, Shortage, Space};
 
 /// How often to look: what is written in between goes beyond the quota.
 const EVERY: Duration = Duration::from_millis(250);
 /// The least time between two warnings that the quota is near.
 const WARNING_INTERVAL: Duration = Duration::from_secs(600);
+/// Under `quorate etcd`, how long the alarm stays once there is space. etcd's procedure ends with `alarm disarm`, and
+/// scripts expect that to find the alarm.
+const DISARM_GRACE: Duration = Duration::from_secs(10);
 
 /// Watches until this future is dropped.
 pub(crate) async fn keep(member: Member) {
     let member_id = member.options().member_id;
     let mut warned: Option<Instant> = None;
+    // The stored bytes when the alarm was last seen on; `None` once they have grown without it.
+    let mut stored_under_alarm = None;
+    let mut last_short = Instant::now();
     loop {
         tokio::time::sleep(EVERY).await;
         let store = member.store();
@@ -36,7 +42,17 @@ pub(crate) async fn keep(member: Member) {
             );
         }
         let shortage = space.shortage(is_on);
-        if shortage.is_some() == is_on {
+        if shortage.is_some() {
+            last_short = Instant::now();
+        }
+        // As in etcd, a disarmed alarm returns only with the next write. A full disk does not wait for that.
+        let is_disarmed = !is_on
+            && matches!(shortage, Some(Shortage::Quota { .. }))
+            && stored_under_alarm.is_some_and(|before| space.stored <= before);
+        stored_under_alarm = (is_on || is_disarmed).then_some(space.stored);
+        let awaits_disarm =
+            is_on && member.options().etcd.awaits_disarm && last_short.elapsed() < DISARM_GRACE;
+        if shortage.is_some() == is_on || is_disarmed || awaits_disarm {
             continue;
         }
         let action = match shortage {
@@ -50,6 +66,7 @@ pub(crate) async fn keep(member: Member) {
         };
         match (member.alarm(Actor::Server, request).await, shortage) {
             (Ok(_), Some(why)) => {
+                stored_under_alarm = Some(store.stored_bytes());
                 tracing::warn!(%why, "NOSPACE alarm raised: writes that add data are rejected");
             }
             (Ok(_), None) => tracing::info!("NOSPACE alarm cleared: all writes are accepted again"),

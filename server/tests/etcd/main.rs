@@ -13,10 +13,10 @@ use quorate_proto::etcdserverpb::maintenance_client::MaintenanceClient;
 use quorate_proto::etcdserverpb::watch_client::WatchClient;
 use quorate_proto::etcdserverpb::watch_request::RequestUnion;
 use quorate_proto::etcdserverpb::{
-    CompactionRequest, Compare, DeleteRangeRequest, DowngradeRequest, LeaseGrantRequest,
-    LeaseKeepAliveRequest, LeaseLeasesRequest, LeaseRevokeRequest, LeaseTimeToLiveRequest,
-    MemberAddRequest, PutRequest, RangeRequest, RequestOp, ResponseHeader, StatusRequest,
-    TxnRequest, WatchCreateRequest, WatchRequest, request_op,
+    CompactionRequest, Compare, DeleteRangeRequest, LeaseGrantRequest, LeaseKeepAliveRequest,
+    LeaseLeasesRequest, LeaseRevokeRequest, LeaseTimeToLiveRequest, MemberAddRequest, PutRequest,
+    RangeRequest, RequestOp, ResponseHeader, StatusRequest, TxnRequest, WatchCreateRequest,
+    WatchRequest, request_op,
 };
 use quorate_proto::mvccpb::event::EventType;
 use quorate_proto::v3electionpb::election_client::ElectionClient;
@@ -180,21 +180,6 @@ async fn wrong_and_oversized_requests_get_etcds_words() {
 }
 
 #[tokio::test]
-async fn what_is_not_there_yet_says_so() {
-    let (_server, channel) = start().await;
-    let mut maintenance = MaintenanceClient::new(channel);
-    let refused = maintenance
-        .downgrade(DowngradeRequest::default())
-        .await
-        .unwrap_err();
-    assert_eq!(refused.code(), Code::Unimplemented);
-    assert!(
-        refused.message().contains("Maintenance.Downgrade"),
-        "{refused}"
-    );
-}
-
-#[tokio::test]
 async fn a_member_needs_an_address() {
     let (_server, channel) = start().await;
     let mut cluster = ClusterClient::new(channel);
@@ -220,7 +205,7 @@ async fn status_tells_who_leads_and_how_far() {
     assert_eq!(status.raft_term, header.raft_term);
     assert!(status.raft_applied_index > 0 && status.raft_applied_index <= status.raft_index);
     assert!(status.db_size > 0);
-    assert!(status.version.starts_with("3.6."));
+    assert!(status.version.starts_with("3.7."));
     assert!(status.errors.is_empty());
 }
 

@@ -110,7 +110,7 @@ async fn one_endpoint_shows_every_member_and_the_one_that_hangs() -> Result<()> 
     // Released scripts read one element per endpoint, and etcd's version.
     ensure!(column(&parsed(&ran), "address") == json!([at]));
     let own = &parsed(&ran)[0];
-    ensure!(own["version"] == "3.6.0" && own["leader"] == own["member"] && own["error"].is_null());
+    ensure!(own["version"] == "3.7.0" && own["leader"] == own["member"] && own["error"].is_null());
     until_doctor(at, "", 0, &[]).await?;
 
     cluster.members()[hung].signal(Signal::STOP)?;

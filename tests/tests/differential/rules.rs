@@ -1,4 +1,4 @@
-//! Where Quorate, which follows etcd 3.6, may differ from the etcd it is compared with (3.5.1),
+//! Where Quorate, which follows etcd 3.7, may differ from the etcd it is compared with (3.5.1),
 //! and why. Everything else must be the same.
 //!
 //! Not asked, as the two would be in different states from then on (see [`super::generate`]):
@@ -10,8 +10,8 @@
 //!   is there; 3.5.1 answers at once, which lets a client resume behind what it was not told.
 //! - A compaction at revision 0 of a store never compacted. It compacts nothing, so Quorate
 //!   refuses it, as etcd does every time but the first.
-//! - A transaction with a put and a delete to the end of the key space. Quorate refuses it if
-//!   they overlap. etcd means to, but takes the range end `\0` for an empty range there.
+//! - A transaction with a put and a delete to the end of the key space. Both accept it, but etcd
+//!   crashes if the put needs the deleted version. `tests/etcd/test_grpc.py` compares the rest.
 //! - A transaction with a put in one nested transaction, and a delete in a later one beside it.
 //!   Quorate refuses it if they overlap. etcd does so only if the put comes later.
 //! - A limit with a sort target but no order. Quorate sorts all, then takes the first; etcd takes
@@ -64,19 +64,12 @@ pub(crate) fn forgive(step: &Step, answer: &mut Answer) {
     match (step, answer) {
         (Step::Range(request), Answer::Range(answer)) => ties(request, answer),
         (Step::Txn(request), Answer::Txn(answer)) => nested(request, answer),
-        (_, Answer::Refused(code, why)) if is_too_large_for_grpc(why) => {
-            *code = Code::ResourceExhausted;
-            "too large for gRPC".clone_into(why);
+        // Unlike 3.5.1, etcd 3.7 keeps a hash from before the compaction of its revision.
+        (Step::HashKv(request), Answer::HashKv(answer)) if request.revision > 0 => {
+            answer.compact_revision = 0;
         }
         _ => {}
     }
-}
-
-/// Messages larger than 2 MiB are refused before anyone looks at them: by grpc-go and by tonic,
-/// each with its own code and text.
-fn is_too_large_for_grpc(why: &str) -> bool {
-    why.starts_with("grpc: received message larger than max")
-        || why.starts_with("Error, decoded message length too large")
 }
 
 /// The same for what a watch stream told. etcd leaves the revision out of the header when it

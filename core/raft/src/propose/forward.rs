@@ -143,7 +143,9 @@ pub(crate) async fn accept(
         .map_err(|error| refusal(RefusalReason::Invalid, error))?;
     let proposed = batch.commands.into_iter().map(|command| async {
         // Whoever passed it on has done so too, but perhaps by other rules: an older version's.
-        store.validate(&command).map_err(ProposeError::Etcd)?;
+        store
+            .validate_forwarded(&command)
+            .map_err(ProposeError::Etcd)?;
         proposer.enqueue(command, true).await
     });
     let mut answers = Box::pin(join_all(proposed));

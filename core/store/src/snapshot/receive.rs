@@ -85,6 +85,7 @@ impl Store {
             let compacted_rows = standing.compacted_rows;
             shared.received.store(mark.index, Ordering::Release);
             shared.stored_bytes.store(stored_bytes, Ordering::Release);
+            shared.peak_bytes.store(0, Ordering::Release);
             shared.auth.publish(standing.catalog.auth());
             shared.catalog.send_replace(standing.catalog.clone());
             // Whoever still reads it may go on.

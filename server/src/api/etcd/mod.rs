@@ -10,6 +10,7 @@ use quorate_proto::v3electionpb::election_server::{Election, ElectionServer};
 use quorate_proto::v3lockpb::lock_server::{Lock, LockServer};
 use quorate_proto::{etcdserverpb as pb, v3electionpb as election, v3lockpb as lock};
 use tonic::Streaming;
+use tonic::codec::CompressionEncoding;
 
 use super::budget::StreamKind::Subscription;
 use super::{Grpc, Router, always, handlers};
@@ -20,16 +21,24 @@ const MAX_AUTH_MESSAGE: usize = 16 << 10;
 
 /// Adds etcd's services to a router.
 pub(super) fn add(service: &Service, router: Router) -> Router {
-    let (grpc, max_bytes) = (|| Grpc(service.clone()), service.max_message_bytes());
+    let max_bytes = service.max_message_bytes();
+    // The limit applies to a message both before and after decompression.
+    macro_rules! server {
+        ($server:ident, $limit:expr) => {
+            $server::new(Grpc(service.clone()))
+                .accept_compressed(CompressionEncoding::Gzip)
+                .max_decoding_message_size($limit)
+        };
+    }
     router
-        .add_service(KvServer::new(grpc()).max_decoding_message_size(max_bytes))
-        .add_service(WatchServer::new(grpc()))
-        .add_service(LeaseServer::new(grpc()))
-        .add_service(LockServer::new(grpc()).max_decoding_message_size(max_bytes))
-        .add_service(ElectionServer::new(grpc()).max_decoding_message_size(max_bytes))
-        .add_service(ClusterServer::new(grpc()))
-        .add_service(MaintenanceServer::new(grpc()))
-        .add_service(AuthServer::new(grpc()).max_decoding_message_size(MAX_AUTH_MESSAGE))
+        .add_service(server!(KvServer, max_bytes))
+        .add_service(server!(WatchServer, max_bytes))
+        .add_service(server!(LeaseServer, max_bytes))
+        .add_service(server!(LockServer, max_bytes))
+        .add_service(server!(ElectionServer, max_bytes))
+        .add_service(server!(ClusterServer, max_bytes))
+        .add_service(server!(MaintenanceServer, max_bytes))
+        .add_service(server!(AuthServer, MAX_AUTH_MESSAGE))
 }
 
 handlers! {
@@ -103,13 +112,11 @@ handlers! {
         hash(pb::HashRequest) -> pb::HashResponse;
         hash_kv(pb::HashKvRequest) -> pb::HashKvResponse;
         move_leader(pb::MoveLeaderRequest) -> pb::MoveLeaderResponse;
+        downgrade(pb::DowngradeRequest) -> pb::DowngradeResponse;
     }
     streams {
         // Only a few run at a time, each with a bounded buffer.
         snapshot(pb::SnapshotRequest) -> SnapshotStream<pb::SnapshotResponse>, None;
-    }
-    unimplemented {
-        downgrade(pb::DowngradeRequest) -> pb::DowngradeResponse, "Maintenance.Downgrade";
     }
 }
 

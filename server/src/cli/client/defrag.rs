@@ -1,12 +1,15 @@
 //! `quorate defrag`: gives the system back the space that deleted data has left in the servers' files.
 
+use std::time::Duration;
+
 use quorate_proto::etcdserverpb::maintenance_client::MaintenanceClient;
 use quorate_proto::etcdserverpb::{DefragmentRequest, StatusRequest};
 use serde_json::Value;
 
 use super::output::Printer;
-use super::reach::connect;
+use super::reach::{Channel, connect};
 use super::readable::size;
+use super::survey::{file_bytes, member_statuses};
 use super::{Connection, Ending, progress};
 use crate::failure::Exit;
 
@@ -33,7 +36,7 @@ pub(super) async fn run(connection: Connection) -> Ending {
         let mut row = vec![Value::from(endpoint.as_str())];
         match defragment(&connection, endpoint, &place).await {
             Ok((before, now)) => {
-                let freed = (before - now).max(0);
+                let freed = before.saturating_sub(now);
                 row.extend([before.into(), now.into(), freed.into(), Value::Null]);
             }
             Err(why) => {
@@ -49,34 +52,43 @@ pub(super) async fn run(connection: Connection) -> Ending {
     Ok(exit.into())
 }
 
-/// The size of a server's file before and after.
 fn cause(status: &tonic::Status) -> String {
     super::denied(status).map_or_else(|| status.message().to_owned(), |denied| denied.to_string())
 }
 
+/// The size of a server's file before and after.
 async fn defragment(
     connection: &Connection,
     endpoint: &str,
     place: &str,
-) -> Result<(i64, i64), String> {
+) -> Result<(u64, u64), String> {
     let within = connection.request_timeout;
     let asked = async {
-        let mut server = MaintenanceClient::new(connect(connection, endpoint).await?);
-        let status = server.status(StatusRequest {}).await;
-        let status = status.map_err(|status| cause(&status))?;
-        Ok((server, status.into_inner().db_size))
+        let channel = connect(connection, endpoint).await?;
+        let before = file_size(&channel, within).await;
+        Ok((channel, before.map_err(|status| cause(&status))?))
     };
     let asked = tokio::time::timeout(within, asked).await;
-    let (mut server, before) =
+    let (channel, before) =
         asked.unwrap_or_else(|_| Err(format!("no response within {within:?}")))?;
     // As long as it takes: how far it is stands in the server's log.
-    let said = async {
+    let done = async {
+        let mut server = MaintenanceClient::new(channel.clone());
         server.defragment(DefragmentRequest {}).await?;
-        server.status(StatusRequest {}).await
+        file_size(&channel, within).await
     };
-    let size = size(before.unsigned_abs());
+    let size = size(before);
     let describe = || format!("defragmenting {size} on {endpoint}, {place}");
-    let status: Result<_, tonic::Status> = progress::during(describe, said).await;
-    let status = status.map_err(|status| cause(&status))?;
-    Ok((before, status.into_inner().db_size))
+    let after = progress::during(describe, done).await;
+    Ok((before, after.map_err(|status| cause(&status))?))
+}
+
+async fn file_size(channel: &Channel, timeout: Duration) -> Result<u64, tonic::Status> {
+    let mut server = MaintenanceClient::new(channel.clone());
+    let status = server.status(StatusRequest {}).await?.into_inner();
+    let id = status.header.unwrap_or_default().member_id;
+    let members = member_statuses(channel.clone(), timeout / 2).await;
+    let own = members.iter().flatten().find(|member| member.id == id);
+    let reported = own.and_then(|own| file_bytes(own.report.as_ref()?));
+    Ok(reported.unwrap_or(status.db_size.unsigned_abs()))
 }

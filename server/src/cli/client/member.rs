@@ -7,8 +7,8 @@ use clap::{Args, Subcommand};
 use quorate_proto::etcdserverpb::cluster_client::ClusterClient;
 use quorate_proto::etcdserverpb::maintenance_client::MaintenanceClient;
 use quorate_proto::etcdserverpb::{
-    Member, MemberAddRequest, MemberListRequest, MemberPromoteRequest, MemberRemoveRequest,
-    MemberUpdateRequest, MoveLeaderRequest, StatusRequest,
+    Member, MemberAddRequest, MemberPromoteRequest, MemberRemoveRequest, MemberUpdateRequest,
+    MoveLeaderRequest, StatusRequest,
 };
 use serde_json::Value;
 use tokio::time::timeout;
@@ -357,7 +357,7 @@ impl Cluster {
 }
 
 async fn list(channel: &Channel, linearizable: bool) -> Result<Vec<Member>, String> {
-    let request = MemberListRequest { linearizable };
+    let request = reach::exact_members(linearizable);
     let listed = ClusterClient::new(channel.clone())
         .member_list(request)
         .await;

@@ -6,8 +6,8 @@ use std::time::Duration;
 pub(super) use quorate::raw::Channel;
 use quorate::raw::Dialer;
 use quorate::{Error, ErrorCode};
-use quorate_proto::etcdserverpb::StatusRequest;
 use quorate_proto::etcdserverpb::maintenance_client::MaintenanceClient;
+use quorate_proto::etcdserverpb::{MemberListRequest, StatusRequest};
 use tonic::Request;
 use tonic::metadata::MetadataValue;
 
@@ -135,6 +135,14 @@ pub(super) fn requiring_leader<T>(message: T) -> Request<T> {
     let mut request = Request::new(message);
     let yes = MetadataValue::from_static("true");
     request.metadata_mut().insert("hasleader", yes);
+    request
+}
+
+/// A MemberList that shows a future voter as the learner that it is, also under `quorate etcd`.
+pub(super) fn exact_members(linearizable: bool) -> Request<MemberListRequest> {
+    let mut request = Request::new(MemberListRequest { linearizable });
+    let exact = MetadataValue::from_static("exact");
+    request.metadata_mut().insert("quorate-roles", exact);
     request
 }
 

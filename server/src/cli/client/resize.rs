@@ -10,7 +10,7 @@ use std::time::Duration;
 use clap::Args;
 use quorate_proto::etcdserverpb::cluster_client::ClusterClient;
 use quorate_proto::etcdserverpb::kv_client::KvClient;
-use quorate_proto::etcdserverpb::{MemberListRequest, MemberRemoveRequest, RangeRequest};
+use quorate_proto::etcdserverpb::{MemberRemoveRequest, RangeRequest};
 use quorate_proto::v1::change_slots_request::Change;
 use quorate_proto::v1::registry_admin_client::RegistryAdminClient;
 use quorate_proto::v1::{ChangeSlotsRequest, Signature, SlotsRequest};
@@ -205,7 +205,7 @@ impl Resize {
         }
         let mut cluster = ClusterClient::new(channel.clone());
         let members = cluster
-            .member_list(MemberListRequest { linearizable })
+            .member_list(reach::exact_members(linearizable))
             .await?;
         let mut admin = RegistryAdminClient::new(channel.clone());
         let slots = admin.slots(SlotsRequest {}).await?.into_inner();

@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 
 use super::output::Format;
 use super::readable::size;
-use super::survey::{ClusterView, Direct, MemberView, Survey, survey};
+use super::survey::{ClusterView, Direct, MemberView, Survey, file_bytes, survey};
 use super::{Context, Ending, Nothing};
 use crate::failure::{Exit, MAX_MESSAGE};
 use crate::member::quota::{QUOTA_ADVICE, is_near_quota};
@@ -148,7 +148,7 @@ fn endpoint_json(endpoint: &ServerStatus, survey: &Survey) -> Value {
         "leader": info.map(|info| format!("{:x}", info.leader)),
         "term": info.map(|info| info.term),
         "revision": info.map(|info| info.revision),
-        "bytes": info.map(|info| info.db_size),
+        "bytes": report.and_then(file_bytes).or(info.map(|info| info.db_size)),
         "error": error,
         "quorate_version": report.map(|report| &report.version),
         "cluster": found.map(|(cluster, _)| cluster_json(cluster)),
@@ -178,7 +178,7 @@ fn member_json(cluster: &ClusterView, member: &MemberView) -> Value {
         "term": status.map(|status| status.raft_term),
         "revision": status.map(|status| status.header.unwrap_or_default().revision),
         "lag": cluster.lag(member),
-        "bytes": status.map(|status| status.db_size),
+        "bytes": member.report.as_ref().and_then(file_bytes).or(status.map(|status| status.db_size.unsigned_abs())),
         "used_bytes": member.usage().map(|(used, _)| used),
         "quota_bytes": member.usage().map(|(_, quota)| quota),
         "alarms": member.alarms,

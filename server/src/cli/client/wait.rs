@@ -7,7 +7,6 @@ use std::time::Duration;
 use clap::Args;
 use quorate::raw::{Dialer, denial};
 use quorate::{Error, ErrorCode};
-use quorate_proto::etcdserverpb::MemberListRequest;
 use quorate_proto::etcdserverpb::cluster_client::ClusterClient;
 use tokio::time::{sleep, timeout};
 
@@ -108,7 +107,7 @@ async fn check(
 ) -> Result<(), Error> {
     let not_yet = |why: &str| Error::new(ErrorCode::Unavailable, why);
     let mut cluster = ClusterClient::new(reach::dial(dialer, endpoint).await?);
-    let listed = cluster.member_list(MemberListRequest { linearizable });
+    let listed = cluster.member_list(reach::exact_members(linearizable));
     let listed = listed
         .await
         .map_err(|status| denial(&status).unwrap_or_else(|| not_yet(status.message())))?;

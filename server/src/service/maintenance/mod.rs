@@ -1,20 +1,23 @@
 //! `etcdserverpb.Maintenance`: how this member is, and taking what it has away.
 
 mod defragment;
+mod downgrade;
+mod hashes;
 mod snapshot;
 
 use futures::StreamExt as _;
 use quorate_proto::etcdserverpb::alarm_request::AlarmAction;
 use quorate_proto::etcdserverpb::{
-    AlarmRequest, AlarmResponse, AlarmType, DefragmentRequest, DefragmentResponse, HashKvRequest,
-    HashKvResponse, HashRequest, HashResponse, MoveLeaderRequest, MoveLeaderResponse,
-    SnapshotRequest, SnapshotResponse, StatusRequest, StatusResponse,
+    AlarmMember, AlarmRequest, AlarmResponse, AlarmType, DefragmentRequest, DefragmentResponse,
+    HashKvRequest, HashKvResponse, HashRequest, HashResponse, MoveLeaderRequest,
+    MoveLeaderResponse, SnapshotRequest, SnapshotResponse, StatusRequest, StatusResponse,
 };
 use quorate_raft::MemberChange;
 use tokio::sync::Mutex;
 use tonic::Status;
 
 use self::defragment::Defragmenter;
+use self::hashes::RecentHashes;
 use self::snapshot::Snapshots;
 use super::{Caller, Responses, Service};
 use crate::member::blocking::away;
@@ -24,7 +27,8 @@ use crate::status::refused;
 #[derive(Default)]
 pub(super) struct Maintenance {
     /// A hash reads everything there is: one at a time.
-    hashing: Mutex<()>,
+    hashing: Mutex<RecentHashes>,
+    pub(super) adding_member: Mutex<()>,
     snapshots: Snapshots,
     defragmenter: Defragmenter,
 }
@@ -52,7 +56,15 @@ impl Service {
             );
             let action = format!("{verb} alarm {kind} of member {:x}", request.member_id);
             let changing = member.alarm(identity.actor(), request);
-            return self.audited_if_enabled(caller, action, changing).await;
+            let mut response = self.audited_if_enabled(caller, action, changing).await?;
+            // etcd also lists an alarm that was already active.
+            if request.action() == AlarmAction::Activate && request.alarm() != AlarmType::None {
+                response.alarms = vec![AlarmMember {
+                    member_id: request.member_id,
+                    alarm: request.alarm,
+                }];
+            }
+            return Ok(response);
         }
         let (member, _) = self.admit_user(caller).await?;
         member.read_barrier().await?;
@@ -101,10 +113,13 @@ impl Service {
     ) -> Result<HashKvResponse, Status> {
         let (member, _) = self.admit_root(caller).await?;
         let revision = request.revision;
-        let _turn = self.maintenance().hashing.lock().await;
+        let mut recent = self.maintenance().hashing.lock().await;
         let store = member.store().clone();
-        let hash = away(move || store.hash_kv(revision).map_err(refused));
-        let hash = hash.await?;
+        let hash = match recent.before_compaction(revision, store.compacted_revision()) {
+            Some(hash) => hash,
+            None => away(move || store.hash_kv(revision).map_err(refused)).await?,
+        };
+        recent.remember(hash);
         Ok(HashKvResponse {
             header: Some(member.header()),
             hash: hash.short(),

@@ -13,7 +13,7 @@ use quorate_proto::etcdserverpb::cluster_client::ClusterClient;
 use quorate_proto::etcdserverpb::maintenance_client::MaintenanceClient;
 use quorate_proto::etcdserverpb::{self as pb, MemberListRequest, StatusRequest};
 use quorate_proto::v1::registry_admin_client::RegistryAdminClient;
-use quorate_proto::v1::{ClusterStatusRequest, MemberStatus};
+use quorate_proto::v1::{ClusterStatusRequest, MemberReport, MemberStatus};
 use tokio::time::{Instant, timeout_at};
 use tonic::{Response, Status};
 
@@ -141,6 +141,11 @@ async fn observe(
         has_quorum: matches!(confirmed_list, Ok(Ok(_))),
         members,
     })
+}
+
+/// The length of a member's store file. An older release reports it only as `dbSize`.
+pub(super) fn file_bytes(report: &MemberReport) -> Option<u64> {
+    (report.file_bytes > 0).then_some(report.file_bytes)
 }
 
 fn body<T>(result: Result<Response<T>, Status>) -> Result<T, String> {
