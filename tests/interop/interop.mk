@@ -2,7 +2,7 @@
 # target/, and fails if it cannot.
 
 ETCD_DIR := target/etcd-3.7.4
-TOOLS := target/interop
+INTEROP_DIR := target/interop
 # More arguments for a target's runner, such as --run Auth --jobs 4 for interop-etcd, or -k NAME for the others.
 INTEROP ?=
 # What every pytest target needs, and its command.
@@ -22,7 +22,7 @@ interop: ## Run other projects' programs and test suites against the server (nee
 interop: interop-etcd
 interop-etcd: debug $(addprefix $(ETCD_DIR)/,etcdctl etcdutl common.test) ## Run etcd's tests/common against `quorate etcd`
 	$(PYTHON) tests/interop/etcd_common.py --quorate target/debug/quorate --etcd-dir $(ETCD_DIR) \
-		--logs $(TOOLS)/etcd $(INTEROP)
+		--logs $(INTEROP_DIR)/etcd $(INTEROP)
 
 .PHONY: interop-etcdctl
 interop: interop-etcdctl
