@@ -87,28 +87,32 @@ impl Member {
         }
     }
 
-    /// Fails unless every member enforces users and roles. A new cluster needs a moment to record that.
+    /// Fails unless every member enforces users and roles.
     pub(crate) async fn require_auth_version(&self) -> Result<(), Status> {
+        self.require_version(version::AUTH, "users and roles").await
+    }
+
+    /// Fails unless the cluster has the version that `features`, a plural, need. A new cluster needs a moment to record that.
+    pub(crate) async fn require_version(&self, needed: u32, features: &str) -> Result<(), Status> {
         let current = || self.options().cluster_version.get();
-        if current() >= version::AUTH {
+        if current() >= needed {
             return Ok(());
         }
         self.require_quorum().await?;
-        let mut obstacles = versions::obstacles(&self.member_versions().await, version::AUTH);
+        let mut obstacles = versions::obstacles(&self.member_versions().await, needed);
         if obstacles.is_empty() {
             let deadline = tokio::time::Instant::now() + self.options().timing.answer;
-            while current() < version::AUTH && tokio::time::Instant::now() < deadline {
+            while current() < needed && tokio::time::Instant::now() < deadline {
                 tokio::time::sleep(VERSION_POLL).await;
             }
             obstacles = "the leader has not raised it yet".to_owned();
         }
-        if current() >= version::AUTH {
+        if current() >= needed {
             return Ok(());
         }
         let why = format!(
-            "users and roles need cluster version {}, but the cluster is at {}: {obstacles}; run every member with \
+            "{features} need cluster version {needed}, but the cluster is at {}: {obstacles}; run every member with \
              this release and without --max-cluster-version, then try again",
-            version::AUTH,
             current()
         );
         Err(from_code(ErrorCode::FailedPrecondition, &why))
