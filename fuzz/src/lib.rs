@@ -5,6 +5,7 @@
 
 mod cache;
 mod config;
+mod etcd_snapshot;
 mod input;
 mod log;
 mod mutate;
@@ -42,6 +43,7 @@ pub fn target(name: &str) -> &'static Target {
         &wal::TARGET,
         &log::TARGET,
         &snapshot::TARGET,
+        &etcd_snapshot::TARGET,
         &cache::TARGET,
         &config::TARGET,
         &selector::TARGET,

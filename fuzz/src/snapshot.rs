@@ -11,7 +11,7 @@ use quorate_proto::log::Command;
 use quorate_proto::log::command::Op;
 use quorate_proto::snapshot::part::Part as Kind;
 use quorate_proto::snapshot::{End, Part};
-use quorate_store::snapshot::{RevisionBump, inspect_snapshot, restore_snapshot};
+use quorate_store::snapshot::{HashCheck, RevisionBump, inspect_snapshot, restore_snapshot};
 use quorate_store::{AppliedMark, ApplyBatch, CommandWithTime, Store, StoreOptions};
 use sha2::{Digest, Sha256};
 use xxhash_rust::xxh3::Xxh3;
@@ -97,7 +97,7 @@ fn run(input: &[u8]) -> bool {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("snapshot");
     fs::write(&path, &file).unwrap();
-    let Ok(summary) = inspect_snapshot(&path, &mut |_| {}) else {
+    let Ok(summary) = inspect_snapshot(&path, HashCheck::Require, &mut |_| {}) else {
         return false;
     };
     assert!(!is_damaged, "a flipped bit was not detected");
@@ -114,7 +114,14 @@ fn run(input: &[u8]) -> bool {
         store
     } else {
         let restored = directory.path().join("store");
-        restore_snapshot(&path, &restored, RevisionBump::default(), &mut |_| {}).unwrap();
+        restore_snapshot(
+            &path,
+            &restored,
+            RevisionBump::default(),
+            HashCheck::Require,
+            &mut |_| {},
+        )
+        .unwrap();
         Store::open(&restored, StoreOptions::default()).unwrap()
     };
     assert_eq!(store.revision(), summary.revision);
@@ -124,7 +131,7 @@ fn run(input: &[u8]) -> bool {
     true
 }
 
-fn apply(store: &Store, commands: Vec<Command>) {
+pub(crate) fn apply(store: &Store, commands: Vec<Command>) {
     let index = store.applied().index.saturating_add(1);
     let commands = commands.into_iter().map(|command| CommandWithTime {
         command,

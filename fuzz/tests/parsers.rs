@@ -83,6 +83,11 @@ fn snapshots() {
 }
 
 #[test]
+fn etcd_snapshots() {
+    survives_mutations("etcd-snapshot", 100);
+}
+
+#[test]
 fn client_cache() {
     survives_mutations("cache", 500);
 }

@@ -5,7 +5,7 @@
 //! | 1 | 3 | |
 //! | 2 | 4 | the `BoundedWrite` command; `IDENTITY` format 4 |
 //! | 3 | 5 | users and roles: the `Attributed` and `AuthChange` commands, store format 2, snapshot format 3 |
-//! | 4 | 6 | standby clusters: the `StandbyChange` command, store format 3, snapshot format 4; the `V2Write` command |
+//! | 4 | 6 | standby clusters: the `StandbyChange` command, store format 3, snapshot format 4; the `V2Write` command; snapshots in etcd's format |
 //!
 //! `tasks::cluster_version` raises it through the log once every member allows the next one. It never falls.
 
@@ -22,6 +22,8 @@ pub(crate) const AUTH: u32 = 3;
 pub(crate) const STANDBY: u32 = 4;
 /// The first version with the v2 keys API.
 pub(crate) const V2_API: u32 = 4;
+/// The first version in which `quorate etcd` sends snapshots in etcd's format.
+pub(crate) const ETCD_SNAPSHOTS: u32 = 4;
 /// The newest version that this binary supports.
 pub(crate) const SUPPORTED: u32 = 4;
 

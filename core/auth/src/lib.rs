@@ -8,6 +8,7 @@
 
 mod change;
 mod error;
+mod etcd;
 mod key_set;
 mod rights;
 pub mod serial;
@@ -21,6 +22,7 @@ pub use change::{
     DocumentChanges, MAX_BYTES, MAX_PERMISSIONS_PER_ROLE, MAX_ROLES, MAX_ROLES_PER_USER, MAX_USERS,
 };
 pub use error::AuthError;
+pub use etcd::EtcdAuth;
 pub use key_set::Access;
 pub use quorate_proto::log::auth_change::Change;
 pub use rights::{Actor, Rights};

@@ -19,7 +19,7 @@ pub(crate) const USERS: &str = "auth/user/";
 pub(crate) const ROLES: &str = "auth/role/";
 
 /// The revision before any change, as in etcd.
-const FIRST_REVISION: u64 = 1;
+pub(crate) const FIRST_REVISION: u64 = 1;
 
 /// The users and roles, and whether they are enforced. Cheap to clone: versions share their structure.
 #[derive(Clone, PartialEq)]

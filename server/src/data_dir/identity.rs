@@ -135,6 +135,15 @@ impl Identity {
         }
     }
 
+    /// A new cluster of one member, with these IDs.
+    pub(crate) fn alone(cluster_id: u64, member_id: u64) -> Self {
+        Self {
+            cluster_id: Id(cluster_id),
+            member_id: Id(member_id),
+            ..Self::random()
+        }
+    }
+
     /// A new cluster of one new member, of what a member of a lost one has.
     pub(crate) fn alone_after(lost: &Self) -> Self {
         Self {
@@ -230,6 +239,11 @@ impl Identity {
     /// Whether the member bootstrapped an empty cluster, with a release that has cluster versions.
     pub(crate) fn began_new_cluster(&self) -> bool {
         self.created_with > version::FIRST && !self.recovered && self.origin() != Origin::Joined
+    }
+
+    /// Whether the directory was created by a release that imports etcd's files.
+    pub(super) fn knows_etcd_imports(&self) -> bool {
+        self.created_with >= version::ETCD_SNAPSHOTS
     }
 
     /// How the member came to its cluster.

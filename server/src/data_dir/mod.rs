@@ -8,11 +8,13 @@
 //! REJECTED   there if the member's history went backwards or differs from the majority's: it holds the reason
 //! PEERS      how far the other members' logs were, to recognize an older copy of their directories
 //! SECURE     there if the member runs with --secure; its credentials are in tls/ and root.pem (authority/files.rs)
+//! IMPORTED   there if the store was imported from etcd's files in member/, which stay as they are
 //! LOCK       held with flock(2) while a process runs; the kernel releases it at any death
 //! wal/       the log (quorate-wal)
 //! store/     the state (quorate-store)
 //! ```
 
+pub(crate) mod etcd;
 mod history;
 mod identity;
 mod lock;
@@ -236,6 +238,9 @@ fn first_content(path: &Path, allowed: &[&str]) -> Result<Option<OsString>, Fail
 fn refuse_foreign(path: &Path) -> Result<(), Failure> {
     if path.join(identity::FILE).exists() {
         return Ok(());
+    }
+    if let Some(explanation) = etcd::explain(path) {
+        return Err(rejected(path, explanation));
     }
     match first_content(path, secure::leftovers(path))? {
         None => Ok(()),

@@ -40,12 +40,23 @@ pub(crate) fn require_empty(path: &Path) -> Result<(), Failure> {
 /// The directory is not empty, in use or not writable, or `fill` fails.
 pub(crate) fn create(
     path: &Path,
+    identity: Identity,
+    fill: impl FnOnce(&Path) -> Result<SnapshotSummary, Failure>,
+) -> Result<SnapshotSummary, Failure> {
+    let mut lock = Lock::acquire(path)?;
+    require_empty(path)?;
+    let filled = fill_locked(path, identity, fill)?;
+    lock.keep_directory();
+    Ok(filled)
+}
+
+/// As [`create`], in a directory that the caller has locked and that has no store.
+pub(super) fn fill_locked(
+    path: &Path,
     mut identity: Identity,
     fill: impl FnOnce(&Path) -> Result<SnapshotSummary, Failure>,
 ) -> Result<SnapshotSummary, Failure> {
     let failed = |error| io_failure(path, "write the restored store", &error);
-    let mut lock = Lock::acquire(path)?;
-    require_empty(path)?;
     let unfinished = path.join(UNFINISHED);
     if unfinished.exists() {
         fs::remove_dir_all(&unfinished).map_err(failed)?;
@@ -65,6 +76,5 @@ pub(crate) fn create(
         .and_then(|()| sync(path))
         .and_then(|()| identity::write(path, &identity))
         .map_err(failed)?;
-    lock.keep_directory();
     Ok(filled)
 }

@@ -104,6 +104,8 @@ pub(crate) struct EtcdBehaviour {
     pub(crate) lists_future_voters: bool,
     /// Whether the `NOSPACE` alarm waits a while for an `alarm disarm` before it clears itself.
     pub(crate) awaits_disarm: bool,
+    /// `Maintenance.Snapshot` sends etcd's file format.
+    pub(crate) sends_etcd_snapshots: bool,
 }
 
 /// This member, as the doors see it; cheap to clone.

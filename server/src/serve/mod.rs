@@ -8,6 +8,7 @@
 mod advertised;
 mod automatic;
 mod banner;
+mod etcd_import;
 mod history_check;
 mod options;
 mod ready_file;
@@ -62,6 +63,9 @@ pub(crate) fn run(mut config: Config) -> Result<(), Failure> {
     let prepared = config.secure.enabled.then(|| prepare(&mut config));
     let (renewal, _undo) = prepared.transpose()?.unzip();
     let listeners = listeners.secure(&config)?;
+    if config.from_etcd {
+        etcd_import::run(&config, &background)?;
+    }
     let found = || {
         if config.force_new_cluster {
             return Err("--force-new-cluster requires existing data, but the directory is new; check --data-dir, or \

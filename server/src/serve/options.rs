@@ -49,6 +49,7 @@ pub(super) fn member_options(
             max_learners: config.etcd.max_learners,
             lists_future_voters: config.from_etcd,
             awaits_disarm: config.from_etcd,
+            sends_etcd_snapshots: config.from_etcd,
         },
         max_answer_bytes: config.max_answer_bytes,
         cluster_version: ClusterVersion::new(data_dir.identity().cluster_version()),

@@ -26,6 +26,8 @@ pub(crate) struct Caller {
     pub(crate) wants_compaction_progress: bool,
     /// The CLI's `quorate-roles: exact`: a member is listed as a learner for as long as it has no vote.
     pub(crate) wants_exact_roles: bool,
+    /// `quorate snapshot save`, which gets Quorate's own format in etcd mode too.
+    pub(crate) wants_native_snapshot: bool,
     /// The address that the request came from, unless it names a proxy on its way.
     pub(crate) source: Option<IpAddr>,
 }

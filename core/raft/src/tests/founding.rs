@@ -49,6 +49,7 @@ async fn the_log_of_a_restored_state_begins_behind_it() {
                 &saved,
                 &path,
                 Default::default(),
+                quorate_store::snapshot::HashCheck::Require,
                 &mut |_| {},
             )
             .unwrap();

@@ -20,7 +20,9 @@ pub enum SnapshotError {
         cause: io::Error,
     },
     /// The file is something else.
-    #[error("{path} is not a Quorate snapshot; create one with 'quorate snapshot save'")]
+    #[error(
+        "{path} is not a Quorate snapshot or an etcd snapshot; create one with 'quorate snapshot save' or 'etcdctl snapshot save'"
+    )]
     Foreign {
         /// The file.
         path: PathBuf,
@@ -45,6 +47,34 @@ pub enum SnapshotError {
         /// The newest format this version reads.
         known: u32,
     },
+    /// An etcd database ends without the hash of a snapshot.
+    #[error(
+        "{path} is an etcd database without the hash that ends a snapshot; if it is a copy of member/snap/db, \
+         pass --skip-hash-check, and otherwise use another copy of it"
+    )]
+    MissingHash {
+        /// The file.
+        path: PathBuf,
+    },
+    /// etcd has the database open.
+    #[error("{path} is in use by a running etcd; stop it, or use 'etcdctl snapshot save'")]
+    InUse {
+        /// The file.
+        path: PathBuf,
+    },
+    /// An etcd database holds something that this version cannot import.
+    #[error(
+        "cannot import {path}: {why}; copy the keys from a running cluster with 'quorate mirror'"
+    )]
+    Unsupported {
+        /// The file.
+        path: PathBuf,
+        /// What it holds.
+        why: String,
+    },
+    /// A converted snapshot can't be written.
+    #[error("cannot write the converted snapshot: {0}; check the free space")]
+    Write(io::Error),
     /// The new store can't be written.
     #[error(transparent)]
     Store(#[from] StoreFault),
@@ -55,10 +85,12 @@ impl SnapshotError {
     #[must_use]
     pub fn error_code(&self) -> ErrorCode {
         match self {
-            Self::Read { .. } => ErrorCode::Io,
-            Self::Foreign { .. } => ErrorCode::InvalidArgument,
+            Self::Read { .. } | Self::Write(_) => ErrorCode::Io,
+            Self::Foreign { .. } | Self::MissingHash { .. } => ErrorCode::InvalidArgument,
             Self::Damaged { .. } => ErrorCode::Corrupt,
-            Self::Newer { .. } => ErrorCode::FailedPrecondition,
+            Self::Newer { .. } | Self::InUse { .. } | Self::Unsupported { .. } => {
+                ErrorCode::FailedPrecondition
+            }
             Self::Store(fault) => fault.error_code(),
         }
     }

@@ -1,7 +1,8 @@
-//! Saved snapshots: checking one, and making a new store of it.
+//! Saved snapshots, native or etcd's: checking one, converting it, and making a new store of it.
 
 use std::fs::File;
-use std::io::{self, BufRead, BufReader, Read, Seek, SeekFrom};
+use std::io::{self, BufRead, BufReader, Read, Seek, SeekFrom, Write};
+use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -9,16 +10,15 @@ use quorate_disk::{Directory, Disk};
 use quorate_proto::snapshot::part::Part as Kind;
 use sha2::{Digest, Sha256};
 
+use super::etcd::{self, Export};
 use super::filling::Filling;
 use super::parser::{Parser, Problem};
-use super::{BLOCK, CHECKSUM, FORMAT, MAGIC, SnapshotError, SnapshotSummary};
+use super::{BLOCK, CHECKSUM, FORMAT, MAGIC, PIECE, SnapshotError, SnapshotSummary};
 use crate::draft::Draft;
 use crate::error::io_fault;
 
 /// Memory for pages of the database while it is filled.
 const CACHE_BYTES: usize = 64 << 20;
-/// How much is read at a time.
-const PIECE: usize = 256 << 10;
 
 /// How far a long reading is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -39,6 +39,21 @@ pub struct RevisionBump {
     pub mark_compacted: bool,
 }
 
+/// Whether an etcd database must end with its SHA-256. A native snapshot is always checked.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum HashCheck {
+    /// As in a saved snapshot.
+    Require,
+    /// For the database in etcd's data directory, which has none.
+    Skip,
+}
+
+/// Whether the file is in etcd's format, by its first bytes.
+#[must_use]
+pub fn is_etcd_snapshot(path: &Path) -> bool {
+    Input::open(path).is_ok_and(|input| input.is_etcd())
+}
+
 /// Checks a snapshot from its first byte to its last, and tells what it holds.
 ///
 /// Calls `progress` now and then with how much of it is done.
@@ -47,9 +62,33 @@ pub struct RevisionBump {
 /// It can't be read, or is not what was saved.
 pub fn inspect_snapshot(
     path: &Path,
+    check: HashCheck,
     progress: &mut dyn FnMut(Progress),
 ) -> Result<SnapshotSummary, SnapshotError> {
-    read(path, progress, &mut |_| Ok(()))
+    read(Input::open(path)?, check, progress, &mut |_| Ok(()))
+}
+
+/// Writes the native snapshot at `path` to `out` in etcd's format.
+///
+/// # Errors
+/// The snapshot can't be used, or `out` fails.
+pub fn convert_to_etcd(
+    path: &Path,
+    out: &mut dyn Write,
+    progress: &mut dyn FnMut(Progress),
+) -> Result<(), SnapshotError> {
+    let mut export = Export::default();
+    for pass in 0..2 {
+        let mut progress = |Progress { done, total }| {
+            let (done, total) = (pass * total + done, 2 * total);
+            progress(Progress { done, total });
+        };
+        read_native(Input::open(path)?, &mut progress, &mut |part| {
+            let written = out.write_all(&export.take(part)?);
+            written.map_err(SnapshotError::Write)
+        })?;
+    }
+    Ok(())
 }
 
 /// Makes a store in `directory`, which must hold none, of the snapshot at `path`. It has the
@@ -64,12 +103,16 @@ pub fn restore_snapshot(
     path: &Path,
     directory: &Path,
     bump: RevisionBump,
+    check: HashCheck,
     progress: &mut dyn FnMut(Progress),
 ) -> Result<SnapshotSummary, SnapshotError> {
     let directory = Directory::open(directory).map_err(io_fault("opening the directory"))?;
     let directory: Arc<dyn Disk> = Arc::new(directory);
     let mut filling = Filling::new(Draft::create(&directory, CACHE_BYTES)?);
-    let summary = read(path, progress, &mut |part| Ok(filling.take(part)?))?;
+    let input = Input::open(path)?;
+    // etcd may have been in the middle of a compaction.
+    filling.has_superseded_rows = input.is_etcd();
+    let summary = read(input, check, progress, &mut |part| Ok(filling.take(part)?))?;
     let filled = filling.finish(bump)?;
     filled.draft.take_into_use()?;
     Ok(SnapshotSummary {
@@ -79,14 +122,24 @@ pub fn restore_snapshot(
     })
 }
 
-/// Reads a snapshot, and hands over its parts in order. What it has handed over counts only if it
-/// succeeds.
+/// Reads a snapshot, and hands over its parts. What it has handed over counts only if it succeeds.
 fn read(
-    path: &Path,
+    input: Input,
+    check: HashCheck,
     progress: &mut dyn FnMut(Progress),
     take: &mut dyn FnMut(Kind) -> Result<(), SnapshotError>,
 ) -> Result<SnapshotSummary, SnapshotError> {
-    let mut input = Input::open(path)?;
+    if input.is_etcd() {
+        return etcd::read(&input.path, input.file.get_ref(), check, progress, take);
+    }
+    read_native(input, progress, take)
+}
+
+fn read_native(
+    mut input: Input,
+    progress: &mut dyn FnMut(Progress),
+    take: &mut dyn FnMut(Kind) -> Result<(), SnapshotError>,
+) -> Result<SnapshotSummary, SnapshotError> {
     let mut parser = Parser::default();
     let mut buffer = vec![0; PIECE];
     let mut done = 0;
@@ -130,6 +183,12 @@ impl Input {
             file: BufReader::with_capacity(PIECE, file),
             bytes,
         })
+    }
+
+    fn is_etcd(&self) -> bool {
+        let mut start = [0; 20];
+        let read = self.file.get_ref().read_exact_at(&mut start, 0);
+        read.is_ok() && !start.starts_with(MAGIC) && quorate_bolt::has_magic(&start)
     }
 
     fn failed(&self, cause: io::Error) -> SnapshotError {

@@ -15,6 +15,8 @@ use crate::tables::Standing;
 pub(super) struct Filling {
     draft: Draft,
     head: Head,
+    /// Whether rows that the compacted revision supersedes may be among those taken.
+    pub(super) has_superseded_rows: bool,
 }
 
 /// A whole store, durable under a name of its own.
@@ -25,8 +27,11 @@ pub(super) struct Filled {
 
 impl Filling {
     pub(super) fn new(draft: Draft) -> Self {
-        let head = Head::default();
-        Self { draft, head }
+        Self {
+            draft,
+            head: Head::default(),
+            has_superseded_rows: false,
+        }
     }
 
     /// Writes a part. Blocks for the disk.
@@ -67,7 +72,11 @@ impl Filling {
                 head.compacted_revision
             },
             // The store deletes the rows between the two in the background, as after any compaction.
-            compacted_rows: head.compacted_revision,
+            compacted_rows: if self.has_superseded_rows {
+                0
+            } else {
+                head.compacted_revision
+            },
             proposed_at_ms: head.proposed_at_ms,
             mark: AppliedMark {
                 index: place.index,

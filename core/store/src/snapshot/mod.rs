@@ -11,9 +11,11 @@
 //! - `filling`: a store's file made of its parts;
 //! - `file`: checking a saved one, and restoring it;
 //! - `receive`: taking another member's over;
+//! - `etcd`: converting from and to etcd's format;
 //! - `error`: why a saved one can't be used.
 
 mod error;
+mod etcd;
 mod file;
 mod filling;
 mod parser;
@@ -23,7 +25,10 @@ mod source;
 mod tests;
 
 pub use error::SnapshotError;
-pub use file::{Progress, RevisionBump, inspect_snapshot, restore_snapshot};
+pub use file::{
+    HashCheck, Progress, RevisionBump, convert_to_etcd, inspect_snapshot, is_etcd_snapshot,
+    restore_snapshot,
+};
 pub use parser::SnapshotSummary;
 pub use receive::{Incoming, Received};
 pub use source::SnapshotSource;
@@ -41,3 +46,9 @@ const BLOCK: usize = 512;
 const CHECKSUM: usize = 32;
 /// No part is longer: requests are far smaller, and each row came with one.
 const LARGEST_PART: usize = 256 << 20;
+/// About how much is read at a time, in bytes.
+const PIECE: usize = 256 << 10;
+/// How many leases are in a part.
+const LEASES_PER_PART: usize = 4096;
+/// No revision, version or log index gets this far, and counting on from here cannot overflow.
+const MAX_REVISION: i64 = 1 << 62;

@@ -8,7 +8,7 @@ use quorate_proto::snapshot::{End, Head, Part};
 use sha2::{Digest, Sha256};
 use xxhash_rust::xxh3::Xxh3;
 
-use super::{BLOCK, CHECKSUM, FORMAT, LARGEST_PART, MAGIC};
+use super::{BLOCK, CHECKSUM, FORMAT, LARGEST_PART, MAGIC, MAX_REVISION};
 use crate::catalog::Catalog;
 use crate::hash;
 use crate::record::Record;
@@ -16,8 +16,6 @@ use crate::revision::Revision;
 
 /// Bytes of the length of the largest part there may be.
 const LONGEST_LENGTH: usize = 5;
-/// No revision, version or log index gets this far, and counting on from here cannot overflow.
-const MAX_REVISION: i64 = 1 << 62;
 
 /// What a snapshot holds.
 #[derive(Clone, Debug, PartialEq, Eq)]

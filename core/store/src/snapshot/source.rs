@@ -18,18 +18,14 @@ use quorate_proto::snapshot::{End, Head, Lease, Leases, Part, Place, Row, Rows};
 use sha2::{Digest, Sha256};
 use xxhash_rust::xxh3::Xxh3;
 
-use super::{BLOCK, FORMAT, FORMAT_WITHOUT_AUTH, MAGIC};
+use super::etcd::Export;
+use super::{BLOCK, FORMAT, FORMAT_WITHOUT_AUTH, LEASES_PER_PART, MAGIC, PIECE};
 use crate::error::{EtcdError, Stop, StoreFault};
 use crate::hash;
 use crate::key_range::KeyRange;
 use crate::revision::{Revision, RowKey};
 use crate::store::Store;
 use crate::view::{State, View};
-
-/// About how much is read at a time, in bytes.
-const PIECE: usize = 256 << 10;
-/// How many leases are in a part.
-const LEASES_PER_PART: usize = 4096;
 
 /// A snapshot being made, piece by piece. Rows are not deleted by compaction while there is one.
 pub struct SnapshotSource {
@@ -40,14 +36,16 @@ pub struct SnapshotSource {
     state: u64,
     /// The last row looked at.
     cursor: Option<Revision>,
-    /// Head and leases at first; emptied by the first piece.
-    first: Vec<u8>,
+    /// The head and the leases.
+    first: Vec<Kind>,
     rows: u64,
     leases: u64,
     history: Xxh3,
     checksum: Sha256,
     length: usize,
     ended: bool,
+    /// There if the snapshot is in etcd's format.
+    export: Option<Box<Export>>,
     _hold: CompactionHold,
 }
 
@@ -100,8 +98,17 @@ impl SnapshotSource {
             checksum: Sha256::new(),
             length: 0,
             ended: false,
+            export: None,
             _hold: hold,
         })
+    }
+
+    /// Makes it a snapshot in etcd's format; call it before the first piece. The rows are then read twice, and the
+    /// pieces are empty during the first reading.
+    #[must_use]
+    pub fn in_etcd_format(mut self) -> Self {
+        self.export = Some(Box::default());
+        self
     }
 
     /// The revision it is of.
@@ -115,6 +122,9 @@ impl SnapshotSource {
     pub fn remaining(&self) -> u64 {
         if self.ended {
             return 0;
+        }
+        if let Some(exact) = self.export.as_ref().and_then(|export| export.remaining()) {
+            return exact;
         }
         let all = self.store.stored_bytes();
         all.saturating_sub(self.length as u64).max(1)
@@ -137,28 +147,52 @@ impl SnapshotSource {
     }
 
     fn piece(&mut self) -> Result<Vec<u8>, Stop> {
-        let mut piece = std::mem::take(&mut self.first);
-        let (rows, more) = self.read_rows()?;
-        if !rows.is_empty() {
-            append(&mut piece, Kind::Rows(Rows { rows }));
+        let parts = self.next_parts()?;
+        let is_last = matches!(parts.last(), Some(Kind::End(_)));
+        let mut piece = Vec::new();
+        if let Some(export) = &mut self.export {
+            for part in parts {
+                piece.extend(export.take(part)?);
+            }
+            self.ended = is_last && export.remaining() == Some(0);
+            return Ok(piece);
         }
-        if !more {
-            let end = End {
-                rows: self.rows,
-                leases: self.leases,
-                hash: self.history.digest(),
-            };
-            append(&mut piece, Kind::End(end));
+        if self.length == 0 {
+            piece.extend(MAGIC);
+        }
+        parts.into_iter().for_each(|part| append(&mut piece, part));
+        if is_last {
             let length = self.length + piece.len();
             piece.resize(piece.len() + length.next_multiple_of(BLOCK) - length, 0);
         }
         self.length += piece.len();
         self.checksum.update(&piece);
-        if !more {
+        if is_last {
             piece.extend_from_slice(&self.checksum.finalize_reset());
             self.ended = true;
         }
         Ok(piece)
+    }
+
+    /// The next parts. After the end marker, it starts again with the head.
+    fn next_parts(&mut self) -> Result<Vec<Kind>, Stop> {
+        let mut parts = match self.cursor {
+            None => self.first.clone(),
+            Some(_) => Vec::new(),
+        };
+        let (rows, more) = self.read_rows()?;
+        if !rows.is_empty() {
+            parts.push(Kind::Rows(Rows { rows }));
+        }
+        if !more {
+            parts.push(Kind::End(End {
+                rows: std::mem::take(&mut self.rows),
+                leases: self.leases,
+                hash: std::mem::take(&mut self.history).digest(),
+            }));
+            self.cursor = None;
+        }
+        Ok(parts)
     }
 
     /// Some rows behind the cursor, and whether there are more.
@@ -213,9 +247,8 @@ fn living_keys(store: &Store, view: &View) -> Result<u64, Stop> {
     Ok(reader.count(&all, view.standing.revision)? as u64)
 }
 
-/// The magic number, the head and the leases; and how many those are.
-fn beginning(view: &View, keys: u64, receiver: Receiver) -> Result<(u64, Vec<u8>), StoreFault> {
-    let mut first = MAGIC.to_vec();
+/// The number of leases, and the parts with the head and the leases.
+fn beginning(view: &View, keys: u64, receiver: Receiver) -> Result<(u64, Vec<Kind>), StoreFault> {
     let standing = view.standing.clone();
     let is_for_member = receiver == Receiver::Member;
     let head = Head {
@@ -240,7 +273,7 @@ fn beginning(view: &View, keys: u64, receiver: Receiver) -> Result<(u64, Vec<u8>
             catalog_version: standing.catalog.version(),
         }),
     };
-    append(&mut first, Kind::Head(head));
+    let mut first = vec![Kind::Head(head)];
     let mut leases = Vec::new();
     let mut count = 0;
     for lease in view.leases()? {
@@ -253,11 +286,11 @@ fn beginning(view: &View, keys: u64, receiver: Receiver) -> Result<(u64, Vec<u8>
         count += 1;
         if leases.len() == LEASES_PER_PART {
             let leases = std::mem::take(&mut leases);
-            append(&mut first, Kind::Leases(Leases { leases }));
+            first.push(Kind::Leases(Leases { leases }));
         }
     }
     if !leases.is_empty() {
-        append(&mut first, Kind::Leases(Leases { leases }));
+        first.push(Kind::Leases(Leases { leases }));
     }
     Ok((count, first))
 }

@@ -140,7 +140,7 @@ impl Service {
         let (member, identity) = self.admit_root(caller).await?;
         let lost = self.auth().lost(identity, |rights| rights.is_root());
         let action = format!("save a snapshot of member {:x}", member.options().member_id);
-        let beginning = self.maintenance().snapshots.begin(member);
+        let beginning = self.maintenance().snapshots.begin(member, caller);
         let pieces = self.audited_if_enabled(caller, action, beginning).await?;
         Ok(caller.while_served(member, lost, pieces).boxed())
     }

@@ -13,8 +13,9 @@ use tonic::Status;
 use crate::member::ETCD_VERSION;
 use crate::member::Member;
 use crate::member::blocking::away;
-use crate::service::Responses;
+use crate::service::{Caller, Responses};
 use crate::status::{refused, server_stopped};
+use crate::version;
 
 /// Snapshots made at a time. Each keeps what compaction would delete.
 const AT_A_TIME: usize = 4;
@@ -43,12 +44,17 @@ impl Snapshots {
     pub(super) async fn begin(
         &self,
         member: &Member,
+        caller: &Caller,
     ) -> Result<Responses<SnapshotResponse>, Status> {
         let turn = Arc::clone(&self.turns)
             .try_acquire_owned()
             .map_err(|_| Status::resource_exhausted("etcdserver: too many requests"))?;
+        let is_for_etcd = !caller.wants_native_snapshot && uses_etcd_format(member).await;
         let store = member.store().clone();
-        let source = away(move || store.snapshot().map_err(refused)).await?;
+        let mut source = away(move || store.snapshot().map_err(refused)).await?;
+        if is_for_etcd {
+            source = source.in_etcd_format();
+        }
         let (pieces, taken) = mpsc::channel(AHEAD);
         let (end, ended) = oneshot::channel();
         let member = member.clone();
@@ -59,6 +65,19 @@ impl Snapshots {
         });
         Ok(responses(taken, ended).boxed())
     }
+}
+
+/// Whether the member runs in etcd mode, and no member is known to be held at a release that could not restore etcd's
+/// format. The cluster version alone would not do: a new cluster reaches it only once all members respond.
+async fn uses_etcd_format(member: &Member) -> bool {
+    let options = member.options();
+    let is_wanted = options.etcd.sends_etcd_snapshots;
+    if !is_wanted || options.cluster_version.get() >= version::ETCD_SNAPSHOTS {
+        return is_wanted;
+    }
+    let members = member.member_versions().await;
+    let mut known = members.iter().filter_map(|member| member.support);
+    known.all(|support| support.allowed >= version::ETCD_SNAPSHOTS)
 }
 
 /// All pieces, then how it ended if that was not well: a stream must not end as if it were whole.
@@ -95,6 +114,10 @@ async fn produce(
         let Some(piece) = piece else {
             return Ok(());
         };
+        // Pieces are empty while a snapshot in etcd's format is laid out.
+        if pieces.is_closed() || stopping.is_cancelled() {
+            return Err(server_stopped());
+        }
         let mut blobs = piece.chunks(LARGEST_BLOB).peekable();
         while let Some(blob) = blobs.next() {
             let response = SnapshotResponse {

@@ -36,14 +36,20 @@ fn save(bytes: &[u8]) -> Saved {
 
 impl Saved {
     fn inspect(&self) -> Result<SnapshotSummary, SnapshotError> {
-        inspect_snapshot(&self.path, &mut |_| {})
+        inspect_snapshot(&self.path, HashCheck::Require, &mut |_| {})
     }
 
     fn restore(&self) -> (Store, SnapshotSummary) {
         let directory = self.directory.path().join("store");
         fs::create_dir(&directory).unwrap();
-        let summary =
-            restore_snapshot(&self.path, &directory, Default::default(), &mut |_| {}).unwrap();
+        let summary = restore_snapshot(
+            &self.path,
+            &directory,
+            Default::default(),
+            HashCheck::Require,
+            &mut |_| {},
+        )
+        .unwrap();
         let store = Store::open(&directory, StoreOptions::default()).unwrap();
         (store, summary)
     }
@@ -186,7 +192,11 @@ fn a_snapshot_that_is_not_whole_is_refused() {
     assert!(save(&longer).inspect().is_err());
     let text = save(b"this is a diary\n").inspect().unwrap_err();
     assert!(matches!(text, SnapshotError::Foreign { .. }), "{text}");
-    let none = inspect_snapshot(std::path::Path::new("/nowhere"), &mut |_| {});
+    let none = inspect_snapshot(
+        std::path::Path::new("/nowhere"),
+        HashCheck::Require,
+        &mut |_| {},
+    );
     assert!(matches!(none, Err(SnapshotError::Read { .. })));
 }
 
@@ -232,7 +242,7 @@ fn progress_goes_from_nothing_to_all() {
     }
     let saved = save(&all(&fixture.store, |_| {}));
     let mut last = 0;
-    inspect_snapshot(&saved.path, &mut |progress| {
+    inspect_snapshot(&saved.path, HashCheck::Require, &mut |progress| {
         assert!(progress.done >= last && progress.done <= progress.total);
         last = progress.done;
     })

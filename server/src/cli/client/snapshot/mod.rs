@@ -7,8 +7,8 @@ mod work;
 use std::fs::File;
 use std::path::{Path, PathBuf};
 
-use clap::{Args, Subcommand};
-use quorate_store::snapshot::{SnapshotError, SnapshotSummary};
+use clap::{Args, Subcommand, ValueEnum};
+use quorate_store::snapshot::{HashCheck, SnapshotError, SnapshotSummary};
 use quorate_types::ErrorCode;
 
 use self::work::Cancellation;
@@ -20,6 +20,8 @@ pub(super) const EXAMPLES: &str = "\
 Examples:
   quorate snapshot save backup.db
       Save a snapshot from the first reachable server
+  quorate snapshot save for-etcd.db --format etcd
+      Save a snapshot that etcd 3.5 to 3.7 can restore, too
   quorate snapshot status backup.db
   quorate snapshot restore backup.db --data-dir /var/lib/quorate \\
       --bump-revision 1000000000 --mark-compacted
@@ -29,7 +31,7 @@ Examples:
       Restore to three members: run this on each, with its own name
 
 A snapshot contains the keys with their history, leases, overrides and persistent instances. It does not \
-contain instances registered by clients.
+contain instances registered by clients. Status and restore also take the snapshots of etcd 3.4 to 3.7.
 
 A save or restore that is interrupted by a signal, such as Ctrl-C, removes what it has written, and exits with 128 plus \
 the signal's number.";
@@ -54,14 +56,45 @@ enum SnapshotCommand {
 struct SaveArguments {
     /// File to write. An existing file is replaced only after the snapshot is complete and verified
     file: PathBuf,
+    /// Format of the file
+    #[arg(long, value_enum, default_value_t = FileFormat::Native)]
+    format: FileFormat,
     #[command(flatten)]
     connection: Connection,
 }
 
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+enum FileFormat {
+    /// The server's own format
+    Native,
+    /// etcd's format, which both etcd and Quorate restore. The conversion needs space for the snapshot twice
+    Etcd,
+}
+
+#[derive(Args, Clone, Copy, Debug)]
+struct HashFlag {
+    /// Accept an etcd database without a valid hash at its end, such as a copy of member/snap/db. Damaged values
+    /// then go unnoticed
+    #[arg(long)]
+    skip_hash_check: bool,
+}
+
+impl HashFlag {
+    fn check(self) -> HashCheck {
+        if self.skip_hash_check {
+            HashCheck::Skip
+        } else {
+            HashCheck::Require
+        }
+    }
+}
+
 #[derive(Args, Debug)]
 struct StatusArguments {
-    /// Snapshot file
+    /// Snapshot file, of Quorate or of etcd 3.4 to 3.7
     file: PathBuf,
+    #[command(flatten)]
+    hash: HashFlag,
     #[command(flatten)]
     output: Output,
 }
@@ -69,13 +102,18 @@ struct StatusArguments {
 pub(super) async fn run(arguments: SnapshotArguments) -> Ending {
     let mut cancellation = Cancellation::new()?;
     let (format, summary) = match arguments.command {
-        SnapshotCommand::Save(SaveArguments { file, connection }) => {
-            let saving = save::save(&connection, &file);
+        SnapshotCommand::Save(SaveArguments {
+            file,
+            format,
+            connection,
+        }) => {
+            let saving = save::save(&connection, &file, format);
             (connection.output, cancellation.run(saving).await)
         }
-        SnapshotCommand::Status(StatusArguments { file, output }) => {
-            (output, cancellation.run(work::verify(&file)).await)
-        }
+        SnapshotCommand::Status(StatusArguments { file, hash, output }) => (
+            output,
+            cancellation.run(work::verify(&file, hash.check())).await,
+        ),
         SnapshotCommand::Restore(arguments) => (
             arguments.output(),
             restore::restore(*arguments, &mut cancellation).await,

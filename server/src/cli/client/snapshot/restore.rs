@@ -8,8 +8,8 @@ use tokio::runtime::Handle;
 use tokio::task::block_in_place;
 
 use super::super::output::Output;
-use super::failure;
 use super::work::{self, Cancellation};
+use super::{HashFlag, failure};
 use crate::bootstrap::InitialCluster;
 use crate::config::{Config, InitialMember, PeerUrl, ServeArguments};
 use crate::data_dir::{self, Identity};
@@ -20,7 +20,7 @@ const MAX_BUMP: f64 = 1e15;
 
 #[derive(Args, Debug)]
 pub(super) struct RestoreArguments {
-    /// Snapshot file
+    /// Snapshot file, of Quorate or of etcd 3.4 to 3.7
     file: PathBuf,
     /// Data directory to fill. It must be new or empty; lost+found and dot files may be in it
     #[arg(long, value_name = "DIR")]
@@ -59,6 +59,8 @@ pub(super) struct RestoreArguments {
     #[arg(long, requires = "bump_revision")]
     mark_compacted: bool,
     #[command(flatten)]
+    hash: HashFlag,
+    #[command(flatten)]
     output: Output,
 }
 
@@ -88,9 +90,10 @@ pub(super) async fn restore(
         amount: arguments.bump_revision.unwrap_or(0),
         mark_compacted: arguments.mark_compacted,
     };
+    let check = arguments.hash.check();
     data_dir::restore::require_empty(&path)?;
     // Checked before anything is made; and the new cluster's token is made of what it is.
-    let summary = cancellation.run(work::verify(&file)).await?;
+    let summary = cancellation.run(work::verify(&file, check)).await?;
     let identity = cancellation
         .run(identity(arguments, &summary, bump))
         .await?;
@@ -99,7 +102,7 @@ pub(super) async fn restore(
         let store = store.to_owned();
         let restoring = cancellation.run(async {
             let restored = work::blocking("restoring", move |report| {
-                restore_snapshot(&file, &store, bump, report)
+                restore_snapshot(&file, &store, bump, check, report)
             });
             restored.await.map_err(|error| failure(&error))
         });

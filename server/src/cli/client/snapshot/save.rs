@@ -9,13 +9,16 @@ use std::time::Duration;
 
 use quorate_proto::etcdserverpb::maintenance_client::MaintenanceClient;
 use quorate_proto::etcdserverpb::{SnapshotRequest, SnapshotResponse};
-use quorate_store::snapshot::{Progress, SnapshotSummary};
-use tonic::{Code, Status, Streaming};
+use quorate_store::snapshot::{
+    HashCheck, Progress, SnapshotSummary, convert_to_etcd, is_etcd_snapshot,
+};
+use tonic::metadata::MetadataValue;
+use tonic::{Code, Request, Status, Streaming};
 
 use super::super::Connection;
 use super::super::progress;
 use super::super::reach::{Channel, first};
-use super::{io_failure, work};
+use super::{FileFormat, failure, io_failure, work};
 use crate::failure::{Exit, Failure};
 
 /// How long the next piece may take, once there was a first one.
@@ -23,7 +26,11 @@ const STALLED: Duration = Duration::from_secs(60);
 
 /// Saves the state of the first server that answers; the file is there whole, and checked, or not
 /// at all.
-pub(super) async fn save(connection: &Connection, file: &Path) -> Result<SnapshotSummary, Failure> {
+pub(super) async fn save(
+    connection: &Connection,
+    file: &Path,
+    format: FileFormat,
+) -> Result<SnapshotSummary, Failure> {
     let pieces = first(connection, connection.request_timeout, begin).await?;
     if file.is_dir() {
         return Err(io_failure("write", file, &ErrorKind::IsADirectory.into()));
@@ -32,12 +39,19 @@ pub(super) async fn save(connection: &Connection, file: &Path) -> Result<Snapsho
     let latest = Cell::new(None);
     let receiving = receive(pieces, &mut unfinished, &latest);
     progress::during(|| work::describe("saving", latest.get()), receiving).await?;
+    // Here and not on the server, which may be an older release.
+    if format == FileFormat::Etcd && !is_etcd_snapshot(&unfinished.path) {
+        unfinished = unfinished.converted().await?;
+    }
     unfinished.finish(file).await
 }
 
 async fn begin(channel: Channel) -> Result<Streaming<SnapshotResponse>, String> {
     let mut maintenance = MaintenanceClient::new(channel);
-    let answer = maintenance.snapshot(SnapshotRequest {}).await;
+    let mut request = Request::new(SnapshotRequest {});
+    let native = MetadataValue::from_static("native");
+    request.metadata_mut().insert("quorate-snapshot", native);
+    let answer = maintenance.snapshot(request).await;
     let answer = answer.map_err(|status| status.message().to_owned())?;
     Ok(answer.into_inner())
 }
@@ -105,12 +119,24 @@ impl Unfinished {
         written.map_err(|error| io_failure("write", &self.path, &error))
     }
 
+    /// A second file with the same snapshot in etcd's format.
+    async fn converted(self) -> Result<Self, Failure> {
+        let converted = Self::create(&self.path)?;
+        let (from, to) = (self.path.clone(), converted.file.try_clone());
+        let mut to = to.map_err(|error| io_failure("write", &converted.path, &error))?;
+        let done = work::blocking("converting", move |report| {
+            convert_to_etcd(&from, &mut to, report)
+        });
+        done.await.map_err(|error| failure(&error))?;
+        Ok(converted)
+    }
+
     /// Checks it, and puts it where it is wanted.
     async fn finish(self, wanted: &Path) -> Result<SnapshotSummary, Failure> {
         let file = self.file.try_clone();
         let synced = work::blocking("flushing to disk", |_| file?.sync_all()).await;
         synced.map_err(|error| io_failure("write", &self.path, &error))?;
-        let summary = work::verify(&self.path).await?;
+        let summary = work::verify(&self.path, HashCheck::Require).await?;
         fs::rename(&self.path, wanted)
             .and_then(|()| super::sync_parent(wanted))
             .map_err(|error| io_failure("write", wanted, &error))?;

@@ -5,7 +5,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
-use quorate_store::snapshot::{Progress, SnapshotSummary, inspect_snapshot};
+use quorate_store::snapshot::{HashCheck, Progress, SnapshotSummary, inspect_snapshot};
 use rustix::process::Signal;
 
 use super::super::command::Signals;
@@ -37,9 +37,12 @@ pub(super) async fn blocking<T: Send + 'static>(
     joined.unwrap_or_else(|error| std::panic::resume_unwind(error.into_panic()))
 }
 
-pub(super) async fn verify(file: &Path) -> Result<SnapshotSummary, Failure> {
+pub(super) async fn verify(file: &Path, check: HashCheck) -> Result<SnapshotSummary, Failure> {
     let file = file.to_owned();
-    let verified = blocking("verifying", move |report| inspect_snapshot(&file, report)).await;
+    let verified = blocking("verifying", move |report| {
+        inspect_snapshot(&file, check, report)
+    })
+    .await;
     verified.map_err(|error| failure(&error))
 }
 

@@ -1,0 +1,181 @@
+//! Turns the parts of a native snapshot into a snapshot that etcd restores.
+//!
+//! The file starts with the location of its last page, and is sent as a stream. So the parts are taken twice: the
+//! first pass only lays the pages out.
+
+use std::mem;
+
+use prost::Message;
+use quorate_bolt::{Bucket, Writer};
+use quorate_proto::mvccpb::KeyValue;
+use quorate_proto::snapshot::Head;
+use quorate_proto::snapshot::part::Part as Kind;
+use sha2::{Digest, Sha256};
+
+use super::{
+    AUTH, AUTH_ENABLED, AUTH_REVISION, CLUSTER, FINISHED_COMPACTION, HEAD, KEYS, LEASES, META,
+    QUORATE, ROLES, SCHEDULED_COMPACTION, StoredLease, USERS, encode_revision,
+};
+use crate::catalog::Catalog;
+use crate::error::StoreFault;
+use crate::record::Record;
+use crate::revision::Revision;
+use crate::snapshot::CHECKSUM;
+
+/// etcd's restore fills them, and expects them to exist.
+const EMPTY_BUCKETS: [&[u8]; 4] = [b"alarm", CLUSTER, b"members", b"members_removed"];
+
+/// A conversion in progress.
+#[derive(Default)]
+pub(in crate::snapshot) struct Export {
+    pass: Pass,
+    /// The result of the first pass.
+    header: Option<Vec<u8>>,
+    /// What the first pass has laid out and the second has not returned yet, in bytes.
+    remaining: u64,
+    checksum: Sha256,
+}
+
+impl Export {
+    /// Takes the next part, and returns the next bytes of the file. After the end marker, the caller starts again with
+    /// the head until nothing [remains](Self::remaining).
+    pub(in crate::snapshot) fn take(&mut self, part: Kind) -> Result<Vec<u8>, StoreFault> {
+        let (header, mut pages) = if let Kind::End(_) = part {
+            let (header, pages) = mem::take(&mut self.pass).finish()?;
+            (Some(header), pages)
+        } else {
+            self.pass.take(part)?;
+            (None, self.pass.writer.take_pages())
+        };
+        let Some(expected) = &self.header else {
+            self.remaining += pages.len() as u64;
+            self.header.clone_from(&header);
+            let header = header.unwrap_or_default();
+            self.checksum.update(&header);
+            return Ok(header);
+        };
+        self.checksum.update(&pages);
+        self.remaining = self.remaining.saturating_sub(pages.len() as u64);
+        match header {
+            Some(header) if header == *expected => pages.extend(self.checksum.finalize_reset()),
+            Some(_) => return Err(StoreFault::damaged("the rows changed while they were read")),
+            None => {}
+        }
+        Ok(pages)
+    }
+
+    /// The bytes that are still to come; `None` during the first pass.
+    pub(in crate::snapshot) fn remaining(&self) -> Option<u64> {
+        self.header.as_ref().map(|_| match self.remaining {
+            0 => 0,
+            pages => pages + CHECKSUM as u64,
+        })
+    }
+}
+
+#[derive(Default)]
+struct Pass {
+    writer: Writer,
+    head: Head,
+    keys: Bucket,
+    /// The revision of the last row.
+    last: i64,
+    leases: Vec<StoredLease>,
+}
+
+impl Pass {
+    fn take(&mut self, part: Kind) -> Result<(), StoreFault> {
+        match part {
+            Kind::Head(head) => self.head = head,
+            Kind::Leases(leases) => {
+                let leases = leases.leases.iter().map(|lease| StoredLease {
+                    id: lease.id,
+                    ttl: lease.ttl_seconds,
+                });
+                self.leases.extend(leases);
+            }
+            Kind::Rows(rows) => {
+                for row in rows.rows {
+                    let at = Revision::new(row.main, row.sub);
+                    let record = Record::decode(&row.record)?;
+                    let is_delete = matches!(record, Record::Tombstone { .. });
+                    let entry = record.to_key_value(at);
+                    let entry = KeyValue {
+                        mod_revision: if is_delete { 0 } else { at.main },
+                        ..entry
+                    };
+                    let key = encode_revision(at, is_delete);
+                    self.writer
+                        .put(&mut self.keys, &key, &entry.encode_to_vec());
+                    self.last = at.main;
+                }
+            }
+            Kind::End(_) => {}
+        }
+        Ok(())
+    }
+
+    /// Writes all that is not history. Returns the file's header and its last pages.
+    fn finish(mut self) -> Result<(Vec<u8>, Vec<u8>), StoreFault> {
+        let (head, mut writer) = (self.head, self.writer);
+        // etcd takes its revision from the last row. `etcdutl --bump-revision` adds an empty one, too.
+        if head.revision > self.last.max(head.compacted_revision).max(1) {
+            let key = encode_revision(Revision::new(head.revision, 0), false);
+            writer.put(&mut self.keys, &key, b"");
+        }
+        writer.close(KEYS, self.keys);
+
+        let compacted = encode_revision(Revision::new(head.compacted_revision, 0), false);
+        let names = [FINISHED_COMPACTION, SCHEDULED_COMPACTION].into_iter();
+        let names = names.filter(|_| head.compacted_revision > 0);
+        fill(
+            &mut writer,
+            META,
+            names.map(|name| (name, compacted.clone())),
+        );
+
+        self.leases.sort_by_key(|lease| lease.id.cast_unsigned());
+        self.leases.dedup_by_key(|lease| lease.id);
+        let leases = self.leases.iter();
+        let leases = leases.map(|lease| (lease.id.to_be_bytes(), lease.encode_to_vec()));
+        fill(&mut writer, LEASES, leases);
+
+        let auth = Catalog::new(0, head.catalog.clone())?.auth().to_etcd();
+        let settings = [
+            (AUTH_ENABLED, vec![u8::from(auth.enabled)]),
+            (AUTH_REVISION, auth.revision.to_be_bytes().to_vec()),
+        ];
+        fill(&mut writer, AUTH, settings);
+        let users = auth.users.iter();
+        fill(
+            &mut writer,
+            USERS,
+            users.map(|user| (&user.name, user.encode_to_vec())),
+        );
+        let roles = auth.roles.iter();
+        fill(
+            &mut writer,
+            ROLES,
+            roles.map(|role| (&role.name, role.encode_to_vec())),
+        );
+
+        fill(&mut writer, QUORATE, [(HEAD, head.encode_to_vec())]);
+        for name in EMPTY_BUCKETS {
+            writer.close(name, Bucket::default());
+        }
+        Ok(writer.finish())
+    }
+}
+
+/// Writes a whole bucket of sorted entries.
+fn fill(
+    writer: &mut Writer,
+    name: &[u8],
+    entries: impl IntoIterator<Item = (impl AsRef<[u8]>, Vec<u8>)>,
+) {
+    let mut bucket = Bucket::default();
+    for (key, value) in entries {
+        writer.put(&mut bucket, key.as_ref(), &value);
+    }
+    writer.close(name, bucket);
+}
