@@ -28,3 +28,18 @@ interop-etcd: debug $(addprefix $(ETCD_DIR)/,etcdctl etcdutl common.test) ## Run
 interop: interop-etcdctl
 interop-etcdctl: $(INTEROP_NEEDS) ## Compare etcdctl 3.7's newer commands against etcd and the server
 	$(INTEROP_PYTEST) tests/interop/test_etcdctl_37.py
+
+# Debian's etcd 3.4, the last release with etcdctl's own restore and the v2 API.
+ETCD_34_DIR := $(INTEROP_DIR)/etcd-3.4/usr/bin
+$(ETCD_34_DIR)/etcd:
+	$(call need,apt-get --version,etcd 3.4 comes from the packages of Debian 12)
+	mkdir -p $(INTEROP_DIR)/etcd-3.4
+	cd $(INTEROP_DIR)/etcd-3.4 && apt-get download 'etcd-client=3.4.*' 'etcd-server=3.4.*' && \
+		dpkg-deb -x etcd-client_*.deb . && dpkg-deb -x etcd-server_*.deb .
+
+.PHONY: interop-snapshots
+interop: interop-snapshots
+interop-snapshots: $(INTEROP_NEEDS) $(ETCD_34_DIR)/etcd ## Move snapshots between the server and etcd 3.4 and 3.7
+	$(INTEROP_PYTEST) tests/etcd/test_snapshots.py
+	$(INTEROP_PYTEST) tests/interop/test_etcdutl_37.py
+	QUORATE_ETCD_DIR=$(abspath $(ETCD_34_DIR)) $(VENV_PYTHON) -m pytest -q $(INTEROP) tests/etcd/test_snapshots.py
