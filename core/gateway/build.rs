@@ -21,7 +21,10 @@ const PATHS: &[(&str, &[&str])] = &[
     ("Lease/LeaseGrant", &["lease/grant"]),
     ("Lease/LeaseRevoke", &["lease/revoke", "kv/lease/revoke"]),
     ("Lease/LeaseKeepAlive", &["lease/keepalive"]),
-    ("Lease/LeaseTimeToLive", &["lease/timetolive", "kv/lease/timetolive"]),
+    (
+        "Lease/LeaseTimeToLive",
+        &["lease/timetolive", "kv/lease/timetolive"],
+    ),
     ("Lease/LeaseLeases", &["lease/leases", "kv/lease/leases"]),
     ("Cluster/MemberAdd", &["cluster/member/add"]),
     ("Cluster/MemberRemove", &["cluster/member/remove"]),
@@ -34,7 +37,10 @@ const PATHS: &[(&str, &[&str])] = &[
     ("Maintenance/Hash", &["maintenance/hash"]),
     ("Maintenance/HashKV", &["maintenance/hashkv"]),
     ("Maintenance/Snapshot", &["maintenance/snapshot"]),
-    ("Maintenance/MoveLeader", &["maintenance/transfer-leadership"]),
+    (
+        "Maintenance/MoveLeader",
+        &["maintenance/transfer-leadership"],
+    ),
     ("Maintenance/Downgrade", &["maintenance/downgrade"]),
     ("Auth/AuthEnable", &["auth/enable"]),
     ("Auth/AuthDisable", &["auth/disable"]),
@@ -116,7 +122,9 @@ impl Tables {
         let mut fields = String::new();
         for field in message.fields() {
             let kind = match field.kind() {
-                Kind::Message(inner) if !field.is_map() => format!("Message(&{})", self.add(&inner)?),
+                Kind::Message(inner) if !field.is_map() => {
+                    format!("Message(&{})", self.add(&inner)?)
+                }
                 Kind::Enum(values) => {
                     let values = values.values();
                     let values = values.map(|value| (value.name().to_owned(), value.number()));

@@ -3,7 +3,9 @@
 use std::fmt;
 
 use prost::encoding::{WireType, encode_key, encode_varint};
-use serde::de::{Deserialize, DeserializeSeed, Deserializer, Error, IgnoredAny, MapAccess, SeqAccess, Visitor};
+use serde::de::{
+    Deserialize, DeserializeSeed, Deserializer, Error, IgnoredAny, MapAccess, SeqAccess, Visitor,
+};
 use serde_json::value::RawValue;
 
 use crate::scalar;
@@ -25,18 +27,24 @@ pub enum InvalidJson {
 ///
 /// # Errors
 /// [`InvalidJson`]; `output` then ends with part of a message.
-pub fn parse(message: &'static Message, json: &[u8], output: &mut Vec<u8>) -> Result<(), InvalidJson> {
+pub fn parse(
+    message: &'static Message,
+    json: &[u8],
+    output: &mut Vec<u8>,
+) -> Result<(), InvalidJson> {
     if json.trim_ascii_start().is_empty() {
         return Ok(());
     }
     let mut parser = serde_json::Deserializer::from_slice(json);
-    parser.deserialize_map(Object(message, output)).map_err(|error| {
-        if error.is_eof() {
-            InvalidJson::Truncated
-        } else {
-            InvalidJson::Malformed(error)
-        }
-    })
+    parser
+        .deserialize_map(Object(message, output))
+        .map_err(|error| {
+            if error.is_eof() {
+                InvalidJson::Truncated
+            } else {
+                InvalidJson::Malformed(error)
+            }
+        })
 }
 
 /// Encodes the fields of a message.
@@ -62,7 +70,11 @@ impl<'de> Visitor<'de> for Object<'_> {
                 return Err(Error::custom(format_args!("duplicate field {name}")));
             }
             let is_set = entries.next_value_seed(Nullable(field, output))?;
-            if is_set && field.oneof.is_some_and(|oneof| !insert(&mut seen_oneofs, oneof.into())) {
+            if is_set
+                && field
+                    .oneof
+                    .is_some_and(|oneof| !insert(&mut seen_oneofs, oneof.into()))
+            {
                 return Err(Error::custom(format_args!(
                     "field {name} and an earlier one exclude each other; set only one"
                 )));
@@ -134,7 +146,10 @@ impl<'de> Visitor<'de> for Nullable<'_> {
     }
 
     fn visit_seq<A: SeqAccess<'de>>(self, mut elements: A) -> Result<bool, A::Error> {
-        while elements.next_element_seed(Element(self.0, self.1))?.is_some() {}
+        while elements
+            .next_element_seed(Element(self.0, self.1))?
+            .is_some()
+        {}
         Ok(true)
     }
 }
@@ -148,13 +163,17 @@ impl<'de> DeserializeSeed<'de> for Element<'_> {
     fn deserialize<D: Deserializer<'de>>(self, parser: D) -> Result<(), D::Error> {
         let Self(field, output) = self;
         if let Kind::Message(message) = field.kind {
-            return delimited(field, output, |output| parser.deserialize_map(Object(message, output)));
+            return delimited(field, output, |output| {
+                parser.deserialize_map(Object(message, output))
+            });
         }
         let json = <&RawValue>::deserialize(parser)?.get();
         // Without the value, which may be a password.
         encode_scalar(field, json, output).ok_or_else(|| {
             let (name, expected) = (field.name, expected(field.kind));
-            Error::custom(format_args!("invalid value for field {name}: expected {expected}"))
+            Error::custom(format_args!(
+                "invalid value for field {name}: expected {expected}"
+            ))
         })
     }
 }
@@ -177,7 +196,9 @@ fn encode_scalar(field: &Field, json: &str, output: &mut Vec<u8>) -> Option<()> 
         }
         Kind::String => {
             let text = scalar::string(json)?;
-            delimited(field, output, |output| output.extend_from_slice(text.as_bytes()));
+            delimited(field, output, |output| {
+                output.extend_from_slice(text.as_bytes())
+            });
             return Some(());
         }
         Kind::Bytes => return delimited(field, output, |output| scalar::bytes(json, output)),

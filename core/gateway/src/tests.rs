@@ -24,7 +24,11 @@ fn put(json: &str) -> Result<pb::PutRequest, String> {
 }
 
 /// The JSON, written in pieces of this size.
-fn written(message: &'static Message, input: Vec<u8>, piece: usize) -> Result<String, InvalidProtobuf> {
+fn written(
+    message: &'static Message,
+    input: Vec<u8>,
+    piece: usize,
+) -> Result<String, InvalidProtobuf> {
     let (mut writer, mut json) = (Writer::new(message, input.into()), Vec::new());
     while !writer.is_done() {
         let enough = json.len() + piece;
@@ -38,7 +42,12 @@ fn a_path_has_one_of_two_prefixes() {
     for path in ["/v3/kv/lease/revoke", "/v3beta/lease/revoke"] {
         assert_eq!(route(path).unwrap().rpc, "/etcdserverpb.Lease/LeaseRevoke");
     }
-    for path in ["/v3lockpb.Lock/Lock", "/v3alpha/kv/put", "/v3betakv/put", "/v3"] {
+    for path in [
+        "/v3lockpb.Lock/Lock",
+        "/v3alpha/kv/put",
+        "/v3betakv/put",
+        "/v3",
+    ] {
         assert_eq!(relative_path(path), None, "{path}");
     }
 }
@@ -54,18 +63,39 @@ fn integers_are_exact_in_every_spelling() {
         ("-1200e-2", -12),
         ("null", 0),
     ] {
-        assert_eq!(put(&format!(r#"{{"lease": {json}}}"#)).unwrap().lease, expected, "{json}");
+        assert_eq!(
+            put(&format!(r#"{{"lease": {json}}}"#)).unwrap().lease,
+            expected,
+            "{json}"
+        );
     }
-    for json in ["9223372036854775808", "1.5", "1e99", "1e-2147483648", "\"\"", "\".-1\"", "\"0x1\"", "true", "[1]"] {
+    for json in [
+        "9223372036854775808",
+        "1.5",
+        "1e99",
+        "1e-2147483648",
+        "\"\"",
+        "\".-1\"",
+        "\"0x1\"",
+        "true",
+        "[1]",
+    ] {
         let error = put(&format!(r#"{{"lease": {json}}}"#)).unwrap_err();
-        assert!(error.starts_with("invalid value for field lease"), "{json}: {error}");
+        assert!(
+            error.starts_with("invalid value for field lease"),
+            "{json}: {error}"
+        );
     }
 }
 
 #[test]
 fn bytes_are_base64_in_either_alphabet() {
     for text in ["+/8=", "+/8", "-_8", r"+\/8=", r"+/\n8=\n", "+/9="] {
-        assert_eq!(put(&format!(r#"{{"key": "{text}"}}"#)).unwrap().key, [0xfb, 0xff], "{text}");
+        assert_eq!(
+            put(&format!(r#"{{"key": "{text}"}}"#)).unwrap().key,
+            [0xfb, 0xff],
+            "{text}"
+        );
     }
     for text in ["a", "a!", "+_8=", "a b c"] {
         assert!(put(&format!(r#"{{"key": "{text}"}}"#)).is_err(), "{text}");
@@ -76,11 +106,23 @@ fn bytes_are_base64_in_either_alphabet() {
 fn an_ambiguous_or_broken_request_is_rejected() {
     let deep = r#"{"success":[{"request_txn":"#.repeat(10_000);
     for (path, json, expected) in [
-        ("/v3/kv/put", r#"{"prev_kv":true,"prevKv":false}"#, "duplicate field prev_kv"),
+        (
+            "/v3/kv/put",
+            r#"{"prev_kv":true,"prevKv":false}"#,
+            "duplicate field prev_kv",
+        ),
         ("/v3/kv/put", r#"{"key":"YQ==""#, "unexpected EOF"),
         ("/v3/kv/put", "[]", "expected an object (PutRequest)"),
-        ("/v3/kv/txn", r#"{"compare":[{"version":0,"lease":0}]}"#, "exclude each other"),
-        ("/v3/kv/txn", r#"{"compare":{}}"#, "an array for field compare"),
+        (
+            "/v3/kv/txn",
+            r#"{"compare":[{"version":0,"lease":0}]}"#,
+            "exclude each other",
+        ),
+        (
+            "/v3/kv/txn",
+            r#"{"compare":{}}"#,
+            "an array for field compare",
+        ),
         ("/v3/kv/txn", &deep, "recursion limit"),
     ] {
         let error = encoded(request(path), json).unwrap_err();
@@ -94,16 +136,31 @@ fn an_ambiguous_or_broken_request_is_rejected() {
 fn a_zero_in_a_oneof_and_an_empty_message_are_set() {
     let json = r#"{"compare":[{"target":"CREATE","value":null,"createRevision":0}],"success":[{"request_txn":{}}]}"#;
     let txn = pb::TxnRequest::decode(&*encoded(request("/v3/kv/txn"), json).unwrap()).unwrap();
-    assert_eq!(txn.compare[0].target_union, Some(pb::compare::TargetUnion::CreateRevision(0)));
-    assert_eq!(txn.success[0].request, Some(request_op::Request::RequestTxn(Default::default())));
+    assert_eq!(
+        txn.compare[0].target_union,
+        Some(pb::compare::TargetUnion::CreateRevision(0))
+    );
+    assert_eq!(
+        txn.success[0].request,
+        Some(request_op::Request::RequestTxn(Default::default()))
+    );
 }
 
 #[test]
 fn packed_enums_are_written_by_name_where_they_have_one() {
-    let create = pb::WatchCreateRequest { filters: vec![1, -7], prev_kv: true, ..Default::default() };
-    let watch = pb::WatchRequest { request_union: Some(watch_request::RequestUnion::CreateRequest(create)) };
+    let create = pb::WatchCreateRequest {
+        filters: vec![1, -7],
+        prev_kv: true,
+        ..Default::default()
+    };
+    let watch = pb::WatchRequest {
+        request_union: Some(watch_request::RequestUnion::CreateRequest(create)),
+    };
     let json = written(request("/v3/watch"), watch.encode_to_vec(), 1).unwrap();
-    assert_eq!(json, r#"{"create_request":{"filters":["NODELETE",-7],"prev_kv":true}}"#);
+    assert_eq!(
+        json,
+        r#"{"create_request":{"filters":["NODELETE",-7],"prev_kv":true}}"#
+    );
 }
 
 /// The canonical JSON of a message, with the values that `random` picks.
@@ -129,7 +186,11 @@ fn sample(message: &Message, depth: usize, random: &mut impl Iterator<Item = u64
             }
         });
         let mut values: Vec<_> = values.collect();
-        let value = if field.is_repeated { values.into() } else { values.swap_remove(0) };
+        let value = if field.is_repeated {
+            values.into()
+        } else {
+            values.swap_remove(0)
+        };
         object.insert(field.name.into(), value);
     }
     object.into()

@@ -58,7 +58,8 @@ impl Writer {
         // Base64 adds a third, and a response's header takes about 110 bytes.
         output.reserve(enough.min((self.input.len() - self.position) * 3 / 2 + 256));
         if let Some(message) = self.unopened.take() {
-            self.open.push(Object::open(message, self.input.len(), output));
+            self.open
+                .push(Object::open(message, self.input.len(), output));
         }
         while output.len() < enough && !self.open.is_empty() {
             self.step(output).ok_or(InvalidProtobuf)?;
@@ -77,7 +78,11 @@ impl Writer {
             return Some(());
         }
         let (number, wire_type) = decode_key(&mut rest).ok()?;
-        let field = object.message.fields.iter().find(|field| field.number == number)?;
+        let field = object
+            .message
+            .fields
+            .iter()
+            .find(|field| field.number == number)?;
         let varint = decode_varint(&mut rest).ok()?;
         self.position = object.end - rest.len();
         let mut content = match wire_type {
@@ -118,7 +123,11 @@ impl Writer {
 impl Object {
     fn open(message: &'static Message, end: usize, output: &mut Vec<u8>) -> Self {
         output.push(b'{');
-        Self { message, end, last: None }
+        Self {
+            message,
+            end,
+            last: None,
+        }
     }
 
     /// Writes what precedes a value: a comma within an array, and otherwise the field's name too.

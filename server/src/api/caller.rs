@@ -4,7 +4,7 @@ use std::convert::Infallible;
 
 use axum::extract::FromRequestParts;
 use http::request::Parts;
-use http::{HeaderMap, HeaderValue};
+use http::{HeaderMap, HeaderValue, header};
 
 use super::Scope;
 use crate::auth::{Identity, LoginSource};
@@ -66,6 +66,18 @@ pub(super) fn from_headers(headers: &HeaderMap) -> Caller {
         caller.credentials.set_token(token);
     }
     caller
+}
+
+/// The value of a cookie, unless it is empty.
+pub(super) fn cookie(headers: &HeaderMap, name: &str) -> Option<HeaderValue> {
+    let lines = headers.get_all(header::COOKIE).into_iter();
+    let value = lines
+        .flat_map(|line| line.as_bytes().split(|byte| *byte == b';'))
+        .find_map(|pair| {
+            let rest = pair.trim_ascii().strip_prefix(name.as_bytes())?;
+            rest.strip_prefix(b"=").filter(|value| !value.is_empty())
+        });
+    HeaderValue::from_bytes(value?).ok()
 }
 
 /// A browser cannot add a header to a WebSocket request, so it offers the protocols `Bearer, TOKEN`.

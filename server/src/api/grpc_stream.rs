@@ -22,7 +22,7 @@ use super::grpc_size;
 /// Messages that are ready together are sent together, up to about this many bytes.
 const BATCH_BYTES: usize = 32 << 10;
 /// A compression flag and a length.
-const PREFIX_BYTES: usize = 5;
+pub(super) const PREFIX_BYTES: usize = 5;
 
 /// The stream type of a generated handler that uses [`respond`].
 pub(super) type Placeholder<T> = stream::Empty<Result<T, Status>>;

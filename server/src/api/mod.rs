@@ -1,20 +1,23 @@
 //! The protocols that clients speak. A handler decodes a request, builds its `Caller`, calls `service/`, and encodes
 //! the result. It cannot reach this member's state, so it cannot skip a check (`tests/tests/layers.rs`).
 //!
-//! - `etcd`: etcd v3's gRPC services; `quorate`: our own; `http`: the registry in JSON;
+//! - `etcd`: etcd v3's gRPC services; `gateway`: the same in JSON; `quorate`: our own; `http`: the registry in JSON;
 //! - `budget`: the bound on unsent responses;
-//! - `caller`, `grpc`, `grpc_size`, `grpc_stream`, `request_body`, `router`: what they share.
+//! - `caller`, `grpc`, `grpc_size`, `grpc_stream`, `grpc_timeout`, `request_body`, `router`, `websocket`: what they share.
 
 mod budget;
 mod caller;
 mod etcd;
+mod gateway;
 mod grpc;
 mod grpc_size;
 mod grpc_stream;
+pub(crate) mod grpc_timeout;
 mod http;
 mod quorate;
 mod request_body;
 mod router;
+mod websocket;
 
 use std::sync::Arc;
 

@@ -15,18 +15,45 @@ const BODY_TIMEOUT: Duration = Duration::from_secs(40);
 
 type BoxError = Box<dyn std::error::Error + Send + Sync>;
 
-/// A request body that fails when it is late.
-pub(super) struct RequestBody<B = Incoming> {
-    body: B,
-    deadline: Option<Pin<Box<Sleep>>>,
+/// A request body. One type serves all requests, so that each gRPC service is compiled once.
+pub(super) enum RequestBody<B = Incoming> {
+    /// From a connection. It fails when it is late.
+    Remote {
+        body: B,
+        deadline: Option<Pin<Box<Sleep>>>,
+    },
+    /// Made by the JSON gateway.
+    Local(tonic::body::Body),
 }
 
 impl<B: Body> RequestBody<B> {
     pub(super) fn wrap(request: Request<B>) -> Request<Self> {
         let is_timed = request.version() < Version::HTTP_2 && !request.body().is_end_stream();
-        let deadline = is_timed.then(|| Box::pin(tokio::time::sleep(BODY_TIMEOUT)));
-        request.map(|body| Self { body, deadline })
+        let deadline = is_timed.then(timer);
+        request.map(|body| Self::Remote { body, deadline })
     }
+
+    /// For a stream of requests, which may pause for any time.
+    pub(super) fn without_deadline(mut self) -> Self {
+        if let Self::Remote { deadline, .. } = &mut self {
+            *deadline = None;
+        }
+        self
+    }
+}
+
+impl RequestBody {
+    pub(super) fn local_with_deadline(body: tonic::body::Body) -> Self {
+        let deadline = Some(timer());
+        Self::Local(tonic::body::Body::new(RequestBody::Remote {
+            body,
+            deadline,
+        }))
+    }
+}
+
+fn timer() -> Pin<Box<Sleep>> {
+    Box::pin(tokio::time::sleep(BODY_TIMEOUT))
 }
 
 impl<B: Body<Data = Bytes, Error: Into<BoxError>> + Unpin> Body for RequestBody<B> {
@@ -34,12 +61,16 @@ impl<B: Body<Data = Bytes, Error: Into<BoxError>> + Unpin> Body for RequestBody<
     type Error = BoxError;
 
     fn poll_frame(
-        mut self: Pin<&mut Self>,
+        self: Pin<&mut Self>,
         context: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, BoxError>>> {
-        let frame = Pin::new(&mut self.body).poll_frame(context);
+        let (body, deadline) = match self.get_mut() {
+            Self::Remote { body, deadline } => (body, deadline),
+            Self::Local(body) => return Pin::new(body).poll_frame(context).map_err(Into::into),
+        };
+        let frame = Pin::new(body).poll_frame(context);
         if frame.is_pending()
-            && let Some(deadline) = &mut self.deadline
+            && let Some(deadline) = deadline
             && deadline.as_mut().poll(context).is_ready()
         {
             let message = format!("the request body did not arrive within {BODY_TIMEOUT:?}");
@@ -49,11 +80,17 @@ impl<B: Body<Data = Bytes, Error: Into<BoxError>> + Unpin> Body for RequestBody<
     }
 
     fn is_end_stream(&self) -> bool {
-        self.body.is_end_stream()
+        match self {
+            Self::Remote { body, .. } => body.is_end_stream(),
+            Self::Local(body) => body.is_end_stream(),
+        }
     }
 
     fn size_hint(&self) -> SizeHint {
-        self.body.size_hint()
+        match self {
+            Self::Remote { body, .. } => body.size_hint(),
+            Self::Local(body) => body.size_hint(),
+        }
     }
 }
 

@@ -1,4 +1,4 @@
-//! Routes a request to its gRPC service, or to the HTTP routes.
+//! Routes a request to its gRPC service, to the JSON gateway, or to the HTTP routes.
 
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -12,6 +12,7 @@ use tonic::server::NamedService;
 use tonic::service::Routes;
 use tower::Service;
 
+use super::gateway::Gateway;
 use super::request_body::RequestBody;
 use super::{BrowserPolicy, Budget, grpc_size, grpc_stream};
 
@@ -22,6 +23,7 @@ type Handler = Arc<dyn Fn(Request<RequestBody>) -> Answer + Send + Sync>;
 #[derive(Clone)]
 pub(crate) struct Router {
     services: Vec<(&'static str, Handler)>,
+    gateway: Option<Arc<Gateway>>,
     others: Routes,
     budget: Arc<Budget>,
     browsers: Arc<BrowserPolicy>,
@@ -35,10 +37,18 @@ impl Router {
     ) -> Self {
         Self {
             services: Vec::new(),
+            gateway: None,
             others: others.prepare(),
             budget,
             browsers,
         }
+    }
+
+    /// Also serves etcd's RPCs as JSON.
+    pub(crate) fn with_gateway(mut self, service: &crate::service::Service) -> Self {
+        let browsers = Arc::clone(&self.browsers);
+        self.gateway = Some(Gateway::new(self.clone(), service.clone(), browsers));
+        self
     }
 
     /// A router for only `routes`, within the same budget.
@@ -68,11 +78,16 @@ impl Router {
         self
     }
 
-    fn route(&self, request: Request<RequestBody>) -> Answer {
+    pub(super) fn route(&self, request: Request<RequestBody>) -> Answer {
         let wanted = request.uri().path().split('/').nth(1);
         match self.services.iter().find(|(name, _)| Some(*name) == wanted) {
             Some((_, handler)) => handler(request),
-            None => self.others.clone().call(request).boxed(),
+            None => match &self.gateway {
+                Some(gateway) if quorate_gateway::relative_path(request.uri().path()).is_some() => {
+                    Arc::clone(gateway).serve(request)
+                }
+                _ => self.others.clone().call(request).boxed(),
+            },
         }
     }
 

@@ -1,7 +1,5 @@
 //! Answers DEADLINE_EXCEEDED when the time a client gives in `grpc-timeout` is over, and drops
 //! what was being done for it. tonic would say CANCELLED, which clients take for their own doing.
-//!
-//! Format: gRPC over HTTP/2, "Timeout → TimeoutValue TimeoutUnit".
 
 use std::task::{Context, Poll};
 use std::time::Duration;
@@ -14,6 +12,7 @@ use tokio::time::error::Elapsed;
 use tonic::body::Body;
 use tower::Service;
 
+use crate::api::grpc_timeout;
 use crate::status::too_late;
 
 /// A service within its callers' deadlines. They end with the answer's headers: a stream that has
@@ -39,7 +38,9 @@ where
     }
 
     fn call(&mut self, request: Request<B>) -> Self::Future {
-        match time_given(request.headers()) {
+        // The JSON gateway keeps the deadline itself, and reports it in JSON.
+        let is_grpc = |_: &Duration| quorate_gateway::relative_path(request.uri().path()).is_none();
+        match time_given(request.headers()).filter(is_grpc) {
             None => Either::Left(self.0.call(request)),
             Some(time) => {
                 let answer = tokio::time::timeout(time, self.0.call(request));
@@ -56,20 +57,8 @@ fn in_time<E>(answer: Result<Answer<E>, Elapsed>) -> Answer<E> {
 /// The time a call may take; `None` if it does not say, or not so that it can be read.
 fn time_given(headers: &HeaderMap) -> Option<Duration> {
     let text = headers.get("grpc-timeout")?.to_str().ok()?;
-    let (number, unit) = text.split_at_checked(text.len().checked_sub(1)?)?;
-    if number.len() > 8 || !number.bytes().all(|byte| byte.is_ascii_digit()) {
-        return None;
-    }
-    let number: u64 = number.parse().ok()?;
-    Some(match unit {
-        "H" => Duration::from_secs(number * 3600),
-        "M" => Duration::from_secs(number * 60),
-        "S" => Duration::from_secs(number),
-        "m" => Duration::from_millis(number),
-        "u" => Duration::from_micros(number),
-        "n" => Duration::from_nanos(number),
-        _ => return None,
-    })
+    // At most 8 digits and the unit.
+    grpc_timeout::parse(text).filter(|_| text.len() <= 9)
 }
 
 #[cfg(test)]

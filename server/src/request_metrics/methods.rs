@@ -119,22 +119,25 @@ pub(crate) enum Api {
     /// As one of many in a message of the SDKs' `Calls` stream.
     Calls,
     Http,
+    /// As JSON, through etcd's gateway.
+    Gateway,
 }
 
 impl Api {
-    pub(crate) const ALL: [Self; 3] = [Self::Grpc, Self::Calls, Self::Http];
+    pub(crate) const ALL: [Self; 4] = [Self::Grpc, Self::Calls, Self::Http, Self::Gateway];
 
     pub(crate) fn name(self) -> &'static str {
         match self {
             Self::Grpc => "grpc",
             Self::Calls => "calls",
             Self::Http => "http",
+            Self::Gateway => "gateway",
         }
     }
 
     pub(super) fn methods(self) -> &'static [&'static str] {
         match self {
-            Self::Grpc => RPCS,
+            Self::Grpc | Self::Gateway => RPCS,
             Self::Calls => &RPCS[..CALLS],
             Self::Http => ROUTES,
         }
@@ -174,10 +177,16 @@ impl Method {
         let (api, index) = match RPCS.iter().position(|rpc| *rpc == path) {
             Some(index) => (Api::Grpc, index),
             None if is_grpc() => (Api::Grpc, RPCS.len()),
-            None => {
-                let found = ROUTES.iter().position(|route| matches(route, request));
-                (Api::Http, found.unwrap_or(ROUTES.len()))
-            }
+            None => match quorate_gateway::route(request.uri().path()) {
+                Some(route) => {
+                    let found = RPCS.iter().position(|rpc| *rpc == &route.rpc[1..]);
+                    (Api::Gateway, found.unwrap_or(RPCS.len()))
+                }
+                None => {
+                    let found = ROUTES.iter().position(|route| matches(route, request));
+                    (Api::Http, found.unwrap_or(ROUTES.len()))
+                }
+            },
         };
         let index = index as u16;
         Self { api, index }
@@ -268,6 +277,7 @@ mod tests {
             ("GET", "/v1/services/web/nothing", "other"),
             ("GE", "/metrics", "other"),
             ("OPTIONS", "*", "other"),
+            ("POST", "/v3beta/kv/put", "etcdserverpb.KV/Put"),
             ("POST", "/etcdserverpb.KV/Put", "etcdserverpb.KV/Put"),
         ] {
             assert_eq!(label(verb, uri), expected, "{verb} {uri}");

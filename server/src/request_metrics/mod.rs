@@ -88,6 +88,15 @@ impl Timer {
     pub(crate) fn responded<B>(mut self, response: &Response<B>) {
         let code = if self.method.api == Api::Http {
             response.status().as_u16()
+        } else if self.method.api == Api::Gateway {
+            // An error without a code is a rejected web page.
+            let is_rejected = response.status().is_client_error();
+            let otherwise = if is_rejected {
+                Code::PermissionDenied
+            } else {
+                Code::Ok
+            };
+            response.extensions().get().copied().unwrap_or(otherwise) as u16
         } else {
             // Cheaper than hashing the name: a success has one header.
             let mut headers = response.headers().iter();
@@ -110,7 +119,7 @@ impl Drop for Timer {
         if self.started.is_some() {
             let code = match self.method.api {
                 Api::Http => CLIENT_CLOSED_REQUEST,
-                Api::Grpc | Api::Calls => Code::Cancelled as u16,
+                Api::Grpc | Api::Calls | Api::Gateway => Code::Cancelled as u16,
             };
             self.count(code, Instant::now());
         }

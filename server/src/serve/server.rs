@@ -178,7 +178,10 @@ impl Server {
         let only_monitoring = monitored.clone().fallback(monitoring::not_found).into();
         let monitored = monitored.into();
         let service = Service::new(member.clone(), registry.clone(), auth.clone());
-        let client_routes = api::router(&service, &browsers, monitored);
+        let mut client_routes = api::router(&service, &browsers, monitored);
+        if config.enable_grpc_gateway {
+            client_routes = client_routes.with_gateway(&service);
+        }
         let threads = ClientThreads::start(
             client_limits(config),
             connections,

@@ -33,7 +33,7 @@ use tonic::Status;
 
 pub(crate) use self::account::Account;
 pub(super) use self::account::Hold;
-pub(super) use self::body::{Paced, Pacer};
+pub(super) use self::body::{Chunk, Paced, Pacer};
 use self::gate::Gate;
 pub(crate) use self::scope::Scope;
 use self::slow_readers::Reader;

@@ -11,6 +11,7 @@ use http::uri::Authority;
 use http::{HeaderMap, Request, Response, Uri, header};
 use quorate_types::ErrorCode;
 use tonic::body::Body;
+use tower_http::cors::CorsLayer;
 
 use super::error::HttpError;
 use super::{Origins, is_grpc, login};
@@ -63,6 +64,46 @@ impl BrowserPolicy {
         Some(checked.err()?.into_response().map(Body::new))
     }
 
+    /// The response to a page that may have reached this server through DNS rebinding, which TLS would have stopped.
+    pub(in crate::api) fn rebinding_rejection<B>(
+        &self,
+        request: &Request<B>,
+    ) -> Option<Response<Body>> {
+        let headers = request.headers();
+        let origin = headers.get(header::ORIGIN)?;
+        // WebSocket libraries send an origin too. A page cannot change the user agent of a WebSocket.
+        let agent = headers.get(header::USER_AGENT);
+        let is_library = super::wants_websocket(headers)
+            && agent.is_none_or(|agent| !agent.as_bytes().starts_with(b"Mozilla/"));
+        if is_library || Scope::is_tls() || self.origins.lists(origin) || self.origins.allows_any()
+        {
+            return None;
+        }
+        let error = self.check_host(request.uri(), headers).err()?;
+        Some(error.into_response().map(Body::new))
+    }
+
+    /// The CORS layer for a request to a route outside axum, if it needs one.
+    pub(in crate::api) fn cors(&self, headers: &HeaderMap) -> Option<CorsLayer> {
+        headers
+            .get(header::ORIGIN)
+            .and_then(|_| self.origins.layer())
+    }
+
+    /// Whether a request comes from a program, from a page of this server, or from an origin that is listed by name.
+    pub(in crate::api) fn trusts(&self, uri: &Uri, headers: &HeaderMap) -> bool {
+        let origin = headers.get(header::ORIGIN);
+        let is_own = match headers.get(SEC_FETCH_SITE) {
+            Some(site) => site == "same-origin" || site == "none",
+            None => origin.is_none_or(|origin| {
+                let theirs = origin.to_str().ok().and_then(|url| url.split_once("://"));
+                let both = theirs.zip(authority(uri, headers));
+                both.is_some_and(|((_, theirs), ours)| ours.eq_ignore_ascii_case(theirs.as_bytes()))
+            }),
+        };
+        is_own || origin.is_some_and(|origin| self.origins.lists(origin))
+    }
+
     /// Rejects a host name that an attacker could have pointed at this server.
     pub(super) fn check_host(&self, uri: &Uri, headers: &HeaderMap) -> Result<(), HttpError> {
         // Every browser sends one.
@@ -87,19 +128,10 @@ impl BrowserPolicy {
 
     fn check_site<B>(&self, request: &Request<B>) -> Result<(), HttpError> {
         let headers = request.headers();
-        let origin = headers.get(header::ORIGIN);
-        let is_own = match headers.get(SEC_FETCH_SITE) {
-            Some(site) => site == "same-origin" || site == "none",
-            None => origin.is_none_or(|origin| {
-                let theirs = origin.to_str().ok().and_then(|url| url.split_once("://"));
-                let both = theirs.zip(authority(request.uri(), headers));
-                both.is_some_and(|((_, theirs), ours)| ours.eq_ignore_ascii_case(theirs.as_bytes()))
-            }),
-        };
-        if is_own || origin.is_some_and(|origin| self.origins.lists(origin)) {
+        if self.trusts(request.uri(), headers) {
             return Ok(());
         }
-        let why = if origin.is_some() && self.origins.allows_any() {
+        let why = if headers.contains_key(header::ORIGIN) && self.origins.allows_any() {
             let is_ambient = login::cookie(headers).is_some() || Scope::certificate().is_some();
             if !is_ambient || caller::from_headers(headers).credentials.has_token() {
                 return Ok(());

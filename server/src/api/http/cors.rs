@@ -20,8 +20,16 @@ impl Origins {
 
     /// Answers browsers on these paths.
     pub(super) fn allow<S: Clone + Send + Sync + 'static>(&self, router: Router<S>) -> Router<S> {
+        match self.layer() {
+            Some(layer) => router.layer(layer),
+            None => router,
+        }
+    }
+
+    /// Responds to preflight requests, and adds the CORS headers to other responses. `None` without origins.
+    pub(super) fn layer(&self) -> Option<CorsLayer> {
         if self.0.is_empty() {
-            return router;
+            return None;
         }
         let origins = if self.allows_any() {
             AllowOrigin::any()
@@ -29,13 +37,12 @@ impl Origins {
             AllowOrigin::list(self.0.iter().cloned())
         };
         let methods = [Method::GET, Method::PUT, Method::POST, Method::DELETE];
-        router.layer(
-            CorsLayer::new()
-                .allow_origin(origins)
-                .allow_credentials(!self.allows_any())
-                .allow_methods(methods)
-                .allow_headers([header::CONTENT_TYPE, header::AUTHORIZATION]),
-        )
+        let layer = CorsLayer::new()
+            .allow_origin(origins)
+            .allow_credentials(!self.allows_any())
+            .allow_methods(methods)
+            .allow_headers([header::CONTENT_TYPE, header::AUTHORIZATION]);
+        Some(layer)
     }
 
     pub(super) fn allows_any(&self) -> bool {

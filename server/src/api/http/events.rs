@@ -4,16 +4,12 @@
 use std::convert::Infallible;
 use std::time::Duration;
 
-use axum::Extension;
 use axum::body::Body;
 use axum::extract::State;
-use axum::extract::ws::WebSocketUpgrade;
-use axum::extract::ws::rejection::WebSocketUpgradeRejection;
 use axum::response::sse::{Event as SentEvent, KeepAlive, Sse};
 use axum::response::{IntoResponse, Response};
 use futures::{Stream, stream};
-use http::{HeaderMap, header};
-use hyper::upgrade::OnUpgrade;
+use http::request::Parts;
 use quorate_proto::v1;
 use serde::Deserialize;
 
@@ -23,6 +19,7 @@ use super::json::Event;
 use super::services::key;
 use super::{Api, index, wants_websocket, websocket};
 use crate::api::budget::{Paced, StreamKind};
+use crate::api::websocket::Handshake;
 use crate::service::ServiceWatch;
 
 /// How often an idle stream carries a comment or a ping.
@@ -43,11 +40,9 @@ pub(super) async fn follow(
     Known(caller): Known,
     Names(name): Names<String>,
     Asked(following): Asked<Following>,
-    // Before `validated`, which removes it.
-    upgrade: Option<Extension<OnUpgrade>>,
-    validated: Result<WebSocketUpgrade, WebSocketUpgradeRejection>,
-    headers: HeaderMap,
+    mut request: Parts,
 ) -> Result<Response, HttpError> {
+    let headers = &request.headers;
     // A browser says by itself, when it connects again, what it had last.
     let last = headers.get("last-event-id");
     let last = last.map(|id| String::from_utf8_lossy(id.as_bytes()).into_owned());
@@ -63,21 +58,13 @@ pub(super) async fn follow(
             selector: following.select,
         },
     )?;
-    if !wants_websocket(&headers) {
+    if !wants_websocket(headers) {
         let alive = KeepAlive::new().interval(KEEPALIVE_INTERVAL);
         let response = Sse::new(events(watch)).keep_alive(alive).into_response();
         return Ok(response.map(|body| Body::new(Paced::new(body, StreamKind::Subscription))));
     }
-    if let Err(error) = validated {
-        return Err(HttpError::invalid(error.body_text()));
-    }
-    match (upgrade, headers.get(header::SEC_WEBSOCKET_KEY)) {
-        (Some(Extension(upgrade)), Some(key)) => {
-            let protocols = headers.get(header::SEC_WEBSOCKET_PROTOCOL);
-            Ok(websocket::accept(upgrade, key, protocols, watch))
-        }
-        _ => Err(HttpError::invalid("a WebSocket needs HTTP/1.1")),
-    }
+    let handshake = Handshake::take(&mut request).map_err(HttpError::invalid)?;
+    Ok(websocket::accept(handshake, watch))
 }
 
 fn events(watch: ServiceWatch) -> impl Stream<Item = Result<SentEvent, Infallible>> {

@@ -45,14 +45,7 @@ pub(super) fn routes(service: &Service, policy: &Arc<BrowserPolicy>) -> Router {
 
 /// The token in a request's cookie.
 pub(super) fn cookie(headers: &HeaderMap) -> Option<HeaderValue> {
-    let lines = headers.get_all(header::COOKIE).into_iter();
-    let token = lines
-        .flat_map(|line| line.as_bytes().split(|byte| *byte == b';'))
-        .find_map(|pair| {
-            let rest = pair.trim_ascii().strip_prefix(COOKIE.as_bytes())?;
-            rest.strip_prefix(b"=").filter(|token| !token.is_empty())
-        });
-    HeaderValue::from_bytes(token?).ok()
+    crate::api::caller::cookie(headers, COOKIE)
 }
 
 async fn log_in(

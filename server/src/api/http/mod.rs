@@ -114,7 +114,7 @@ fn is_grpc(headers: &HeaderMap) -> bool {
 }
 
 /// Some clients offer an upgrade to HTTP/2 instead, which is ignored.
-fn wants_websocket(headers: &HeaderMap) -> bool {
+pub(super) fn wants_websocket(headers: &HeaderMap) -> bool {
     let upgrade = headers.get(UPGRADE);
     upgrade.is_some_and(|to| to.as_bytes().eq_ignore_ascii_case(b"websocket"))
 }

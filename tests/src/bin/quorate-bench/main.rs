@@ -7,6 +7,7 @@ mod etcd;
 mod etcd_fleet;
 mod fleet;
 mod frames;
+mod gateway;
 mod generator;
 mod kv;
 mod leases;

@@ -8,7 +8,7 @@ use futures::future::BoxFuture;
 
 use crate::load::{Load, Measure, Stuck};
 use crate::side::Side;
-use crate::{kv, leases, watches};
+use crate::{gateway, kv, leases, watches};
 
 /// Something to do, on either side.
 pub(crate) struct Row {
@@ -59,6 +59,8 @@ pub(crate) fn alone() -> impl IntoIterator<Item = Row> {
         "put, SDK": kv::put_by_sdk, AsAsked;
         "compare and swap": kv::compare_and_swap, AsAsked;
         "linearizable get": kv::get, AlsoOne;
+        "gateway put": gateway::put, AsAsked;
+        "gateway get": gateway::get, AsAsked;
         "lease grant": leases::grant, AsAsked;
         "keep-alive, 16 streams": leases::keep_alive, AsAsked;
         "lock and unlock": leases::lock, AsAsked;
@@ -80,6 +82,8 @@ pub(crate) fn together() -> impl IntoIterator<Item = Row> {
         "put, SDK": kv::put_by_sdk, AsAsked;
         "linearizable get": kv::get, AsAsked;
         "linearizable get, followers": kv::get_at_followers, AsAsked;
+        "gateway put": gateway::put, AsAsked;
+        "gateway get": gateway::get, AsAsked;
         "lease grant": leases::grant, AsAsked;
         "lock and unlock": leases::lock, AsAsked;
         "lock and unlock, two want it": leases::contended_lock, AsAsked;
