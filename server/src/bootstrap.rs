@@ -9,6 +9,7 @@ pub(crate) mod automatic;
 pub(crate) mod enrollment;
 mod gathering;
 pub(crate) mod joining;
+pub(crate) mod proxy;
 pub(crate) mod restart;
 mod srv;
 
@@ -191,6 +192,21 @@ pub(crate) async fn identity(
     if let Some(initial) = initial {
         return initial.found(config).await;
     }
+    let proxied = Box::pin(proxy::discover(config, own)).await?;
+    if !proxied.is_empty() {
+        return join_discovered(&proxied, own).await;
+    }
+    if let Some(discovery) = &config.discovery_v2 {
+        return match gathering::v2::gather(discovery, &config.name, Some(own)).await? {
+            Place::Founder(cluster) => cluster.found(config).await,
+            Place::Surplus(_) if discovery.fallback.role().is_none() => Err(
+                "the cluster of --discovery already has all its initial members; join it with --join, or set \
+                 --discovery-fallback to proxy"
+                    .to_owned(),
+            ),
+            Place::Surplus(founders) => join_discovered(&founders, own).await,
+        };
+    }
     if let Some(discovery) = &config.discovery_srv {
         let cluster = srv::cluster(discovery, own, &config.initial_cluster_token).await?;
         return cluster.found(config).await;
@@ -203,12 +219,7 @@ pub(crate) async fn identity(
                  or set --discovery-fallback to learner or proxy",
                 discovery.token
             )),
-            Place::Surplus(founders) => {
-                let identity = joining::identity(&founders, own).await?;
-                // The list may be gone when it starts again, before it was added.
-                let contacts = founders.iter().map(ToString::to_string).collect();
-                Ok(identity.with_contacts(contacts))
-            }
+            Place::Surplus(founders) => join_discovered(&founders, own).await,
         };
     }
     refuse_idle_founder(config.role)?;
@@ -218,11 +229,23 @@ pub(crate) async fn identity(
     Ok(Identity::random())
 }
 
+/// An identity in the cluster of discovered members.
+async fn join_discovered(members: &[PeerUrl], own: &[String]) -> Result<Identity, String> {
+    let identity = joining::identity(members, own).await?;
+    // The list may be gone when it starts again, before it was added.
+    let contacts = members.iter().map(ToString::to_string).collect();
+    Ok(identity.with_contacts(contacts))
+}
+
 /// What a member is, by its flags and how it came to its cluster.
 pub(crate) fn role(config: &Config, identity: &Identity) -> Role {
-    let discovery = config.discovery.as_ref();
-    let is_surplus = identity.origin() == Origin::Joined;
-    let role = discovery.and_then(|discovery| discovery.fallback.role());
+    let fallback = config
+        .discovery
+        .as_ref()
+        .map(|discovery| discovery.fallback);
+    let fallback = fallback.or(config.discovery_v2.as_ref().map(|v2| v2.fallback));
+    let is_surplus = identity.origin() == Origin::Joined && config.etcd.proxy.is_none();
+    let role = fallback.and_then(|fallback| fallback.role());
     role.filter(|_| is_surplus).unwrap_or(config.role)
 }
 

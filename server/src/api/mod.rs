@@ -2,6 +2,7 @@
 //! the result. It cannot reach this member's state, so it cannot skip a check (`tests/tests/layers.rs`).
 //!
 //! - `etcd`: etcd v3's gRPC services; `gateway`: the same in JSON; `quorate`: our own; `http`: the registry in JSON;
+//! - `v2`: etcd's v2 HTTP API;
 //! - `budget`: the bound on unsent responses;
 //! - `caller`, `grpc`, `grpc_size`, `grpc_stream`, `grpc_timeout`, `request_body`, `router`, `websocket`: what they share.
 
@@ -17,6 +18,7 @@ mod http;
 mod quorate;
 mod request_body;
 mod router;
+pub(crate) mod v2;
 mod websocket;
 
 use std::sync::Arc;

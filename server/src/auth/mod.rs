@@ -252,24 +252,53 @@ impl Auth {
         name: String,
         password: String,
     ) -> Result<String, Status> {
+        let state = self.verify_password(source, &name, password).await?;
+        self.0.tokens.issue(&state, &name)
+    }
+
+    /// Checks a password against the local copy, for a protocol that sends it with every request.
+    pub(crate) async fn check_password(
+        &self,
+        source: LoginSource,
+        name: String,
+        password: String,
+    ) -> Result<Identity, Status> {
+        let state = self.verify_password(source, &name, password).await?;
+        let user = state.user(&name);
+        Ok(Identity::Token {
+            generation: user
+                .ok_or_else(|| denied(AuthError::AuthFailed))?
+                .generation(),
+            user: name.into(),
+            revision: None,
+        })
+    }
+
+    /// Returns a state in which the password is the user's.
+    async fn verify_password(
+        &self,
+        source: LoginSource,
+        name: &str,
+        password: String,
+    ) -> Result<Arc<AuthState>, Status> {
         let stored_hash = |state: &AuthState| {
             if !state.is_enabled() {
                 return Err(AuthError::NotEnabled);
             }
-            let user = state.user(&name).filter(|user| user.has_password());
+            let user = state.user(name).filter(|user| user.has_password());
             Ok(user.map(|user| user.password_hash().to_owned()))
         };
         let hash = self.with_state(stored_hash).map_err(denied)?;
         let passwords = &self.0.passwords;
         let is_right = passwords
-            .verify(source, &name, password, hash.clone())
+            .verify(source, name, password, hash.clone())
             .await?;
         // The password may have changed meanwhile.
         let state = self.state();
         if !is_right || stored_hash(&state).map_err(denied)? != hash {
             return Err(denied(AuthError::AuthFailed));
         }
-        self.0.tokens.issue(&state, &name)
+        Ok(state)
     }
 
     /// The bcrypt hash of a new password.

@@ -7,6 +7,8 @@
 //! Nothing on the list ever changes, and a member has its place by its addresses. So whenever it is interrupted, the
 //! next start finds the same list, and goes on.
 
+pub(super) mod v2;
+
 use std::time::Duration;
 
 use quorate::kv::{Compare, Op, Order, RangeOptions, SortBy, Txn};

@@ -31,10 +31,7 @@ pub(super) async fn cluster(
     own: &[String],
     token: &str,
 ) -> Result<InitialCluster, String> {
-    let tls = own.iter().any(|url| url.starts_with("https://"));
-    let found = tokio::time::timeout(ANSWERS_WITHIN, members(discovery, tls)).await;
-    let members =
-        found.map_err(|_| no_answer(discovery, &format!("within {ANSWERS_WITHIN:?}")))??;
+    let members = lookup(discovery, own).await?;
     let own = find_own(&members, own).await?;
     let names: Vec<&str> = members.iter().map(PeerUrl::address).collect();
     tracing::info!(members = ?names, own = own.address(), "discovered the initial members from DNS SRV records");
@@ -46,6 +43,16 @@ pub(super) async fn cluster(
         })
         .collect();
     InitialCluster::new(&founders, own.address(), token)
+}
+
+/// The members that the records name, with TLS if `own` has it.
+pub(super) async fn lookup(
+    discovery: &SrvDiscovery,
+    own: &[String],
+) -> Result<BTreeSet<PeerUrl>, String> {
+    let tls = own.iter().any(|url| url.starts_with("https://"));
+    let found = tokio::time::timeout(ANSWERS_WITHIN, members(discovery, tls)).await;
+    found.map_err(|_| no_answer(discovery, &format!("within {ANSWERS_WITHIN:?}")))?
 }
 
 /// Where the records say that members listen for each other; at least one. With `tls`, the `-ssl` records come first,

@@ -27,13 +27,23 @@ pub(crate) struct V2Discovery {
     /// As the user gave it; not empty.
     pub(crate) url: String,
     pub(crate) fallback: Fallback,
+    pub(crate) access: DiscoveryAccess,
 }
 
 impl V2Discovery {
-    pub(super) fn of(url: Option<String>, fallback: Option<Fallback>) -> Option<Self> {
+    pub(super) fn of(
+        url: Option<String>,
+        fallback: Option<Fallback>,
+        access: DiscoveryAccess,
+    ) -> Option<Self> {
         Some(Self {
             url: url.filter(|url| !url.is_empty())?,
-            fallback: fallback.unwrap_or_default(),
+            fallback: fallback.unwrap_or(if access.from_etcd {
+                Fallback::Proxy
+            } else {
+                Fallback::Exit
+            }),
+            access,
         })
     }
 }
@@ -41,7 +51,7 @@ impl V2Discovery {
 /// TLS and the login for the discovery service.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct DiscoveryAccess {
-    tls: ClientOptions,
+    pub(crate) tls: ClientOptions,
     /// Whether the settings ask for TLS, whatever the endpoints' scheme.
     wants_tls: bool,
     /// For etcd, only the scheme turns TLS on.
@@ -62,6 +72,24 @@ impl fmt::Debug for Password {
 }
 
 impl DiscoveryAccess {
+    /// The user and the password, if there is a user.
+    pub(crate) fn login(&self) -> Result<Option<(String, String)>, String> {
+        if self.user.is_empty() {
+            return Ok(None);
+        }
+        let password = if self.password_file.as_os_str().is_empty() {
+            self.password.0.clone()
+        } else {
+            let read = std::fs::read(&self.password_file).map_err(|error| error.to_string());
+            let text = read.and_then(|bytes| super::decode(&bytes));
+            let text = text.map_err(|error| {
+                format!("cannot read {}: {error}", self.password_file.display())
+            })?;
+            text.trim_end_matches(['\r', '\n']).to_owned()
+        };
+        Ok(Some((self.user.clone(), password)))
+    }
+
     pub(super) fn of(settings: &ServeArguments) -> Self {
         let given = &settings.tls;
         let tls = ClientOptions {

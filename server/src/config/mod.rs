@@ -141,7 +141,7 @@ impl Config {
             settings.discovery_endpoints,
             settings.discovery_token,
             settings.discovery_fallback,
-            discovery_access,
+            discovery_access.clone(),
         )
         .map_err(usage)?;
         let cores = std::thread::available_parallelism().map_or(1, NonZeroUsize::get);
@@ -178,7 +178,11 @@ impl Config {
                 settings.discovery_dns,
             ),
             discovery,
-            discovery_v2: V2Discovery::of(settings.discovery, settings.discovery_fallback),
+            discovery_v2: V2Discovery::of(
+                settings.discovery,
+                settings.discovery_fallback,
+                discovery_access,
+            ),
             initial_cluster_state: settings.initial_cluster_state.unwrap_or_default(),
             initial_cluster_token: settings
                 .initial_cluster_token

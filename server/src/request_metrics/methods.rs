@@ -110,6 +110,18 @@ const ROUTES: &[&str] = &[
     "GET /version",
     "POST /v1/login",
     "POST /v1/logout",
+    "GET /v2/keys/{*key}?wait",
+    "GET /v2/keys/{*key}",
+    "PUT /v2/keys/{*key}",
+    "POST /v2/keys/{*key}",
+    "DELETE /v2/keys/{*key}",
+    "GET /v2/members",
+    "GET /v2/members/leader",
+    "POST /v2/members",
+    "PUT /v2/members/{id}",
+    "DELETE /v2/members/{id}",
+    "GET /v2/machines",
+    "GET /v2/stats/{kind}",
 ];
 
 /// How a request arrived.
@@ -209,6 +221,10 @@ fn matches<B>(route: &str, request: &Request<B>) -> bool {
     let mut segments = uri.path().split_terminator('/');
     let mut query = uri.query().unwrap_or_default().split('&');
     template.split('/').all(|expected| {
+        if expected.starts_with("{*") {
+            segments.by_ref().for_each(drop);
+            return true;
+        }
         let segment = segments.next();
         segment.is_some_and(|segment| segment == expected || expected.starts_with('{'))
     }) && segments.next().is_none()
@@ -275,6 +291,8 @@ mod tests {
             ("GET", "/v1/services/web?wait=1s&index=7", poll),
             ("GET", "/v1/services/", "GET /v1/services"),
             ("GET", "/v1/services/web/nothing", "other"),
+            ("GET", "/v2/keys", "GET /v2/keys/{*key}"),
+            ("GET", "/v2/keys/a/b?wait=true", "GET /v2/keys/{*key}?wait"),
             ("GE", "/metrics", "other"),
             ("OPTIONS", "*", "other"),
             ("POST", "/v3beta/kv/put", "etcdserverpb.KV/Put"),

@@ -40,6 +40,7 @@ const CHORES_WITHIN: Duration = Duration::from_secs(2);
 /// # Errors
 /// When it cannot start, or cannot go on.
 pub(crate) fn run(mut config: Config) -> Result<(), Failure> {
+    bootstrap::proxy::configure(&mut config);
     secure::decide(&mut config)?;
     let initial = InitialCluster::of(&config)
         .map_err(|contradiction| Failure::new(Exit::Usage, contradiction))?;

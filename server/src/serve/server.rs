@@ -29,11 +29,11 @@ use crate::listener::{self, Addresses, Listeners, descriptors};
 use crate::member::Member;
 use crate::monitoring;
 use crate::peers::{self, Admission, Party, PeerLinks};
-use crate::service::Service;
+use crate::service::{Service, V2Service};
 use crate::tasks::{
     auth_copy, cluster_version, compaction, corruption_check, credentials, lease_expiry,
     peer_address, persistent_instances, quota_alarm, registry_expiry, registry_replication,
-    registry_rights, slot_placement, voter_warning,
+    registry_rights, slot_placement, v2_upkeep, voter_warning,
 };
 
 /// Over how long clients spread their return after a drain notice.
@@ -131,6 +131,7 @@ impl Server {
         ));
         keepers.spawn(cluster_version::raise(member.clone()));
         keepers.spawn(lease_expiry::keep(member.clone()));
+        keepers.spawn(v2_upkeep::keep(member.clone()));
         keepers.spawn(registry_expiry::sweep(registry.clone()));
         keepers.spawn(voter_warning::watch(member.clone()));
         let listening = listeners.addresses.peers.clone();
@@ -172,12 +173,22 @@ impl Server {
         let browsers = Arc::new(BrowserPolicy::new(origins, &config.host_whitelist, urls));
         let connections = descriptors::connections(config.max_connections, config.client_threads);
         let connections = ConnectionLimit::new(connections);
-        let monitoring =
-            monitoring::router(&member, &registry, &auth, links, Arc::clone(&connections));
+        let monitoring = monitoring::router(
+            &member,
+            &registry,
+            &auth,
+            Arc::clone(&links),
+            Arc::clone(&connections),
+        );
         let monitored = base.clone().into_axum_router().merge(monitoring);
         let only_monitoring = monitored.clone().fallback(monitoring::not_found).into();
-        let monitored = monitored.into();
+        let mut monitored = monitored.into();
         let service = Service::new(member.clone(), registry.clone(), auth.clone());
+        if config.enable_v2 {
+            let (v2, task) = V2Service::new(service.clone(), member.clone(), links);
+            keepers.spawn(task);
+            monitored = api::v2::add(v2, &browsers, monitored);
+        }
         let mut client_routes = api::router(&service, &browsers, monitored);
         if config.enable_grpc_gateway {
             client_routes = client_routes.with_gateway(&service);

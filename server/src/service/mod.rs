@@ -4,6 +4,7 @@
 //! registry from `admission` or `registry_admission`, where requests are checked.
 //!
 //! - `kv`, `range_stream`, `watch`, `lease`, `lock`, `election`, `cluster`, `maintenance`, `auth`: etcd's operations;
+//! - `v2`: those of etcd's v2 API;
 //! - `registry`, `session`: registration and discovery; `admin`: operators' changes to the registry;
 //! - `access`: rights on services; `audit`: the record of who changed what;
 //! - `wait_queue`, `key_events`: the queue behind locks and elections.
@@ -26,6 +27,7 @@ mod range_stream;
 mod registry;
 mod registry_admission;
 mod session;
+mod v2;
 mod wait_queue;
 mod watch;
 
@@ -37,6 +39,7 @@ pub(crate) use self::admission::Service;
 pub(crate) use self::caller::Caller;
 pub(crate) use self::registry::ServiceWatch;
 pub(crate) use self::registry_admission::{RegistryService, User};
+pub(crate) use self::v2::{V2Cluster, V2Failure, V2Position, V2Service};
 
 /// The decoded requests of a stream, from any protocol.
 pub(crate) trait Requests<T>:

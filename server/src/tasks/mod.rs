@@ -13,4 +13,5 @@ pub(crate) mod registry_expiry;
 pub(crate) mod registry_replication;
 pub(crate) mod registry_rights;
 pub(crate) mod slot_placement;
+pub(crate) mod v2_upkeep;
 pub(crate) mod voter_warning;

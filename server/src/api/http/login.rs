@@ -99,7 +99,7 @@ fn form(mut fields: Map<String, Value>, headers: &HeaderMap) -> Option<(String, 
 }
 
 /// The user and the password of Basic authentication.
-pub(super) fn basic(headers: &HeaderMap) -> Option<(String, String)> {
+pub(in crate::api) fn basic(headers: &HeaderMap) -> Option<(String, String)> {
     let given = headers.get(header::AUTHORIZATION)?.to_str().ok()?;
     let (scheme, encoded) = given.split_once(' ')?;
     let pair = String::from_utf8(BASE64_STANDARD.decode(encoded.trim()).ok()?).ok()?;

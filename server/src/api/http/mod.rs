@@ -39,6 +39,7 @@ use tower::util::MapResponseLayer;
 pub(crate) use self::browsers::BrowserPolicy;
 pub(crate) use self::cors::Origins;
 use self::error::HttpError;
+pub(super) use self::login::basic;
 use crate::service::{RegistryService, Service};
 
 /// Largest body: an instance with all the metadata it may have, each character escaped.
@@ -99,6 +100,13 @@ fn router<S: Clone + Send + Sync + 'static>(
     origins.allow(router)
 }
 
+/// Gives another API's routes the same CORS and security headers.
+pub(super) fn for_browsers(router: Router, policy: &BrowserPolicy) -> Router {
+    policy
+        .origins
+        .allow(router.layer(MapResponseLayer::new(inert)))
+}
+
 /// Responses hold users' text, which a browser must never run or frame.
 fn inert(mut response: Response) -> Response {
     const POLICY: &str = "default-src 'none'; frame-ancestors 'none'";
@@ -133,9 +141,11 @@ async fn nothing_here(request: Request) -> Response {
     if is_grpc(request.headers()) {
         return Status::unimplemented("").into_http();
     }
-    let message = format!(
-        "no route for {}; /v1/openapi.json lists the routes",
-        request.uri().path()
-    );
+    let path = request.uri().path();
+    let advice = match path.split('/').nth(1) {
+        Some("v2") => "the v2 API needs --enable-v2, and has keys, members, machines and stats",
+        _ => "/v1/openapi.json lists the routes",
+    };
+    let message = format!("no route for {path}; {advice}");
     HttpError::new(ErrorCode::NotFound, message).into_response()
 }

@@ -1,0 +1,182 @@
+//! Passes new v2 events to this member's watchers. One store watch feeds them all, and an event costs a lookup for each
+//! segment of its path, however many watchers there are elsewhere.
+
+use std::collections::{BTreeMap, HashMap};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use prost::Message as _;
+use quorate_proto::etcdserverpb::RangeRequest;
+use quorate_v2::{Path, V2Action, V2Event, Wait, index_of, layout, read, removes};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
+use tonic::Status;
+
+use crate::member::Member;
+use crate::service::key_events::KeyEvents;
+
+/// The bytes of unread events at which a watcher is dropped.
+const MAX_QUEUED_BYTES: usize = 16 << 20;
+/// What an event counts for beside its encoded size.
+const EVENT_OVERHEAD: usize = 256;
+/// The pause after the tree could not be read.
+const RETRY: Duration = Duration::from_millis(500);
+
+type Queued = (Arc<V2Event>, OwnedSemaphorePermit);
+
+#[derive(Default)]
+pub(super) struct Watchers {
+    by_path: Mutex<BTreeMap<String, HashMap<u64, Entry>>>,
+    next_id: AtomicU64,
+    expired: AtomicU64,
+}
+
+struct Entry {
+    wait: Wait,
+    queue: mpsc::UnboundedSender<Queued>,
+    /// One permit per byte that may still be queued.
+    room: Arc<Semaphore>,
+}
+
+/// The new events of one watcher, until this is dropped.
+pub(super) struct Subscription {
+    watchers: Arc<Watchers>,
+    path: Path,
+    id: u64,
+    queue: mpsc::UnboundedReceiver<Queued>,
+}
+
+impl Subscription {
+    /// `None` if the next event was lost.
+    pub(super) async fn next(&mut self) -> Option<Arc<V2Event>> {
+        Some(self.queue.recv().await?.0)
+    }
+}
+
+impl Drop for Subscription {
+    fn drop(&mut self) {
+        let mut by_path = self.watchers.by_path.lock();
+        if let Some(entries) = by_path.get_mut(self.path.as_str()) {
+            entries.remove(&self.id);
+            if entries.is_empty() {
+                by_path.remove(self.path.as_str());
+            }
+        }
+    }
+}
+
+impl Watchers {
+    pub(super) fn subscribe(self: &Arc<Self>, wait: Wait) -> Subscription {
+        let (sender, queue) = mpsc::unbounded_channel();
+        let (id, path) = (self.next_id.fetch_add(1, Relaxed), wait.path.clone());
+        let entry = Entry {
+            wait,
+            queue: sender,
+            room: Arc::new(Semaphore::new(MAX_QUEUED_BYTES)),
+        };
+        let mut by_path = self.by_path.lock();
+        let entries = by_path.entry(path.as_str().to_owned()).or_default();
+        entries.insert(id, entry);
+        Subscription {
+            watchers: Arc::clone(self),
+            path,
+            id,
+            queue,
+        }
+    }
+
+    pub(super) fn count(&self) -> u64 {
+        self.by_path
+            .lock()
+            .values()
+            .map(HashMap::len)
+            .sum::<usize>() as u64
+    }
+
+    /// The number of expiries since this member started.
+    pub(super) fn expired(&self) -> u64 {
+        self.expired.load(Relaxed)
+    }
+
+    /// Passes on the events after the index `last`, until this future is dropped.
+    pub(super) async fn feed(&self, member: &Member, mut last: u64) {
+        loop {
+            if self.follow(member, &mut last).await.is_err() {
+                tokio::time::sleep(RETRY).await;
+            }
+        }
+    }
+
+    /// Catches up from the history, then follows the store until a compaction or a snapshot leaves a gap.
+    async fn follow(&self, member: &Member, last: &mut u64) -> Result<(), Status> {
+        let (revision, index) = member.read_v2(|keys| Ok((keys.revision(), read::index(keys)?)))?;
+        let prefix = layout::EVENTS.as_bytes();
+        let end = layout::prefix_end(prefix);
+        let mut changes = KeyEvents::of(member, prefix.to_vec(), end, revision + 1);
+        while *last < index
+            && let Some(event) = member.read_v2(|keys| read::event(keys, *last + 1))?
+        {
+            *last += 1;
+            self.notify(event, |_| true);
+        }
+        if std::mem::replace(last, index) != index {
+            // Their clients ask again, and learn that the history is cleared.
+            self.by_path.lock().clear();
+        }
+        while let Some(kv) = changes.next().await?.and_then(|change| change.kv)
+            && let Ok(event) = V2Event::decode(kv.value)
+            && last.checked_add(1) == Some(index_of(&event))
+        {
+            *last += 1;
+            self.notify(event, |path| existed(member, path, kv.mod_revision - 1));
+            tokio::task::coop::consume_budget().await;
+        }
+        Ok(())
+    }
+
+    /// As in etcd, removing a directory concerns only the watchers of those descendants that `existed`.
+    fn notify(&self, event: V2Event, existed: impl Fn(&Path) -> bool) {
+        if event.action() == V2Action::Expire {
+            self.expired.fetch_add(1, Relaxed);
+        }
+        let bytes = (event.encoded_len() + EVENT_OVERHEAD).min(MAX_QUEUED_BYTES) as u32;
+        let event = Arc::new(event);
+        let Some(node) = &event.node else { return };
+        let deliver = |entries: &mut HashMap<u64, Entry>| {
+            entries.retain(|_, entry| {
+                if !entry.wait.matches(&event) {
+                    return true;
+                }
+                let room = Arc::clone(&entry.room).try_acquire_many_owned(bytes);
+                room.is_ok_and(|room| entry.queue.send((Arc::clone(&event), room)).is_ok())
+            });
+        };
+        let (path, mut by_path) = (node.path.as_str(), self.by_path.lock());
+        let ancestors = path.match_indices('/').map(|(at, _)| &path[..at]);
+        for watched in ancestors.chain([path]) {
+            if let Some(entries) = by_path.get_mut(watched) {
+                deliver(entries);
+            }
+        }
+        if node.dir && removes(&event) {
+            for (_, entries) in by_path.range_mut(format!("{path}/")..format!("{path}0")) {
+                let any = entries.values().next();
+                if any.is_some_and(|entry| existed(&entry.wait.path)) {
+                    deliver(entries);
+                }
+            }
+        }
+    }
+}
+
+/// Whether a node existed at a revision, or that revision is compacted.
+fn existed(member: &Member, path: &Path, revision: i64) -> bool {
+    let found = member.range(&RangeRequest {
+        key: layout::node(path),
+        revision,
+        count_only: true,
+        ..RangeRequest::default()
+    });
+    !found.is_ok_and(|found| found.count == 0)
+}
