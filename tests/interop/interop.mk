@@ -43,3 +43,8 @@ interop-snapshots: $(INTEROP_NEEDS) $(ETCD_34_DIR)/etcd ## Move snapshots betwee
 	$(INTEROP_PYTEST) tests/etcd/test_snapshots.py
 	$(INTEROP_PYTEST) tests/interop/test_etcdutl_37.py
 	QUORATE_ETCD_DIR=$(abspath $(ETCD_34_DIR)) $(VENV_PYTHON) -m pytest -q $(INTEROP) tests/etcd/test_snapshots.py
+
+.PHONY: interop-v2
+interop: interop-v2
+interop-v2: debug $(VENV)/created $(ETCD_34_DIR)/etcd ## Compare the v2 API with etcd 3.4 on random requests
+	$(VENV_PYTHON) -m pytest -q $(INTEROP) tests/interop/test_v2_differential.py

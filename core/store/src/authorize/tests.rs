@@ -103,6 +103,38 @@ fn a_write_is_checked_at_its_place_in_the_log() {
 }
 
 #[test]
+fn a_v2_write_is_checked_for_each_kind_of_node_that_it_allows() {
+    let set = |no_file, no_directory| {
+        as_alice(Op::V2(Box::new(quorate_v2::V2Write {
+            action: quorate_v2::V2Action::Set.into(),
+            path: "/x/../file".to_owned(),
+            no_file,
+            no_directory,
+            ..quorate_v2::V2Write::default()
+        })))
+    };
+    let mut file = keys();
+    file.permission = Some(Permission {
+        perm_type: 2,
+        key: b"/file".to_vec(),
+        range_end: Vec::new(),
+    });
+    let ops = vec![
+        enable(),
+        change(Change::GrantKeys(file.clone())),
+        set(false, true),
+        set(false, false),
+        set(true, true),
+        change(Change::RevokeKeys(file)),
+        set(false, true),
+    ];
+    let expected = [None, None, None, DENIED, DENIED, None, DENIED];
+    let fixture = prepared();
+    assert_eq!(errors(&fixture, ops), expected);
+    assert_eq!(fixture.store.revision(), 2);
+}
+
+#[test]
 fn a_lease_needs_the_right_to_write_all_its_keys() {
     let leased = |key: &str| {
         Op::Put(PutRequest {

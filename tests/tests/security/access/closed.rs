@@ -208,6 +208,23 @@ const ROUTES: [(&str, &str, Rule); 14] = [
     ("/version", "GET", Rule::Anyone),
 ];
 
+/// The v2 API's routes, where a path can have several rules. Any other method must get 405.
+const V2_ROUTES: [(&str, &str, Rule); 13] = [
+    ("/v2/keys", "GET PUT POST DELETE", Rule::Right),
+    ("/v2/keys/", "GET PUT POST DELETE", Rule::Right),
+    ("/v2/keys/{*key}", "GET PUT POST DELETE", Rule::Right),
+    ("/v2/members", "GET", Rule::User),
+    ("/v2/members", "POST", Rule::Root),
+    ("/v2/members/", "GET", Rule::User),
+    ("/v2/members/", "POST", Rule::Root),
+    ("/v2/members/leader", "GET", Rule::User),
+    ("/v2/members/{id}", "PUT DELETE", Rule::Root),
+    ("/v2/machines", "GET", Rule::User),
+    ("/v2/stats/self", "GET", Rule::User),
+    ("/v2/stats/leader", "GET", Rule::User),
+    ("/v2/stats/store", "GET", Rule::User),
+];
+
 /// The contents of the files below a directory of the repository, without tests.
 fn sources(directory: &str) -> Vec<String> {
     let mut pending: Vec<PathBuf> = vec![Path::new(env!("CARGO_MANIFEST_DIR")).join(directory)];
@@ -283,7 +300,10 @@ fn every_rpc_command_and_route_has_a_rule() {
         );
     }
     same(defined_rpcs().into_keys().collect(), rpcs().keys());
-    same(defined_paths(), ROUTES.map(|(path, ..)| path));
+    same(
+        defined_paths(),
+        ROUTES.iter().chain(&V2_ROUTES).map(|(path, ..)| path),
+    );
     let session = session_commands().into_iter();
     same(defined_commands("SessionCommand"), session.map(|one| one.0));
     for message in ["CallRequest", "Decision"] {
@@ -297,7 +317,7 @@ fn every_rpc_command_and_route_has_a_rule() {
 
 #[tokio::test]
 async fn every_rpc_command_and_route_follows_its_rule() -> Result<()> {
-    let server = start(&[]).await?;
+    let server = start(&["--enable-v2"]).await?;
     add_user(&server, "nobody", &[]).await?;
     let all = "discover,register,operate * --all-namespaces";
     add_user(&server, "everybody", &[all]).await?;
@@ -345,6 +365,28 @@ async fn every_rpc_command_and_route_follows_its_rule() -> Result<()> {
                 rule,
                 call(&channel, rpc, streams[rpc], request).await?,
             );
+        }
+        for (template, ..) in V2_ROUTES {
+            let path = template.replace("{*key}", "k").replace("{id}", "1");
+            for method in ["GET", "PUT", "POST", "DELETE", "PATCH"] {
+                let line = format!("{method} {path}");
+                let headers = [header.as_str(), "content-type: application/json"];
+                let status = Exchange::send(&server, &line, &headers, b"{}")
+                    .await?
+                    .status();
+                let mut routes = V2_ROUTES.into_iter();
+                let route = routes.find(|route| route.0 == template && route.1.contains(method));
+                ensure!(route.is_some() == (status != 405), "{line}: {status}");
+                // As in etcd, a missing right has the status of a missing login.
+                let found = match (status, caller) {
+                    (401, "" | "forged") => Outcome::Unauthenticated,
+                    (401, _) => Outcome::Denied,
+                    _ => Outcome::Admitted,
+                };
+                if let Some((.., rule)) = route {
+                    expect(&line, rule, found);
+                }
+            }
         }
         for (name, rule, command) in session_commands() {
             let found = match Session::open(channel.clone(), None).await {
