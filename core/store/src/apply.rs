@@ -62,7 +62,7 @@ pub enum Reply {
     LeaseCheckpoint,
     /// To an Alarm: what it changed.
     Alarm(AlarmResponse),
-    /// To an Amendment: whether it was made. Also to an AuthChange, which is always made unless it is rejected.
+    /// To an Amendment: whether it was made. Also to an AuthChange or a StandbyChange, which is made unless it is rejected.
     Amended(bool),
     /// To a V2Write: its event, or the v2 error with which it was rejected.
     V2(Box<quorate_v2::V2Outcome>),
@@ -78,7 +78,7 @@ impl Writing<'_> {
         *time = (*time).max(command.proposed_at_ms);
         let op = command.command.op.ok_or_else(unknown_command)?;
         self.responses.begin(command.entry, command.is_awaited);
-        match self.operation(op) {
+        match self.operation(op, command.proposed_at_ms) {
             Ok(reply) => {
                 self.finish_transaction();
                 Ok(Ok(reply))
@@ -91,9 +91,11 @@ impl Writing<'_> {
         }
     }
 
-    fn operation(&mut self, op: Op) -> Result<Reply, Stop> {
+    fn operation(&mut self, op: Op, proposed_at_ms: u64) -> Result<Reply, Stop> {
         let op = self.authorize(op).map_err(EtcdError::Auth)?;
-        Ok(match op.ok_or_else(unknown_command)? {
+        let op = op.ok_or_else(unknown_command)?;
+        self.check_not_standby(&op)?;
+        Ok(match op {
             Op::Put(mut request) => {
                 request.prev_kv &= self.responses.is_awaited();
                 self.check_space()?;
@@ -124,7 +126,12 @@ impl Writing<'_> {
                 changed.map_err(EtcdError::Auth)?;
                 Reply::Amended(true)
             }
-            Op::Attributed(_) | Op::Standby(_) => return Err(unknown_command().into()),
+            Op::Standby(request) => {
+                let change = request.change.ok_or_else(unknown_command)?;
+                self.change_standby(change, proposed_at_ms)?;
+                Reply::Amended(true)
+            }
+            Op::Attributed(_) => return Err(unknown_command().into()),
             Op::V2(write) => Reply::V2(Box::new(self.write_v2(&write)?)),
             Op::Alarm(request) => Reply::Alarm(self.alarm(&request)),
             Op::Amend(amendment) => Reply::Amended(self.standing.catalog.amend(amendment)),

@@ -7,13 +7,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound::{Excluded, Included, Unbounded};
 use std::sync::Arc;
 
+use prost::Message as _;
 use quorate_auth::{AuthError, AuthState, Change};
 use quorate_proto::log::{Amendment, Document};
+use quorate_proto::v1::StandbyState;
 use redb::ReadableTable;
 use rpds::RedBlackTreeMapSync;
 
-use crate::error::{StoreFault, disk};
-use crate::tables;
+use crate::error::{EtcdError, StoreFault, disk};
+use crate::{standby, tables};
 
 /// How the names of documents begin that are about this cluster's members. A saved snapshot has none of them.
 const OF_CLUSTER: &str = "cluster/";
@@ -36,6 +38,8 @@ pub struct Catalog {
     journal: RedBlackTreeMapSync<u64, Vec<Arc<str>>>,
     /// The documents under `auth/`, decoded.
     auth: Arc<AuthState>,
+    /// The document `standby/state`, decoded.
+    standby: Arc<StandbyState>,
 }
 
 impl PartialEq for Catalog {
@@ -57,6 +61,48 @@ impl Catalog {
     #[must_use]
     pub fn auth(&self) -> &Arc<AuthState> {
         &self.auth
+    }
+
+    /// The standby state; the default if the cluster has never been a standby.
+    #[must_use]
+    pub fn standby(&self) -> &StandbyState {
+        &self.standby
+    }
+
+    /// Whether only a mirror may write keys and leases.
+    #[must_use]
+    pub fn is_standby(&self) -> bool {
+        self.standby.is_standby
+    }
+
+    /// Checks that this mirror may write.
+    ///
+    /// # Errors
+    /// [`EtcdError::NotStandby`] or [`EtcdError::MirrorReplaced`].
+    pub fn check_mirror(&self, mirror: u64) -> Result<(), EtcdError> {
+        if !self.is_standby() {
+            return Err(EtcdError::NotStandby);
+        }
+        if mirror == 0 || mirror != self.standby.mirror {
+            return Err(EtcdError::MirrorReplaced);
+        }
+        Ok(())
+    }
+
+    pub(crate) fn set_standby(&mut self, state: StandbyState) {
+        self.advance([(standby::STATE.to_owned(), Some(state.encode_to_vec()))]);
+        self.standby = Arc::new(state);
+    }
+
+    /// The lowest store format whose readers honour all documents.
+    fn schema(&self) -> u32 {
+        if self.is_standby() {
+            tables::SCHEMA_OF_STANDBY
+        } else if self.auth.is_configured() {
+            tables::SCHEMA_WITH_AUTH
+        } else {
+            tables::FIRST_SCHEMA
+        }
     }
 
     /// The content of a document.
@@ -118,6 +164,9 @@ impl Catalog {
             StoreFault::damaged(format!("the catalog document {name:?} cannot be read"))
         })?;
         catalog.auth = Arc::new(auth);
+        let state = StandbyState::decode(catalog.get(standby::STATE).unwrap_or_default());
+        let state = state.map_err(|_| StoreFault::damaged("the standby state cannot be read"))?;
+        catalog.standby = Arc::new(state);
         Ok(catalog)
     }
 
@@ -181,7 +230,7 @@ impl Catalog {
     }
 
     /// Makes the next version, in which these documents are put or removed.
-    fn advance(&mut self, changes: impl IntoIterator<Item = (String, Option<Vec<u8>>)>) {
+    pub(crate) fn advance(&mut self, changes: impl IntoIterator<Item = (String, Option<Vec<u8>>)>) {
         self.version += 1;
         let mut names = Vec::new();
         for (name, content) in changes {
@@ -222,8 +271,8 @@ impl Catalog {
         meta: &mut redb::Table<'_, &'static str, &'static [u8]>,
     ) -> Result<(), StoreFault> {
         let action = "writing the catalog";
-        if self.auth.is_configured() && !before.auth.is_configured() {
-            tables::write_schema(meta, tables::SCHEMA_WITH_AUTH)?;
+        if self.schema() > before.schema() {
+            tables::write_schema(meta, self.schema())?;
         }
         for name in self.changed_since(before) {
             let row = format!("{ROW}{name}");

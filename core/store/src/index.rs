@@ -156,7 +156,7 @@ impl Index {
         self.push(key, revision, |_| None);
     }
 
-    /// Takes a row in while the index is rebuilt; rows come in the order of their revisions.
+    /// Takes a row in as it is, in a rebuild or from a mirror; rows come in the order of their revisions.
     pub(crate) fn load(&mut self, key: &[u8], revision: Revision, head: Option<Head>) {
         self.push(key, revision, |_| head);
     }

@@ -41,6 +41,8 @@ impl Timer {
 #[derive(Debug)]
 pub(crate) struct LeaseClock {
     primary: bool,
+    /// On a standby: time does not pass, whoever leads.
+    paused: bool,
     credited: Duration,
     checkpoint_interval: Duration,
     timers: BTreeMap<i64, Timer>,
@@ -56,6 +58,7 @@ impl LeaseClock {
     pub(crate) fn new(checkpoint_interval: Duration) -> Self {
         Self {
             primary: false,
+            paused: false,
             credited: Duration::ZERO,
             checkpoint_interval,
             timers: BTreeMap::new(),
@@ -66,6 +69,23 @@ impl LeaseClock {
 
     pub(crate) fn is_primary(&self) -> bool {
         self.primary
+    }
+
+    pub(crate) fn is_paused(&self) -> bool {
+        self.paused
+    }
+
+    pub(crate) fn set_paused(&mut self, paused: bool) {
+        self.paused = paused;
+    }
+
+    /// Ends a pause: every lease gets its full TTL, and `extension` on top.
+    pub(crate) fn resume(&mut self, now: Duration, extension: Duration) {
+        self.paused = false;
+        let ttls: Vec<_> = (self.timers.iter().map(|(&id, timer)| (id, timer.ttl))).collect();
+        for (id, ttl) in ttls {
+            self.start(id, ttl, ttl.saturating_add(extension), false, now);
+        }
     }
 
     /// Takes over: every lease gets what it had left, and `extension` on top.
@@ -168,13 +188,16 @@ impl LeaseClock {
     pub(crate) fn remaining(&self, id: i64, now: Duration) -> Option<Duration> {
         let now = now.saturating_sub(self.credited);
         let timer = self.timers.get(&id)?;
+        if self.paused {
+            return Some(timer.ttl);
+        }
         (!timer.expired && timer.deadline > now).then(|| timer.deadline - now)
     }
 
     /// Time until the first deadline, or less; zero if one has passed.
     pub(crate) fn until_next_deadline(&self, now: Duration) -> Option<Duration> {
         let now = now.saturating_sub(self.credited);
-        let (deadline, _) = self.deadlines.first()?;
+        let (deadline, _) = self.deadlines.first().filter(|_| !self.paused)?;
         Some(deadline.saturating_sub(now))
     }
 
@@ -186,7 +209,7 @@ impl LeaseClock {
             let Some(&(deadline, id)) = self.deadlines.first() else {
                 break;
             };
-            if deadline > now || expired.len() == limit {
+            if self.paused || deadline > now || expired.len() == limit {
                 break;
             }
             self.deadlines.pop_first();
@@ -205,7 +228,7 @@ impl LeaseClock {
     /// Whether the time left of a lease is due to be written to the log.
     pub(crate) fn checkpoint_is_due(&self, now: Duration) -> bool {
         let now = now.saturating_sub(self.credited);
-        self.checkpoints.first().is_some_and(|&(at, _)| at <= now)
+        !self.paused && self.checkpoints.first().is_some_and(|&(at, _)| at <= now)
     }
 
     /// Up to `limit` leases whose time left is due to be written to the log, with that time. Write them in the order

@@ -54,6 +54,12 @@ impl LeaseTable {
         );
     }
 
+    /// Adds a lease, or gives one another TTL, with all of it left.
+    pub(crate) fn set_ttl(&mut self, id: i64, ttl: i64) {
+        let lease = self.leases.entry(id).or_default();
+        (lease.ttl, lease.remaining) = (ttl, 0);
+    }
+
     pub(crate) fn remove(&mut self, id: i64) -> Option<Lease> {
         self.leases.remove(&id)
     }

@@ -70,9 +70,12 @@ impl Leases<'_> {
     /// [knows](Self::log_says_less).
     ///
     /// # Errors
-    /// [`EtcdError::NotLeader`]: only the leader keeps time.
+    /// [`EtcdError::NotLeader`]: only the leader keeps time. [`EtcdError::Standby`]: a standby keeps none.
     pub fn renew(&self, ids: &[i64]) -> Result<Vec<i64>, EtcdError> {
         let mut clock = self.shared.lease_clock.lock();
+        if clock.is_paused() {
+            return Err(EtcdError::Standby);
+        }
         if !clock.is_primary() {
             return Err(EtcdError::NotLeader);
         }

@@ -45,6 +45,7 @@ mod recovery;
 mod response_size;
 mod revision;
 pub mod snapshot;
+mod standby;
 mod store;
 mod tables;
 #[cfg(test)]
@@ -71,6 +72,7 @@ pub use hash::HashKv;
 pub use lease_table::MAXIMUM_LEASE_TTL;
 pub use leases::{DueCheckpoint, LeaseInfo, Leases};
 pub use snapshot::{Incoming, Received};
+pub use standby::MAX_MIRROR_BATCH_BYTES;
 pub use store::{Store, StoreOptions};
 pub use txn::is_read_only;
 pub use v2::{V2Keys, V2ReadError};

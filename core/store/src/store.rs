@@ -202,6 +202,8 @@ impl Store {
         let leases = load_leases(&db, &index)?;
         let layers = Layers::open(&Arc::new(db), &standing)?;
         let view = View::of(&layers, &standing);
+        let mut lease_clock = LeaseClock::new(options.lease_checkpoint_interval);
+        lease_clock.set_paused(standing.catalog.is_standby());
         Ok(Self {
             shared: Arc::new(Shared {
                 commit_times: Histogram::new(Scale::EtcdDisk),
@@ -212,7 +214,7 @@ impl Store {
                     taken_over: 0,
                 }),
                 leases: RwLock::new(leases),
-                lease_clock: Mutex::new(LeaseClock::new(options.lease_checkpoint_interval)),
+                lease_clock: Mutex::new(lease_clock),
                 compacted_rows: watch::Sender::new(standing.compacted_rows),
                 compaction_holds: Holds::default(),
                 stored_bytes: AtomicU64::new(stored_bytes),
@@ -376,8 +378,18 @@ impl Store {
     /// Reads from the local state, which may be behind the leader's.
     ///
     /// # Errors
-    /// The request is invalid, its revision is not kept or not there yet, or its answer too large.
+    /// The request is invalid, its revision is not kept or not there yet, or its answer too large; or a
+    /// standby's copy is incomplete.
     pub fn range(&self, request: &RangeRequest) -> Result<RangeResponse, EtcdError> {
+        validate::range(request)?;
+        self.read(request.revision > 0, |reader| reader.if_complete()?.page(request))
+    }
+
+    /// As [`range`](Self::range), but also of an incomplete copy.
+    ///
+    /// # Errors
+    /// As [`range`](Self::range).
+    pub fn range_of_copy(&self, request: &RangeRequest) -> Result<RangeResponse, EtcdError> {
         validate::range(request)?;
         self.read(request.revision > 0, |reader| reader.page(request))
     }
@@ -404,7 +416,7 @@ impl Store {
     /// As [`Self::range`]; a transaction that writes is refused.
     pub fn read_txn(&self, request: &TxnRequest) -> Result<TxnResponse, EtcdError> {
         validate::txn(request, self.shared.options.max_txn_ops)?;
-        self.read(true, |reader| reader.read_txn(request))
+        self.read(true, |reader| reader.if_complete()?.read_txn(request))
     }
 
     /// Reads the v2 tree in the local state, at one revision.

@@ -30,11 +30,13 @@ pub(crate) const META: TableDefinition<'static, &'static str, &'static [u8]> =
 const SCHEMA: &str = "schema";
 const SCHEMA_MAGIC: &[u8; 8] = b"quorstor";
 /// The format of a new store.
-const FIRST_SCHEMA: u32 = 1;
+pub(crate) const FIRST_SCHEMA: u32 = 1;
 /// The same layout, once it holds users or roles: a release that would not enforce them must reject it.
 pub(crate) const SCHEMA_WITH_AUTH: u32 = 2;
+/// The same layout, on a standby: a release that would accept writes must reject it.
+pub(crate) const SCHEMA_OF_STANDBY: u32 = 3;
 /// The newest format this version reads.
-const SCHEMA_VERSION: u32 = SCHEMA_WITH_AUTH;
+const SCHEMA_VERSION: u32 = SCHEMA_OF_STANDBY;
 /// [`META`]: a [`Standing`].
 const STANDING: &str = "standing";
 

@@ -11,6 +11,7 @@ use quorate_proto::log::{Amendment, Command, LeaseGrant};
 use crate::changed_keys::ChangedKeys;
 use crate::error::EtcdError;
 use crate::lease_table::MAXIMUM_LEASE_TTL;
+use crate::standby;
 
 /// How deep transactions may be nested. Protobuf decoders stop at 100 messages in one another, and each level
 /// takes two; in the log there are more around it, and in answers more inside.
@@ -35,6 +36,7 @@ pub(crate) fn command(command: &Command, max_ops: usize) -> Result<(), EtcdError
             _ => Err(EtcdError::KeyNotFound),
         },
         Some(Op::Auth(request)) if request.change.is_none() => Err(EtcdError::KeyNotFound),
+        Some(Op::Standby(request)) if request.change.is_none() => Err(EtcdError::KeyNotFound),
         Some(Op::Amend(amendment)) => amend(amendment),
         Some(Op::LeaseGrant(request)) => lease_grant(request),
         Some(
@@ -71,11 +73,11 @@ pub(crate) fn txn(request: &TxnRequest, max_ops: usize) -> Result<(), EtcdError>
     Ok(())
 }
 
-/// Users and roles change only through their own command.
+/// Users, roles and the standby state change only through their own commands.
 fn amend(amendment: &Amendment) -> Result<(), EtcdError> {
     let put = amendment.put.iter().map(|document| &document.name);
     let mut names = put.chain(&amendment.delete);
-    if names.any(|name| name.starts_with(quorate_auth::DIRECTORY)) {
+    if names.any(|name| name.starts_with(quorate_auth::DIRECTORY) || name == standby::STATE) {
         return Err(EtcdError::Auth(AuthError::InvalidManagement));
     }
     Ok(())

@@ -51,6 +51,7 @@ impl View {
             layers: &self.layers,
             revision: self.standing.revision,
             compacted: self.standing.compacted,
+            is_copying: self.standing.catalog.standby().copying_revision != 0,
             room: Cell::new(usize::MAX),
         }
     }
@@ -101,11 +102,21 @@ pub(crate) struct Reader<'a> {
     pub(crate) layers: &'a Layers,
     pub(crate) revision: i64,
     pub(crate) compacted: i64,
+    /// A standby has only a part of its source's keys.
+    pub(crate) is_copying: bool,
     /// Bytes the answer may still take.
     pub(crate) room: Cell<usize>,
 }
 
 impl Reader<'_> {
+    /// Rejects a client's read of an incomplete copy.
+    pub(crate) fn if_complete(&self) -> Result<&Self, EtcdError> {
+        if self.is_copying {
+            return Err(EtcdError::CopyIncomplete);
+        }
+        Ok(self)
+    }
+
     /// The revision to read at; 0 or less asks for the newest.
     pub(crate) fn at(&self, revision: i64) -> Result<i64, EtcdError> {
         if revision <= 0 {

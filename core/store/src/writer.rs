@@ -42,6 +42,7 @@ impl Writer {
                 batch.mark.index, self.standing.mark.index
             )));
         }
+        let revision_before = self.standing.revision;
         let mut writing = Writing {
             state: &shared.state,
             leases: &shared.leases,
@@ -71,7 +72,14 @@ impl Writer {
             .fetch_add(written_bytes, Ordering::AcqRel);
         self.publish(shared);
         tell_clock(shared, lease_changes);
-        shared.hub.publish(&transactions, self.standing.revision);
+        let revision = self.standing.revision;
+        let watchable_from = self.standing.catalog.standby().watchable_from;
+        if revision > revision_before && watchable_from > revision_before {
+            // The history may have a gap. Watchers read it again, and those that need the gap are cancelled.
+            shared.hub.skip_to(revision);
+        } else {
+            shared.hub.publish(&transactions, revision);
+        }
         Ok(outcomes)
     }
 
@@ -99,6 +107,8 @@ fn tell_clock(shared: &Shared, changes: Vec<LeaseChange>) {
         match change {
             LeaseChange::Granted { id, ttl } => clock.granted(id, crate::leases::seconds(ttl), now),
             LeaseChange::Revoked { id } => clock.revoked(id),
+            LeaseChange::Paused => clock.set_paused(true),
+            LeaseChange::Resumed => clock.resume(now, shared.options.lease_extension),
         }
     }
 }

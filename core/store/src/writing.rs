@@ -19,7 +19,7 @@ use quorate_proto::mvccpb::{Event, KeyValue};
 use crate::error::{EtcdError, Stop, StoreFault};
 use crate::index::Head;
 use crate::key_range::KeyRange;
-use crate::lease_table::{LeaseTable, MAXIMUM_LEASE_TTL};
+use crate::lease_table::{Lease, LeaseTable, MAXIMUM_LEASE_TTL};
 use crate::memtable::Layers;
 use crate::range::header;
 use crate::record::Record;
@@ -34,6 +34,10 @@ use crate::watch::{Change, Transaction};
 pub(crate) enum LeaseChange {
     Granted { id: i64, ttl: i64 },
     Revoked { id: i64 },
+    /// The cluster is a standby: no lease expires.
+    Paused,
+    /// The standby was promoted: every lease has its full TTL.
+    Resumed,
 }
 
 /// The transaction of one batch.
@@ -58,7 +62,7 @@ pub(crate) struct Writing<'a> {
 
 impl Writing<'_> {
     /// The revision of the next change, and of those made by the command under way.
-    fn next_main(&self) -> i64 {
+    pub(crate) fn next_main(&self) -> i64 {
         self.standing.revision + 1
     }
 
@@ -82,6 +86,7 @@ impl Writing<'_> {
             layers: self.layers,
             revision: self.revision(),
             compacted: self.standing.compacted,
+            is_copying: false,
             room: Cell::new(usize::MAX),
         }
     }
@@ -97,7 +102,7 @@ impl Writing<'_> {
         }
     }
 
-    fn head(&self, key: &[u8]) -> Option<Head> {
+    pub(crate) fn head(&self, key: &[u8]) -> Option<Head> {
         self.state.read().index.head(key)
     }
 
@@ -153,16 +158,45 @@ impl Writing<'_> {
         };
         let revision = self.next_revision();
         let head = self.state.write().index.put(&key, revision, lease);
+        self.record_put(key, value, old, head);
+        Ok(PutResponse {
+            header: header(self.revision()),
+            prev_kv: old_kv.filter(|_| request.prev_kv),
+        })
+    }
+
+    /// Writes a key with the create revision, version and lease that it has in another cluster.
+    pub(crate) fn put_version(&mut self, kv: KeyValue) {
+        let old = self.head(&kv.key);
+        let head = Head {
+            revision: self.next_revision(),
+            create_revision: kv.create_revision,
+            version: kv.version,
+            lease: kv.lease,
+        };
+        (self.state.write().index).load(&kv.key, head.revision, Some(head));
+        self.record_put(kv.key, kv.value, old, head);
+    }
+
+    /// Adds the row, the lease attachment and the event of a put that the index already has.
+    fn record_put(&mut self, key: Bytes, value: Bytes, old: Option<Head>, head: Head) {
+        let Head {
+            revision,
+            create_revision,
+            version,
+            lease,
+        } = head;
         self.write_row(
             revision,
             Record::Put {
                 key: &key,
                 value: &value,
-                create_revision: head.create_revision,
-                version: head.version,
+                create_revision,
+                version,
                 lease,
             },
         );
+        let old_lease = old.map_or(0, |old| old.lease);
         if old_lease != lease {
             self.leases.write().reattach(&key, old_lease, lease);
         }
@@ -176,19 +210,15 @@ impl Writing<'_> {
                 kv: Some(KeyValue {
                     key,
                     value,
-                    create_revision: head.create_revision,
+                    create_revision,
                     mod_revision: revision.main,
-                    version: head.version,
+                    version,
                     lease,
                 }),
                 prev_kv: None,
             },
             previous: old.map(|old| old.revision),
         });
-        Ok(PutResponse {
-            header: header(self.revision()),
-            prev_kv: old_kv.filter(|_| request.prev_kv),
-        })
     }
 
     /// Deletes what is in a range, in key order.
@@ -228,7 +258,7 @@ impl Writing<'_> {
         })
     }
 
-    fn delete(&mut self, key: Bytes, head: Head) {
+    pub(crate) fn delete(&mut self, key: Bytes, head: Head) {
         let revision = self.next_revision();
         self.write_row(revision, Record::Tombstone { key: &key });
         self.state.write().index.delete(&key, revision);
@@ -274,15 +304,17 @@ impl Writing<'_> {
         })
     }
 
-    /// Ends a lease and deletes its keys, in key order, in one revision.
-    pub(crate) fn revoke_lease(&mut self, id: i64) -> Result<LeaseRevokeResponse, Stop> {
-        let lease = self
-            .leases
-            .write()
-            .remove(id)
-            .ok_or(EtcdError::LeaseNotFound)?;
+    /// Ends a lease, and leaves its keys to the caller.
+    pub(crate) fn remove_lease(&mut self, id: i64) -> Option<Lease> {
+        let lease = self.leases.write().remove(id)?;
         self.layers.push_lease(id, None);
         self.lease_changes.push(LeaseChange::Revoked { id });
+        Some(lease)
+    }
+
+    /// Ends a lease and deletes its keys, in key order, in one revision.
+    pub(crate) fn revoke_lease(&mut self, id: i64) -> Result<LeaseRevokeResponse, Stop> {
+        let lease = self.remove_lease(id).ok_or(EtcdError::LeaseNotFound)?;
         for key in lease.keys {
             if let Some(head) = self.head(&key) {
                 self.delete(key, head);

@@ -86,6 +86,7 @@ impl Store {
             shared.received.store(mark.index, Ordering::Release);
             shared.stored_bytes.store(stored_bytes, Ordering::Release);
             shared.peak_bytes.store(0, Ordering::Release);
+            (shared.lease_clock.lock()).set_paused(standing.catalog.is_standby());
             shared.auth.publish(standing.catalog.auth());
             shared.catalog.send_replace(standing.catalog.clone());
             // Whoever still reads it may go on.

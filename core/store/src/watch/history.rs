@@ -100,8 +100,10 @@ pub(crate) fn read(
     let view = shared.view();
     let few = {
         let state = shared.state.read();
-        if next < state.view.standing.compacted {
-            return Ok(Read::Compacted(state.view.standing.compacted));
+        let standing = &state.view.standing;
+        let first = (standing.compacted).max(standing.catalog.standby().watchable_from);
+        if next < first {
+            return Ok(Read::Compacted(first));
         }
         state.index.changes_of_few(
             &watcher.range,
