@@ -78,6 +78,7 @@ impl Writing<'_> {
             | Op::DeleteRange(_)
             | Op::Txn(_)
             | Op::Bounded(_)
+            | Op::V2(_)
             | Op::LeaseGrant(_)
             | Op::LeaseRevoke(_) => true,
             Op::Compact(_)

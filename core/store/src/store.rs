@@ -382,7 +382,9 @@ impl Store {
     /// standby's copy is incomplete.
     pub fn range(&self, request: &RangeRequest) -> Result<RangeResponse, EtcdError> {
         validate::range(request)?;
-        self.read(request.revision > 0, |reader| reader.if_complete()?.page(request))
+        self.read(request.revision > 0, |reader| {
+            reader.if_complete()?.page(request)
+        })
     }
 
     /// As [`range`](Self::range), but also of an incomplete copy.
@@ -428,7 +430,7 @@ impl Store {
         read: impl Fn(&crate::V2Keys<'_>) -> Result<R, crate::V2ReadError>,
     ) -> Result<R, EtcdError> {
         self.read(false, |reader| {
-            read(&crate::V2Keys(reader)).map_err(|error| error.0)
+            read(&crate::V2Keys(reader.if_complete()?)).map_err(|error| error.0)
         })
     }
 

@@ -32,8 +32,13 @@ use crate::watch::{Change, Transaction};
 
 /// A lease came or went; the lease clock hears of it once it is published.
 pub(crate) enum LeaseChange {
-    Granted { id: i64, ttl: i64 },
-    Revoked { id: i64 },
+    Granted {
+        id: i64,
+        ttl: i64,
+    },
+    Revoked {
+        id: i64,
+    },
     /// The cluster is a standby: no lease expires.
     Paused,
     /// The standby was promoted: every lease has its full TTL.

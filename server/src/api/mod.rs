@@ -29,7 +29,7 @@ use self::budget::Budget;
 pub(crate) use self::budget::Scope;
 use self::grpc::{Grpc, always, handlers};
 pub(crate) use self::http::{BrowserPolicy, Origins};
-use self::quorate::{access, admin, calls, certificates, registry};
+use self::quorate::{access, admin, calls, certificates, registry, standby};
 pub(crate) use self::router::Router;
 use crate::service::Service;
 
@@ -39,6 +39,7 @@ pub(crate) fn router(service: &Service, browsers: &Arc<BrowserPolicy>, others: R
         .add_service(registry::server(service.registry().clone()))
         .add_service(access::server(service.clone()))
         .add_service(certificates::server(service.clone()))
+        .add_service(standby::server(service.clone()))
         .add_service(admin::server(service.clone()));
     let routes = http::add(service, browsers, routes);
     let router = Router::before(

@@ -19,7 +19,7 @@ const GROUPS: [(&str, &str); 7] = [
         "status doctor member resize wait slots cluster-version",
     ),
     ("Security", "user role auth cert token"),
-    ("Storage", "snapshot compact defrag"),
+    ("Storage", "snapshot mirror standby compact defrag"),
 ];
 
 /// Replaces the root command's list of subcommands with the grouped one.

@@ -171,6 +171,70 @@ pub(crate) fn decide(
     )
 }
 
+/// Whether there is an override or a persistent instance.
+pub(crate) fn has_registry_data(catalog: &Catalog) -> bool {
+    catalog.usage(OVERRIDES).0 + catalog.usage(INSTANCES).0 > 0
+}
+
+/// A mirror's changes of overrides and persistent instances. They keep their signatures, and their audit records stay
+/// in the source.
+///
+/// # Errors
+/// `InvalidArgument`; `ResourceExhausted`.
+pub(crate) fn mirror(
+    catalog: &Catalog,
+    request: &v1::MirrorRegistryRequest,
+    max_instances: usize,
+) -> Result<Amendment, Error> {
+    let name_of = |one: &v1::PersistentInstance| -> Result<String, Error> {
+        let service = convert::service_key(one.service.as_ref())?;
+        Ok(instance_name(
+            &service,
+            &convert::instance(one.instance.clone())?.id,
+        ))
+    };
+    // A repeated request must not add an override twice.
+    let is_replaced = |old: v1::Override| {
+        request.remove_overrides.contains(&old) || request.add_overrides.contains(&old)
+    };
+    let overrides = catalog.under(OVERRIDES);
+    let replaced =
+        overrides.filter(|(_, content)| v1::Override::decode(*content).is_ok_and(is_replaced));
+    let (mut put, mut delete): (_, Vec<_>) = (
+        Vec::new(),
+        replaced.map(|(name, _)| name.to_owned()).collect(),
+    );
+    if request.add_overrides.len() > delete.len() {
+        check_override_room(catalog)?;
+    }
+    for (number, new) in (next_number(catalog, OVERRIDES)..).zip(&request.add_overrides) {
+        check_override(&new.target.clone().unwrap_or_default(), new.effect)?;
+        put.push(document(format!("{OVERRIDES}{number:020}"), new));
+    }
+    for old in &request.remove_instances {
+        delete.push(name_of(old)?);
+    }
+    let mut room = max_instances.saturating_add(request.remove_instances.len());
+    for new in &request.put_instances {
+        let name = name_of(new)?;
+        new.probe.iter().try_for_each(probe::check)?;
+        check_instance_room(catalog, &name, new.encoded_len(), room)?;
+        room -= usize::from(catalog.get(&name).is_none());
+        put.push(document(name, new));
+    }
+    let version = catalog.version();
+    Ok(Amendment {
+        version,
+        put,
+        delete,
+    })
+}
+
+/// Rejects an author or a reason that cannot be shown.
+pub(crate) fn check_signature(signature: &v1::Signature) -> Result<(), Error> {
+    check_texts([&signature.by, &signature.why])
+}
+
 /// The same amendment, with a record of it: there is never one without the other.
 ///
 /// # Errors
@@ -181,7 +245,7 @@ pub(crate) fn audited(
     action: String,
     signature: &v1::Signature,
 ) -> Result<Amendment, Error> {
-    check_texts([&signature.by, &signature.why])?;
+    check_signature(signature)?;
     let record = v1::AuditRecord {
         signature: Some(signature.clone()),
         action,
@@ -315,10 +379,14 @@ fn instance_name(service: &ServiceKey, id: &str) -> String {
 
 /// A name behind all others of its kind.
 fn next_name(catalog: &Catalog, prefix: &str) -> String {
+    format!("{prefix}{:020}", next_number(catalog, prefix))
+}
+
+fn next_number(catalog: &Catalog, prefix: &str) -> u64 {
     let last = catalog
         .last_in(prefix)
         .and_then(|name| name[prefix.len()..].parse().ok());
-    format!("{prefix}{:020}", last.unwrap_or(0u64) + 1)
+    last.unwrap_or(0u64) + 1
 }
 
 fn document(name: String, content: &impl Message) -> Document {

@@ -207,6 +207,9 @@ impl NotNow {
 
 fn refused_by_leader(refused: Refusal) -> NotNow {
     match refused.reason() {
+        _ if refused.message == EtcdError::Standby.message() => {
+            NotNow::Never(status::refused(EtcdError::Standby))
+        }
         RefusalReason::Invalid => NotNow::Never(Status::internal(refused.message)),
         _ => NotNow::Again,
     }

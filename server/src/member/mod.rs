@@ -11,6 +11,7 @@ pub(crate) mod quota;
 mod reconfig_check;
 mod report;
 pub(crate) mod stall;
+pub(crate) mod standby;
 pub(crate) mod v2;
 pub(crate) mod versions;
 

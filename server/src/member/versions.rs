@@ -23,8 +23,10 @@ const QUERY_TIMEOUT: Duration = Duration::from_secs(2);
 pub(crate) fn recorded(catalog: &Catalog) -> u32 {
     // Content that this release cannot read is from a newer one.
     let decoded = |content| u32::decode(content).unwrap_or(u32::MAX);
-    // A restored cluster has no record, but its users and roles must be enforced from the start.
-    let unrecorded = if catalog.auth().is_configured() {
+    // A restored cluster has no record, but its standby state, users and roles must be enforced from the start.
+    let unrecorded = if catalog.is_standby() {
+        version::STANDBY
+    } else if catalog.auth().is_configured() {
         version::AUTH
     } else {
         version::FIRST

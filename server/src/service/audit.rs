@@ -30,9 +30,20 @@ impl Service {
         action: String,
         change: impl Future<Output = Result<T, Status>>,
     ) -> Result<T, Status> {
+        self.audited_as(caller, action, None, change).await
+    }
+
+    /// As [`audited`](Self::audited), with the author and the reason that the client has given.
+    pub(super) async fn audited_as<T>(
+        &self,
+        caller: &Caller,
+        action: String,
+        signature: Option<v1::Signature>,
+        change: impl Future<Output = Result<T, Status>>,
+    ) -> Result<T, Status> {
         let (admin, user) = self.admit_operator(caller).map_err(from_error)?;
         let member = &admin.member;
-        let (action, signature) = (printable(&action, MAX_TEXT), signed(None, &user));
+        let (action, signature) = (printable(&action, MAX_TEXT), signed(signature, &user));
         log(&action, &signature);
         let name = append(member, &action, &signature).await;
         let result = change.await;

@@ -6,7 +6,7 @@
 //! - `kv`, `range_stream`, `watch`, `lease`, `lock`, `election`, `cluster`, `maintenance`, `auth`: etcd's operations;
 //! - `v2`: those of etcd's v2 API;
 //! - `registry`, `session`: registration and discovery; `admin`: operators' changes to the registry;
-//! - `access`: rights on services; `audit`: the record of who changed what;
+//! - `access`: rights on services; `audit`: the record of who changed what; `standby`: mirrors and promotion;
 //! - `wait_queue`, `key_events`: the queue behind locks and elections.
 
 mod access;
@@ -27,6 +27,7 @@ mod range_stream;
 mod registry;
 mod registry_admission;
 mod session;
+mod standby;
 mod v2;
 mod wait_queue;
 mod watch;

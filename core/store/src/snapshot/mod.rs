@@ -36,8 +36,10 @@ pub(crate) use source::{CompactionHold, Receiver};
 
 /// What a snapshot begins with.
 const MAGIC: &[u8; 8] = b"quorsnap";
-/// The newest format this version reads. It is written only with users or roles, which older releases would not enforce.
-const FORMAT: u32 = 3;
+/// The newest format this version reads. It is written only by a standby, which older releases would write to.
+const FORMAT: u32 = 4;
+/// The format with users or roles, which older releases would not enforce.
+const FORMAT_WITH_AUTH: u32 = 3;
 /// The format of all other snapshots.
 const FORMAT_WITHOUT_AUTH: u32 = 2;
 /// What is before the checksum is a multiple of it.

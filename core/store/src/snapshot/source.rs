@@ -19,7 +19,7 @@ use sha2::{Digest, Sha256};
 use xxhash_rust::xxh3::Xxh3;
 
 use super::etcd::Export;
-use super::{BLOCK, FORMAT, FORMAT_WITHOUT_AUTH, LEASES_PER_PART, MAGIC, PIECE};
+use super::{BLOCK, FORMAT, FORMAT_WITH_AUTH, FORMAT_WITHOUT_AUTH, LEASES_PER_PART, MAGIC, PIECE};
 use crate::error::{EtcdError, Stop, StoreFault};
 use crate::hash;
 use crate::key_range::KeyRange;
@@ -83,6 +83,9 @@ impl SnapshotSource {
             let state = store.shared.state.read();
             (Arc::clone(&state.view), state.taken_over)
         };
+        if receiver != Receiver::Member {
+            view.reader(&store.shared.state).if_complete()?;
+        }
         let keys = living_keys(store, &view)?;
         let (leases, first) = beginning(&view, keys, receiver)?;
         Ok(Self {
@@ -252,8 +255,10 @@ fn beginning(view: &View, keys: u64, receiver: Receiver) -> Result<(u64, Vec<Kin
     let standing = view.standing.clone();
     let is_for_member = receiver == Receiver::Member;
     let head = Head {
-        format: if standing.catalog.auth().is_configured() {
+        format: if standing.catalog.is_standby() {
             FORMAT
+        } else if standing.catalog.auth().is_configured() {
+            FORMAT_WITH_AUTH
         } else {
             FORMAT_WITHOUT_AUTH
         },

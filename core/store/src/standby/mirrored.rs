@@ -106,7 +106,8 @@ impl Writing<'_> {
             let kv = valid(event).filter(|kv| (lowest..=highest).contains(&kv.mod_revision));
             let kv = kv.ok_or(EtcdError::InvalidStandbyChange)?;
             lowest = kv.mod_revision;
-            let new = (event.r#type() == EventType::Put).then_some((kv.create_revision, kv.version));
+            let new =
+                (event.r#type() == EventType::Put).then_some((kv.create_revision, kv.version));
             let stored = || Some(self.head(&kv.key)?).map(|old| (old.create_revision, old.version));
             let old = changed.insert(&kv.key, new).unwrap_or_else(stored);
             let continues = match (old, new) {

@@ -5,3 +5,4 @@ pub(super) mod admin;
 pub(super) mod calls;
 pub(super) mod certificates;
 pub(super) mod registry;
+pub(super) mod standby;

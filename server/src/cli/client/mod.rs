@@ -18,6 +18,7 @@ mod lease;
 mod lock;
 mod locks;
 mod member;
+mod mirror;
 pub(super) mod output;
 mod overrides;
 mod persistent;
@@ -33,6 +34,7 @@ mod security;
 mod services;
 mod slots;
 mod snapshot;
+mod standby;
 mod status;
 mod survey;
 mod token;
@@ -194,6 +196,12 @@ pub(crate) enum ClientCommand {
     /// Save, verify or restore a backup
     #[command(after_help = snapshot::EXAMPLES)]
     Snapshot(snapshot::SnapshotArguments),
+    /// Copy a live etcd or Quorate cluster into another one, and follow its changes
+    #[command(after_help = mirror::EXAMPLES)]
+    Mirror(Box<mirror::MirrorArguments>),
+    /// Show a standby cluster's lag, promote it, or make a cluster a standby
+    #[command(after_help = standby::EXAMPLES)]
+    Standby(standby::StandbyArguments),
     /// Discard old revisions of keys, to free memory and quota
     #[command(after_help = compact::EXAMPLES)]
     Compact(With<compact::CompactArguments>),
@@ -277,6 +285,8 @@ async fn answer(command: ClientCommand) -> Ending {
         ClientCommand::Lock(with) => with.run(lock::run).await,
         ClientCommand::Elect(with) => with.run(elect::run).await,
         ClientCommand::Snapshot(arguments) => snapshot::run(arguments).await,
+        ClientCommand::Mirror(arguments) => Box::pin(mirror::run(*arguments)).await,
+        ClientCommand::Standby(arguments) => Box::pin(standby::run(arguments)).await,
         ClientCommand::Compact(with) => with.run(compact::run).await,
         ClientCommand::Defrag(connection) => defrag::run(connection).await,
         ClientCommand::Status(with) => with.run(status::run).await,

@@ -8,6 +8,7 @@ mod cluster;
 mod process;
 mod registry;
 mod sheet;
+mod standby;
 mod store;
 mod tls;
 
@@ -60,6 +61,7 @@ impl Collector for Scrape {
         watched.consensus(&mut sheet)?;
         watched.peers(&mut sheet)?;
         watched.store(&mut sheet)?;
+        watched.standby(&mut sheet)?;
         process::write(&mut sheet)
     }
 }

@@ -131,6 +131,11 @@ fn rpcs() -> BTreeMap<String, (Rule, Vec<u8>)> {
     rule!(Root, "quorate.v1.Access", "RevokeService", v1::RevokeServiceRequest { role: "everybody", scope: permission.scope });
     rule!(Root, "quorate.v1.Access", "ServiceRights", v1::ServiceRightsRequest { role: "root" });
     rule!(Root, "quorate.v1.Access", "CreateServiceIdentity", v1::CreateServiceIdentityRequest { service: service("web") });
+    rule!(User, "quorate.v1.Standby", "StandbyStatus");
+    // Root's request is rejected for its reason, so that the cluster stays writable.
+    rule!(Root, "quorate.v1.Standby", "StandbyDemote", v1::DemoteRequest { signature: message!(v1::Signature { why: "\n" }) });
+    rule!(Root, "quorate.v1.Standby", "StandbyPromote MirrorAttach MirrorWrite MirrorRegistry");
+    rule!(Root, "quorate.v1.Standby", "MirrorRange", etcd::RangeRequest { key: "t" });
     rule!(Anyone, "quorate.v1.Certificates", "TrustBundle");
     rule!(JoinToken, "quorate.v1.Certificates", "Enroll");
     rule!(Root, "quorate.v1.Certificates", "CreateJoinToken ListJoinTokens RevokeJoinToken RotateCa");

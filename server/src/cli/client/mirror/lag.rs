@@ -1,0 +1,184 @@
+//! How far the destination is behind the source, as a line of progress and as metrics.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::routing::get;
+use http::header::CONTENT_TYPE;
+use parking_lot::Mutex;
+use prometheus_client::encoding::prometheus_text;
+use prometheus_client::metrics::gauge::ConstGauge;
+use prometheus_client::registry::Registry;
+use quorate_proto::v1::MirrorReport;
+use tokio::net::TcpListener;
+use tokio::time::Instant;
+
+use crate::cli::client::readable::duration;
+use crate::failure::{Exit, Failure, warn};
+
+/// With more, the lag of a destination that is far behind is overestimated until it has caught up.
+const MAX_SAMPLES: usize = 4096;
+
+pub(super) struct Lag {
+    started: Instant,
+    state: Mutex<State>,
+}
+
+#[derive(Default)]
+struct State {
+    source_revision: i64,
+    /// The source's revision that the destination has completely.
+    position: Option<i64>,
+    /// The source's revisions that the destination lacks, each with a time at which the source had no newer one.
+    samples: VecDeque<(Instant, i64)>,
+    /// The destination has everything that the source had then.
+    synced: Option<Instant>,
+    /// What the mirror does, if it is not following.
+    activity: Option<String>,
+    writes: u64,
+}
+
+impl State {
+    fn settle(&mut self) {
+        while let Some(&(at, revision)) = self.samples.front()
+            && Some(revision) <= self.position
+        {
+            self.synced = Some(at);
+            self.samples.pop_front();
+        }
+    }
+
+    fn revisions(&self) -> i64 {
+        (self.source_revision - self.position.unwrap_or(0)).max(0)
+    }
+}
+
+impl Default for Lag {
+    fn default() -> Self {
+        Self {
+            started: Instant::now(),
+            state: Mutex::default(),
+        }
+    }
+}
+
+impl Lag {
+    /// Records the result of a linearizable read of the source that began at `asked`.
+    pub(super) fn observe(&self, asked: Instant, revision: i64) {
+        let mut state = self.state.lock();
+        state.source_revision = state.source_revision.max(revision);
+        state.samples.truncate(MAX_SAMPLES - 1);
+        state.samples.push_back((asked, revision));
+        state.settle();
+    }
+
+    /// The destination equals the source at this revision.
+    pub(super) fn reach(&self, position: i64) {
+        let mut state = self.state.lock();
+        state.source_revision = state.source_revision.max(position);
+        (state.position, state.activity) = (Some(position), None);
+        state.settle();
+    }
+
+    pub(super) fn set_activity(&self, activity: Option<String>) {
+        self.state.lock().activity = activity;
+    }
+
+    pub(super) fn count_write(&self) {
+        self.state.lock().writes += 1;
+    }
+
+    /// How often this process has written keys.
+    pub(super) fn writes(&self) -> u64 {
+        self.state.lock().writes
+    }
+
+    pub(super) fn position(&self) -> Option<i64> {
+        self.state.lock().position
+    }
+
+    pub(super) fn source_revision(&self) -> i64 {
+        self.state.lock().source_revision
+    }
+
+    pub(super) fn report(&self) -> MirrorReport {
+        let state = self.state.lock();
+        MirrorReport {
+            source_revision: state.source_revision,
+            lag_ms: state.synced.map(|at| at.elapsed().as_millis() as u64),
+        }
+    }
+
+    fn time(&self, state: &State) -> Duration {
+        state.synced.unwrap_or(self.started).elapsed()
+    }
+
+    pub(super) fn describe(&self) -> String {
+        let state = self.state.lock();
+        match (&state.activity, state.position, state.revisions()) {
+            (Some(activity), ..) => activity.clone(),
+            (None, None, _) => "connecting".to_owned(),
+            (None, Some(position), 0) => format!("following at revision {position}, caught up"),
+            (None, Some(position), behind) => format!(
+                "following at revision {position}, {behind} revisions and {} behind",
+                duration(self.time(&state))
+            ),
+        }
+    }
+
+    /// Serves `/metrics` for as long as the process runs.
+    pub(super) async fn serve(self: &Arc<Self>, address: &str) -> Result<(), Failure> {
+        let failed = |error| {
+            let why =
+                format!("cannot listen on {address}: {error}; choose another --metrics-listen");
+            Failure::new(Exit::Listen, why)
+        };
+        let address = quorate_types::input::address(address);
+        let listener = match address.strip_prefix(':') {
+            Some(port) => TcpListener::bind(format!("0.0.0.0:{port}")).await,
+            None => TcpListener::bind(address).await,
+        };
+        let listener = listener.map_err(failed)?;
+        let bound = listener.local_addr().map_err(failed)?;
+        warn(format_args!("serving metrics at http://{bound}/metrics"));
+        let lag = Arc::clone(self);
+        let metrics = get(move || async move {
+            (
+                [(CONTENT_TYPE, prometheus_text::CONTENT_TYPE)],
+                lag.metrics(),
+            )
+        });
+        let routes = axum::Router::new().route("/metrics", metrics);
+        tokio::spawn(axum::serve(listener, routes).into_future());
+        Ok(())
+    }
+
+    fn metrics(&self) -> String {
+        let state = self.state.lock();
+        let mut registry = Registry::with_prefix("quorate_mirror");
+        for (name, help, value) in [
+            (
+                "lag_seconds",
+                "Age of the newest state of the source that the destination has completely",
+                self.time(&state).as_secs_f64(),
+            ),
+            (
+                "lag_revisions",
+                "Revisions by which the source is ahead",
+                state.revisions() as f64,
+            ),
+            (
+                "revision",
+                "The source's revision that the destination has completely",
+                state.position.unwrap_or(0) as f64,
+            ),
+        ] {
+            registry.register(name, help, ConstGauge::new(value));
+        }
+        let mut text = String::new();
+        // Writing finite numbers to a string cannot fail.
+        let _ = prometheus_text::encode(&mut text, &registry);
+        text
+    }
+}
