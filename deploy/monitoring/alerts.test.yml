@@ -461,3 +461,22 @@ tests:
             exp_annotations:
               summary: "Slot moves in quorate have not finished in 15 minutes."
               runbook: docs/operations/runbook.md#quorateslotsunsettled
+
+  - name: QuorateStandbyLagging
+    interval: 1m
+    input_series:
+      - series: 'quorate_standby_lag_seconds{job="quorate", instance="a"}'
+        values: 61+60x90
+      - series: 'quorate_standby_lag_seconds{job="current", instance="b"}'
+        values: 60x90
+      - series: 'quorate_standby_lag_seconds{job="current", instance="c"}'
+        values: 61+60x90
+    alert_rule_test:
+      - { alertname: QuorateStandbyLagging, eval_time: 4m, exp_alerts: [] }
+      - alertname: QuorateStandbyLagging
+        eval_time: 10m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: "quorate" }
+            exp_annotations:
+              summary: "The standby quorate is more than a minute behind its source."
+              runbook: docs/operations/runbook.md#quoratestandbylagging

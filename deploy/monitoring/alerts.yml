@@ -241,3 +241,15 @@ groups:
         annotations:
           summary: "Slot moves in {{ $labels.job }} have not finished in 15 minutes."
           runbook: docs/operations/runbook.md#quorateslotsunsettled
+
+  - name: quorate-standby
+    rules:
+      # The lag also grows while no mirror runs. A member that is cut off has an old report, hence the minimum.
+      - alert: QuorateStandbyLagging
+        expr: min by (job, namespace) (quorate_standby_lag_seconds) > 60
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The standby {{ $labels.job }} is more than a minute behind its source."
+          runbook: docs/operations/runbook.md#quoratestandbylagging

@@ -22,7 +22,7 @@ OLD = os.environ["QUORATE_RELEASED"]
 NEW = os.environ["QUORATE_BINARY"]
 ETCDCTL = os.environ["QUORATE_ETCDCTL"]
 #: The cluster version that the new server supports.
-LATEST = 3
+LATEST = 4
 ROOT, READER = "root:root-password", "reader:reader-password"
 HOLD = ["--max-cluster-version", "1"]
 TIMEOUT = 60

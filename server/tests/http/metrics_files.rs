@@ -23,7 +23,7 @@ dashboard and the alerts.
 ";
 
 /// The sections of the reference page: a name prefix and a heading.
-const SECTIONS: [(&str, &str); 12] = [
+const SECTIONS: [(&str, &str); 13] = [
     ("quorate_build_", "Identity"),
     ("quorate_member_", "Identity"),
     ("quorate_request_", "Clients"),
@@ -35,6 +35,7 @@ const SECTIONS: [(&str, &str); 12] = [
     ("quorate_wal_", "Raft"),
     ("quorate_peer_", "Peers"),
     ("quorate_store_", "Key-value store"),
+    ("quorate_standby", "Standby"),
     ("process_", "Process"),
 ];
 
