@@ -1,5 +1,7 @@
 //! Structured logs on stderr, for people (`text`) or programs (`json`).
 
+mod etcd_json;
+
 use std::fmt;
 use std::io::IsTerminal;
 
@@ -16,7 +18,7 @@ const MAX_EVENT: usize = 16 << 10;
 /// Sends the process's events to stderr from here on.
 ///
 /// Called once per process; a second call changes nothing.
-pub(crate) fn start(format: LogFormat, level: &LogLevel) {
+pub(crate) fn start(format: LogFormat, level: &LogLevel, as_etcd: bool) {
     let builder = tracing_subscriber::fmt()
         .with_env_filter(filter(level))
         .with_writer(std::io::stderr)
@@ -27,6 +29,10 @@ pub(crate) fn start(format: LogFormat, level: &LogLevel) {
             .with_ansi(std::io::stderr().is_terminal())
             .with_target(false)
             .fmt_fields(EscapedFields)
+            .try_init(),
+        LogFormat::Json if as_etcd => builder
+            .with_ansi(false)
+            .event_format(etcd_json::EtcdJson)
             .try_init(),
         LogFormat::Json => builder.json().flatten_event(true).try_init(),
     };

@@ -158,7 +158,7 @@ fn parse(line: impl IntoIterator<Item = OsString>) -> (Line, Result<Command, cla
 /// Runs a server to its end; `warnings` are the first it logs.
 fn run_server(arguments: ServeArguments, warnings: &[String]) -> ExitCode {
     let outcome = Config::resolve(arguments).and_then(|config| {
-        logging::start(config.log_format, &config.log_level);
+        logging::start(config.log_format, &config.log_level, config.from_etcd);
         for warning in warnings {
             tracing::warn!("{warning}");
         }

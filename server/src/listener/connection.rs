@@ -12,6 +12,7 @@ use tokio_rustls::server::TlsStream;
 use tonic::transport::server::Connected;
 
 use super::socket::Socket;
+use crate::request_metrics;
 use crate::tls::{Revocable, Session};
 
 /// How long a client may take to show which protocol it speaks. From then on, hyper's timeouts and pings apply.
@@ -20,10 +21,15 @@ const HTTP2_PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 
 pub(super) struct Connection {
     stream: Stream,
-    /// While all that was read is an incomplete HTTP/2 preface: its rest, and the deadline for it.
-    preface: Option<(&'static [u8], Pin<Box<Sleep>>)>,
+    /// The rest of the HTTP/2 preface, while all that was read is its start.
+    preface: Option<&'static [u8]>,
+    /// For the preface. On the peer port, where HTTP/1 gets one request, also for that.
+    deadline: Option<Pin<Box<Sleep>>>,
     has_written: bool,
-    _place: Option<OwnedSemaphorePermit>,
+    /// Whether its bytes count as a gRPC client's: it is no member's, and speaks HTTP/2.
+    is_counted: bool,
+    /// Only on the peer port.
+    place: Option<OwnedSemaphorePermit>,
 }
 
 enum Stream {
@@ -53,18 +59,28 @@ impl Connection {
     fn new(stream: Stream) -> Self {
         Self {
             stream,
-            preface: Some((HTTP2_PREFACE, Box::pin(tokio::time::sleep(PREFACE_TIMEOUT)))),
+            preface: Some(HTTP2_PREFACE),
+            deadline: Some(Box::pin(tokio::time::sleep(PREFACE_TIMEOUT))),
             has_written: false,
-            _place: None,
+            is_counted: false,
+            place: None,
         }
     }
 
     /// Keeps a place among the admitted connections until it closes.
     pub(super) fn holding(self, place: OwnedSemaphorePermit) -> Self {
         Self {
-            _place: Some(place),
+            place: Some(place),
             ..self
         }
+    }
+
+    fn wrote(&mut self, written: Poll<io::Result<usize>>) -> Poll<io::Result<usize>> {
+        self.has_written = true;
+        if let (true, Poll::Ready(Ok(bytes))) = (self.is_counted, &written) {
+            request_metrics::sent(*bytes);
+        }
+        written
     }
 
     /// `None` without TLS.
@@ -91,16 +107,23 @@ impl AsyncRead for Connection {
         let this = &mut *self;
         let start = buffer.filled().len();
         let read = delegate!(this.poll_read(context, buffer));
-        if let Some((rest, deadline)) = &mut this.preface {
-            match rest.strip_prefix(&buffer.filled()[start..]) {
-                None | Some([]) => this.preface = None,
-                Some(left) => {
-                    *rest = left;
-                    if read.is_pending() && deadline.as_mut().poll(context).is_ready() {
-                        return Poll::Ready(Err(io::ErrorKind::TimedOut.into()));
-                    }
-                }
+        let bytes = &buffer.filled()[start..];
+        if let Some(rest) = this.preface {
+            let (is_http2, is_client) = (bytes.starts_with(rest), this.place.is_none());
+            this.preface = rest.strip_prefix(bytes).filter(|_| !is_http2);
+            this.is_counted = is_http2 && is_client;
+            if is_http2 || (is_client && this.preface.is_none()) {
+                this.deadline = None;
             }
+        }
+        if this.is_counted && !bytes.is_empty() {
+            request_metrics::received(bytes.len());
+        }
+        if let Some(deadline) = &mut this.deadline
+            && read.is_pending()
+            && deadline.as_mut().poll(context).is_ready()
+        {
+            return Poll::Ready(Err(io::ErrorKind::TimedOut.into()));
         }
         match read {
             // Many clients close without TLS's close_notify. HTTP's framing reveals a truncated message.
@@ -118,8 +141,8 @@ impl AsyncWrite for Connection {
         context: &mut Context<'_>,
         bytes: &[u8],
     ) -> Poll<io::Result<usize>> {
-        self.has_written = true;
-        delegate!(self.poll_write(context, bytes))
+        let written = delegate!(self.poll_write(context, bytes));
+        self.wrote(written)
     }
 
     /// h2 asks before its first write, and would make a system call of every message from 256 bytes on; so it gathers those
@@ -133,8 +156,8 @@ impl AsyncWrite for Connection {
         context: &mut Context<'_>,
         parts: &[io::IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
-        self.has_written = true;
-        delegate!(self.poll_write_vectored(context, parts))
+        let written = delegate!(self.poll_write_vectored(context, parts));
+        self.wrote(written)
     }
 
     fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
@@ -158,15 +181,21 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn an_incomplete_preface_times_out() {
-        for (opening, times_out) in [
-            (&b""[..], true),
-            (b"P", true),
-            (&HTTP2_PREFACE[..23], true),
-            (HTTP2_PREFACE, false),
-            (b"PU", false),
+        for (opening, is_peer, times_out) in [
+            (&b""[..], false, true),
+            (b"P", false, true),
+            (&HTTP2_PREFACE[..23], false, true),
+            (HTTP2_PREFACE, false, false),
+            (b"PU", false, false),
+            (HTTP2_PREFACE, true, false),
+            (b"PU", true, true),
         ] {
             let (mut client, socket) = pair();
             let mut connection = Connection::plain(socket);
+            if is_peer {
+                let places = std::sync::Arc::new(tokio::sync::Semaphore::new(1));
+                connection = connection.holding(places.try_acquire_owned().unwrap());
+            }
             for byte in opening {
                 client.write_all(&[*byte]).unwrap();
                 // Without a deadline: the paused clock does not wait for the kernel.

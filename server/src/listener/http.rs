@@ -79,8 +79,8 @@ impl HttpServer {
             move |request| {
                 let timer = Timer::start(Method::of(&request), Instant::now());
                 let response = Deadline(&*routes).call(request);
-                let response = Scope::new(Some(Arc::clone(&account))).respond(response);
-                response.inspect_ok(move |response| timer.responded(response))
+                let response = response.map_ok(move |response| timer.responded(response));
+                Scope::new(Some(Arc::clone(&account))).respond(response)
             }
         });
         let (protocol, ending) = (Arc::clone(&self.protocol), self.ending.clone());

@@ -183,6 +183,7 @@ impl Listeners {
         // Members are heard to the end: what is under way when this one is asked to stop needs them.
         tokio::spawn(async move {
             let served = Server::builder()
+                .accept_http1(true)
                 .initial_stream_window_size(STREAM_WINDOW)
                 .initial_connection_window_size(CONNECTION_WINDOW)
                 .http2_max_pending_accept_reset_streams(Some(MAX_PENDING_RESETS))

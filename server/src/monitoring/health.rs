@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 use axum::Json;
-use axum::extract::{RawQuery, State};
+use axum::extract::{Path, RawQuery, State};
 use http::StatusCode;
 use quorate_proto::etcdserverpb::{AlarmMember, AlarmType};
 use quorate_registry::Registry;
@@ -21,6 +21,56 @@ use crate::status;
 const PATIENCE: Duration = Duration::from_secs(3);
 
 type Check = (&'static str, Result<(), Status>);
+
+/// The checks of `/livez` and `/readyz`.
+#[derive(Clone, Copy)]
+enum Probe {
+    SerializableRead,
+    LinearizableRead,
+    DataCorruption,
+    NonLearner,
+}
+
+const LIVENESS: &[Probe] = &[Probe::SerializableRead];
+const READINESS: &[Probe] = &[
+    Probe::SerializableRead,
+    Probe::LinearizableRead,
+    Probe::DataCorruption,
+    Probe::NonLearner,
+];
+
+impl Probe {
+    fn name(self) -> &'static str {
+        match self {
+            Self::SerializableRead => "serializable_read",
+            Self::LinearizableRead => "linearizable_read",
+            Self::DataCorruption => "data_corruption",
+            Self::NonLearner => "non_learner",
+        }
+    }
+
+    async fn run(self, watched: &Watched) -> Result<(), Status> {
+        let member = &watched.member;
+        match self {
+            Self::SerializableRead => own_state(watched),
+            Self::LinearizableRead => majority(watched).await,
+            // Another member's alarm says nothing against this member's data.
+            Self::DataCorruption if member.is_doubted() => {
+                Err(Status::unavailable("alarm activated: CORRUPT"))
+            }
+            Self::NonLearner if watched.may_vote && is_learner(member) => {
+                Err(Status::unavailable("not supported for learner"))
+            }
+            Self::DataCorruption | Self::NonLearner => Ok(()),
+        }
+    }
+}
+
+fn is_learner(member: &Member) -> bool {
+    let node = member.node().status();
+    let mut members = node.members.iter();
+    members.any(|one| one.id == node.member_id && one.is_learner)
+}
 
 /// As etcd's: `{"health":"true"}`, or `"false"` and the reason.
 pub(super) async fn health(
@@ -55,25 +105,47 @@ pub(super) async fn livez(
     State(watched): State<Watched>,
     RawQuery(query): RawQuery,
 ) -> (StatusCode, String) {
-    Options::parse(query).respond(&[("serializable_read", own_state(&watched))])
+    Options::parse(query).run(&watched, LIVENESS).await
 }
 
 pub(super) async fn readyz(
     State(watched): State<Watched>,
     RawQuery(query): RawQuery,
 ) -> (StatusCode, String) {
-    const LINEARIZABLE: &str = "linearizable_read";
-    let options = Options::parse(query);
-    // Excluded, it must not cost its timeout either.
-    let linearizable = if options.excludes(LINEARIZABLE) {
-        Ok(())
-    } else {
-        majority(&watched).await
+    Options::parse(query).run(&watched, READINESS).await
+}
+
+pub(super) async fn livez_check(
+    State(watched): State<Watched>,
+    Path(name): Path<String>,
+    RawQuery(query): RawQuery,
+) -> (StatusCode, String) {
+    one_of(LIVENESS, &name, &watched, query).await
+}
+
+pub(super) async fn readyz_check(
+    State(watched): State<Watched>,
+    Path(name): Path<String>,
+    RawQuery(query): RawQuery,
+) -> (StatusCode, String) {
+    one_of(READINESS, &name, &watched, query).await
+}
+
+/// Runs only the named check, which cannot be excluded.
+async fn one_of(
+    probes: &[Probe],
+    name: &str,
+    watched: &Watched,
+    query: Option<String>,
+) -> (StatusCode, String) {
+    let Some(probe) = probes.iter().find(|probe| probe.name() == name) else {
+        let names: Vec<_> = probes.iter().map(|probe| probe.name()).collect();
+        let text = format!("no such check; use one of: {}\n", names.join(", "));
+        return (StatusCode::NOT_FOUND, text);
     };
-    options.respond(&[
-        ("serializable_read", own_state(&watched)),
-        (LINEARIZABLE, linearizable),
-    ])
+    let mut options = Options::parse(query);
+    options.excluded.clear();
+    options.run(watched, &[*probe]).await
 }
 
 pub(super) async fn readyz_registry(
@@ -161,6 +233,20 @@ impl Options {
     /// An unknown name excludes nothing and is no error, so that probes written for etcd's checks work.
     fn excludes(&self, check: &str) -> bool {
         self.excluded.iter().any(|name| name == check)
+    }
+
+    async fn run(&self, watched: &Watched, probes: &[Probe]) -> (StatusCode, String) {
+        let mut checks = Vec::new();
+        for probe in probes {
+            // An excluded check must not cost its timeout either.
+            let outcome = if self.excludes(probe.name()) {
+                Ok(())
+            } else {
+                probe.run(watched).await
+            };
+            checks.push((probe.name(), outcome));
+        }
+        self.respond(&checks)
     }
 
     /// `ok`, or a line for each check if one fails or the caller wants them.

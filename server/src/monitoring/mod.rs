@@ -1,20 +1,22 @@
-//! What monitoring asks a server, over HTTP, under the names etcd has: `/metrics`, `/health`, `/livez`, `/readyz`,
-//! `/version`.
+//! The HTTP endpoints for monitoring, under etcd's paths: metrics, health checks, and descriptions of the member.
 
 pub(crate) mod grpc_health;
 mod health;
+mod info;
 mod metrics;
+pub(crate) mod peer_port;
 
 use std::sync::Arc;
 
+use axum::Router;
+use axum::extract::State;
+use axum::response::IntoResponse;
 use axum::routing::get;
-use axum::{Json, Router};
 use quorate_registry::Registry;
-use serde_json::{Value, json};
 
 use crate::auth::Auth;
+use crate::config::Config;
 use crate::listener::connection_limit::ConnectionLimit;
-use crate::member::ETCD_VERSION;
 use crate::member::Member;
 use crate::peers::PeerLinks;
 
@@ -26,10 +28,14 @@ struct Watched {
     auth: Auth,
     links: Arc<PeerLinks>,
     connections: Arc<ConnectionLimit>,
+    /// False for data nodes, session nodes and proxies, which are ready without a vote.
+    may_vote: bool,
+    has_grpc_histograms: bool,
 }
 
 /// The paths, for a listener's routes.
 pub(crate) fn router(
+    config: &Config,
     member: &Member,
     registry: &Registry,
     auth: &Auth,
@@ -42,26 +48,31 @@ pub(crate) fn router(
         .route("/livez", get(health::livez))
         .route("/readyz", get(health::readyz))
         .route("/readyz/registry", get(health::readyz_registry))
+        .route("/livez/{check}", get(health::livez_check))
+        .route("/readyz/{check}", get(health::readyz_check))
         .route("/version", get(version))
+        .route("/debug/vars", get(variables))
         .with_state(Watched {
             member: member.clone(),
             registry: registry.clone(),
             auth: auth.clone(),
             links,
             connections,
+            may_vote: config.role.may_vote(),
+            has_grpc_histograms: config.etcd.extensive_metrics || !config.from_etcd,
         })
 }
 
 /// The response to any other path on an address of `--listen-metrics-urls`.
 pub(crate) async fn not_found() -> (http::StatusCode, &'static str) {
-    let text = "this port serves only /metrics, /health, /livez, /readyz and /version; use the client port\n";
+    let text = "this port serves only /metrics, /health, /livez, /readyz, /version and /debug/vars; use the client port\n";
     (http::StatusCode::NOT_FOUND, text)
 }
 
-async fn version() -> Json<Value> {
-    Json(json!({
-        "etcdserver": ETCD_VERSION,
-        "etcdcluster": ETCD_VERSION,
-        "quorate": env!("CARGO_PKG_VERSION"),
-    }))
+async fn version(State(watched): State<Watched>) -> impl IntoResponse {
+    info::version(&watched.member)
+}
+
+async fn variables(State(watched): State<Watched>) -> impl IntoResponse {
+    info::variables(&watched.member)
 }

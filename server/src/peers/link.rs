@@ -117,6 +117,9 @@ impl Link {
                 }
             }
         };
+        if refused.is_some() {
+            self.shared.metrics.failed(1);
+        }
         async move {
             match refused {
                 Some(why) => Err(PeerError::not_sent(why)),
@@ -171,6 +174,7 @@ async fn run(shared: Arc<Shared>) {
         }
         *shared.down.lock() = Some(why.clone());
         for (_, replier) in shared.outbox.drain() {
+            shared.metrics.failed(1);
             // Those who gave up are gone.
             let _ = replier.send(Err(PeerError::not_sent(why.clone())));
         }
@@ -216,7 +220,7 @@ impl Shared {
             Err(_) => (Status::unavailable("the peer does not respond"), false),
         };
         drop(ends);
-        under_way.end(status.message());
+        under_way.end(status.message(), &self.metrics);
         (status, was_up)
     }
 
@@ -259,6 +263,7 @@ impl Shared {
                 }
                 Err(refused) => return Status::failed_precondition(refused.to_string()),
             }
+            self.metrics.received(&message);
             self.admission.note(self.to, message.mark);
             let now = Instant::now();
             answering::together(|| {
@@ -289,6 +294,7 @@ fn requests(
                 requests: under_way.begin(taken),
                 mark: Some(shared.admission.mark_for(shared.to)),
             };
+            shared.metrics.sent(&message);
             Some((message, (shared, under_way, over)))
         },
     )
@@ -368,12 +374,13 @@ impl UnderWay {
             .send(answered.map_err(PeerError::unanswered));
     }
 
-    fn end(&self, why: &str) {
+    fn end(&self, why: &str, metrics: &LinkMetrics) {
         let waiting = {
             let mut state = self.state.lock();
             state.ended = Some(why.to_owned());
             std::mem::take(&mut state.waiting)
         };
+        metrics.failed(waiting.len());
         for waiting in waiting.into_values() {
             let _ = waiting.replier.send(Err(PeerError::unanswered(why)));
         }

@@ -1,9 +1,10 @@
-//! The health of the link to one member, and its round-trip times.
+//! The health of the link to one member, its traffic and its round-trip times.
 
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 
-use quorate_histogram::{Distribution, Histogram};
+use prost::Message;
+use quorate_histogram::{Distribution, Histogram, Scale};
 use quorate_raft::PeerRequest;
 
 /// Requests by what their round trip includes.
@@ -40,12 +41,29 @@ impl RequestKind {
     }
 }
 
-/// Written by the link's task, read by a scrape.
-#[derive(Default)]
+/// Written by the link's task and by the peer's own stream to this member, read by a scrape.
 pub(crate) struct LinkMetrics {
     up_since: parking_lot::Mutex<Option<std::time::Instant>>,
     disconnects: AtomicU64,
     round_trips: [Histogram; RequestKind::ALL.len()],
+    network_round_trips: Histogram,
+    sent_bytes: AtomicU64,
+    received_bytes: AtomicU64,
+    failures: AtomicU64,
+}
+
+impl Default for LinkMetrics {
+    fn default() -> Self {
+        Self {
+            is_up: AtomicBool::new(false),
+            disconnects: AtomicU64::new(0),
+            round_trips: Default::default(),
+            network_round_trips: Histogram::new(Scale::EtcdNetwork),
+            sent_bytes: AtomicU64::new(0),
+            received_bytes: AtomicU64::new(0),
+            failures: AtomicU64::new(0),
+        }
+    }
 }
 
 impl LinkMetrics {
@@ -60,6 +78,41 @@ impl LinkMetrics {
 
     pub(super) fn responded(&self, kind: RequestKind, after: Duration) {
         self.round_trips[kind as usize].observe(after);
+        if matches!(kind, RequestKind::Registry) {
+            self.network_round_trips.observe(after);
+        }
+    }
+
+    pub(super) fn sent(&self, message: &impl Message) {
+        self.sent_bytes
+            .fetch_add(message.encoded_len() as u64, Relaxed);
+    }
+
+    pub(super) fn received(&self, message: &impl Message) {
+        self.received_bytes
+            .fetch_add(message.encoded_len() as u64, Relaxed);
+    }
+
+    pub(super) fn failed(&self, requests: usize) {
+        self.failures.fetch_add(requests as u64, Relaxed);
+    }
+
+    pub(crate) fn sent_bytes(&self) -> u64 {
+        self.sent_bytes.load(Relaxed)
+    }
+
+    pub(crate) fn received_bytes(&self) -> u64 {
+        self.received_bytes.load(Relaxed)
+    }
+
+    /// The requests that could not be sent, or whose connection broke.
+    pub(crate) fn failures(&self) -> u64 {
+        self.failures.load(Relaxed)
+    }
+
+    /// The round trips of [`RequestKind::Registry`], in etcd's buckets.
+    pub(crate) fn network_round_trips(&self) -> Distribution {
+        self.network_round_trips.read()
     }
 
     /// Whether the stream is open. The registry's pings keep it in use, and keepalives end it if the peer hangs.

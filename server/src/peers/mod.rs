@@ -113,10 +113,15 @@ impl Peers for PeerLinks {
         vote: WireVote,
         pieces: SnapshotPieces,
     ) -> BoxFuture<'static, Result<WireVote, PeerError>> {
-        let Some(urls) = self.links.lock().get(&id).map(Link::urls) else {
+        let link = self
+            .links
+            .lock()
+            .get(&id)
+            .map(|link| (link.urls(), link.metrics()));
+        let Some((urls, metrics)) = link else {
             return std::future::ready(Err(stranger(id))).boxed();
         };
-        let sending = snapshot::send(self.party.clone(), id, urls, vote, pieces);
+        let sending = snapshot::send(self.party.clone(), id, urls, vote, pieces, metrics);
         // The pieces are read by threads of this runtime; whoever asks has none.
         let sending = AbortOnDropHandle::new(self.runtime.spawn(sending));
         let sent = sending

@@ -23,7 +23,9 @@ use tonic::{Request, Response, Status, Streaming};
 
 use crate::group;
 use crate::member::Member;
-use crate::peers::{Admission, LARGEST_MESSAGE, Outbox, Party, Refused, split};
+use crate::peers::{
+    Admission, LARGEST_MESSAGE, LinkMetrics, Outbox, Party, PeerLinks, Refused, split,
+};
 
 /// Requests of one member that are answered at a time; more wait in the connection.
 const IN_FLIGHT: usize = 4096;
@@ -41,6 +43,7 @@ struct PeerDoor {
     registry: Registry,
     party: Party,
     admission: Arc<Admission>,
+    links: Arc<PeerLinks>,
     /// Whose refusal was logged: by cluster and member.
     strangers: Arc<Mutex<HashSet<(u64, u64)>>>,
     /// One snapshot is received at a time.
@@ -53,6 +56,7 @@ pub(crate) fn routes(
     member: Member,
     registry: Registry,
     admission: Arc<Admission>,
+    links: Arc<PeerLinks>,
 ) -> Routes {
     let party = Party::of(member.options());
     let door = PeerDoor {
@@ -60,6 +64,7 @@ pub(crate) fn routes(
         registry,
         party,
         admission,
+        links,
         strangers: Arc::default(),
         receiving: Arc::default(),
     };
@@ -179,7 +184,10 @@ impl PeerDoor {
                 Status::deadline_exceeded("timed out waiting for the next snapshot chunk")
             })??;
             let Some(message) = message else { break };
-            self.sender(message.envelope.as_ref())?;
+            let from = self.sender(message.envelope.as_ref())?;
+            if let Some(metrics) = self.links.metrics(from) {
+                metrics.received(&message);
+            }
             begun = match (message.body, begun) {
                 (Some(snapshot_message::Body::Begin(begin)), None) => {
                     tracing::info!("receiving a snapshot from the leader");
@@ -218,10 +226,12 @@ async fn blocking<T: Send + 'static>(
 }
 
 /// What the side that answers has to tell the side that sends.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Default)]
 struct State {
     /// The other member, once it has said who it is.
     from: u64,
+    /// Those of the link to it, once it is a known member.
+    metrics: Option<Arc<LinkMetrics>>,
     /// Why there is nothing more to answer.
     ended: Option<Result<(), Status>>,
 }
@@ -248,12 +258,16 @@ impl Messages {
                 };
             }
         };
-        let from = self.state.borrow().from;
-        Some(Ok(PeerAnswers {
-            envelope: Some(self.party.to(from)),
+        let state = self.state.borrow();
+        let message = PeerAnswers {
+            envelope: Some(self.party.to(state.from)),
             answers,
-            mark: Some(self.admission.mark_for(from)),
-        }))
+            mark: Some(self.admission.mark_for(state.from)),
+        };
+        if let Some(metrics) = &state.metrics {
+            metrics.sent(&message);
+        }
+        Some(Ok(message))
     }
 }
 
@@ -281,7 +295,13 @@ impl PeerDoor {
                         Ok(from) => from,
                         Err(status) => break Err(status),
                     };
-                    state.send_if_modified(|state| std::mem::replace(&mut state.from, from) != from);
+                    state.send_if_modified(|state| {
+                        state.metrics = state.metrics.take().or_else(|| self.links.metrics(from));
+                        if let Some(metrics) = &state.metrics {
+                            metrics.received(&message);
+                        }
+                        std::mem::replace(&mut state.from, from) != from
+                    });
                     self.admission.note(from, message.mark);
                     for request in message.requests {
                         let mut answering: Answering = Box::pin(self.clone().answer(from, request));

@@ -1,5 +1,7 @@
 //! Sending the whole state to a member that is further behind than the log goes back.
 
+use std::sync::Arc;
+
 use futures::StreamExt as _;
 use quorate_proto::v1::snapshot_message::Body;
 use quorate_proto::v1::{SnapshotBegin, SnapshotMessage};
@@ -9,7 +11,7 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::transport::Channel;
 
 use super::link::connect;
-use super::{Party, client};
+use super::{LinkMetrics, Party, client};
 
 /// Connects to the first address that answers.
 async fn reach(urls: &[String]) -> Result<Channel, PeerError> {
@@ -30,6 +32,7 @@ pub(super) async fn send(
     urls: Vec<String>,
     vote: WireVote,
     mut pieces: SnapshotPieces,
+    metrics: Arc<LinkMetrics>,
 ) -> Result<WireVote, PeerError> {
     let channel = reach(&urls).await?;
     let message = |body| SnapshotMessage {
@@ -41,7 +44,9 @@ pub(super) async fn send(
     let reading = async move {
         let mut next = Some(Body::Begin(SnapshotBegin { vote: Some(vote) }));
         while let Some(body) = next {
-            if messages.send(message(body)).await.is_err() {
+            let message = message(body);
+            metrics.sent(&message);
+            if messages.send(message).await.is_err() {
                 break;
             }
             next = match pieces.next().await {

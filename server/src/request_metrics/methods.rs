@@ -114,7 +114,10 @@ const ROUTES: &[&str] = &[
     "GET /livez",
     "GET /readyz",
     "GET /readyz/registry",
+    "GET /livez/{check}",
+    "GET /readyz/{check}",
     "GET /version",
+    "GET /debug/vars",
     "POST /v1/login",
     "POST /v1/logout",
     "GET /v2/keys/{*key}?wait",
@@ -211,6 +214,12 @@ impl Method {
         Self { api, index }
     }
 
+    /// The RPC's name; `None` for an HTTP route or an unknown RPC.
+    pub(super) fn rpc(self) -> Option<&'static str> {
+        let name = self.api.methods().get(usize::from(self.index));
+        name.copied().filter(|_| self.api != Api::Http)
+    }
+
     pub(crate) fn name(self) -> &'static str {
         let name = self.api.methods().get(usize::from(self.index));
         name.copied().unwrap_or("other")
@@ -263,7 +272,11 @@ mod tests {
                     ["package", name, ..] => package = name,
                     ["service", name, ..] => service = name,
                     ["rpc", name, ..] if service != "Peer" => {
-                        defined.insert(format!("{package}.{service}/{name}"));
+                        let rpc = format!("{package}.{service}/{name}");
+                        let kinds = ["unary", "server_stream", "bidi_stream"];
+                        let kind = kinds[line.matches("(stream ").count()];
+                        assert_eq!(super::super::rpc_type(&rpc), kind, "{rpc}");
+                        defined.insert(rpc);
                     }
                     _ => {}
                 }

@@ -1,20 +1,26 @@
-//! The durations of client requests, by API, method and status code.
+//! The durations of client requests, by API, method and status code, and the bytes of gRPC clients.
 //!
-//! Each thread counts in histograms of its own, and a scrape adds them up. So a request takes no lock, shares no cache
-//! line with other client threads, and allocates only if it is its thread's first with that method and code.
+//! Each thread counts in a table of its own, and a scrape adds them up. So a request takes no lock, shares no cache
+//! line with other client threads, and allocates only if it is a stream, or its thread's first with that method and code.
 
+mod grpc;
 mod methods;
+pub(crate) mod slow;
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use http::Response;
+use hyper::body::Body as _;
 use parking_lot::Mutex;
 use quorate_histogram::{Distribution, Histogram};
 use tonic::Code;
+use tonic::body::Body;
 
+pub(crate) use self::grpc::rpc_type;
 pub(crate) use self::methods::{Api, Method};
 
 /// nginx's status for a request that its client abandoned.
@@ -27,54 +33,109 @@ thread_local! {
     static TABLE: Arc<Table> = Table::register();
 }
 
-/// By API and method, a list with an entry for each code that has occurred.
-struct Table([Box<[Link]>; Api::ALL.len()]);
+struct Table {
+    /// By API and method.
+    rows: [Box<[Row]>; Api::ALL.len()],
+    received_bytes: AtomicU64,
+    sent_bytes: AtomicU64,
+}
 
-type Link = OnceLock<Box<Series>>;
+#[derive(Default)]
+struct Row {
+    is_stream: bool,
+    started: AtomicU64,
+    /// The times until the response's headers.
+    responded: ByCode,
+    /// The times until a stream's end.
+    ended: ByCode,
+}
+
+/// A list with an entry for each code that has occurred.
+#[derive(Default)]
+struct ByCode(OnceLock<Box<Series>>);
 
 struct Series {
     code: u16,
     durations: Histogram,
-    next: Link,
+    next: ByCode,
 }
 
 impl Table {
     fn register() -> Arc<Self> {
-        let links = |api: Api| (0..=api.methods().len()).map(|_| Link::new()).collect();
-        let table = Arc::new(Self(Api::ALL.map(links)));
+        let row = |method: Method| Row {
+            is_stream: method.rpc().is_some_and(|rpc| rpc_type(rpc) != grpc::UNARY),
+            ..Row::default()
+        };
+        let table = Arc::new(Self {
+            rows: Api::ALL.map(|api| methods_of(api).map(row).collect()),
+            received_bytes: AtomicU64::new(0),
+            sent_bytes: AtomicU64::new(0),
+        });
         TABLES.lock().push(Arc::clone(&table));
         table
     }
 
-    fn observe(&self, method: Method, code: u16, duration: Duration) {
-        let mut link = &self.0[method.api as usize][usize::from(method.index)];
+    fn row(&self, method: Method) -> &Row {
+        &self.rows[method.api as usize][usize::from(method.index)]
+    }
+}
+
+/// The API's methods, and the one that stands for all others.
+fn methods_of(api: Api) -> impl Iterator<Item = Method> {
+    (0..=api.methods().len() as u16).map(move |index| Method { api, index })
+}
+
+/// Adds to a counter that only this thread writes, which needs no atomic read-modify-write.
+fn add(counter: &AtomicU64, amount: u64) {
+    counter.store(counter.load(Relaxed).wrapping_add(amount), Relaxed);
+}
+
+impl ByCode {
+    fn observe(&self, code: u16, duration: Duration) {
+        let mut list = self;
         loop {
-            let series = link.get_or_init(|| {
+            let series = list.0.get_or_init(|| {
                 Box::new(Series {
                     code,
                     durations: Histogram::default(),
-                    next: Link::new(),
+                    next: Self::default(),
                 })
             });
             if series.code == code {
                 return series.durations.observe(duration);
             }
-            link = &series.next;
+            list = &series.next;
         }
+    }
+
+    fn read(&self) -> impl Iterator<Item = (u16, Distribution)> {
+        let all = std::iter::successors(self.0.get(), |series| series.next.0.get());
+        all.map(|series| (series.code, series.durations.read()))
     }
 }
 
 /// Times one request. Dropped unfinished, it counts the request as cancelled by its client.
 pub(crate) struct Timer {
     method: Method,
+    is_stream: bool,
+    /// Whether this is a stream whose headers are sent and counted.
+    is_open: bool,
     /// `None` once the request is counted.
     started: Option<Instant>,
 }
 
 impl Timer {
     pub(crate) fn start(method: Method, now: Instant) -> Self {
+        // `try_with` fails only while the thread exits.
+        let is_stream = TABLE.try_with(|table| {
+            let row = table.row(method);
+            add(&row.started, 1);
+            row.is_stream
+        });
         Self {
             method,
+            is_stream: is_stream.unwrap_or(false),
+            is_open: false,
             started: Some(now),
         }
     }
@@ -84,33 +145,53 @@ impl Timer {
         self.count(code as u16, now);
     }
 
-    /// Ends with a response's headers. A unary RPC that fails has its status there; a stream counts as opened.
-    pub(crate) fn responded<B>(mut self, response: &Response<B>) {
-        let code = if self.method.api == Api::Http {
-            response.status().as_u16()
-        } else if self.method.api == Api::Gateway {
-            // An error without a code is a rejected web page.
-            let is_rejected = response.status().is_client_error();
-            let otherwise = if is_rejected {
-                Code::PermissionDenied
-            } else {
-                Code::Ok
-            };
-            response.extensions().get().copied().unwrap_or(otherwise) as u16
-        } else {
-            // Cheaper than hashing the name: a success has one header.
-            let mut headers = response.headers().iter();
-            let status = headers.find(|(name, _)| name.as_str() == "grpc-status");
-            status.map_or(Code::Ok, |(_, code)| Code::from_bytes(code.as_bytes())) as u16
+    /// Counts a response's headers, where a unary RPC that fails has its status. A stream is timed further.
+    pub(crate) fn responded(mut self, response: Response<Body>) -> Response<Body> {
+        let code = match self.method.api {
+            Api::Http => response.status().as_u16(),
+            Api::Gateway => {
+                // An error without a code is a rejected web page.
+                let otherwise = if response.status().is_client_error() {
+                    Code::PermissionDenied
+                } else {
+                    Code::Ok
+                };
+                response.extensions().get().copied().unwrap_or(otherwise) as u16
+            }
+            Api::Grpc | Api::Calls => grpc::status_in(response.headers()) as u16,
         };
-        self.count(code, Instant::now());
+        let now = Instant::now();
+        let continues =
+            self.is_stream && code == Code::Ok as u16 && !response.body().is_end_stream();
+        match self.started {
+            Some(started) if continues => {
+                let took = now - started;
+                let _ = TABLE.try_with(|table| table.row(self.method).responded.observe(code, took));
+                self.is_open = true;
+                response.map(|body| Body::new(grpc::TimedStream { body, timer: self }))
+            }
+            _ => {
+                self.count(code, now);
+                response
+            }
+        }
     }
 
     fn count(&mut self, code: u16, now: Instant) {
-        if let Some(started) = self.started.take() {
-            // This fails only while the thread exits.
-            let _ = TABLE.try_with(|table| table.observe(self.method, code, now - started));
-        }
+        let Some(took) = self.started.take().map(|started| now - started) else {
+            return;
+        };
+        let _ = TABLE.try_with(|table| {
+            let row = table.row(self.method);
+            if !self.is_open {
+                row.responded.observe(code, took);
+            }
+            if self.is_stream {
+                row.ended.observe(code, took);
+            } else {
+                slow::check(self.method, code, took, now);
+            }
+        });
     }
 }
 
@@ -126,23 +207,77 @@ impl Drop for Timer {
     }
 }
 
-/// The durations of all threads, for each method and code that has occurred.
-pub(crate) fn durations() -> impl Iterator<Item = (Method, Cow<'static, str>, Distribution)> {
-    let mut sums = BTreeMap::<(Method, u16), Distribution>::new();
+/// Counts bytes that were read from a gRPC client's connection.
+pub(crate) fn received(bytes: usize) {
+    let _ = TABLE.try_with(|table| add(&table.received_bytes, bytes as u64));
+}
+
+/// Counts bytes that were written to a gRPC client's connection.
+pub(crate) fn sent(bytes: usize) {
+    let _ = TABLE.try_with(|table| add(&table.sent_bytes, bytes as u64));
+}
+
+/// The bytes that all threads have received and sent.
+pub(crate) fn traffic() -> (u64, u64) {
+    let tables = TABLES.lock();
+    let received = tables.iter().map(|one| one.received_bytes.load(Relaxed));
+    let sent = tables.iter().map(|one| one.sent_bytes.load(Relaxed));
+    (received.sum(), sent.sum())
+}
+
+/// Visits the rows of all threads.
+fn each_row(mut visit: impl FnMut(Method, &Row)) {
     let tables = TABLES.lock().clone();
-    for (api, links) in tables
-        .iter()
-        .flat_map(|table| Api::ALL.into_iter().zip(&table.0))
-    {
-        for (index, link) in (0..).zip(links) {
-            for series in std::iter::successors(link.get(), |series| series.next.get()) {
-                let key = (Method { api, index }, series.code);
-                *sums.entry(key).or_default() += series.durations.read();
-            }
+    for table in tables {
+        for method in Api::ALL.into_iter().flat_map(methods_of) {
+            visit(method, table.row(method));
         }
     }
+}
+
+/// The times until the response's headers, for each method and code that has occurred.
+pub(crate) fn durations() -> impl Iterator<Item = (Method, Cow<'static, str>, Distribution)> {
+    let mut sums = BTreeMap::<(Method, u16), Distribution>::new();
+    each_row(|method, row| {
+        for (code, durations) in row.responded.read() {
+            *sums.entry((method, code)).or_default() += durations;
+        }
+    });
     sums.into_iter()
         .map(|((method, code), sum)| (method, code_name(method.api, code), sum))
+}
+
+/// The calls of one RPC over all APIs. A stream is handled when it ends.
+#[derive(Default)]
+pub(crate) struct RpcCounts {
+    pub(crate) started: u64,
+    /// By code. `OK` is always there, so that queries can subtract from `started`.
+    pub(crate) handled: BTreeMap<Cow<'static, str>, u64>,
+    pub(crate) durations: Distribution,
+}
+
+/// The counts of every RPC.
+pub(crate) fn rpcs() -> BTreeMap<&'static str, RpcCounts> {
+    let mut rpcs = BTreeMap::<_, RpcCounts>::new();
+    each_row(|method, row| {
+        let Some(rpc) = method.rpc() else { return };
+        let counts = rpcs.entry(rpc).or_default();
+        counts.handled.entry("OK".into()).or_default();
+        let handled = if row.is_stream {
+            &row.ended
+        } else {
+            &row.responded
+        };
+        for (code, durations) in handled.read() {
+            *counts
+                .handled
+                .entry(code_name(method.api, code))
+                .or_default() += durations.count();
+            counts.durations += durations;
+        }
+        counts.started += row.started.load(Relaxed);
+    });
+    rpcs
 }
 
 /// gRPC's codes are spelled as in etcd's metrics.

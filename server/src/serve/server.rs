@@ -41,6 +41,8 @@ const RECONNECT_WITHIN: Duration = Duration::from_secs(2);
 /// How long handing the leadership over may take at the end. It takes a few syncs of the disk.
 const HANDED_OVER_WITHIN: Duration = Duration::from_secs(3);
 
+const LEADER_POLL_INTERVAL: Duration = Duration::from_millis(20);
+
 /// A server that answers.
 pub(super) struct Server {
     pub(super) member: Member,
@@ -174,6 +176,7 @@ impl Server {
         let connections = descriptors::connections(config.max_connections, config.client_threads);
         let connections = ConnectionLimit::new(connections);
         let monitoring = monitoring::router(
+            config,
             &member,
             &registry,
             &auth,
@@ -205,7 +208,13 @@ impl Server {
             member.clone(),
             registry.clone(),
             Arc::clone(&admission),
+            links,
         );
+        let peer_routes =
+            monitoring::peer_port::with_http(peer_routes, &member, &config.host_whitelist);
+        if let Some(threshold) = config.etcd.slow_request {
+            crate::request_metrics::slow::warn_above(threshold);
+        }
         let trusted = corruption_check::until_trusted(member.clone(), Arc::clone(&admission));
         let trusted = auth_copy::briefly_after(trusted, auth.clone());
         let accepting = listeners.accept(
@@ -263,6 +272,14 @@ impl Server {
             metrics: &addresses.metrics,
             identity,
         })?;
+        service_manager::notify(service_manager::READY);
+        // Programs that start etcd send their first request after the next line.
+        if config.from_etcd && !self.member.catch_up().await {
+            tracing::info!("waiting for a leader");
+            while !self.member.catch_up().await {
+                tokio::time::sleep(LEADER_POLL_INTERVAL).await;
+            }
+        }
         tracing::info!(
             cluster = %identity.cluster_id,
             member = %identity.member_id,
@@ -271,7 +288,6 @@ impl Server {
             data = %data_dir.path().display(),
             "ready to serve client requests"
         );
-        service_manager::notify(service_manager::READY);
         banner::print(config, &addresses.clients, &addresses.peers);
         std::future::pending().await
     }

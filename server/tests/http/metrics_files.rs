@@ -23,7 +23,7 @@ dashboard and the alerts.
 ";
 
 /// The sections of the reference page: a name prefix and a heading.
-const SECTIONS: [(&str, &str); 13] = [
+const SECTIONS: &[(&str, &str)] = &[
     ("quorate_build_", "Identity"),
     ("quorate_member_", "Identity"),
     ("quorate_request_", "Clients"),
@@ -37,6 +37,8 @@ const SECTIONS: [(&str, &str); 13] = [
     ("quorate_store_", "Key-value store"),
     ("quorate_standby", "Standby"),
     ("process_", "Process"),
+    ("etcd_", "etcd's names"),
+    ("grpc_", "etcd's names"),
 ];
 
 /// The labels of which one scrape shows every value.

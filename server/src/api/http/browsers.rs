@@ -54,7 +54,7 @@ impl BrowserPolicy {
     }
 
     /// The response to a request that must not be served.
-    pub(in crate::api) fn rejection<B>(&self, request: &Request<B>) -> Option<Response<Body>> {
+    pub(crate) fn rejection<B>(&self, request: &Request<B>) -> Option<Response<Body>> {
         let mut checked = self.check_site(request);
         if self.checks_every_host {
             checked = self

@@ -5,6 +5,7 @@
 
 mod clients;
 mod cluster;
+mod etcd;
 mod process;
 mod registry;
 mod sheet;
@@ -62,7 +63,10 @@ impl Collector for Scrape {
         watched.peers(&mut sheet)?;
         watched.store(&mut sheet)?;
         watched.standby(&mut sheet)?;
-        process::write(&mut sheet)
+        process::write(&mut sheet)?;
+        watched.etcd_server(&mut sheet)?;
+        watched.etcd_network(&mut sheet)?;
+        watched.etcd_grpc(&mut sheet)
     }
 }
 

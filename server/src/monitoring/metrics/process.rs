@@ -25,6 +25,13 @@ pub(super) fn write(to: &mut Sheet<'_>) -> fmt::Result {
         "Virtual memory size in bytes",
         usage.virtual_bytes,
     )?;
+    if let Some(boot_time) = boot_time() {
+        to.gauge(
+            "process_start_time_seconds",
+            "Start time of the process, in seconds since the Unix epoch",
+            boot_time + usage.started_after_boot,
+        )?;
+    }
     to.gauge("process_threads", "Number of OS threads", usage.threads)?;
     to.gauge(
         "process_open_fds",
@@ -42,10 +49,18 @@ pub(super) fn write(to: &mut Sheet<'_>) -> fmt::Result {
     }
 }
 
+/// In seconds since the Unix epoch.
+fn boot_time() -> Option<f64> {
+    let stat = std::fs::read_to_string("/proc/stat").ok()?;
+    let seconds = stat.lines().find_map(|line| line.strip_prefix("btime "));
+    seconds?.trim().parse().ok()
+}
+
 /// Totals since the start, and amounts now.
 #[derive(Debug)]
 struct Usage {
     cpu_seconds: f64,
+    started_after_boot: f64,
     threads: u64,
     virtual_bytes: u64,
     resident_bytes: u64,
@@ -72,9 +87,10 @@ impl Usage {
         let (_, after) = stat.rsplit_once(')')?;
         let fields: Vec<&str> = after.split_ascii_whitespace().collect();
         let number = |field: usize| fields.get(field - 3)?.parse::<u64>().ok();
-        let ticks = number(14)? + number(15)?;
+        let seconds = |ticks: u64| ticks as f64 / rustix::param::clock_ticks_per_second() as f64;
         Some(Self {
-            cpu_seconds: ticks as f64 / rustix::param::clock_ticks_per_second() as f64,
+            cpu_seconds: seconds(number(14)? + number(15)?),
+            started_after_boot: seconds(number(22)?),
             threads: number(20)?,
             virtual_bytes: number(23)?,
             resident_bytes: number(24)? * rustix::param::page_size() as u64,

@@ -90,6 +90,25 @@ impl Sheet<'_> {
         Ok(())
     }
 
+    /// Histograms in Prometheus' default buckets, which are ours from 5 ms on.
+    pub(super) fn default_bucket_histograms(
+        &mut self,
+        name: &str,
+        help: &str,
+        series: impl IntoIterator<Item = (impl EncodeLabelSet, Distribution)>,
+    ) -> fmt::Result {
+        let mut family = self.describe(name, help, MetricType::Histogram)?;
+        for (labels, value) in series {
+            let mut buckets = value.buckets();
+            let finer = buckets.partition_point(|(bound, _)| *bound < 0.005);
+            let merged: u64 = buckets.drain(..finer).map(|(_, count)| count).sum();
+            buckets[0].1 += merged;
+            let (sum, mut encoder) = (value.sum().as_secs_f64(), family.encode_family(&labels)?);
+            encoder.encode_histogram::<NoLabelSet>(sum, value.count(), &buckets, None)?;
+        }
+        Ok(())
+    }
+
     fn describe<'s>(
         &'s mut self,
         name: &'s str,

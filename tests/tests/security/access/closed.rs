@@ -187,7 +187,7 @@ fn inner_commands() -> Vec<(&'static str, &'static str, &'static str, Rule, Vec<
 }
 
 /// Any other method of these paths must get 405.
-const ROUTES: [(&str, &str, Rule); 14] = [
+const ROUTES: [(&str, &str, Rule); 17] = [
     ("/v1/services", "GET", Rule::Right),
     ("/v1/services/{service}", "GET", Rule::Right),
     ("/v1/services/{service}/events", "GET", Rule::Right),
@@ -210,7 +210,10 @@ const ROUTES: [(&str, &str, Rule); 14] = [
     ("/livez", "GET", Rule::Anyone),
     ("/readyz", "GET", Rule::Anyone),
     ("/readyz/registry", "GET", Rule::Anyone),
+    ("/livez/{check}", "GET", Rule::Anyone),
+    ("/readyz/{check}", "GET", Rule::Anyone),
     ("/version", "GET", Rule::Anyone),
+    ("/debug/vars", "GET", Rule::Anyone),
 ];
 
 /// The v2 API's routes, where a path can have several rules. Any other method must get 405.
@@ -305,10 +308,9 @@ fn every_rpc_command_and_route_has_a_rule() {
         );
     }
     same(defined_rpcs().into_keys().collect(), rpcs().keys());
-    same(
-        defined_paths(),
-        ROUTES.iter().chain(&V2_ROUTES).map(|(path, ..)| path),
-    );
+    // The peer port has no users: it is open to whoever passes its TLS handshake.
+    let paths = ROUTES.iter().chain(&V2_ROUTES).map(|(path, ..)| *path);
+    same(defined_paths(), paths.chain(["/members"]));
     let session = session_commands().into_iter();
     same(defined_commands("SessionCommand"), session.map(|one| one.0));
     for message in ["CallRequest", "Decision"] {
@@ -405,6 +407,7 @@ async fn every_rpc_command_and_route_follows_its_rule() -> Result<()> {
         }
         for (template, methods, rule) in ROUTES {
             let path = template.replace("{service}", "web");
+            let path = path.replace("{check}", "serializable_read");
             let path = path.replace("{instance}", "127.0.0.1:1");
             for method in ["GET", "PUT", "POST", "DELETE", "PATCH"] {
                 let line = format!("{method} {path}");
