@@ -102,6 +102,7 @@ class Server(Program):
     """A member. It keeps its addresses and its data directory when it is started again."""
 
     def __init__(self, servers, kind, name, scheme, env):
+        self.context = None
         self.name, self.data = name, servers.directory / name
         self.client, self.peer = servers.address(), servers.address()
         self.url, self.peer_url = f"{scheme}://{self.client}", f"http://{self.peer}"
@@ -115,11 +116,12 @@ class Server(Program):
 
     def wait(self, context=None):
         """Waits until the member has a quorum. With TLS, `context` is a client's ssl.SSLContext."""
-        self.until(f"{self.name} is healthy", lambda: fetch(f"{self.url}/health", context=context)[0] == 200)
+        self.context = context or self.context
+        self.until(f"{self.name} is healthy", lambda: self.http("/health")[0] == 200)
         return self
 
     def http(self, path, data=None, **options):
-        return fetch(self.url + path, data, **options)
+        return fetch(self.url + path, data, **{"context": self.context} | options)
 
     def etcdctl(self, *arguments, **options):
         timeouts = [f"--{name}-timeout={TIMEOUT}s" for name in ("dial", "command")]

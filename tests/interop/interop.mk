@@ -48,3 +48,49 @@ interop-snapshots: $(INTEROP_NEEDS) $(ETCD_34_DIR)/etcd ## Move snapshots betwee
 interop: interop-v2
 interop-v2: debug $(VENV)/created $(ETCD_34_DIR)/etcd ## Compare the v2 API with etcd 3.4 on random requests
 	$(VENV_PYTHON) -m pytest -q $(INTEROP) tests/interop/test_v2_differential.py
+
+.PHONY: interop-kubernetes
+interop: interop-kubernetes
+interop-kubernetes: $(INTEROP_NEEDS) $(INTEROP_DIR)/kubernetes/bin/kube-apiserver ## Run kube-apiserver on three members over mutual TLS
+	$(INTEROP_PYTEST) tests/interop/test_kube_apiserver.py
+
+$(INTEROP_DIR)/kubernetes/bin/kube-apiserver:
+	$(call conda,$(INTEROP_DIR)/kubernetes,kubernetes-server=1.34.3)
+
+.PHONY: interop-jetcd
+interop: interop-jetcd
+interop-jetcd: $(INTEROP_NEEDS) $(INTEROP_DIR)/jetcd/fetched ## Run the Java client jetcd against the server and against etcd
+	$(INTEROP_PYTEST) tests/interop/test_jetcd.py
+
+$(INTEROP_DIR)/jetcd/fetched: tests/interop/jetcd/pom.xml
+	$(call need,mvn --version,install Maven and a JDK of version 17 or newer)
+	rm -rf $(@D)
+	mvn -B -q -f $< dependency:copy-dependencies -DoutputDirectory=$(abspath $(@D))
+	touch $@
+
+.PHONY: interop-coredns
+interop: interop-coredns
+interop-coredns: $(INTEROP_NEEDS) $(INTEROP_DIR)/coredns/coredns ## Resolve names with CoreDNS's etcd plugin
+	$(INTEROP_PYTEST) tests/interop/test_coredns.py
+
+$(INTEROP_DIR)/coredns/coredns: tests/interop/coredns/main.go
+	$(call need,go version,install Go to build CoreDNS)
+	mkdir -p $(@D) && cp $< $(@D)
+	cd $(@D) && echo 'module coredns' >go.mod && go get github.com/coredns/coredns@v1.15.0 && go build -mod=mod -o coredns .
+
+# A file of etcd's alert rules, in Prometheus' format.
+ETCD_ALERT_RULES ?= $(INTEROP_DIR)/etcd-mixin/alerts.json
+.PHONY: interop-alerts
+interop: interop-alerts
+interop-alerts: $(INTEROP_NEEDS) $(INTEROP_DIR)/prometheus/bin/prometheus $(ETCD_ALERT_RULES) ## Evaluate etcd's alert rules against the server's metrics
+	ETCD_ALERT_RULES=$(ETCD_ALERT_RULES) $(INTEROP_PYTEST) tests/interop/test_alerts.py
+
+$(INTEROP_DIR)/prometheus/bin/prometheus:
+	$(call conda,$(INTEROP_DIR)/prometheus,prometheus=2.34.0)
+
+# The mixin is in none of the Go modules that etcd is built from, but Debian ships it with etcd's documentation.
+$(INTEROP_DIR)/etcd-mixin/alerts.json: | $(ETCD_34_DIR)/etcd
+	mkdir -p $(@D)
+	zcat $(ETCD_34_DIR)/../share/doc/etcd-server/etcd-mixin/mixin.libsonnet.gz >$(@D)/mixin.libsonnet
+	cd $(@D) && go run github.com/google/go-jsonnet/cmd/jsonnet@v0.22.0 -o alerts.json \
+		-e '(import "mixin.libsonnet").prometheusAlerts'

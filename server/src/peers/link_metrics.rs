@@ -55,7 +55,7 @@ pub(crate) struct LinkMetrics {
 impl Default for LinkMetrics {
     fn default() -> Self {
         Self {
-            is_up: AtomicBool::new(false),
+            up_since: parking_lot::Mutex::new(None),
             disconnects: AtomicU64::new(0),
             round_trips: Default::default(),
             network_round_trips: Histogram::new(Scale::EtcdNetwork),

@@ -166,7 +166,8 @@ impl Timer {
         match self.started {
             Some(started) if continues => {
                 let took = now - started;
-                let _ = TABLE.try_with(|table| table.row(self.method).responded.observe(code, took));
+                let _ =
+                    TABLE.try_with(|table| table.row(self.method).responded.observe(code, took));
                 self.is_open = true;
                 response.map(|body| Body::new(grpc::TimedStream { body, timer: self }))
             }

@@ -188,7 +188,7 @@ impl Server {
         let mut monitored = monitored.into();
         let service = Service::new(member.clone(), registry.clone(), auth.clone());
         if config.enable_v2 {
-            let (v2, task) = V2Service::new(service.clone(), member.clone(), links);
+            let (v2, task) = V2Service::new(service.clone(), member.clone(), Arc::clone(&links));
             keepers.spawn(task);
             monitored = api::v2::add(v2, &browsers, monitored);
         }
