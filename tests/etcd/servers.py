@@ -10,7 +10,7 @@ import urllib.error
 import urllib.request
 from pathlib import Path
 
-ROOT = Path(__file__).parents[2]
+ROOT = Path(__file__).resolve().parents[2]
 QUORATE = os.environ.get("QUORATE_BINARY", str(ROOT / "target/debug/quorate"))
 #: `make interop` names etcd 3.7's directory. `make test` has only 3.5, without etcdutl.
 ETCD_DIR = Path(os.environ.get("QUORATE_ETCD_DIR", ROOT / ".venv"))
