@@ -131,7 +131,9 @@ def test_promtool_accepts_the_rules(tool, arguments):
 def test_promtool_accepts_the_metrics(cluster, tool):
     cluster.load()
     for address in cluster.clients.values():
-        subprocess.run([tool("promtool"), "check", "metrics"], input=fetch(f"http://{address}/metrics"), check=True)
+        # Some of etcd's names break Prometheus' conventions.
+        own = re.sub(rb"(?m)^(# \w+ )?etcd_.*\n", b"", fetch(f"http://{address}/metrics"))
+        subprocess.run([tool("promtool"), "check", "metrics"], input=own, check=True)
 
 
 def test_every_query_of_the_dashboard_returns_numbers(cluster, prometheus):
