@@ -8,7 +8,7 @@ use quorate_balance::{Algorithm, BalancerConfig};
 use quorate_types::{DEFAULT_NAMESPACE, Error, ErrorCode, Instance, Selector, ServiceKey, input};
 
 use crate::Client;
-use crate::driver::dialer::Dialer;
+use crate::driver::dialer::{self, Dialer};
 use crate::security::{Authentication, Security};
 
 /// Longest time an option may ask for.
@@ -20,7 +20,7 @@ const MAX_ENDPOINTS: usize = 64;
 #[derive(Clone, Debug)]
 #[must_use = "a builder does nothing until build()"]
 pub struct Builder {
-    options: Options,
+    pub(crate) options: Options,
     pub(crate) security: Security,
     /// Whether the program has set the namespace.
     has_namespace: bool,
@@ -33,6 +33,9 @@ pub struct Builder {
 pub(crate) struct Options {
     /// `host:port` of each server, as given.
     pub(crate) endpoints: Vec<String>,
+    /// The same for a standby cluster; may be empty.
+    pub(crate) backup_endpoints: Vec<String>,
+    pub(crate) backup_credentials: Option<PathBuf>,
     /// Where services without a namespace of their own belong.
     pub(crate) namespace: String,
     /// Where discovered services are kept across restarts; `None` keeps them in memory only.
@@ -58,6 +61,8 @@ impl Default for Builder {
         Self {
             options: Options {
                 endpoints: Vec::new(),
+                backup_endpoints: Vec::new(),
+                backup_credentials: None,
                 namespace: DEFAULT_NAMESPACE.to_owned(),
                 cache_dir: None,
                 majority: false,
@@ -211,6 +216,8 @@ impl Builder {
     #[doc(hidden)]
     pub fn dialer(self) -> Result<Dialer, Error> {
         let mut options = self.options;
+        options.backup_endpoints = split_lists(&options.backup_endpoints);
+        options.backup_credentials = self.security.backup_credentials(variable)?;
         (options.tls, options.authentication) = self.security.resolve(variable)?;
         Dialer::new(&options)
     }
@@ -224,6 +231,7 @@ impl Builder {
     /// The checked options, given a function that reads an environment variable.
     fn resolve(self, variable: impl Fn(&str) -> Option<String>) -> Result<Options, Error> {
         let mut options = self.options;
+        options.backup_credentials = self.security.backup_credentials(&variable)?;
         (options.tls, options.authentication) = self.security.resolve(&variable)?;
         let variable = |name| {
             let value = input::trim(&variable(name)?).to_owned();
@@ -233,6 +241,11 @@ impl Builder {
         if options.endpoints.is_empty() {
             let endpoints = variable("QUORATE_ENDPOINTS");
             options.endpoints = vec![endpoints.unwrap_or_else(|| "127.0.0.1:2379".to_owned())];
+            if options.backup_endpoints.is_empty() {
+                options
+                    .backup_endpoints
+                    .extend(variable("QUORATE_BACKUP_ENDPOINTS"));
+            }
             if !self.has_namespace
                 && let Some(namespace) = variable("QUORATE_NAMESPACE")
             {
@@ -242,11 +255,8 @@ impl Builder {
                 options.namespace = namespace;
             }
         }
-        let entries = options.endpoints.iter();
-        options.endpoints = entries
-            .flat_map(|entry| input::list(entry))
-            .map(str::to_owned)
-            .collect();
+        options.endpoints = split_lists(&options.endpoints);
+        options.backup_endpoints = split_lists(&options.backup_endpoints);
         for (name, number) in self.balancer_settings {
             let set = options.balancer.set(&name, number?);
             set.map_err(|error| Error::new(ErrorCode::InvalidArgument, error.to_string()))?;
@@ -254,6 +264,11 @@ impl Builder {
         options.check()?;
         Ok(options)
     }
+}
+
+fn split_lists(entries: &[String]) -> Vec<String> {
+    let items = entries.iter().flat_map(|entry| input::list(entry));
+    items.map(str::to_owned).collect()
 }
 
 /// A value that is not UTF-8 must fail later, and not count as unset: it may be the one that turns TLS on.
@@ -267,11 +282,21 @@ impl Options {
         if self.endpoints.is_empty() {
             return invalid("the server address is empty; expected host:port".to_owned());
         }
-        if self.endpoints.len() > MAX_ENDPOINTS {
+        let count = self.endpoints.len().max(self.backup_endpoints.len());
+        if count > MAX_ENDPOINTS {
             return invalid(format!(
-                "{} server addresses given; the maximum is {MAX_ENDPOINTS}",
-                self.endpoints.len()
+                "{count} server addresses given; the maximum is {MAX_ENDPOINTS}"
             ));
+        }
+        for backup in &self.backup_endpoints {
+            let address = dialer::split(backup).1;
+            let is_same = |other: &String| dialer::split(other).1.eq_ignore_ascii_case(address);
+            // An address with a password is rejected later, without being shown.
+            if self.endpoints.iter().any(is_same) && !address.contains('@') {
+                return invalid(format!(
+                    "{address:?} is both an endpoint and a backup endpoint; backup endpoints are the servers of another cluster"
+                ));
+            }
         }
         for (name, timeout) in [
             ("request_timeout", self.request_timeout),

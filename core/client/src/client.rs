@@ -21,9 +21,11 @@ use crate::driver::call::{Calls, Repeat, timed};
 use crate::driver::connection::Connection;
 use crate::driver::dialer::Dialer;
 use crate::driver::leases::LeaseKeeper;
-use crate::driver::servers::Servers;
+use crate::driver::promotion::Poller;
 use crate::driver::session::SessionDriver;
+use crate::driver::sites::Sites;
 use crate::driver::watches::WatchHub;
+use crate::engine::promotion::Site;
 use crate::error::Operation;
 use crate::metrics::{Counters, Metrics};
 
@@ -71,7 +73,7 @@ impl Client {
     pub(crate) fn start(options: Options, dialer: Dialer) -> Result<Self, Error> {
         let counters = Arc::new(Counters::default());
         let mut rng = fastrand::Rng::with_seed(seed());
-        let servers = Servers::new(&options, dialer, rng.fork(), counters.clone())?;
+        let sites = Sites::new(&options, dialer, &mut rng, &counters)?;
         let runtime = Handle::try_current().map_err(|_| {
             Error::new(
                 ErrorCode::FailedPrecondition,
@@ -80,7 +82,7 @@ impl Client {
         })?;
         let closing = CancellationToken::new();
         let calls = Calls::new(
-            servers.clone(),
+            sites.clone(),
             options.request_timeout,
             closing.clone(),
             counters.clone(),
@@ -96,9 +98,12 @@ impl Client {
         let (watches, watching) = WatchHub::new(&calls);
         tasks.spawn(watching);
 
-        let (session, task) =
-            SessionDriver::start(&options, &servers, rng.fork(), closing.clone())?;
+        let (session, task) = SessionDriver::start(&options, &sites, rng.fork(), closing.clone())?;
         tasks.spawn(task.run());
+        if sites.backup().is_some() {
+            let poller = Poller::new(sites, &options, rng.fork());
+            tasks.spawn(closing.clone().run_until_cancelled_owned(poller.run()));
+        }
         Ok(Self {
             inner: Arc::new(Inner {
                 options,
@@ -120,7 +125,7 @@ impl Client {
     }
 
     /// Waits until a server answers, at most the request timeout. Useful at a program's start;
-    /// no other call needs it.
+    /// no other call needs it. A server of the backup cluster counts if the primary is unreachable.
     ///
     /// # Errors
     /// [`ErrorCode::Unavailable`] or [`ErrorCode::Timeout`] if none answers in time;
@@ -131,12 +136,14 @@ impl Client {
             async move { maintenance.status(timed(StatusRequest {}, time)).await }
         };
         let operation = Operation::plain("connect").without_quorum();
-        let calls = &self.inner.calls;
-        match calls.call(operation, Repeat::Safe, attempt).await {
-            // Some etcd releases show their status only to root.
-            Err(error) if error.code() != ErrorCode::PermissionDenied => Err(error),
-            _ => Ok(()),
-        }
+        self.call_either(|calls| async move {
+            match calls.call(operation, Repeat::Safe, attempt).await {
+                // Some etcd releases show their status only to root.
+                Err(error) if error.code() != ErrorCode::PermissionDenied => Err(error),
+                _ => Ok(()),
+            }
+        })
+        .await
     }
 
     /// Ends everything this client does for the program, within the request timeout: locks are
@@ -175,6 +182,7 @@ impl Client {
     pub fn metrics(&self) -> Metrics {
         let mut metrics = self.inner.counters.snapshot();
         self.inner.session.count(&mut metrics);
+        metrics.backup.promoted = self.inner.calls.sites().active_site() == Site::Backup;
         metrics
     }
 }

@@ -27,6 +27,7 @@
 
 #[cfg(any(feature = "reqwest", feature = "tonic", feature = "tower"))]
 pub mod adapters;
+mod backup;
 mod builder;
 mod client;
 mod discovery;
@@ -63,7 +64,7 @@ pub use engine::session::registrations::InstanceUpdate;
 pub use engine::view::CacheState;
 pub use error::{Error, ErrorCode};
 pub use health::Check;
-pub use metrics::{Metrics, ServiceCounts};
+pub use metrics::{BackupMetrics, Metrics, ServiceCounts};
 pub use quorate_balance::{
     Algorithm, BalancerConfig, BreakerConfig, MAX_REPICKS, Outcome, OutlierConfig,
     RetryBudgetConfig, Setting, SettingError, SlowStartConfig, UnknownAlgorithm, Why,

@@ -42,10 +42,39 @@ pub struct Metrics {
     pub cache_files_written: u64,
     /// Services that could not be written.
     pub cache_files_failed: u64,
+    /// What the client uses its backup cluster for.
+    pub backup: BackupMetrics,
+}
+
+/// The use of the [backup cluster](crate::Builder::backup_endpoints) at one moment; all zero without one.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct BackupMetrics {
+    /// Whether the client has a registry session with it.
+    pub connected: bool,
+    /// This client's instances that are registered there.
+    pub registrations: u64,
+    /// Services that are discovered from it, because the primary is unreachable or still filling.
+    pub services: u64,
+    /// Whether keys, leases and locks use it, because it was promoted.
+    pub promoted: bool,
+}
+
+impl BackupMetrics {
+    /// Every value with its name, as all languages show them.
+    #[must_use]
+    pub fn named(&self) -> Vec<(&'static str, u64)> {
+        vec![
+            ("backup_connected", self.connected.into()),
+            ("backup_registrations", self.registrations),
+            ("backup_services", self.services),
+            ("backup_promoted", self.promoted.into()),
+        ]
+    }
 }
 
 impl Metrics {
-    /// Every count with its name, as all languages show them.
+    /// Every count with its name, as all languages show them. [`BackupMetrics::named`] has the rest.
     #[must_use]
     pub fn named(&self) -> [(&'static str, u64); 22] {
         let services = self.services;

@@ -175,7 +175,7 @@ impl Client {
         }
         let address = instance.address.clone();
         let (standing, _) = self.inner.session.register(service, instance).await?;
-        let route = self.inner.calls.servers().route();
+        let route = self.inner.calls.sites().route();
         let problem = route.and_then(|route| address::problem(&address, wildcard, route));
         let service = &standing.name.0;
         let warning =
@@ -194,13 +194,13 @@ impl Client {
 
     /// Both ends of the latest connection to a server. Connects if there has been none.
     async fn route(&self) -> Result<Route, Error> {
-        let servers = self.inner.calls.servers();
-        if let Some(route) = servers.route() {
+        let sites = self.inner.calls.sites();
+        if let Some(route) = sites.route() {
             return Ok(route);
         }
         // Any connection will do, even if its server then rejects the request.
         let connected = self.connected().await;
-        let route = servers.route();
+        let route = sites.route();
         if route.is_none() {
             connected?;
         }

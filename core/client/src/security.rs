@@ -16,6 +16,7 @@ pub(crate) struct Security {
     tls_key: Option<PathBuf>,
     tls_server_name: Option<String>,
     credentials: Option<PathBuf>,
+    pub(crate) backup_credentials: Option<PathBuf>,
     user: Option<String>,
     password: Option<SecretString>,
     password_file: Option<PathBuf>,
@@ -128,14 +129,21 @@ impl Security {
         };
         let tls = self.tls(&environment);
         let files = tls.iter().flat_map(|tls| [&tls.ca, &tls.cert, &tls.key]);
-        // The error about a missing file would contain the private key.
-        if files
-            .flatten()
-            .any(|file| file.to_string_lossy().contains("-----BEGIN"))
-        {
-            return invalid("the TLS options take the path of a PEM file, not its contents");
-        }
+        check_paths(files.flatten())?;
         Ok((tls, self.authentication(environment)?))
+    }
+
+    /// The credentials file of the backup cluster, if it has one.
+    pub(crate) fn backup_credentials(
+        &self,
+        variable: impl Fn(&str) -> Option<String>,
+    ) -> Result<Option<PathBuf>, Error> {
+        let environment =
+            variable("QUORATE_BACKUP_CREDENTIALS").filter(|_| !self.ignores_variables);
+        let environment = environment.map(|text| PathBuf::from(input::trim(&text)));
+        let file = self.backup_credentials.clone().or(environment);
+        check_paths(file.iter())?;
+        Ok(file.filter(|file| !file.as_os_str().is_empty()))
     }
 
     fn from_variables(variable: impl Fn(&str) -> Option<String>) -> Self {
@@ -231,6 +239,14 @@ impl Security {
             }
         }
     }
+}
+
+/// The error about a missing file would contain the private key.
+fn check_paths<'a>(mut files: impl Iterator<Item = &'a PathBuf>) -> Result<(), Error> {
+    if files.any(|file| file.to_string_lossy().contains("-----BEGIN")) {
+        return invalid("the TLS options take the path of a PEM file, not its contents");
+    }
+    Ok(())
 }
 
 fn is_set(secret: &SecretString) -> bool {

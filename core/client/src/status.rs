@@ -10,6 +10,7 @@ use quorate_types::Error;
 use crate::Client;
 use crate::driver::call::{closed, timed};
 use crate::driver::channel::Channel;
+use crate::engine::promotion::Site;
 use crate::error::{Failure, Operation};
 
 /// One server's answer, or why there is none.
@@ -20,6 +21,10 @@ pub struct ServerStatus {
     pub address: String,
     /// What it answered.
     pub result: Result<ServerInfo, Error>,
+    /// Whether it is one of the backup endpoints.
+    pub backup: bool,
+    /// Whether the client uses its cluster for keys, leases and locks.
+    pub active: bool,
 }
 
 /// What a server says about itself.
@@ -59,16 +64,29 @@ impl fmt::Display for ServerStatus {
 
 impl Client {
     /// Asks every server at once how it is; each has the request timeout to answer. In the order of
-    /// the client's endpoints.
+    /// the client's endpoints, followed by its backup endpoints.
     pub async fn server_status(&self) -> Vec<ServerStatus> {
-        let asked = self.inner.calls.servers().each().into_iter();
-        let answers = asked.map(|(address, channel)| async move {
-            ServerStatus {
-                result: self.status_of(&address, channel).await,
-                address,
+        let sites = self.inner.calls.sites();
+        let clusters = [(false, Some(sites.primary())), (true, sites.backup())];
+        let mut requests = Vec::new();
+        for (backup, servers) in clusters {
+            let Some(servers) = servers else { continue };
+            for (server, channel) in servers.given() {
+                let address = servers.address(server);
+                requests.push(async move {
+                    let result = self.status_of(&address, channel);
+                    let decided = self.inner.closing.run_until_cancelled(sites.decided());
+                    let (result, _) = tokio::join!(result, decided);
+                    ServerStatus {
+                        result,
+                        address,
+                        backup,
+                        active: backup == (sites.active_site() == Site::Backup),
+                    }
+                });
             }
-        });
-        join_all(answers).await
+        }
+        join_all(requests).await
     }
 
     async fn status_of(&self, address: &str, channel: Channel) -> Result<ServerInfo, Error> {

@@ -11,7 +11,7 @@ use quorate_proto::{convert, v1};
 use quorate_types::{Error, ErrorCode, ServiceKey};
 
 use crate::client::Client;
-use crate::driver::call::{MAX_ANSWER, Repeat, timed};
+use crate::driver::call::{Calls, MAX_ANSWER, Repeat, timed};
 use crate::driver::connection::Connection;
 use crate::engine::view::CacheState;
 use crate::error::Operation;
@@ -133,6 +133,11 @@ impl Client {
         namespace: Option<&str>,
     ) -> Result<Vec<ServiceSummary>, Error> {
         let namespace = namespace.unwrap_or(&self.inner.options.namespace);
+        self.call_either(|calls| Self::list_pages(calls, namespace))
+            .await
+    }
+
+    async fn list_pages(calls: Calls, namespace: &str) -> Result<Vec<ServiceSummary>, Error> {
         let operation = Operation::on("list services", namespace.as_bytes());
         let mut services = Vec::new();
         let mut after = None;
@@ -152,9 +157,7 @@ impl Client {
                     registry.list_services(request).await
                 }
             };
-            let page = self
-                .inner
-                .calls
+            let page = calls
                 .call(operation.without_quorum(), Repeat::Safe, attempt)
                 .await?;
             if page.filtered && services.is_empty() {

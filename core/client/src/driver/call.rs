@@ -21,6 +21,7 @@ use tonic::Status;
 
 use super::connection::{Access, Connection, Request};
 use super::servers::{ServerId, Servers};
+use super::sites::Sites;
 use super::watch_starts::{PinnedStart, WatchStarts};
 use super::{leader_check, now};
 use crate::engine::watches::WatchKey;
@@ -46,7 +47,7 @@ pub(crate) enum Repeat {
 /// Makes calls; cheap to clone.
 #[derive(Clone, Debug)]
 pub(crate) struct Calls {
-    servers: Servers,
+    sites: Sites,
     /// From the first attempt to the last answer.
     timeout: Duration,
     /// Ends calls with [`ErrorCode::Closed`].
@@ -57,13 +58,13 @@ pub(crate) struct Calls {
 
 impl Calls {
     pub(crate) fn new(
-        servers: Servers,
+        sites: Sites,
         timeout: Duration,
         gate: CancellationToken,
         counters: Arc<Counters>,
     ) -> Self {
         Self {
-            servers,
+            sites,
             timeout,
             gate,
             counters,
@@ -79,8 +80,21 @@ impl Calls {
         }
     }
 
+    /// The same, always to this cluster.
+    pub(crate) fn to(&self, servers: &Servers) -> Self {
+        Self {
+            sites: Sites::single(servers.clone()),
+            ..self.clone()
+        }
+    }
+
+    pub(crate) fn sites(&self) -> &Sites {
+        &self.sites
+    }
+
+    /// The servers that calls go to now.
     pub(crate) fn servers(&self) -> &Servers {
-        &self.servers
+        self.sites.active()
     }
 
     pub(crate) fn gate(&self) -> &CancellationToken {
@@ -147,7 +161,7 @@ impl Calls {
         };
         let start = PinnedStart {
             revision: response.revision + 1,
-            replaced: self.servers.cluster_replaced(),
+            replaced: self.servers().cluster_replaced(),
         };
         self.watch_starts.pin(newest, &start);
         Ok(())
@@ -187,10 +201,15 @@ impl Calls {
         F: FnMut(Arc<Connection>, Duration) -> A,
         A: Future<Output = Result<tonic::Response<T>, Status>>,
     {
-        let (mut server, mut connection) = match self.servers.asked_until() {
-            None => self.servers.connection_now(),
+        self.sites.decided().await;
+        let active = self.sites.active();
+        let (mut servers, mut server, mut connection) = match active.asked_until() {
+            None => {
+                let (server, connection) = active.connection_now();
+                (active, server, connection)
+            }
             Some(until) if until < deadline => {
-                self.servers.connection_after_backoff(Duration::ZERO).await
+                Box::pin(self.sites.connection_after_backoff(Duration::ZERO)).await
             }
             Some(until) => {
                 let pause = until.saturating_duration_since(now()).as_millis();
@@ -213,13 +232,14 @@ impl Calls {
                 match tokio::time::timeout(interval, &mut first).await {
                     Err(_) => {
                         let check = watch_leader(&connection, server, interval, &mut leaderless);
-                        let hedges = repeat == Repeat::Safe && self.servers.len() == 1;
+                        let hedges = repeat == Repeat::Safe && servers.len() == 1;
                         let wait = if hedges { time / 2 } else { time };
                         let rest = async {
                             match tokio::time::timeout(wait - interval, &mut first).await {
                                 Err(_) if hedges => {
                                     let left = time - wait;
-                                    let hedged = self.hedge(&mut server, first, &mut attempt, left);
+                                    let hedged =
+                                        self.hedge(servers, &mut server, first, &mut attempt, left);
                                     tokio::time::timeout(left, hedged).await
                                 }
                                 outcome => outcome,
@@ -237,11 +257,11 @@ impl Calls {
             };
             let failure = match outcome {
                 Ok(Ok(response)) => {
-                    self.servers.succeeded(server);
+                    servers.succeeded(server);
                     return Ok(response.into_inner());
                 }
                 Ok(Err(status)) => {
-                    let failure = self.servers.failure(server, &connection.channel(), &status);
+                    let failure = servers.failure(server, &connection.channel(), &status);
                     if Failure::from_status(&status)
                         .rejection
                         .is_some_and(Rejection::is_local)
@@ -261,19 +281,16 @@ impl Calls {
                 },
             };
             if failure.reach == Reach::Answered {
-                self.servers.succeeded(server);
+                servers.succeeded(server);
             } else {
-                self.servers.failed(server, failure.retry_after);
+                servers.failed(server, failure.retry_after);
             }
             if failure.cause == NO_LEADER {
                 leaderless = Some(server);
             }
             let left = deadline.saturating_duration_since(now());
             let too_late = left < SHORTEST_ATTEMPT
-                || self
-                    .servers
-                    .asked_until()
-                    .is_some_and(|until| until >= deadline);
+                || servers.asked_until().is_some_and(|until| until >= deadline);
             if !may_repeat(repeat, failure.reach) || too_late || failure.rejection.is_some() {
                 let writes = repeat == Repeat::IfNotTaken;
                 let (server, failure) = match (leaderless, untrusted) {
@@ -284,13 +301,18 @@ impl Calls {
                     }
                     _ => (server, failure),
                 };
-                let address = &self.servers.address(server);
+                let address = &servers.address(server);
                 let error = failure.into_error(operation, address, writes);
                 return Err(after_attempts(error, tries));
             }
             previous = Some(failure);
             // Half of what is left at most, so that there is always time for one more attempt.
-            (server, connection) = self.servers.connection_after_backoff(left / 2).await;
+            let before = servers;
+            (servers, server, connection) =
+                Box::pin(self.sites.connection_after_backoff(left / 2)).await;
+            if !std::ptr::eq(before, servers) {
+                (leaderless, untrusted) = (None, None);
+            }
             tries += 1;
             count(&self.counters.retries);
         }
@@ -300,6 +322,7 @@ impl Calls {
     /// so the slow attempt keeps its full time. Sets `server` to the second attempt's, if that wins.
     async fn hedge<T, A>(
         &self,
+        servers: &Servers,
         server: &mut ServerId,
         first: Pin<&mut A>,
         attempt: &mut impl FnMut(Arc<Connection>, Duration) -> A,
@@ -308,9 +331,9 @@ impl Calls {
     where
         A: Future<Output = Result<tonic::Response<T>, Status>>,
     {
-        self.servers.failed(*server, None);
+        servers.failed(*server, None);
         count(&self.counters.retries);
-        let (other, connection) = self.servers.connection_now();
+        let (other, connection) = servers.connection_now();
         let second = attempt(connection, time);
         let second = async {
             match second.await {
@@ -332,7 +355,7 @@ impl Calls {
     /// A call that can go elsewhere does not spend all its time on one silent server.
     fn attempt_time(&self, deadline: Instant, repeat: Repeat) -> Duration {
         let left = deadline.saturating_duration_since(now());
-        if repeat == Repeat::Safe && self.servers.len() > 1 {
+        if repeat == Repeat::Safe && self.servers().len() > 1 {
             (left / 2).max(SHORTEST_ATTEMPT)
         } else {
             left

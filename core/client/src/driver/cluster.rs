@@ -18,6 +18,7 @@ use tonic::{Code, Response, Status};
 use super::channel::Channel;
 use super::duplex::{Inbound, requiring_leader};
 use crate::engine::cluster::{KnownCluster, Verdict};
+use crate::engine::promotion::Report;
 
 /// A response with etcd's header.
 pub(crate) trait HasHeader {
@@ -51,7 +52,7 @@ has_header!(
     WatchResponse
 );
 
-/// The cluster behind all connections of a client.
+/// The cluster behind a set of servers.
 #[derive(Debug, Default)]
 pub(crate) struct Cluster(Mutex<State>);
 
@@ -71,6 +72,24 @@ impl Cluster {
         self.0.lock().replaced.clone()
     }
 
+    /// Signals a replacement with the same token as `other`.
+    pub(super) fn share_token(&self, other: &Self) {
+        let token = other.replaced();
+        self.0.lock().replaced = token;
+    }
+
+    /// The client moves to this cluster.
+    pub(super) fn activate(&self, report: &Report) {
+        let mut state = self.0.lock();
+        state.known.restart(report.cluster_id, report.revision);
+        state.replaced = CancellationToken::new();
+    }
+
+    /// The client has moved to another cluster. The token stays cancelled, for callers that have yet to notice.
+    pub(super) fn retire(&self) {
+        self.0.lock().replaced.cancel();
+    }
+
     /// Checks a response against what was [known](Self::known) before its request was sent.
     pub(super) fn observe(
         &self,
@@ -83,7 +102,7 @@ impl Cluster {
         };
         let mut state = self.0.lock();
         let verdict = state.known.observe(baseline, header, linearizable);
-        if verdict == Verdict::Replaced {
+        if verdict == Verdict::Replaced && !state.replaced.is_cancelled() {
             // Under the lock, so that the old token is cancelled before anybody has the new one.
             std::mem::take(&mut state.replaced).cancel();
             drop(state);

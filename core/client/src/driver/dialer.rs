@@ -31,18 +31,21 @@ pub(super) type Certificate = Arc<dyn Any + Send + Sync>;
 #[derive(Clone, Debug)]
 pub struct Dialer {
     tls: Option<quorate_tls::Connector>,
+    /// For the backup cluster, if it has credentials of its own.
+    backup_tls: Option<quorate_tls::Connector>,
     pub(super) identity: Identity,
 }
 
 impl Dialer {
     /// Reads the files that the options name.
     pub(crate) fn new(options: &Options) -> Result<Self, Error> {
-        if options.endpoints.iter().any(|one| one.contains('@')) {
+        let mut endpoints = options.endpoints.iter().chain(&options.backup_endpoints);
+        if endpoints.clone().any(|one| one.contains('@')) {
             let message =
                 "a server address contains a user or password; set them as options instead";
             return Err(Error::new(ErrorCode::InvalidArgument, message));
         }
-        let has_https = options.endpoints.iter().any(|one| split(one).0);
+        let has_https = endpoints.any(|one| split(one).0);
         let tls = options.tls.clone();
         let tls = tls.or_else(|| has_https.then(ClientOptions::default));
         let identity = match &options.authentication {
@@ -59,10 +62,33 @@ impl Dialer {
                 Identity::Login(Arc::new(login))
             }
         };
+        let backup_file = options.backup_credentials.as_ref();
+        let backup_file = backup_file.filter(|_| !options.backup_endpoints.is_empty());
+        let backup_tls = backup_file.map(|file| ClientOptions {
+            ca: Some(file.clone()),
+            cert: Some(file.clone()),
+            key: Some(file.clone()),
+            ..tls.clone().unwrap_or_default()
+        });
+        let connector =
+            |tls: Option<ClientOptions>| tls.as_ref().map(quorate_tls::Connector::new).transpose();
         Ok(Self {
-            tls: tls.as_ref().map(quorate_tls::Connector::new).transpose()?,
+            tls: connector(tls)?,
+            backup_tls: connector(backup_tls)?,
             identity,
         })
+    }
+
+    /// The dialer of the backup cluster, with a login of its own.
+    pub(super) fn for_backup(&self) -> Self {
+        Self {
+            tls: self.backup_tls.clone().or_else(|| self.tls.clone()),
+            backup_tls: None,
+            identity: match &self.identity {
+                Identity::Login(login) => Identity::Login(Arc::new(login.for_another_cluster())),
+                other => other.clone(),
+            },
+        }
     }
 
     /// Whether it is certain that connections present no user.
@@ -136,7 +162,7 @@ pub(super) fn configured(endpoint: Endpoint, uses_tls: bool) -> Endpoint {
 }
 
 /// Whether an address starts with `https://`, and the address without that or `http://`.
-pub(super) fn split(address: &str) -> (bool, &str) {
+pub(crate) fn split(address: &str) -> (bool, &str) {
     let address = input::address(address);
     match address.split_once("://") {
         Some((scheme, authority)) if scheme.eq_ignore_ascii_case("https") => (true, authority),

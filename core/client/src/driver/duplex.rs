@@ -14,7 +14,10 @@ use tonic::{Request, Response, Status, Streaming};
 
 use super::channel::{Channel, StreamLogin};
 use super::cluster::HasHeader;
+use super::now;
 use super::servers::{ServerId, Servers};
+use super::sites::Sites;
+use super::tls_outage::TlsOutage;
 use crate::error::{Failure, Reach};
 use crate::metrics::{Counters, count};
 
@@ -37,19 +40,21 @@ pub(crate) enum Event<I> {
 
 /// The stream, or the way to it.
 pub(crate) struct Duplex<O, I> {
-    servers: Servers,
+    sites: Sites,
     counters: Arc<Counters>,
     start: fn(Channel, Outbound<O>) -> Inbound<I>,
     /// The longest wait before another attempt.
     longest_wait: Duration,
     state: State<O, I>,
     broken_before: bool,
+    tls_outage: TlsOutage,
 }
 
 enum State<O, I> {
     Closed,
-    Waiting(BoxFuture<'static, (ServerId, Channel)>),
+    Waiting(BoxFuture<'static, (Servers, ServerId, Channel)>),
     Open {
+        servers: Servers,
         server: ServerId,
         outbound: mpsc::UnboundedSender<O>,
         inbound: Inbound<I>,
@@ -62,18 +67,19 @@ enum State<O, I> {
 
 impl<O: Send + 'static, I: HasHeader + Send + 'static> Duplex<O, I> {
     pub(crate) fn new(
-        servers: Servers,
+        sites: Sites,
         counters: Arc<Counters>,
         longest_wait: Duration,
         start: fn(Channel, Outbound<O>) -> Inbound<I>,
     ) -> Self {
         Self {
-            servers,
+            sites,
             counters,
             start,
             longest_wait,
             state: State::Closed,
             broken_before: false,
+            tls_outage: TlsOutage::default(),
         }
     }
 
@@ -85,8 +91,11 @@ impl<O: Send + 'static, I: HasHeader + Send + 'static> Duplex<O, I> {
     }
 
     fn wait(&mut self, longest: Duration) {
-        let servers = self.servers.clone();
-        let wait = async move { servers.channel_after_backoff(longest).await };
+        let sites = self.sites.clone();
+        let wait = async move {
+            let (servers, server, connection) = sites.connection_after_backoff(longest).await;
+            (servers.clone(), server, connection.channel())
+        };
         self.state = State::Waiting(wait.boxed());
     }
 
@@ -94,12 +103,16 @@ impl<O: Send + 'static, I: HasHeader + Send + 'static> Duplex<O, I> {
     pub(crate) fn close(&mut self) {
         self.state = State::Closed;
         self.broken_before = false;
+        self.tls_outage.end();
     }
 
     /// Closes it because its server does not answer; the next one uses a new connection.
     pub(crate) fn give_up(&mut self) {
-        if let State::Open { server, .. } = self.state {
-            self.servers.failed(server, None);
+        if let State::Open {
+            servers, server, ..
+        } = &self.state
+        {
+            servers.failed(*server, None);
         }
         self.state = State::Closed;
         self.broken_before = true;
@@ -142,14 +155,15 @@ impl<O: Send + 'static, I: HasHeader + Send + 'static> Duplex<O, I> {
         match &mut self.state {
             State::Closed => std::future::pending().await,
             State::Waiting(wait) => {
-                let (server, channel) = wait.await;
+                let (servers, server, channel) = wait.await;
                 let (outbound, receiver) = mpsc::unbounded_channel();
                 let (for_stream, login) = channel.for_stream();
                 let inbound = (self.start)(for_stream, UnboundedReceiverStream::new(receiver));
-                let cluster = self.servers.cluster();
+                let cluster = servers.cluster();
                 let replaced = cluster.replaced();
                 let inbound = Arc::clone(cluster).observe_stream(channel, inbound);
                 self.state = State::Open {
+                    servers,
                     server,
                     outbound,
                     inbound,
@@ -163,6 +177,7 @@ impl<O: Send + 'static, I: HasHeader + Send + 'static> Duplex<O, I> {
                 Event::Opened
             }
             State::Open {
+                servers,
                 server,
                 inbound,
                 login,
@@ -173,13 +188,17 @@ impl<O: Send + 'static, I: HasHeader + Send + 'static> Duplex<O, I> {
                 Some(Ok(message)) if !replaced.is_cancelled() => {
                     if !*answered {
                         *answered = true;
-                        self.servers.succeeded(*server);
+                        self.tls_outage.end();
+                        servers.succeeded(*server);
                     }
                     Event::Message(message)
                 }
                 end => {
                     let failure = match end {
-                        Some(Err(status)) => self.servers.stream_failure(*server, login, &status),
+                        Some(Err(status)) => {
+                            let failure = servers.stream_failure(*server, login, &status);
+                            self.tls_outage.failed(&status, now()).unwrap_or(failure)
+                        }
                         _ => Failure {
                             code: ErrorCode::Unavailable,
                             reach: Reach::Unknown,
@@ -189,10 +208,10 @@ impl<O: Send + 'static, I: HasHeader + Send + 'static> Duplex<O, I> {
                         },
                     };
                     if !replaced.is_cancelled() {
-                        self.servers.failed(*server, failure.retry_after);
+                        servers.failed(*server, failure.retry_after);
                     }
                     tracing::debug!(
-                        server = self.servers.address(*server),
+                        server = servers.address(*server),
                         cause = %failure.cause,
                         "stream broken"
                     );

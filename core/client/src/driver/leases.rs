@@ -21,7 +21,7 @@ pub(crate) use self::status::{LeaseStatus, boot_time};
 use super::call::{Calls, Repeat};
 use super::channel::Channel;
 use super::duplex::{Duplex, Event, Inbound, Outbound, inbound, requiring_leader};
-use super::servers::Servers;
+use super::sites::Sites;
 use crate::engine::denied_lease::DenialSearch;
 use crate::engine::leases::{BootTime, Command, LeaseBook, Loss};
 use crate::error::Operation;
@@ -133,9 +133,9 @@ impl LeaseQueues {
             book: LeaseBook::default(),
             denials: DenialSearch::default(),
             statuses: HashMap::new(),
-            servers: calls.servers().clone(),
+            sites: calls.sites().clone(),
             stream: Duplex::new(
-                calls.servers().clone(),
+                calls.sites().clone(),
                 calls.counters().clone(),
                 LONGEST_WAIT,
                 keep_alive,
@@ -154,7 +154,7 @@ struct Renewal {
     book: LeaseBook,
     denials: DenialSearch,
     statuses: HashMap<i64, Arc<LeaseStatus>>,
-    servers: Servers,
+    sites: Sites,
     stream: Duplex<LeaseKeepAliveRequest, LeaseKeepAliveResponse>,
     counters: Arc<Counters>,
     revocations: mpsc::UnboundedSender<i64>,
@@ -166,7 +166,7 @@ impl Renewal {
         mut messages: mpsc::UnboundedReceiver<Message>,
         closing: CancellationToken,
     ) {
-        let mut cluster_replaced = self.servers.cluster_replaced();
+        let mut cluster_replaced = self.sites.active().cluster_replaced();
         loop {
             let wakeup = self.book.next_wakeup();
             let sleep = async {
@@ -185,7 +185,7 @@ impl Renewal {
                     None => break,
                 },
                 () = cluster_replaced.cancelled() => {
-                    cluster_replaced = self.servers.cluster_replaced();
+                    cluster_replaced = self.sites.active().cluster_replaced();
                     for id in self.book.ids().collect::<Vec<_>>() {
                         self.remove_if_lost(id, Loss::ClusterReplaced);
                     }

@@ -62,6 +62,18 @@ struct State {
     stale: HashMap<String, (Instant, Status)>,
 }
 
+impl State {
+    fn new(password: SecretString) -> Self {
+        Self {
+            password,
+            token: None,
+            short_lived: 0,
+            rejected: None,
+            stale: HashMap::new(),
+        }
+    }
+}
+
 #[derive(Debug)]
 struct Rejected {
     cause: String,
@@ -82,14 +94,18 @@ impl Login {
             user: user.to_owned(),
             file,
             timeout,
-            state: Mutex::new(State {
-                password,
-                token: None,
-                short_lived: 0,
-                rejected: None,
-                stale: HashMap::new(),
-            }),
+            state: Mutex::new(State::new(password)),
         })
+    }
+
+    /// The same user's login at another cluster, whose tokens and rejections are its own.
+    pub(super) fn for_another_cluster(&self) -> Self {
+        Self {
+            user: self.user.clone(),
+            file: self.file.clone(),
+            timeout: self.timeout,
+            state: Mutex::new(State::new(self.state.lock().password.clone())),
+        }
     }
 
     pub(super) fn token(&self) -> Option<Arc<Token>> {

@@ -93,6 +93,7 @@ impl Servers {
     /// # Errors
     /// [`ErrorCode::InvalidArgument`] naming the address.
     pub(crate) fn new(
+        endpoints: &[String],
         options: &Options,
         dialer: Dialer,
         rng: fastrand::Rng,
@@ -105,8 +106,7 @@ impl Servers {
             cluster: Arc::default(),
             route: Arc::default(),
         };
-        let servers = options
-            .endpoints
+        let servers = endpoints
             .iter()
             .map(|address| Server::new(address, &dialling))
             .collect::<Result<Vec<_>, _>>()?;
@@ -332,11 +332,11 @@ impl Servers {
         self.shared.set.lock().indexes().len()
     }
 
-    /// Address and channel of every server that the program gave, for questions to each of them.
-    pub(crate) fn each(&self) -> Vec<(String, Channel)> {
+    /// Every server that the program gave, with its channel.
+    pub(crate) fn given(&self) -> Vec<(ServerId, Channel)> {
         let given = (0..self.shared.given).map(|index| self.id(index));
         given
-            .map(|server| (self.address(server), self.open(server).channel()))
+            .map(|server| (server, self.open(server).channel()))
             .collect()
     }
 

@@ -20,7 +20,7 @@ use super::call::{Calls, MAX_ANSWER, closed};
 use super::channel::Channel;
 use super::duplex::{Duplex, Event, Inbound, Outbound, inbound, requiring_leader};
 use super::now;
-use super::servers::Servers;
+use super::sites::Sites;
 use super::watch_buffer::WatchBuffer;
 use super::watch_starts::WatchStarts;
 use crate::engine::watches::{Command, End, WatchKey, WatchSet, WatchSpec};
@@ -75,9 +75,9 @@ impl WatchHub {
             is_rejected: false,
             buffers: HashMap::new(),
             starts: calls.watch_starts().clone(),
-            servers: calls.servers().clone(),
+            sites: calls.sites().clone(),
             stream: Duplex::new(
-                calls.servers().clone(),
+                calls.sites().clone(),
                 calls.counters().clone(),
                 LONGEST_WAIT,
                 open,
@@ -139,7 +139,7 @@ struct Task {
     is_rejected: bool,
     buffers: HashMap<WatchKey, Arc<WatchBuffer>>,
     starts: WatchStarts,
-    servers: Servers,
+    sites: Sites,
     stream: Duplex<WatchRequest, WatchResponse>,
 }
 
@@ -156,7 +156,7 @@ impl Task {
         mut messages: mpsc::UnboundedReceiver<Message>,
         closing: CancellationToken,
     ) {
-        let mut replaced = self.servers.cluster_replaced();
+        let mut replaced = self.sites.active().cluster_replaced();
         let mut progress = interval_at((now() + PROGRESS_INTERVAL).into(), PROGRESS_INTERVAL);
         progress.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
@@ -184,7 +184,7 @@ impl Task {
             };
             // First, so that a watch that was created on the new cluster does not end with the old ones.
             if replaced.is_cancelled() {
-                replaced = self.servers.cluster_replaced();
+                replaced = self.sites.active().cluster_replaced();
                 for watch in self.set.positioned() {
                     self.end_replaced(watch);
                 }
@@ -219,9 +219,13 @@ impl Task {
         if let Some(cancel) = self.set.remove(watch) {
             self.carry_out(cancel);
         }
-        let revision = self.servers.cluster().known().revision;
+        let revision = self.sites.active().cluster().known().revision;
+        let or_promoted = self
+            .sites
+            .backup()
+            .map_or("", |_| " or its standby was promoted");
         let message = format!(
-            "watch: the cluster was restored or replaced, and is now at revision {revision}; read the keys again"
+            "watch: the cluster was restored or replaced{or_promoted}, and is now at revision {revision}; read the keys again"
         );
         let end = End {
             error: Error::new(ErrorCode::OutOfRange, message),

@@ -26,6 +26,15 @@ pub(crate) enum Verdict {
 }
 
 impl KnownCluster {
+    /// Starts over with a cluster that has just been promoted.
+    pub(crate) fn restart(&mut self, id: u64, revision: i64) {
+        *self = Self {
+            generation: self.generation + 1,
+            id,
+            revision,
+        };
+    }
+
     /// Records the header of a response whose request was sent when `baseline` was known.
     pub(crate) fn observe(
         &mut self,

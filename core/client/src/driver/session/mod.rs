@@ -20,15 +20,19 @@ use self::task::Task;
 use super::disk::{Disk, DiskCounts};
 use super::now;
 use super::servers::Servers;
+use super::sites::Sites;
 use crate::builder::Options;
 use crate::discovery::service::{Clock, Service};
+use crate::engine::promotion::Site;
+use crate::engine::session::pair::Sessions;
 use crate::engine::session::registrations::{InstanceUpdate, Name, Notice, Owner};
-use crate::engine::session::{Output, Session, Settings, Ticket};
+use crate::engine::session::{Output, Settings, Ticket};
 use crate::engine::view::CacheState;
 use crate::metrics::Metrics;
 use crate::registration::Standing;
 
 mod link;
+mod site;
 pub(crate) mod task;
 #[cfg(test)]
 mod tests;
@@ -73,11 +77,11 @@ pub(crate) struct Shared {
 
 /// What is behind the lock.
 pub(crate) struct Core {
-    pub(crate) engine: Session,
+    pub(crate) engine: Sessions,
     answers: HashMap<Ticket, oneshot::Sender<Result<u64, Error>>>,
     standings: HashMap<Owner, Weak<Standing>>,
     /// For the task.
-    pub(crate) outputs: Vec<Output>,
+    pub(crate) outputs: Vec<(Site, Output)>,
     /// Services whose file is to be read.
     pub(crate) loads: Vec<ServiceKey>,
     last_number: u64,
@@ -89,12 +93,13 @@ impl SessionDriver {
     /// The session of a client with these options, and the task to be spawned for it.
     pub(crate) fn start(
         options: &Options,
-        servers: &Servers,
+        sites: &Sites,
         mut random: fastrand::Rng,
         closing: CancellationToken,
     ) -> Result<(Self, Task), Error> {
-        let settings = Settings {
-            client_id: format!("{:032x}", random.u128(..)),
+        let client_id = format!("{:032x}", random.u128(..));
+        let settings = |servers: &Servers| Settings {
+            client_id: client_id.clone(),
             client_name: options.client_name.clone(),
             request_timeout: options.request_timeout,
             rotate_after: (servers.len() > 1).then_some(ROTATE_AFTER),
@@ -119,11 +124,15 @@ impl SessionDriver {
             .cache_dir
             .clone()
             .map(|directory| Disk::new(directory, Arc::clone(&counts)));
-        let engine = Session::new(settings, random.fork());
+        let engine = Sessions::new(
+            settings(sites.primary()),
+            sites.backup().map(settings),
+            &mut random,
+        );
         let driver = Self::new(engine, discovery, counts, random.fork());
         let task = Task::new(
             Arc::clone(&driver.shared),
-            servers.clone(),
+            sites,
             disk,
             closing,
             options.request_timeout,
@@ -133,7 +142,7 @@ impl SessionDriver {
     }
 
     fn new(
-        engine: Session,
+        engine: Sessions,
         options: DiscoveryOptions,
         disk_counts: Arc<DiskCounts>,
         random: fastrand::Rng,
@@ -174,8 +183,7 @@ impl SessionDriver {
             let owner = core.last_number;
             let standing = Arc::new(Standing::new(Arc::clone(&name), owner));
             core.standings.insert(owner, Arc::downgrade(&standing));
-            core.engine
-                .register(now(), &name.0, instance, owner, ticket);
+            core.engine.register(now(), &name, instance, owner, ticket);
             core.settle();
             let waiting = Waiting {
                 driver: self.clone(),
@@ -214,7 +222,7 @@ impl SessionDriver {
         self.ask(|core, ticket| {
             core.standings.remove(&standing.owner);
             core.engine
-                .deregister(now(), &standing.name, standing.owner, Some(ticket));
+                .deregister(now(), &standing.name, standing.owner, ticket);
         })?
         .wait()
         .await?;
@@ -227,6 +235,7 @@ impl SessionDriver {
             .core
             .lock()
             .engine
+            .primary
             .set_health(name, owner, healthy);
         self.shared.wake.notify_one();
     }
@@ -236,7 +245,7 @@ impl SessionDriver {
         let mut core = self.shared.core.lock();
         core.standings.remove(&owner);
         if !core.closed {
-            core.engine.deregister(now(), name, owner, None);
+            core.engine.primary.deregister(now(), name, owner, None);
             core.settle();
         }
         drop(core);
@@ -290,25 +299,30 @@ impl SessionDriver {
     pub(crate) fn count(&self, metrics: &mut Metrics) {
         let services = self.shared.services();
         let core = self.shared.core.lock();
-        let session = core.engine.counts();
-        let resyncs = core.engine.resync_counts();
+        let session = core.engine.primary.counts();
+        let resyncs = core.engine.primary.resync_counts();
+        core.engine.count(&mut metrics.backup);
         metrics.sessions_opened = session.opened;
         metrics.sessions_resumed = session.resumed;
         metrics.sessions_broken = session.broken;
         metrics.heartbeats = session.heartbeats;
-        metrics.registrations = core.engine.registered() as u64;
+        metrics.registrations = core.engine.primary.registered() as u64;
         metrics.resyncs = resyncs.resyncs;
         metrics.hash_mismatches = resyncs.hash_mismatches;
         for service in services.values() {
             metrics.picks += service.balancer.picks();
-            let Some(subscription) = core.engine.subscription(&service.key) else {
+            let Some(subscription) = core.engine.primary.subscription(&service.key) else {
                 continue;
             };
             let guards = subscription.view.counts();
             metrics.empties_refused += guards.empties_refused;
             metrics.shrinks_held += guards.shrinks_held;
             let counts = &mut metrics.services;
-            *match subscription.view.state(subscription.in_contact) {
+            *match core
+                .engine
+                .shown(&service.key)
+                .and_then(|shown| shown.state)
+            {
                 None => &mut counts.unknown,
                 Some(CacheState::Live) => &mut counts.live,
                 Some(CacheState::Stale) => &mut counts.stale,
@@ -396,7 +410,7 @@ impl Core {
 
     /// Hands answers to those who wait, and keeps the rest for the task.
     pub(crate) fn settle(&mut self) {
-        for output in self.engine.take_outputs() {
+        for (site, output) in self.engine.take_outputs(now()) {
             match output {
                 Output::Notice(Notice::Answer(ticket, answer)) => {
                     if let Some(waiting) = self.answers.remove(&ticket) {
@@ -412,9 +426,9 @@ impl Core {
                 }
                 Output::Closed => {
                     self.closed = true;
-                    self.outputs.push(Output::Closed);
+                    self.outputs.push((site, Output::Closed));
                 }
-                other => self.outputs.push(other),
+                other => self.outputs.push((site, other)),
             }
         }
     }

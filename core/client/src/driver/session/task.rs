@@ -5,21 +5,20 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
-use quorate_types::{Error, ErrorCode, ServiceKey};
+use quorate_types::ServiceKey;
 use tokio::task::JoinSet;
-use tokio::time::{Instant, MissedTickBehavior, interval, sleep, sleep_until};
+use tokio::time::{Instant, MissedTickBehavior, interval, sleep_until};
 use tokio_util::sync::CancellationToken;
 
-use super::link::{Link, LinkEvent};
+use super::site::SiteStream;
 use super::{Core, Shared, patience};
 use crate::discovery::service::{Confirmed, Published, Service};
 use crate::driver::disk::{Disk, Kept};
-use crate::driver::login::FILE_GRACE;
 use crate::driver::now;
-use crate::driver::servers::Servers;
-use crate::engine::session::{Ends, Output, Parting};
+use crate::driver::sites::Sites;
+use crate::engine::promotion::Site;
+use crate::engine::session::Output;
 use crate::engine::view::CacheState;
-use crate::error::Rejection;
 
 /// Between two looks at what only time changes: breakers, warm-up, the disk, idle services.
 const TICK: Duration = Duration::from_secs(1);
@@ -29,15 +28,12 @@ const LOADS_AT_ONCE: usize = 8;
 /// The task's own things.
 pub(crate) struct Task {
     shared: Arc<Shared>,
-    servers: Servers,
     disk: Option<Disk>,
     closing: CancellationToken,
     /// How long closing may take.
     close_within: Duration,
-    random: fastrand::Rng,
-    link: Link,
-    /// Waits for its turn to move, and for another server to answer.
-    moving: JoinSet<Option<usize>>,
+    primary: SiteStream,
+    backup: Option<Box<SiteStream>>,
     /// Files being read.
     loads: JoinSet<(ServiceKey, Option<Kept>)>,
     /// Those not read yet at the last tick.
@@ -48,8 +44,6 @@ pub(crate) struct Task {
     unsaved: BTreeSet<ServiceKey>,
     saving: JoinSet<()>,
     unreachable: Option<Arc<str>>,
-    /// Since when sessions are rejected for the client's certificate.
-    certificate_rejected_at: Option<Instant>,
     ticks: u64,
     closed: bool,
 }
@@ -57,28 +51,26 @@ pub(crate) struct Task {
 impl Task {
     pub(crate) fn new(
         shared: Arc<Shared>,
-        servers: Servers,
+        sites: &Sites,
         disk: Option<Disk>,
         closing: CancellationToken,
         close_within: Duration,
-        random: fastrand::Rng,
+        mut random: fastrand::Rng,
     ) -> Self {
+        let mut stream = |site| SiteStream::new(site, sites.get(site).clone(), random.fork());
         Self {
             shared,
-            servers,
             disk,
             closing,
             close_within,
-            random,
-            link: Link::None,
-            moving: JoinSet::new(),
+            primary: stream(Site::Primary),
+            backup: sites.backup().map(|_| Box::new(stream(Site::Backup))),
             loads: JoinSet::new(),
             slow_loads: BTreeSet::new(),
             written: BTreeMap::new(),
             unsaved: BTreeSet::new(),
             saving: JoinSet::new(),
             unreachable: None,
-            certificate_rejected_at: None,
             ticks: 0,
             closed: false,
         }
@@ -94,14 +86,14 @@ impl Task {
         }
         let mut told_to_close = false;
         loop {
-            let (timer, awaits_room) = self.act();
+            let timer = self.act();
             if self.closed {
                 break;
             }
             let busy = !self.shared.services().is_empty();
             tokio::select! {
                 biased;
-                event = self.link.event(awaits_room) => self.heard(event),
+                () = advance(&mut self.primary, self.backup.as_deref_mut(), &self.shared) => {}
                 () = closing.cancelled(), if !told_to_close => {
                     told_to_close = true;
                     let mut core = self.shared.core.lock();
@@ -115,12 +107,6 @@ impl Task {
                         self.loaded(&service, found);
                     }
                 }
-                Some(reached) = self.moving.join_next() => {
-                    if let Ok(Some(other)) = reached {
-                        self.servers.prefer(other);
-                        self.shared.core.lock().engine.rotate(now());
-                    }
-                }
                 Some(_) = self.saving.join_next() => {}
                 _ = tick.tick(), if busy => self.tick(),
             }
@@ -131,21 +117,18 @@ impl Task {
         while self.saving.join_next().await.is_some() {}
     }
 
-    /// Does everything that can be done now; gives the next moment of the engine, and whether it
-    /// has more to say than the stream can take.
-    fn act(&mut self) -> (Option<Instant>, bool) {
+    /// Does everything that can be done now; gives the next moment of the engine.
+    fn act(&mut self) -> Option<Instant> {
         loop {
             let shared = Arc::clone(&self.shared);
             let mut core = shared.core.lock();
             let now = now();
-            if core.engine.next_timer().is_some_and(|at| at <= now) {
-                core.engine.timer(now);
-            }
-            while self.link.has_room() {
-                match core.engine.next_message(now) {
-                    Some(message) => self.link.send(message),
-                    None => break,
-                }
+            core.engine.timer(now);
+            // A health check's result reaches the backup's session here.
+            core.settle();
+            self.primary.send(&mut core.engine, now);
+            if let Some(backup) = &mut self.backup {
+                backup.send(&mut core.engine, now);
             }
             core.settle();
             let outputs = std::mem::take(&mut core.outputs);
@@ -155,129 +138,33 @@ impl Task {
                 self.load(service);
             }
             if outputs.is_empty() {
-                let full = matches!(self.link, Link::Open { .. }) && !self.link.has_room();
-                return (core.engine.next_timer().map(Instant::from), full);
+                return core.engine.next_timer().map(Instant::from);
             }
             let changed = self.publications(&core, &outputs);
             drop(core);
             for (service, published) in changed {
                 self.publish(&service, published);
             }
-            for output in outputs {
-                self.carry_out(output);
+            for (site, output) in outputs {
+                self.closed |= output == Output::Closed;
+                match (site, &mut self.backup) {
+                    (Site::Backup, Some(backup)) => backup.carry_out(output, &shared),
+                    _ => self.primary.carry_out(output, &shared),
+                }
             }
         }
-    }
-
-    fn carry_out(&mut self, output: Output) {
-        match output {
-            Output::Connect => self.link = Link::search(self.servers.clone(), &mut self.random),
-            Output::Hurry => {
-                if matches!(self.link, Link::Searching(_)) {
-                    self.link = Link::search_within(self.servers.clone(), Duration::ZERO);
-                }
-            }
-            Output::Opened => {
-                self.certificate_rejected_at = None;
-                if let Some(server) = self.link.server() {
-                    self.servers.succeeded(server);
-                }
-            }
-            Output::Disconnect(parting) => {
-                if let Some(server) = self.link.server() {
-                    match parting {
-                        Parting::Failed => self.servers.failed(server, None),
-                        Parting::Drained(after) => self.servers.failed(server, Some(after)),
-                        Parting::Rotated => self.servers.leave(server),
-                        Parting::Closed => {}
-                    }
-                }
-                self.link = Link::None;
-                self.moving = JoinSet::new();
-            }
-            Output::Nodes(nodes) => {
-                if let Some(server) = self.link.server() {
-                    self.servers.learn(server, &nodes);
-                }
-            }
-            Output::Move(advice) => {
-                if let Some(server) = self.link.server().filter(|_| self.moving.is_empty()) {
-                    let wait = u64::from(advice.after_ms)
-                        + u64::from(self.random.u32(..=advice.within_ms));
-                    let servers = self.servers.clone();
-                    let member_id = self.shared.core.lock().engine.member_id();
-                    self.moving.spawn(async move {
-                        sleep(Duration::from_millis(wait)).await;
-                        servers.reach_other(server, member_id, &advice.to).await
-                    });
-                }
-            }
-            Output::Closed => self.closed = true,
-            // Published, or answered, before.
-            Output::Changed(_) | Output::Notice(_) => {}
-        }
-    }
-
-    fn heard(&mut self, event: LinkEvent) {
-        let mut core = self.shared.core.lock();
-        match event {
-            LinkEvent::Found => core.engine.dialled(now()),
-            LinkEvent::Message(message) => {
-                self.shared.clock.hear();
-                core.engine.received(now(), message);
-            }
-            LinkEvent::Ended(status) => {
-                let address = self
-                    .link
-                    .server()
-                    .map(|server| self.servers.address(server));
-                let address = address.as_deref().unwrap_or("the server");
-                let failure = match (&self.link, status) {
-                    (Link::Open { server, login, .. }, Some(status)) => {
-                        Some(self.servers.stream_failure(*server, login, &status))
-                    }
-                    _ => None,
-                };
-                let why = failure
-                    .as_ref()
-                    .map_or("the server ended the session", |failure| &failure.cause);
-                let why = format!("{address}: {why}");
-                match failure.map(|failure| (failure.code, failure.rejection)) {
-                    Some((
-                        code @ (ErrorCode::Unauthenticated | ErrorCode::PermissionDenied),
-                        rejection,
-                    )) => {
-                        let by_certificate = matches!(&self.link, Link::Open { login, .. } if login.is_by_certificate());
-                        let ends = match rejection {
-                            Some(Rejection::Final) if by_certificate => {
-                                // A revoked certificate's file may be replaced a moment later.
-                                let since = self
-                                    .certificate_rejected_at
-                                    .get_or_insert_with(Instant::now);
-                                if since.elapsed() < FILE_GRACE {
-                                    Ends::Subscriptions
-                                } else {
-                                    Ends::Registrations
-                                }
-                            }
-                            Some(Rejection::Final) | None => Ends::Registrations,
-                            Some(_) => Ends::Calls,
-                        };
-                        core.engine.rejected(now(), &Error::new(code, why), ends);
-                    }
-                    _ => core.engine.ended(now(), &why),
-                }
-            }
-            LinkEvent::Room => {}
-        }
-        core.settle();
     }
 
     /// What is to be published: the services the outputs name, or all if the servers' being
     /// reachable changed.
-    fn publications(&mut self, core: &Core, outputs: &[Output]) -> Vec<(Arc<Service>, Published)> {
-        let closed = outputs.contains(&Output::Closed);
+    fn publications(
+        &mut self,
+        core: &Core,
+        outputs: &[(Site, Output)],
+    ) -> Vec<(Arc<Service>, Published)> {
+        let closed = outputs.iter().any(|(_, output)| *output == Output::Closed);
         let unreachable = core.engine.last_failure();
+        let unreachable = unreachable.as_deref();
         let turned = unreachable.is_some() != self.unreachable.is_some();
         if unreachable != self.unreachable.as_deref() {
             self.unreachable = unreachable.map(Arc::from);
@@ -293,7 +180,7 @@ impl Task {
         }
         let changed: BTreeSet<&ServiceKey> = outputs
             .iter()
-            .filter_map(|output| match output {
+            .filter_map(|(_, output)| match output {
                 Output::Changed(service) => Some(service),
                 _ => None,
             })
@@ -306,16 +193,15 @@ impl Task {
     }
 
     fn read(&self, core: &Core, service: &Service, closed: bool) -> Option<Published> {
-        let subscription = core.engine.subscription(&service.key)?;
-        let view = &subscription.view;
-        let state = view.state(subscription.in_contact);
+        let shown = core.engine.shown(&service.key)?;
+        let state = shown.state;
         let before = service.published();
         Some(Published {
-            instances: Arc::clone(view.instances()),
-            departures: Arc::clone(view.departures()),
+            instances: Arc::clone(shown.instances),
+            departures: Arc::clone(shown.departures),
             state,
-            version: view.version(),
-            complete: view.complete(),
+            version: shown.version,
+            complete: shown.complete,
             confirmed: match (state, before.confirmed) {
                 (Some(CacheState::Live), _) => Confirmed::Live,
                 (Some(CacheState::Stale), Confirmed::Live) => Confirmed::At(service.heard()),
@@ -326,8 +212,8 @@ impl Task {
                     .map_or(Confirmed::Never, |at| Confirmed::Written(*at)),
                 (Some(CacheState::Static) | None, _) => Confirmed::Never,
             },
-            resyncs: subscription.resyncs,
-            refused: subscription.refused.clone(),
+            resyncs: shown.resyncs,
+            refused: shown.refused.cloned(),
             unreachable: self.unreachable.clone(),
             closed,
         })
@@ -336,7 +222,11 @@ impl Task {
     fn publish(&mut self, service: &Arc<Service>, published: Published) {
         let live = published.state == Some(CacheState::Live);
         let before = service.published();
-        if live && before.version != published.version && self.disk.is_some() {
+        // A view that is merged from two clusters has no version.
+        let is_new = before.version != published.version
+            || (published.version.is_none()
+                && !Arc::ptr_eq(&before.instances, &published.instances));
+        if live && is_new && self.disk.is_some() {
             self.unsaved.insert(service.key.clone());
         }
         service.publish(published);
@@ -356,7 +246,7 @@ impl Task {
         }
         let found = found.map(|found| (found.cluster, found.snapshot));
         let mut core = self.shared.core.lock();
-        core.engine.loaded(service, found);
+        core.engine.primary.loaded(service, found);
         core.settle();
     }
 
@@ -368,10 +258,10 @@ impl Task {
             self.slow_loads.clear();
             return;
         }
-        let loading = core.engine.loading();
+        let loading = core.engine.primary.loading();
         for service in loading.intersection(&self.slow_loads) {
             tracing::warn!(%service, "reading the cache directory timed out; querying the server instead");
-            core.engine.loaded(service, None);
+            core.engine.primary.loaded(service, None);
         }
         core.settle();
         self.slow_loads = loading;
@@ -387,14 +277,11 @@ impl Task {
             return;
         }
         let core = self.shared.core.lock();
-        let Some(cluster) = core.engine.cluster() else {
-            return;
-        };
         let written_at = SystemTime::now();
         let views: Vec<(ServiceKey, Kept)> = std::mem::take(&mut self.unsaved)
             .into_iter()
             .filter_map(|key| {
-                let snapshot = core.engine.subscription(&key)?.view.to_snapshot();
+                let (cluster, snapshot) = core.engine.snapshot(&key)?;
                 let kept = Kept {
                     cluster,
                     written_at,
@@ -427,6 +314,17 @@ impl Task {
             self.written
                 .retain(|key, _| services.contains_key(key.name()));
         }
+    }
+}
+
+/// Waits for an event of either stream. Neither can starve the other.
+async fn advance(primary: &mut SiteStream, backup: Option<&mut SiteStream>, shared: &Shared) {
+    match backup {
+        None => primary.advance(shared).await,
+        Some(backup) => tokio::select! {
+            () = primary.advance(shared) => {}
+            () = backup.advance(shared) => {}
+        },
     }
 }
 

@@ -10,7 +10,7 @@ use quorate_types::{ErrorCode, Instance, ServiceKey};
 use tokio_util::sync::CancellationToken;
 
 use super::task::Task;
-use super::{Servers, SessionDriver, now};
+use super::{SessionDriver, Sites, now};
 use crate::builder::Options;
 use crate::driver::dialer::Dialer;
 
@@ -20,6 +20,8 @@ pub(super) fn options() -> Options {
         majority: false,
         selectors: Default::default(),
         endpoints: vec!["127.0.0.1:1".to_owned()],
+        backup_endpoints: Vec::new(),
+        backup_credentials: None,
         namespace: "default".to_owned(),
         cache_dir: None,
         static_instances: HashMap::new(),
@@ -36,8 +38,8 @@ pub(super) fn options() -> Options {
 pub(super) fn start(options: &Options) -> (SessionDriver, Task) {
     let random = || fastrand::Rng::with_seed(7);
     let dialer = Dialer::new(options).unwrap();
-    let servers = Servers::new(options, dialer, random(), Arc::default()).unwrap();
-    SessionDriver::start(options, &servers, random(), CancellationToken::new()).unwrap()
+    let sites = Sites::new(options, dialer, &mut random(), &Arc::default()).unwrap();
+    SessionDriver::start(options, &sites, random(), CancellationToken::new()).unwrap()
 }
 
 fn service() -> ServiceKey {
@@ -85,7 +87,7 @@ fn much_later() -> Moment {
 
 fn is_followed(driver: &SessionDriver) -> bool {
     let core = driver.shared.core.lock();
-    core.engine.subscription(&service()).is_some()
+    core.engine.shown(&service()).is_some()
 }
 
 #[tokio::test]

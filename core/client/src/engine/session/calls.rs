@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use quorate_proto::v1;
-use quorate_types::{Instance, ServiceKey};
+use quorate_types::{Error, ErrorCode, Instance, ServiceKey};
 
 use super::connection::Phase;
 use super::registrations::{InstanceUpdate, Name, Owner};
@@ -122,5 +122,24 @@ impl Session {
             self.finish();
         }
         self.settle();
+    }
+
+    /// The error of a caller whose time is up.
+    pub(super) fn timed_out(&self) -> Error {
+        let seconds = self.settings.request_timeout.as_secs_f32();
+        match (&self.phase, &self.last_failure) {
+            (Phase::Live(_), _) => Error::new(
+                ErrorCode::Timeout,
+                format!("the server did not respond within {seconds} s"),
+            ),
+            (_, Some(why)) => Error::new(
+                ErrorCode::Unavailable,
+                format!("no server responded within {seconds} s: {why}"),
+            ),
+            (_, None) => Error::new(
+                ErrorCode::Unavailable,
+                format!("no server responded within {seconds} s"),
+            ),
+        }
     }
 }

@@ -32,6 +32,7 @@ mod calls;
 mod connection;
 mod deadlines;
 mod events;
+pub(crate) mod pair;
 pub(crate) mod registrations;
 mod subscriptions;
 #[cfg(test)]
@@ -539,24 +540,6 @@ impl Session {
         }
         for service in self.subscriptions.take_changed() {
             self.outputs.push(Output::Changed(service));
-        }
-    }
-
-    fn timed_out(&self) -> Error {
-        let seconds = self.settings.request_timeout.as_secs_f32();
-        match (&self.phase, &self.last_failure) {
-            (Phase::Live(_), _) => Error::new(
-                ErrorCode::Timeout,
-                format!("the server did not respond within {seconds} s"),
-            ),
-            (_, Some(why)) => Error::new(
-                ErrorCode::Unavailable,
-                format!("no server responded within {seconds} s: {why}"),
-            ),
-            (_, None) => Error::new(
-                ErrorCode::Unavailable,
-                format!("no server responded within {seconds} s"),
-            ),
         }
     }
 }

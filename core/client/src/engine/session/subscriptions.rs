@@ -356,6 +356,11 @@ impl Subscriptions {
         self.services.get(service)
     }
 
+    /// All followed services.
+    pub(crate) fn services(&self) -> impl Iterator<Item = &ServiceKey> {
+        self.services.keys()
+    }
+
     /// Services whose view or standing changed since last asked.
     pub(crate) fn take_changed(&mut self) -> BTreeSet<ServiceKey> {
         std::mem::take(&mut self.changed)

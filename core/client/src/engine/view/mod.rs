@@ -181,6 +181,17 @@ impl View {
         self.complete && self.kept.is_empty()
     }
 
+    /// Whether a server has ever sent it.
+    pub(crate) fn is_from_server(&self) -> bool {
+        self.origin == Origin::Server
+    }
+
+    /// Whether a server has removed the instance since this record of it. Revisions are times, so the record may be
+    /// from another cluster.
+    pub(crate) fn has_removed(&self, instance: &Instance) -> bool {
+        self.tombstones.covers(instance).is_some()
+    }
+
     /// Where the mirror stands.
     pub(crate) fn version(&self) -> Option<Version> {
         self.version
@@ -279,7 +290,7 @@ impl View {
     }
 
     /// The mirrored instances that may be offered.
-    fn visible(&self) -> impl Iterator<Item = &Arc<Instance>> {
+    pub(crate) fn visible(&self) -> impl Iterator<Item = &Arc<Instance>> {
         self.mirror
             .values()
             .filter(|instance| self.tombstones.covers(instance).is_none())

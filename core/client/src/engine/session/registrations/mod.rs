@@ -21,6 +21,7 @@ use super::Ticket;
 use super::deadlines::Deadlines;
 use crate::engine::backoff::Backoff;
 
+mod copying;
 mod outcomes;
 
 /// Most registrations of one client.
@@ -104,6 +105,9 @@ pub(crate) struct Registrations {
     /// could end it.
     confirmed: HashSet<Owner>,
     notices: Vec<Notice>,
+    /// Only with a backup cluster; see [`copying`].
+    journal: Option<BTreeSet<Name>>,
+    is_copy: bool,
 }
 
 impl Registrations {
@@ -127,17 +131,7 @@ impl Registrations {
         let entry = self
             .entries
             .entry(Arc::clone(&name))
-            .or_insert_with(|| Entry {
-                owner,
-                wanted: None,
-                version: 0,
-                acknowledged: 0,
-                in_flight: None,
-                sent: false,
-                accepted: None,
-                waiting: Vec::new(),
-                backoff: Backoff::default(),
-            });
+            .or_insert_with(|| Entry::new(owner));
         self.retries.clear(&name);
         entry.owner = owner;
         entry.want(Some(Arc::new(instance)));
@@ -345,6 +339,7 @@ impl Registrations {
     }
 
     fn enqueue(&mut self, name: &Name) {
+        self.touch(name);
         if let Some(entry) = self.entries.get(name)
             && entry.in_flight.is_none()
             && entry.acknowledged != entry.version
@@ -382,6 +377,7 @@ impl Registrations {
 
     /// Forgets an entry; those still waiting get `error`.
     fn remove(&mut self, name: &Name, error: &Error) {
+        self.touch(name);
         if let Some(entry) = self.entries.remove(name) {
             for (_, ticket) in entry.waiting {
                 self.answer(Some(ticket), Err(error.clone()));
@@ -403,6 +399,20 @@ impl Caller {
 }
 
 impl Entry {
+    fn new(owner: Owner) -> Self {
+        Self {
+            owner,
+            wanted: None,
+            version: 0,
+            acknowledged: 0,
+            in_flight: None,
+            sent: false,
+            accepted: None,
+            waiting: Vec::new(),
+            backoff: Backoff::default(),
+        }
+    }
+
     fn want(&mut self, wanted: Option<Arc<Instance>>) {
         self.wanted = wanted;
         self.version += 1;

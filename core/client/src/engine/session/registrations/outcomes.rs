@@ -17,6 +17,9 @@ impl Registrations {
         answer: Result<u64, Error>,
         random: &mut fastrand::Rng,
     ) {
+        if self.is_copy {
+            self.touch(name);
+        }
         let Some(entry) = self.entries.get_mut(name) else {
             return;
         };
@@ -61,11 +64,12 @@ impl Registrations {
 
     /// Ends a registration that the user has no right to, and tells its owner.
     fn revoke(&mut self, name: &Name, error: &Error) {
-        let accepted = self
-            .entries
-            .get(name)
-            .and_then(|entry| entry.accepted.as_ref());
-        if let Some(&(_, owner, _)) = accepted
+        // Without an acknowledgement, the owner was confirmed only if a backup cluster has accepted it.
+        let owner = self.entries.get(name).map(|entry| match entry.accepted {
+            Some((_, owner, _)) => owner,
+            None => entry.owner,
+        });
+        if let Some(owner) = owner
             && self.confirmed.contains(&owner)
         {
             tracing::warn!(
@@ -102,7 +106,7 @@ impl Registrations {
         };
         let awaited = entry.waiting.iter().any(|(wanted, _)| *wanted <= version);
         let newest = entry.version == version;
-        if newest && !awaited && error.code() == ErrorCode::PermissionDenied {
+        if newest && !awaited && !self.is_copy && error.code() == ErrorCode::PermissionDenied {
             return self.revoke(name, error);
         }
         if newest && (entry.wanted.is_none() || !awaited) {
@@ -185,6 +189,7 @@ impl Registrations {
                     // taken back in turn.
                     entry.want(None);
                     entry.accepted = None;
+                    self.touch(name);
                     self.answer_up_to(name, u64::MAX, &Err(error));
                 } else {
                     self.remove(name, &error);

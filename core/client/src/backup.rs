@@ -1,0 +1,80 @@
+//! The options for a backup cluster, and the calls that either cluster can serve.
+
+use std::path::PathBuf;
+use std::pin::pin;
+use std::time::Duration;
+
+use quorate_types::{Error, ErrorCode};
+
+use crate::driver::call::Calls;
+use crate::error::is_denial;
+use crate::{Builder, Client};
+
+/// How long a call waits for the primary before it tries the backup too.
+const PRIMARY_HEAD_START: Duration = Duration::from_secs(1);
+
+impl Builder {
+    /// The servers of a standby cluster, written like [`endpoints`](Self::endpoints). The client registers in both
+    /// clusters, and discovers from the standby while the primary is unreachable. Keys, leases, locks and elections move
+    /// to the standby only when an operator promotes it. Default: `QUORATE_BACKUP_ENDPOINTS` if the client is given no
+    /// `endpoints`, or else none.
+    pub fn backup_endpoints<I, S>(mut self, endpoints: I) -> Self
+    where
+        I: IntoIterator<Item = S>,
+        S: Into<String>,
+    {
+        self.options.backup_endpoints = endpoints.into_iter().map(Into::into).collect();
+        self
+    }
+
+    /// A [`credentials`](Self::credentials) file for the backup cluster, if that has a CA of its own. Default:
+    /// `QUORATE_BACKUP_CREDENTIALS`, or else the primary's TLS files.
+    pub fn backup_credentials(mut self, file: impl Into<PathBuf>) -> Self {
+        self.security.backup_credentials = Some(file.into());
+        self
+    }
+}
+
+impl Client {
+    /// Makes a call that reads the registry or a server's status: in the primary cluster and, if that is slow or
+    /// unreachable, in the backup.
+    pub(crate) async fn call_either<T, F>(&self, call: impl Fn(Calls) -> F) -> Result<T, Error>
+    where
+        F: Future<Output = Result<T, Error>>,
+    {
+        let calls = &self.inner.calls;
+        let mut primary = pin!(call(calls.to(calls.sites().primary())));
+        let Some(backup) = calls.sites().backup() else {
+            return primary.await;
+        };
+        let head_start = PRIMARY_HEAD_START.min(self.inner.options.request_timeout / 4);
+        let mut backup = Box::pin(async {
+            tokio::time::sleep(head_start).await;
+            call(calls.to(backup)).await
+        });
+        let (primary, backup) = tokio::select! {
+            biased;
+            result = &mut primary => match result {
+                Err(error) if is_outage(&error) => (error, backup.await),
+                result => return result,
+            },
+            result = &mut backup => match result {
+                Ok(response) => return Ok(response),
+                Err(backup) => match primary.await {
+                    Err(error) if is_outage(&error) => (error, Err(backup)),
+                    result => return result,
+                },
+            },
+        };
+        backup.map_err(|backup| {
+            let message = format!("{}; backup: {}", primary.message(), backup.message());
+            Error::new(primary.code(), message)
+        })
+    }
+}
+
+/// Whether the cluster has not decided the call. A failed handshake may be the fault of its certificate.
+fn is_outage(error: &Error) -> bool {
+    matches!(error.code(), ErrorCode::Unavailable | ErrorCode::Timeout)
+        || (is_denial(error) && error.message().contains("TLS: "))
+}

@@ -1,0 +1,1 @@
+//! Two sessions without driver or servers.
