@@ -71,9 +71,11 @@ GROUPS: dict[str, list[Row]] = {
             row(f"open.{name}", f"Builder::{name}", f"Client({name})", f"Client({node or name})", f"quorate_client_options_t.{name}")
             for name, node in (("tls_ca", "tlsCa"), ("tls_cert", "tlsCert"), ("tls_key", "tlsKey"), ("tls_server_name", "tlsServerName"), ("credentials", ""), ("user", ""), ("password", ""), ("password_file", "passwordFile"), ("token", ""))
         ),
+        row("open.backup_endpoints", "Builder::backup_endpoints", "Client(backup_endpoints)", "Client(backupEndpoints)", "quorate_client_options_t.backup_endpoints"),
+        row("open.backup_credentials", "Builder::backup_credentials", "Client(backup_credentials)", "Client(backupCredentials)", "quorate_client_options_t.backup_credentials"),
         row("connected", "Client::connected", "Client.connected", "Client.connected", "quorate_client_connected"),
         row("close", "Client::close", "Client.close", "Client.close", "quorate_client_close"),
-        row("metrics", "Client::metrics Metrics::named", "Client.metrics", "Client.metrics", "quorate_metrics"),
+        row("metrics", "Client::metrics Metrics::named BackupMetrics::named", "Client.metrics", "Client.metrics", "quorate_metrics"),
         row("server_status", "Client::server_status", "Client.server_status", "Client.serverStatus", "quorate_server_status"),
         row("cancel", lacks("Drop the future to cancel the call."), lacks("Ctrl-C cancels the call."), each("Client.connected Client.register Client.discover Client.lock Client.put Election.campaign Stream.next", "(signal)"), "quorate_cancel_open quorate_cancel_fire quorate_cancel_is_fired quorate_cancel_reset", asyncio=lacks("Cancel the task to cancel the call.")),
         row("logs", lacks("Logs are `tracing` events."), lacks('Logs go to `logging.getLogger("quorate")`.'), "setLogger", "quorate_log"),

@@ -982,6 +982,20 @@ typedef struct quorate_client_options_t {
    * A JWT to send instead of logging in.
    */
   const char *token;
+  /**
+   * The servers of a standby cluster. The client registers in both clusters, discovers from the
+   * standby while the primary is unreachable, and uses it for keys and locks once it is promoted.
+   */
+  const char *const *backup_endpoints;
+  /**
+   * How many entries there are. Without any, and without endpoints: QUORATE_BACKUP_ENDPOINTS.
+   */
+  size_t backup_endpoint_count;
+  /**
+   * A credentials file for the standby cluster, if it has a CA of its own. NULL is
+   * QUORATE_BACKUP_CREDENTIALS.
+   */
+  const char *backup_credentials;
 } quorate_client_options_t;
 
 /**
@@ -1081,6 +1095,22 @@ typedef struct quorate_metrics_t {
    * Services that could not be written.
    */
   uint64_t cache_files_failed;
+  /**
+   * 1 if the client has a registry session with its backup cluster.
+   */
+  uint64_t backup_connected;
+  /**
+   * This client's instances that are registered in the backup cluster.
+   */
+  uint64_t backup_registrations;
+  /**
+   * Services that are discovered from the backup cluster.
+   */
+  uint64_t backup_services;
+  /**
+   * 1 if keys, leases and locks use the backup cluster, because it was promoted.
+   */
+  uint64_t backup_promoted;
 } quorate_metrics_t;
 
 /**
@@ -1139,6 +1169,14 @@ typedef struct quorate_server_t {
    * How many of these there are.
    */
   size_t problem_count;
+  /**
+   * Whether it is one of the backup endpoints.
+   */
+  bool backup;
+  /**
+   * Whether the client uses its cluster for keys, leases and locks.
+   */
+  bool active;
 } quorate_server_t;
 
 /**

@@ -791,6 +791,8 @@ struct Options {
   std::optional<std::string> tls_ca = {}, tls_cert = {}, tls_key = {}, tls_server_name = {};
   std::optional<std::string> credentials = {}, user = {}, password = {}, password_file = {};
   std::optional<std::string> token = {};
+  std::vector<std::string> backup_endpoints = {};
+  std::optional<std::string> backup_credentials = {};
 };
 
 struct ServerStatus {
@@ -799,6 +801,7 @@ struct ServerStatus {
   std::uint64_t member_id, cluster_id, leader, term, raft_index, raft_applied_index, db_size;
   std::int64_t revision;
   std::vector<std::string> problems;
+  bool backup = false, active = true;
 };
 
 /* A connection to a Quorate cluster, for all threads of a program. */
@@ -830,6 +833,11 @@ class Client {
     options.password = detail::optional_text(given.password);
     options.password_file = detail::optional_text(given.password_file);
     options.token = detail::optional_text(given.token);
+    std::vector<const char *> backups;
+    for (const auto &endpoint : given.backup_endpoints) backups.push_back(detail::text(endpoint));
+    options.backup_endpoints = backups.data();
+    options.backup_endpoint_count = backups.size();
+    options.backup_credentials = detail::optional_text(given.backup_credentials);
     std::vector<quorate_setting_t> settings;
     for (const auto &[name, value] : given.balancer) settings.push_back({detail::text(name), value});
     options.balancer = settings.data();
@@ -880,6 +888,8 @@ class Client {
       ServerStatus status{one.address,   one.version, std::nullopt,   one.member_id,
                           one.cluster_id, one.leader,  one.term,       one.raft_index,
                           one.raft_applied_index,      one.db_size,    one.revision, {}};
+      status.backup = one.backup;
+      status.active = one.active;
       if (one.error != nullptr) {
         status.error.emplace(one.error->code, one.error->message, one.error->retryable,
                              one.error->next_step);

@@ -173,6 +173,14 @@ pub struct quorate_metrics_t {
     pub cache_files_written: u64,
     /// Services that could not be written.
     pub cache_files_failed: u64,
+    /// 1 if the client has a registry session with its backup cluster.
+    pub backup_connected: u64,
+    /// This client's instances that are registered in the backup cluster.
+    pub backup_registrations: u64,
+    /// Services that are discovered from the backup cluster.
+    pub backup_services: u64,
+    /// 1 if keys, leases and locks use the backup cluster, because it was promoted.
+    pub backup_promoted: u64,
 }
 
 /// Reads what the client has counted, from memory.
@@ -218,6 +226,10 @@ fn counts(metrics: &quorate::Metrics) -> quorate_metrics_t {
         cache_files_bad: metrics.cache_files_bad,
         cache_files_written: metrics.cache_files_written,
         cache_files_failed: metrics.cache_files_failed,
+        backup_connected: metrics.backup.connected.into(),
+        backup_registrations: metrics.backup.registrations,
+        backup_services: metrics.backup.services,
+        backup_promoted: metrics.backup.promoted.into(),
     }
 }
 
@@ -250,6 +262,10 @@ pub struct quorate_server_t {
     pub problems: *const *const c_char,
     /// How many of these there are.
     pub problem_count: usize,
+    /// Whether it is one of the backup endpoints.
+    pub backup: bool,
+    /// Whether the client uses its cluster for keys, leases and locks.
+    pub active: bool,
 }
 
 /// How all servers are, in the order of the client's endpoints.
@@ -307,6 +323,8 @@ fn server(memory: &Bump, status: &ServerStatus) -> quorate_server_t {
         db_size: 0,
         problems: list(memory, [].into_iter()),
         problem_count: 0,
+        backup: status.backup,
+        active: status.active,
     };
     match &status.result {
         Err(error) => server.error = one(memory, error::read(memory, error)),

@@ -201,6 +201,14 @@ pub struct quorate_client_options_t {
     pub password_file: *const c_char,
     /// A JWT to send instead of logging in.
     pub token: *const c_char,
+    /// The servers of a standby cluster. The client registers in both clusters, discovers from the
+    /// standby while the primary is unreachable, and uses it for keys and locks once it is promoted.
+    pub backup_endpoints: *const *const c_char,
+    /// How many entries there are. Without any, and without endpoints: QUORATE_BACKUP_ENDPOINTS.
+    pub backup_endpoint_count: usize,
+    /// A credentials file for the standby cluster, if it has a CA of its own. NULL is
+    /// QUORATE_BACKUP_CREDENTIALS.
+    pub backup_credentials: *const c_char,
 }
 
 // SAFETY: pointers and numbers, any bytes are a value; it starts with its size.
@@ -233,6 +241,9 @@ unsafe impl Options for quorate_client_options_t {
             password: ptr::null(),
             password_file: ptr::null(),
             token: ptr::null(),
+            backup_endpoints: ptr::null(),
+            backup_endpoint_count: 0,
+            backup_credentials: ptr::null(),
             algorithm: quorate_algorithm_t::QUORATE_P2C as i32,
         }
     }
@@ -261,6 +272,11 @@ pub(crate) unsafe fn builder(options: *const quorate_client_options_t) -> Result
                 options.endpoints,
                 options.endpoint_count,
                 "endpoints",
+            )?)
+            .backup_endpoints(texts(
+                options.backup_endpoints,
+                options.backup_endpoint_count,
+                "backup_endpoints",
             )?)
             .request_timeout(milliseconds(
                 options.request_timeout_ms,
@@ -307,6 +323,9 @@ pub(crate) unsafe fn builder(options: *const quorate_client_options_t) -> Result
         }
         if let Some(value) = optional_text(options.token, "token")? {
             builder = builder.token(value);
+        }
+        if let Some(file) = optional_path(options.backup_credentials) {
+            builder = builder.backup_credentials(file);
         }
         if let Some(name) = optional_text(options.client_name, "client_name")? {
             builder = builder.client_name(name);

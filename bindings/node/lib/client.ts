@@ -80,6 +80,13 @@ export interface ClientOptions {
   /** A JWT to send instead of logging in.
    * Default: `QUORATE_TOKEN`. */
   token?: string | undefined;
+  /** The servers of a standby cluster, as an array or separated by commas. The client registers in both
+   * clusters, discovers from the standby while the primary is unreachable, and uses it for keys and locks
+   * once it is promoted. Default: `QUORATE_BACKUP_ENDPOINTS` if no servers are given. */
+  backupEndpoints?: string | readonly string[] | undefined;
+  /** A `credentials` file for the standby cluster, if it has a CA of its own.
+   * Default: `QUORATE_BACKUP_CREDENTIALS`. */
+  backupCredentials?: string | undefined;
 }
 
 const SECURITY = [
@@ -92,6 +99,7 @@ const SECURITY = [
   'password',
   'passwordFile',
   'token',
+  'backupCredentials',
 ] as const;
 
 const OPTIONS = [
@@ -105,6 +113,7 @@ const OPTIONS = [
   'staticInstances',
   'selectors',
   'majority',
+  'backupEndpoints',
   ...SECURITY,
 ] as const;
 
@@ -172,7 +181,12 @@ export class Client implements AsyncDisposable {
     // The native module's own error would quote the value, which may be a secret.
     const wrong = SECURITY.find((name) => given[name] !== undefined && typeof given[name] !== 'string');
     if (wrong !== undefined) throw new TypeError(`the option ${wrong} must be a string`);
-    this.#core = call(() => new native.Core({ ...given, endpoints }));
+    const backups = options?.backupEndpoints ?? [];
+    if (typeof backups[Symbol.iterator] !== 'function') {
+      throw new TypeError("the option backupEndpoints must be a string or an array, such as 'a:2379,b:2379'");
+    }
+    const backupEndpoints = typeof backups === 'string' ? [backups] : [...backups];
+    this.#core = call(() => new native.Core({ ...given, endpoints, backupEndpoints }));
     this.#picks = new Picks(this.#core);
     opened(this);
   }

@@ -280,6 +280,10 @@ export interface CoreOptions {
   passwordFile?: string
   /** A JWT to send instead of logging in. */
   token?: string
+  /** The servers of a standby cluster. */
+  backupEndpoints?: Array<string>
+  /** A credentials file for the standby cluster, if it has a CA of its own. */
+  backupCredentials?: string
 }
 
 /** Deletes a key. */
@@ -576,6 +580,10 @@ export interface ServerStatus {
   info: ServerInfo | null
   /** Why it could not be asked; `null` if it could. */
   error: string | null
+  /** Whether it is one of the backup endpoints. */
+  backup: boolean
+  /** Whether the client uses its cluster for keys, leases and locks. */
+  active: boolean
 }
 
 /**

@@ -54,12 +54,17 @@ pub struct CoreOptions {
     pub password_file: Option<String>,
     /// A JWT to send instead of logging in.
     pub token: Option<String>,
+    /// The servers of a standby cluster.
+    pub backup_endpoints: Option<Vec<String>>,
+    /// A credentials file for the standby cluster, if it has a CA of its own.
+    pub backup_credentials: Option<String>,
 }
 
 impl CoreOptions {
     pub(crate) fn builder(self) -> Result<Builder> {
         let mut builder = Client::builder()
             .endpoints(self.endpoints)
+            .backup_endpoints(self.backup_endpoints.unwrap_or_default())
             .majority(self.majority.unwrap_or_default());
         if let Some(value) = self.tls_ca {
             builder = builder.tls_ca(value);
@@ -87,6 +92,9 @@ impl CoreOptions {
         }
         if let Some(value) = self.token {
             builder = builder.token(value);
+        }
+        if let Some(value) = self.backup_credentials {
+            builder = builder.backup_credentials(value);
         }
         for (service, selector) in self.selectors.unwrap_or_default() {
             builder = builder.selector(service, selector);

@@ -71,10 +71,12 @@ impl Core {
         selectors: HashMap<String, String>,
         majority: &Bound<'_, PyAny>,
         security: Security<'_>,
+        backup_endpoints: Vec<String>,
     ) -> PyResult<Self> {
         let mut builder = security
             .apply(Client::builder())?
             .endpoints(endpoints)
+            .backup_endpoints(backup_endpoints)
             .majority(arguments::boolean("majority", majority)?)
             .request_timeout(duration(request_timeout)?)
             .connect_timeout(duration(connect_timeout)?)

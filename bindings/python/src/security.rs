@@ -17,6 +17,7 @@ pub(crate) struct Security<'py> {
     password: Bound<'py, PyAny>,
     password_file: Bound<'py, PyAny>,
     token: Bound<'py, PyAny>,
+    backup_credentials: Bound<'py, PyAny>,
 }
 
 impl Security<'_> {
@@ -47,6 +48,9 @@ impl Security<'_> {
         }
         if let Some(value) = self.token.extract::<Option<String>>()? {
             builder = builder.token(value);
+        }
+        if let Some(value) = self.backup_credentials.extract::<Option<PathBuf>>()? {
+            builder = builder.backup_credentials(value);
         }
         Ok(builder)
     }

@@ -269,25 +269,30 @@ pub(crate) fn server_statuses(py: Python<'_>, all: Vec<ServerStatus>) -> Object 
     let class = &classes(py)?.server_status;
     tuple(
         py,
-        all.into_iter().map(|status| match status.result {
-            Ok(info) => class.call1(
-                py,
-                (
-                    status.address,
-                    info.version,
-                    info.member_id,
-                    info.cluster_id,
-                    info.leader,
-                    info.term,
-                    info.revision,
-                    info.db_size,
-                    PyTuple::new(py, info.errors)?,
+        all.into_iter().map(|status| {
+            let named = PyDict::new(py);
+            named.set_item("backup", status.backup)?;
+            named.set_item("active", status.active)?;
+            match status.result {
+                Ok(info) => class.call(
+                    py,
+                    (
+                        status.address,
+                        info.version,
+                        info.member_id,
+                        info.cluster_id,
+                        info.leader,
+                        info.term,
+                        info.revision,
+                        info.db_size,
+                        PyTuple::new(py, info.errors)?,
+                    ),
+                    Some(&named),
                 ),
-            ),
-            Err(error) => {
-                let named = PyDict::new(py);
-                named.set_item("error", error.to_string())?;
-                class.call(py, (status.address,), Some(&named))
+                Err(error) => {
+                    named.set_item("error", error.to_string())?;
+                    class.call(py, (status.address,), Some(&named))
+                }
             }
         }),
     )
@@ -295,7 +300,7 @@ pub(crate) fn server_statuses(py: Python<'_>, all: Vec<ServerStatus>) -> Object 
 
 pub(crate) fn metrics(py: Python<'_>, metrics: Metrics) -> PyResult<Bound<'_, PyDict>> {
     let counts = PyDict::new(py);
-    for (name, count) in metrics.named() {
+    for (name, count) in metrics.named().into_iter().chain(metrics.backup.named()) {
         counts.set_item(name, count)?;
     }
     Ok(counts)

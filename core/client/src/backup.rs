@@ -7,6 +7,8 @@ use std::time::Duration;
 use quorate_types::{Error, ErrorCode};
 
 use crate::driver::call::Calls;
+use crate::driver::dialer::Dialer;
+use crate::engine::promotion::Site;
 use crate::error::is_denial;
 use crate::{Builder, Client};
 
@@ -36,6 +38,18 @@ impl Builder {
 }
 
 impl Client {
+    /// The backup cluster's endpoints and dialer, if it has been promoted. For the command line's raw calls.
+    #[doc(hidden)]
+    pub async fn promoted_backup(&self) -> Option<(Vec<String>, Dialer)> {
+        let sites = self.inner.calls.sites();
+        self.inner
+            .closing
+            .run_until_cancelled(sites.decided())
+            .await?;
+        let endpoints = self.inner.options.backup_endpoints.clone();
+        (sites.active_site() == Site::Backup).then(|| (endpoints, sites.active().dialer().clone()))
+    }
+
     /// Makes a call that reads the registry or a server's status: in the primary cluster and, if that is slow or
     /// unreachable, in the backup.
     pub(crate) async fn call_either<T, F>(&self, call: impl Fn(Calls) -> F) -> Result<T, Error>

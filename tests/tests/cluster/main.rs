@@ -1,6 +1,7 @@
 //! Three server processes as one: what is written on one is read on all, and what happens to it when processes are
 //! killed, paused and restarted.
 
+mod backup_endpoints;
 #[path = "../../../core/client/tests/failures/balancer.rs"]
 mod balancer;
 mod disaster;

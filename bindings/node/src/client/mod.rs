@@ -104,7 +104,8 @@ impl Core {
     /// What this client has counted so far.
     #[napi]
     pub fn metrics(&self) -> HashMap<String, f64> {
-        let counts = self.client.metrics().named().into_iter();
+        let metrics = self.client.metrics();
+        let counts = metrics.named().into_iter().chain(metrics.backup.named());
         counts
             .map(|(name, count)| (name.to_owned(), number(count)))
             .collect()

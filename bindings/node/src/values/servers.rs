@@ -38,6 +38,10 @@ pub struct ServerStatus {
     pub info: Option<ServerInfo>,
     /// Why it could not be asked; `null` if it could.
     pub error: Option<String>,
+    /// Whether it is one of the backup endpoints.
+    pub backup: bool,
+    /// Whether the client uses its cluster for keys, leases and locks.
+    pub active: bool,
 }
 
 impl IntoJs for Vec<quorate::ServerStatus> {
@@ -60,6 +64,8 @@ impl IntoJs for Vec<quorate::ServerStatus> {
                     errors: info.errors,
                 }),
                 error,
+                backup: status.backup,
+                active: status.active,
             }
         });
         give(env, all.collect::<Vec<_>>())

@@ -14,6 +14,10 @@ Algorithm = Literal["p2c", "weighted_random", "weighted_round_robin", "maglev"]
 SortBy = Literal["key", "version", "create_revision", "mod_revision", "value"]
 
 
+def _addresses(given: str | Iterable[str] | None) -> list[str]:
+    return [given] if isinstance(given, str) else list(given or ())
+
+
 class BaseClient:
     """See ``Client`` and ``AsyncClient``."""
 
@@ -40,6 +44,8 @@ class BaseClient:
         password: str | None = None,
         password_file: str | os.PathLike[str] | None = None,
         token: str | None = None,
+        backup_endpoints: str | Iterable[str] | None = None,
+        backup_credentials: str | os.PathLike[str] | None = None,
     ) -> None:
         """Does not connect yet: see ``connected``.
 
@@ -71,10 +77,16 @@ class BaseClient:
         ``credentials``: one PEM file with a key, its certificate and the CA.
         ``user``, with ``password`` or ``password_file``: the client logs in whenever it needs to.
         ``token``: a JWT to send instead of logging in.
+
+        ``backup_endpoints``: the servers of a standby cluster. The client registers in both
+        clusters, discovers from the standby while the primary is unreachable, and uses it for keys
+        and locks once it is promoted. Default: ``QUORATE_BACKUP_ENDPOINTS`` if no ``servers`` are
+        given.
+        ``backup_credentials``: a ``credentials`` file for the standby, if it has a CA of its own.
         """
         static = static_instances or {}
         self._core = _quorate.Core(
-            [servers] if isinstance(servers, str) else list(servers or ()),
+            _addresses(servers),
             namespace,
             cache_dir,
             request_timeout,
@@ -98,7 +110,9 @@ class BaseClient:
                 "password": password,
                 "password_file": password_file,
                 "token": token,
+                "backup_credentials": backup_credentials,
             },
+            _addresses(backup_endpoints),
         )
         _logging.start()
 

@@ -211,3 +211,7 @@ class ServerStatus:
     #: What is wrong, in its own words.
     errors: tuple[str, ...] = ()
     error: str | None = None
+    #: Whether it is one of the backup endpoints.
+    backup: bool = False
+    #: Whether the client uses its cluster for keys, leases and locks.
+    active: bool = True

@@ -129,6 +129,10 @@ impl Servers {
         (server, self.open(server))
     }
 
+    pub(crate) fn dialer(&self) -> &Dialer {
+        &self.shared.options.dialer
+    }
+
     pub(super) fn cluster(&self) -> &Arc<Cluster> {
         &self.shared.options.cluster
     }

@@ -4,6 +4,7 @@
 
 mod admin;
 mod auth;
+mod backup;
 mod cert;
 mod cluster_version;
 mod command;
@@ -72,6 +73,8 @@ pub(crate) struct Connection {
         default_value = "127.0.0.1:2379"
     )]
     endpoints: Vec<String>,
+    #[command(flatten)]
+    backup: Box<backup::Backup>,
     /// Namespace of services. It does not apply to keys, locks or elections
     #[arg(
         long,
@@ -108,6 +111,7 @@ impl Connection {
             let builder = Client::builder()
                 .endpoints(self.endpoints.clone())
                 .request_timeout(self.request_timeout);
+            let builder = self.backup.apply(builder, &self.endpoints);
             self.security.apply(builder)?.dialer()
         });
         dialer.as_ref().map_err(failure)
@@ -287,10 +291,10 @@ async fn answer(command: ClientCommand) -> Ending {
         ClientCommand::Snapshot(arguments) => snapshot::run(arguments).await,
         ClientCommand::Mirror(arguments) => Box::pin(mirror::run(*arguments)).await,
         ClientCommand::Standby(arguments) => Box::pin(standby::run(arguments)).await,
-        ClientCommand::Compact(with) => with.run(compact::run).await,
+        ClientCommand::Compact(with) => with.without_backup().run(compact::run).await,
         ClientCommand::Defrag(connection) => defrag::run(connection).await,
-        ClientCommand::Status(with) => with.run(status::run).await,
-        ClientCommand::Doctor(with) => with.run(doctor::run).await,
+        ClientCommand::Status(with) => with.without_backup().run(status::run).await,
+        ClientCommand::Doctor(with) => with.without_backup().run(doctor::run).await,
         ClientCommand::Slots(arguments) => slots::run(arguments).await,
         ClientCommand::Resize(arguments) => resize::run(arguments).await,
         ClientCommand::Cert(arguments) => cert::run(arguments).await,
@@ -313,7 +317,10 @@ impl<A: Args> With<A> {
         configure: impl FnOnce(quorate::Builder) -> quorate::Builder,
         command: impl AsyncFnOnce(&Context, A) -> Ending,
     ) -> Ending {
-        let client = configure(Client::builder())
+        let Connection {
+            backup, endpoints, ..
+        } = &self.connection;
+        let client = configure(backup.apply(Client::builder(), endpoints))
             .endpoints(self.connection.endpoints.clone())
             .namespace(&self.connection.namespace)
             .request_timeout(self.connection.request_timeout)

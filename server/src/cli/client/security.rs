@@ -119,7 +119,7 @@ impl Security {
 }
 
 /// Unlike clap's own parser, it accepts the empty path, which unsets the option.
-fn path() -> impl TypedValueParser<Value = PathBuf> {
+pub(super) fn path() -> impl TypedValueParser<Value = PathBuf> {
     OsStringValueParser::new().map(PathBuf::from)
 }
 

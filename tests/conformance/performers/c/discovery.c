@@ -42,6 +42,8 @@ static void open_client(struct command *command) {
   options.password = get_text(command, "password");
   options.password_file = get_text(command, "password_file");
   options.token = get_text(command, "token");
+  options.backup_endpoints = get_list(command, &options.backup_endpoint_count, "backup_endpoints");
+  options.backup_credentials = get_text(command, "backup_credentials");
   options.request_timeout_ms = get_number(command, options.request_timeout_ms, INT64_MIN, INT64_MAX,
                                           "request_timeout_ms");
   options.connect_timeout_ms = get_number(command, options.connect_timeout_ms, INT64_MIN, INT64_MAX,
@@ -131,6 +133,10 @@ static void metrics(struct command *command) {
       COUNT(cache_files_bad);
       COUNT(cache_files_written);
       COUNT(cache_files_failed);
+      COUNT(backup_connected);
+      COUNT(backup_registrations);
+      COUNT(backup_services);
+      COUNT(backup_promoted);
     }
   }
   let_go(of);
@@ -147,6 +153,8 @@ static void server_status(struct command *command) {
     for (size_t i = 0; i < list->server_count; i++) {
       const quorate_server_t *server = list->servers[i];
       put_text(command, key_of("server.%zu.address", i), server->address);
+      put_text(command, key_of("server.%zu.backup", i), server->backup ? "true" : "false");
+      put_text(command, key_of("server.%zu.active", i), server->active ? "true" : "false");
       if (server->error != NULL) {
         put_text(command, key_of("server.%zu.error", i), server->error->message);
         continue;

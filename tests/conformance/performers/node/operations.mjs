@@ -50,6 +50,8 @@ export async function open(args) {
     password: args.text('password'),
     passwordFile: args.text('password_file'),
     token: args.text('token'),
+    backupEndpoints: args.texts('backup_endpoints'),
+    backupCredentials: args.text('backup_credentials'),
     staticInstances: Object.keys(staticInstances).length > 0 ? staticInstances : undefined,
   });
   args.end();
@@ -82,9 +84,9 @@ export async function server_status(args, signal) {
   args.end();
   const fields = new Fields();
   const all = await client.serverStatus({ signal });
-  all.forEach(({ address, info, error }, number) => {
+  all.forEach(({ address, info, error, backup, active }, number) => {
     const told = info && (({ version, leader, term, revision }) => ({ version, leader, term, revision }))(info);
-    fields.putUnder(`server.${number}.`, new Fields({ address, ...(told ?? { error }) }));
+    fields.putUnder(`server.${number}.`, new Fields({ address, backup, active, ...(told ?? { error }) }));
   });
   return fields;
 }

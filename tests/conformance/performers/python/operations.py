@@ -77,6 +77,8 @@ class Operations:
             password=arguments.text("password"),
             password_file=arguments.text("password_file"),
             token=arguments.text("token"),
+            backup_endpoints=arguments.texts("backup_endpoints"),
+            backup_credentials=arguments.text("backup_credentials"),
             static_instances=static or None,
             balancer=_settings(arguments.chosen("balancer.")) or None,
         )
@@ -106,7 +108,7 @@ class Operations:
         arguments.end()
         fields = Fields()
         for number, status in enumerate(await done(client.server_status())):
-            under = Fields(address=status.address)
+            under = Fields(address=status.address, backup=status.backup, active=status.active)
             if status.error is not None:
                 under.set("error", status.error)
             else:

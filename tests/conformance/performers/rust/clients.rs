@@ -17,6 +17,9 @@ pub(crate) fn open(arguments: &mut Arguments) -> Done {
     if let Some(endpoints) = arguments.texts("endpoints")? {
         builder = builder.endpoints(endpoints);
     }
+    if let Some(endpoints) = arguments.texts("backup_endpoints")? {
+        builder = builder.backup_endpoints(endpoints);
+    }
     if let Some(namespace) = arguments.text("namespace")? {
         builder = builder.namespace(namespace);
     }
@@ -32,7 +35,7 @@ pub(crate) fn open(arguments: &mut Arguments) -> Done {
     if let Some(client_name) = arguments.text("client_name")? {
         builder = builder.client_name(client_name);
     }
-    let security: [(&str, Setter); 9] = [
+    let security: [(&str, Setter); 10] = [
         ("tls_ca", Builder::tls_ca),
         ("tls_cert", Builder::tls_cert),
         ("tls_key", Builder::tls_key),
@@ -42,6 +45,7 @@ pub(crate) fn open(arguments: &mut Arguments) -> Done {
         ("password", Builder::password),
         ("password_file", Builder::password_file),
         ("token", Builder::token),
+        ("backup_credentials", Builder::backup_credentials),
     ];
     for (key, set) in security {
         if let Some(value) = arguments.text(key)? {
@@ -100,7 +104,7 @@ pub(crate) fn metrics(arguments: &mut Arguments) -> Done {
     let metrics = NAMES.client(arguments)?.metrics();
     arguments.end()?;
     let mut fields = Fields::new();
-    for (name, count) in metrics.named() {
+    for (name, count) in metrics.named().into_iter().chain(metrics.backup.named()) {
         fields.show(name, count);
     }
     Ok(fields)
@@ -113,6 +117,8 @@ pub(crate) async fn server_status(arguments: &mut Arguments) -> Done {
     for (number, status) in client.server_status().await.into_iter().enumerate() {
         let key = |what: &str| format!("server.{number}.{what}");
         fields.set(key("address"), &status.address);
+        fields.show(key("backup"), status.backup);
+        fields.show(key("active"), status.active);
         match status.result {
             Ok(info) => {
                 fields.set(key("version"), &info.version);

@@ -1,5 +1,6 @@
 //! `quorate serve --secure`, `quorate token` and `quorate cert`, as an operator uses them.
 
+mod backup_endpoints;
 mod certificates;
 mod joining;
 mod renewal;

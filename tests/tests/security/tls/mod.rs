@@ -1,6 +1,7 @@
 //! TLS on the server's ports, and on the connections that it opens.
 
 mod clients;
+mod expiry;
 mod migration;
 mod outgoing;
 mod peers;

@@ -274,7 +274,8 @@ async fn call<T, Response: Future<Output = Result<T, Status>>>(
     timeout: Duration,
     request: impl Fn(LeaseClient<Channel>) -> Response,
 ) -> Result<T, Failure> {
-    let outcome = first(&context.connection, timeout, |channel| {
+    let connection = context.connection_for_keys().await;
+    let outcome = first(&connection, timeout, |channel| {
         let response = request(LeaseClient::new(channel).max_decoding_message_size(MAX_RESPONSE));
         async move {
             match response.await {
