@@ -8,8 +8,8 @@ use quorate_types::{Error, ErrorCode};
 
 use crate::driver::call::Calls;
 use crate::driver::dialer::Dialer;
+use crate::driver::tls_outage::is_tls_failure;
 use crate::engine::promotion::Site;
-use crate::error::is_denial;
 use crate::{Builder, Client};
 
 /// How long a call waits for the primary before it tries the backup too.
@@ -89,6 +89,5 @@ impl Client {
 
 /// Whether the cluster has not decided the call. A failed handshake may be the fault of its certificate.
 fn is_outage(error: &Error) -> bool {
-    matches!(error.code(), ErrorCode::Unavailable | ErrorCode::Timeout)
-        || (is_denial(error) && error.message().contains("TLS: "))
+    matches!(error.code(), ErrorCode::Unavailable | ErrorCode::Timeout) || is_tls_failure(error)
 }

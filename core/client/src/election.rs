@@ -19,7 +19,7 @@ use crate::client::Inner;
 use crate::driver::call::Repeat;
 use crate::engine::ticket::{oldest, prefix_of, put_if_created};
 use crate::engine::watches::WatchSpec;
-use crate::holding::{DEFAULT_TTL, Holding, Wanted, lost_before, patient_range};
+use crate::holding::{DEFAULT_TTL, Holding, Wanted, first_range, lost_before, patient_range};
 use crate::kv::{KeyValue, prefix_end, range, txn_call};
 use crate::watch::{EventKind, KeyWatch, WatchBatch, watch};
 
@@ -233,7 +233,11 @@ impl Observer {
     }
 
     async fn look(&mut self) -> Result<(), Error> {
-        let result = patient_range(&self.inner, &oldest(&self.prefix)).await?;
+        let request = oldest(&self.prefix);
+        let result = match self.seen {
+            0 => first_range(&self.inner, &request).await?,
+            _ => patient_range(&self.inner, &request).await?,
+        };
         self.seen = result.revision;
         match result.kvs.into_iter().next() {
             Some(kv) => self.show(kv.into()),

@@ -14,7 +14,8 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 
 use crate::client::Inner;
 use crate::driver::call::{Repeat, closed};
-use crate::driver::leader_check;
+use crate::driver::tls_outage::{TlsOutage, is_tls_failure};
+use crate::driver::{leader_check, now};
 use crate::engine::backoff::Backoff;
 use crate::engine::ticket::{Step, Ticket, oldest, prefix_of};
 use crate::engine::watches::WatchSpec;
@@ -137,7 +138,9 @@ impl Wanted {
         let mut backoff = Backoff::default();
         let mut reached_server = false;
         loop {
-            let granted = retry_if(waits && reached_server, inner, || grant(inner, self.ttl));
+            let granted = retry_if(waits && reached_server, true, inner, || {
+                grant(inner, self.ttl)
+            });
             let lease = slot.insert(granted.await?);
             reached_server = true;
             let mut ticket = Ticket::new(&self.name, lease.id(), self.value.clone(), waits);
@@ -189,7 +192,7 @@ async fn walk(inner: &Arc<Inner>, ticket: &mut Ticket, waits: bool) -> Result<St
         step = match step {
             Step::Enter(txn) => {
                 let enter = || txn_call(&inner.calls, &txn, Repeat::Safe);
-                ticket.entered(&retry_if(waits, inner, enter).await?)
+                ticket.entered(&retry_if(waits, true, inner, enter).await?)
             }
             Step::Find(request) => ticket.found(&patient_range(inner, &request).await?),
             Step::Verify(request) => ticket.verified(&patient_range(inner, &request).await?),
@@ -208,17 +211,38 @@ pub(crate) async fn patient_range(
     inner: &Arc<Inner>,
     request: &RangeRequest,
 ) -> Result<RangeResult, Error> {
-    retry_if(true, inner, || range(&inner.calls, request)).await
+    retry_if(true, true, inner, || range(&inner.calls, request)).await
 }
 
-/// Makes an idempotent call; with `retry`, repeats it until a server responds or the client closes.
-async fn retry_if<T, F>(retry: bool, inner: &Inner, call: impl Fn() -> F) -> Result<T, Error>
+/// The same for a caller's first read, which reports a TLS failure at once.
+pub(crate) async fn first_range(
+    inner: &Arc<Inner>,
+    request: &RangeRequest,
+) -> Result<RangeResult, Error> {
+    retry_if(true, false, inner, || range(&inner.calls, request)).await
+}
+
+/// Makes an idempotent call; with `retry`, repeats it until a server responds or the client closes. With
+/// `awaits_renewal`, a TLS failure is repeated too, for as long as a renewed certificate may be on its way.
+async fn retry_if<T, F>(
+    retry: bool,
+    awaits_renewal: bool,
+    inner: &Inner,
+    call: impl Fn() -> F,
+) -> Result<T, Error>
 where
     F: Future<Output = Result<T, Error>>,
 {
     let mut backoff = Backoff::default();
+    let mut tls = TlsOutage::default();
     loop {
         match call().await {
+            Err(error) if retry && is_tls_failure(&error) => {
+                let is_certain = error.code() == ErrorCode::Unauthenticated;
+                if tls.is_final(now()) || (is_certain && !awaits_renewal) {
+                    return Err(Error::new(ErrorCode::Unauthenticated, error.message()));
+                }
+            }
             Err(error)
                 if retry && matches!(error.code(), ErrorCode::Unavailable | ErrorCode::Timeout) =>
             {

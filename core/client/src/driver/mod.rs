@@ -17,7 +17,7 @@ pub(crate) mod promotion;
 pub(crate) mod servers;
 pub(crate) mod session;
 pub(crate) mod sites;
-mod tls_outage;
+pub(crate) mod tls_outage;
 pub(crate) mod watch_buffer;
 mod watch_starts;
 pub(crate) mod watches;

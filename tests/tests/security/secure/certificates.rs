@@ -279,7 +279,7 @@ async fn an_open_connection_ends_when_its_certificate_expires() -> Result<()> {
     let mut watch = OwnedChild::spawn(command.stdout(Stdio::piped()).stderr(Stdio::null()))?;
     let mut events = BufReader::new(watch.child().stdout.take().unwrap());
     assert!(events.read_line(&mut String::new())? > 0);
-    // The watch reconnects, and that handshake fails.
+    // The watch reconnects, and that handshake fails. tls/expiry.rs covers how the watch ends.
     eventually(async || {
         ensure!(server.log().contains("expired"), "{}", server.log());
         Ok(())

@@ -54,10 +54,6 @@ async fn streams_outlast_a_late_renewal_and_end_with_the_cause_if_none_comes() -
         Ok(())
     })
     .await?;
-    // One more round trip, so that the waiter has read the queue and watches it.
-    client.put("key", "first").await?;
-    timeout(PATIENCE, watch.next()).await?.context("ended")??;
-    client.watch("key", WatchOptions::new())?.started().await?;
 
     identity.replace_with(&expired)?;
     server.restart()?;
@@ -70,9 +66,9 @@ async fn streams_outlast_a_late_renewal_and_end_with_the_cause_if_none_comes() -
     skip(&client, Duration::from_secs(20)).await;
     skip(&client, Duration::from_secs(20)).await;
     identity.replace_with(&pki.ca.issue(&Leaf::client("app"))?)?;
-    eventually(async || Ok(other.put("key", "second").await?)).await?;
+    other.get("key").await?;
+    other.put("key", "value").await?;
     timeout(PATIENCE, watch.next()).await?.context("ended")??;
-    client.watch("key", WatchOptions::new())?.started().await?;
     ensure!(!waiter.is_finished() && !observer.is_finished());
 
     identity.replace_with(&expired)?;

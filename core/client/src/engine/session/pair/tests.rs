@@ -39,7 +39,7 @@ fn removal(id: &str, reason: v1::RemovalReason) -> v1::Removal {
         id: id.to_owned(),
         revision: u64::MAX,
         reason: reason as i32,
-        ..Default::default()
+        removed_at_ms: 0,
     }
 }
 
