@@ -186,8 +186,8 @@ def test_the_difference_of_the_sizes_is_what_defragmentation_frees(servers):
     assert ratio() == 1
 
 
-def test_a_disarmed_alarm_returns_with_the_next_write_and_a_stale_one_clears_itself(servers):
-    server = servers.start("quorate-etcd", "--quota-backend-bytes", 100_000)
+def test_a_disarmed_alarm_returns_with_the_next_write(servers):
+    server = servers.start("serve", "--quota", 100_000)
 
     def alarms():
         return server.etcdctl("alarm", "list").stdout
@@ -200,7 +200,3 @@ def test_a_disarmed_alarm_returns_with_the_next_write_and_a_stale_one_clears_its
     assert not alarms()
     server.etcdctl("put", "b", "x")
     until("the alarm returns", alarms)
-    server.etcdctl("del", "a")
-    server.etcdctl("del", "b")
-    server.etcdctl("compact", "5", "--physical")
-    until("the alarm clears itself", lambda: not alarms())

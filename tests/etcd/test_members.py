@@ -1,6 +1,7 @@
 """Membership changes and per-member limits, as etcd's clients see them."""
 
 import json
+import re
 
 from servers import until
 
@@ -26,6 +27,14 @@ def test_a_future_voter_is_listed_as_a_voter_but_does_not_count_yet(servers):
         assert sum("isLearner" in member for member in members(server)) == learners
         assert "learner" in server.quorate("member", "list").stdout
         server.etcdctl("put", "still", "available")
+
+
+def test_a_new_member_is_listed_with_its_name_once_it_is_healthy(servers):
+    first, second = servers.start("quorate-etcd"), servers.member("quorate-etcd")
+    printed = first.etcdctl("member", "add", second.name, "--peer-urls", second.peer_url).stdout
+    second.env = dict(re.findall(r'(ETCD_INITIAL_CLUSTER\w*)="(.*)"', printed))
+    second.start().wait()
+    assert {member.get("name") for member in members(first)} == {first.name, second.name}
 
 
 def test_max_learners_counts_only_those_that_wait_for_a_promotion(servers):

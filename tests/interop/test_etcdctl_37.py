@@ -1,4 +1,4 @@
-"""The commands that are newer than etcdctl 3.5, against etcd 3.7 and Quorate."""
+"""etcdctl 3.7's newer commands, against etcd and Quorate, and its slow procedures."""
 
 import json
 import re
@@ -40,3 +40,19 @@ def test_a_streamed_get_prints_what_etcd_prints(servers):
 
     is_same = list(transcript(servers.start("quorate-etcd"))) == list(transcript(servers.start("etcd")))
     assert is_same
+
+
+def test_the_nospace_alarm_waits_for_a_disarm_and_then_clears_itself(servers):
+    server = servers.start("quorate-etcd", "--quota-backend-bytes", 100_000)
+
+    def fill_and_free():
+        server.etcdctl("put", "a", "x" * 100_000)
+        until("the alarm is raised", lambda: server.etcdctl("alarm", "list").stdout)
+        revision = json.loads(server.etcdctl("del", "a", "-w", "json").stdout)["header"]["revision"]
+        server.etcdctl("compact", revision, "--physical")
+        server.etcdctl("defrag")
+
+    fill_and_free()
+    assert "NOSPACE" in server.etcdctl("alarm", "disarm").stdout
+    fill_and_free()
+    until("the alarm clears itself", lambda: not server.etcdctl("alarm", "list").stdout)

@@ -104,6 +104,8 @@ pub(crate) struct EtcdBehaviour {
     pub(crate) max_learners: Option<usize>,
     /// Whether a member that will get its vote by itself is listed as a voter.
     pub(crate) lists_future_voters: bool,
+    /// Whether a list of members waits for the attributes of those that have just started.
+    pub(crate) awaits_publication: bool,
     /// Whether the `NOSPACE` alarm waits a while for an `alarm disarm` before it clears itself.
     pub(crate) awaits_disarm: bool,
     /// `Maintenance.Snapshot` sends etcd's file format.

@@ -13,8 +13,31 @@ use super::Member;
 /// How long a connection must have been up to count. etcd's 5 s count from a peer's start, and scripts wait that long;
 /// our connections can open up to a second later.
 const STABLE_AFTER: Duration = Duration::from_secs(4);
+/// The longest wait for running members to publish their names and client URLs.
+const PUBLISH_TIMEOUT: Duration = Duration::from_secs(2);
 
 impl Member {
+    /// Under `quorate etcd`, waits briefly until no connected member is listed as unstarted. An etcd member publishes its
+    /// name before it serves, so scripts build the next `--initial-cluster` from the list as soon as it is healthy.
+    pub(crate) async fn until_published(&self) {
+        let is_pending = |known: &MemberStatus| {
+            known.member.client_urls.is_empty() && self.connected_for(known.id).is_some()
+        };
+        let published = async {
+            loop {
+                let status = self.node().status();
+                if !status.members.iter().any(is_pending) {
+                    return;
+                }
+                self.node().members_change(status.members_since).await;
+            }
+        };
+        if self.options().etcd.awaits_publication {
+            // After that, the list shows what is known.
+            let _ = tokio::time::timeout(PUBLISH_TIMEOUT, published).await;
+        }
+    }
+
     /// Checks a MemberAdd of these addresses.
     pub(crate) fn check_addition(
         &self,

@@ -48,6 +48,7 @@ pub(super) fn member_options(
             strict_reconfig_check: config.etcd.strict_reconfig_check,
             max_learners: config.etcd.max_learners,
             lists_future_voters: config.from_etcd,
+            awaits_publication: config.from_etcd,
             awaits_disarm: config.from_etcd,
             sends_etcd_snapshots: config.from_etcd,
         },

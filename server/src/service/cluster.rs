@@ -85,6 +85,7 @@ impl Service {
         let (member, _) = self.admit_user(caller).await?;
         if request.linearizable {
             member.read_barrier().await?;
+            member.until_published().await;
         }
         Ok(MemberListResponse {
             header: header(member),
@@ -100,6 +101,7 @@ impl Service {
         let member = self.admit_member_change(caller).await?;
         let id = random_id().0;
         let peer_urls = peer_urls(request.peer_ur_ls)?;
+        member.until_published().await;
         // Concurrent requests must see each other's learners.
         let _turn = self.maintenance().adding_member.lock().await;
         member
