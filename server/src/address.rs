@@ -2,7 +2,32 @@
 
 use std::net::IpAddr;
 
-/// The `host:port` of an HTTP or HTTPS URL.
+/// The file of a `unix:` or `unixs:` URL. As in etcd, `unix://localhost:2379` is a file in the working directory.
+pub(crate) fn socket_path(url: &str) -> Option<&str> {
+    let rest = url.strip_prefix("unix:").or(url.strip_prefix("unixs:"))?;
+    // A host can have the name `unix`.
+    let is_port = rest.parse::<u16>().is_ok();
+    (!is_port).then(|| rest.strip_prefix("//").unwrap_or(rest))
+}
+
+pub(crate) fn is_unix(url: &str) -> bool {
+    socket_path(url).is_some()
+}
+
+/// Whether a URL's scheme requires TLS.
+pub(crate) fn is_tls(url: &str) -> bool {
+    url.starts_with("https://") || url.starts_with("unixs:") && is_unix(url)
+}
+
+/// The URL of the same address with TLS.
+pub(crate) fn with_tls(url: &str) -> String {
+    match url.split_once(':') {
+        Some((_, rest)) if is_unix(url) => format!("unixs:{rest}"),
+        _ => format!("https://{}", bare(url)),
+    }
+}
+
+/// The `host:port` of an HTTP or HTTPS URL. The URL of a Unix socket stays as it is.
 pub(crate) fn bare(url: &str) -> &str {
     let rest = url.strip_prefix("https://").unwrap_or(url);
     rest.trim_start_matches("http://").trim_end_matches('/')
@@ -37,15 +62,17 @@ pub(crate) fn is_wildcard(address: &str) -> bool {
     ip(address).is_some_and(|ip| ip.is_unspecified())
 }
 
-/// Whether the address leads to the machine of whoever connects to it: it is a loopback or wildcard address.
+/// Whether the address leads to the machine of whoever connects to it: it is a loopback or wildcard address, or a
+/// Unix socket.
 pub(crate) fn is_local(address: &str) -> bool {
-    split(address).0.eq_ignore_ascii_case("localhost")
+    is_unix(address)
+        || split(address).0.eq_ignore_ascii_case("localhost")
         || ip(address).is_some_and(|ip| ip.is_loopback() || ip.is_unspecified())
 }
 
 /// Why an address cannot be used, as a clause. A loopback address is fine unless other machines are involved.
 pub(crate) fn defect(address: &str, spans_machines: bool) -> Option<&'static str> {
-    if split(address).1.parse::<u16>() == Ok(0) {
+    if split(address).1.parse::<u16>() == Ok(0) && !is_unix(address) {
         Some("has port 0, to which nobody can connect")
     } else if is_wildcard(address) {
         Some("is a wildcard address, which other machines cannot reach")

@@ -1,16 +1,19 @@
 //! Opens the gRPC connections that this binary makes without the SDK: to peers, and for probes.
 
+use std::net::IpAddr;
+use std::os::fd::OwnedFd;
 use std::sync::Arc;
 
 use http::Uri;
 use hyper_util::client::legacy::connect::HttpConnector;
 use hyper_util::rt::TokioIo;
 use quorate_tls::{Connector, Stream};
-use tokio::net::TcpStream;
+use tokio::net::{TcpStream, UnixStream};
 use tonic::Status;
 use tonic::transport::{Channel, Endpoint};
 use tower::{BoxError, ServiceExt as _};
 
+use crate::address;
 use crate::tls::{Revocable, Revocations};
 
 /// Far above the stream window, so that h2 does not take a backlog of small messages for a flood; see
@@ -24,6 +27,8 @@ pub(crate) struct Outgoing {
     pub(crate) policy: Policy,
     /// Applies to the server's certificate.
     pub(crate) revocations: Option<Arc<Revocations>>,
+    /// The local address to connect from; `None`: the system chooses.
+    pub(crate) source: Option<IpAddr>,
 }
 
 /// What an address without `https://` gets. One with it always gets TLS.
@@ -48,26 +53,32 @@ pub(crate) async fn dial(
     tls: Option<&Connector>,
     configure: impl FnOnce(Endpoint) -> Endpoint,
 ) -> Result<Channel, String> {
+    // These addresses come from clients, who must not reach this machine's sockets.
+    if address::is_unix(address) {
+        return Err("invalid address".to_owned());
+    }
     let outgoing = tls.map(|connector| Outgoing {
         connector: connector.clone(),
         policy: Policy::Always,
-        revocations: None,
+        ..Outgoing::default()
     });
     dial_with(address, outgoing.as_ref(), configure).await
 }
 
-/// As [`dial`], with more say over TLS.
+/// As [`dial`], with more say over TLS. The address may also be a `unix:` or `unixs:` URL.
 pub(crate) async fn dial_with(
     address: &str,
     tls: Option<&Outgoing>,
     configure: impl FnOnce(Endpoint) -> Endpoint,
 ) -> Result<Channel, String> {
     let policy = match tls {
-        _ if address.starts_with("https://") => Policy::Always,
+        _ if address::is_tls(address) => Policy::Always,
         tls => tls.map_or(Policy::ByScheme, |tls| tls.policy),
     };
+    let path = address::socket_path(address).map(str::to_owned);
     let url = match policy {
-        Policy::Always => format!("https://{}", crate::address::bare(address)),
+        _ if path.is_some() => format!("http://{}", socket_host(address)),
+        Policy::Always => address::with_tls(address),
         _ if address.contains("://") => address.to_owned(),
         _ => format!("http://{address}"),
     };
@@ -78,26 +89,46 @@ pub(crate) async fn dial_with(
             // h2 counts every late response to a cancelled request, over the whole life of the connection.
             .http2_max_local_error_reset_streams(None),
     );
-    let connected = if policy == Policy::ByScheme {
-        endpoint.connect().await
+    let connected = if policy == Policy::ByScheme && path.is_none() {
+        let source = tls.and_then(|tls| tls.source);
+        endpoint.local_address(source).connect().await
     } else {
         let tls = Outgoing {
             policy,
             ..tls.cloned().unwrap_or_default()
         };
-        let connector = tower::service_fn(move |uri| Box::pin(open(tls.clone(), uri)));
+        let connector =
+            tower::service_fn(move |uri| Box::pin(open(tls.clone(), uri, path.clone())));
         endpoint.connect_with_connector(connector).await
     };
     connected.map_err(|error| quorate_tls::explain(&error).unwrap_or_else(|| root_cause(&error)))
 }
 
-async fn open(tls: Outgoing, uri: Uri) -> Result<TokioIo<Revocable<Stream>>, BoxError> {
+/// The name that a server behind a Unix socket must have in its certificate: the host of `unixs://HOST:PORT`, as in etcd.
+fn socket_host(url: &str) -> &str {
+    let host = address::socket_path(url).and_then(|path| path.rsplit_once(':'));
+    let host = host.map(|(host, _)| host);
+    host.filter(|host| !host.is_empty() && !host.contains('/'))
+        .unwrap_or("localhost")
+}
+
+async fn open(
+    tls: Outgoing,
+    uri: Uri,
+    path: Option<String>,
+) -> Result<TokioIo<Revocable<Stream>>, BoxError> {
     let host = uri.host().unwrap_or_default();
-    let stream = match tls.connector.connect(host, socket(&uri).await?).await {
+    let connect = || socket(&uri, path.as_deref(), tls.source);
+    let first = connect().await?;
+    let opened = match tls.policy {
+        Policy::ByScheme => Ok(first.into()),
+        Policy::Preferred | Policy::Always => tls.connector.connect(host, first).await,
+    };
+    let stream = match opened {
         Ok(stream) => stream,
         Err(error) if tls.policy == Policy::Preferred => {
             tracing::info!(%uri, %error, "connecting without TLS, because plaintext is still allowed");
-            socket(&uri).await?.into()
+            connect().await?.into()
         }
         Err(error) => return Err(error.into()),
     };
@@ -112,10 +143,20 @@ async fn open(tls: Outgoing, uri: Uri) -> Result<TokioIo<Revocable<Stream>>, Box
     )))
 }
 
-async fn socket(uri: &Uri) -> Result<TcpStream, BoxError> {
+async fn socket(
+    uri: &Uri,
+    path: Option<&str>,
+    source: Option<IpAddr>,
+) -> Result<TcpStream, BoxError> {
+    if let Some(path) = path {
+        // It is only read, written and shut down, with the same system calls as for TCP.
+        let socket = OwnedFd::from(UnixStream::connect(path).await?.into_std()?);
+        return Ok(TcpStream::from_std(socket.into())?);
+    }
     let mut connector = HttpConnector::new();
     connector.enforce_http(false);
     connector.set_nodelay(true);
+    connector.set_local_address(source);
     Ok(connector.oneshot(uri.clone()).await?.into_inner())
 }
 

@@ -38,6 +38,7 @@ mod failure;
 mod group;
 mod job;
 mod listener;
+mod log_output;
 mod logging;
 mod member;
 mod monitoring;

@@ -1,32 +1,34 @@
-//! Structured logs on stderr, for people (`text`) or programs (`json`).
+//! Structured logs, for people (`text`) or programs (`json`).
 
 mod etcd_json;
 
 use std::fmt;
-use std::io::IsTerminal;
+use std::sync::Arc;
 
 use tracing_subscriber::EnvFilter;
 use tracing_subscriber::field::RecordFields;
 use tracing_subscriber::fmt::format::{DefaultFields, FormatFields, Writer};
 
 use crate::config::{LogFormat, LogLevel};
+use crate::log_output::LogOutput;
 use crate::printable::printable;
 
 /// Of one event's message and fields in the text format, in characters.
 const MAX_EVENT: usize = 16 << 10;
 
-/// Sends the process's events to stderr from here on.
+/// Sends the process's events to `output` from here on.
 ///
 /// Called once per process; a second call changes nothing.
-pub(crate) fn start(format: LogFormat, level: &LogLevel, as_etcd: bool) {
+pub(crate) fn start(format: LogFormat, level: &LogLevel, as_etcd: bool, output: LogOutput) {
+    let is_terminal = output.is_terminal();
     let builder = tracing_subscriber::fmt()
         .with_env_filter(filter(level))
-        .with_writer(std::io::stderr)
+        .with_writer(Arc::new(output))
         // It would say on stderr that stderr is closed, and panic.
         .log_internal_errors(false);
     let outcome = match format {
         LogFormat::Text => builder
-            .with_ansi(std::io::stderr().is_terminal())
+            .with_ansi(is_terminal)
             .with_target(false)
             .fmt_fields(EscapedFields)
             .try_init(),

@@ -94,3 +94,8 @@ $(INTEROP_DIR)/etcd-mixin/alerts.json: | $(ETCD_34_DIR)/etcd
 	zcat $(ETCD_34_DIR)/../share/doc/etcd-server/etcd-mixin/mixin.libsonnet.gz >$(@D)/mixin.libsonnet
 	cd $(@D) && go run github.com/google/go-jsonnet/cmd/jsonnet@v0.22.0 -o alerts.json \
 		-e '(import "mixin.libsonnet").prometheusAlerts'
+
+.PHONY: interop-configuration
+interop: interop-configuration
+interop-configuration: $(INTEROP_NEEDS) $(ETCD_34_DIR)/etcd ## Start etcd and `quorate etcd` with generated configurations, and compare
+	$(INTEROP_PYTEST) tests/interop/test_configuration.py tests/interop/test_unix_sockets.py

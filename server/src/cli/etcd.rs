@@ -19,7 +19,7 @@ pub(super) fn run(line: impl IntoIterator<Item = OsString>) -> ExitCode {
     let environment = std::env::vars_os().map(|(name, value)| (text(name), text(value)));
     match EtcdRequest::read(line.into_iter().map(text), environment) {
         Ok(EtcdRequest::Serve(settings)) => {
-            super::run_server(settings.arguments, &settings.warnings)
+            super::run_server(settings.arguments, settings.warnings)
         }
         Ok(EtcdRequest::Version) => say(&version()),
         Ok(EtcdRequest::Help) => say(&etcd_help()),

@@ -22,6 +22,7 @@ use self::client::ClientCommand;
 use self::line::Line;
 use crate::config::{Config, ServeArguments, misspelt_variables};
 use crate::failure::Failure;
+use crate::log_output::LogOutput;
 use crate::{logging, serve};
 
 /// A service registry and coordination server, compatible with the etcd v3 gRPC API
@@ -133,7 +134,7 @@ pub(crate) fn run(line: impl IntoIterator<Item = OsString>) -> ExitCode {
     match command {
         Command::Serve(arguments) => {
             let names = std::env::vars_os().filter_map(|(name, _)| name.into_string().ok());
-            run_server(*arguments, &misspelt_variables(names))
+            run_server(*arguments, misspelt_variables(names))
         }
         Command::Etcd { line } => etcd::run(line),
         Command::Client(command) => client::run(*command),
@@ -156,15 +157,29 @@ fn parse(line: impl IntoIterator<Item = OsString>) -> (Line, Result<Command, cla
 }
 
 /// Runs a server to its end; `warnings` are the first it logs.
-fn run_server(arguments: ServeArguments, warnings: &[String]) -> ExitCode {
+fn run_server(arguments: ServeArguments, mut warnings: Vec<String>) -> ExitCode {
+    let spelling = arguments.etcd.spelling.clone();
     let outcome = Config::resolve(arguments).and_then(|config| {
-        logging::start(config.log_format, &config.log_level, config.from_etcd);
+        let output = LogOutput::open(
+            &config.etcd.log_targets,
+            config.etcd.log_rotation,
+            &mut warnings,
+        );
+        logging::start(
+            config.log_format,
+            &config.log_level,
+            config.from_etcd,
+            output,
+        );
         for warning in warnings {
             tracing::warn!("{warning}");
         }
         serve::run(config)
     });
-    exit_code(outcome)
+    exit_code(
+        outcome
+            .map_err(|failure| Failure::new(failure.exit(), spelling.apply(&failure.to_string()))),
+    )
 }
 
 #[cfg(test)]

@@ -72,8 +72,8 @@ settings! {
     #[arg(long, env = "QUORATE_NAME", value_name = "NAME", hide_env_values = true)]
     name: String,
 
-    /// Comma-separated addresses to listen on for clients (gRPC and HTTP). Port 0 picks a free port
-    /// [default: 127.0.0.1:2379]
+    /// Comma-separated addresses to listen on for clients (gRPC and HTTP). Port 0 picks a free port, and
+    /// unix://PATH is a Unix socket [default: 127.0.0.1:2379]
     #[arg(long, env = "QUORATE_LISTEN_CLIENT", value_name = "HOST:PORT", value_delimiter = ',',
           help_heading = "Addresses", hide_env_values = true)]
     listen_client: Vec<ListenAddress>,

@@ -97,7 +97,7 @@ pub(super) fn bcrypt_cost(text: &str) -> Result<u32, String> {
 }
 
 /// etcd takes its default in the place of a cost that is out of range.
-pub(super) fn etcd_bcrypt_cost(text: &str) -> Result<u32, String> {
-    input::count::<u32>(text).map_err(cause)?;
-    Ok(bcrypt_cost(text).unwrap_or(AuthOptions::default().bcrypt_cost))
+pub(super) fn etcd_bcrypt_cost(text: &str) -> Result<Option<u32>, String> {
+    input::count::<u64>(text).map_err(cause)?;
+    Ok(bcrypt_cost(text).ok())
 }

@@ -5,7 +5,8 @@ use std::str::FromStr;
 
 use super::ListenAddress;
 
-/// Where the other members reach a member: `http://HOST:PORT` or `https://HOST:PORT`. The first is the default.
+/// Where the other members reach a member: `http://HOST:PORT` or `https://HOST:PORT`, or a Unix socket. The first
+/// is the default.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct PeerUrl(String);
 
@@ -74,7 +75,7 @@ impl PeerUrl {
 
     /// The same address with `https://`.
     pub(crate) fn with_tls(&self) -> Self {
-        Self(format!("https://{}", self.address()))
+        Self(crate::address::with_tls(&self.0))
     }
 
     pub(crate) fn as_str(&self) -> &str {
@@ -94,14 +95,8 @@ impl FromStr for PeerUrl {
     fn from_str(text: &str) -> Result<Self, String> {
         let address = text.parse::<ListenAddress>().ok();
         address
-            .filter(|address| !address.as_str().ends_with(":0"))
-            .map(|address| {
-                Self(format!(
-                    "{}://{}",
-                    address.transport().scheme(),
-                    address.as_str()
-                ))
-            })
+            .filter(|address| !address.as_str().ends_with(":0") || address.socket_path().is_some())
+            .map(|address| Self(address.url()))
             .ok_or_else(|| {
                 "expected HOST:PORT, http://HOST:PORT or https://HOST:PORT, such as 10.0.0.1:2380"
                     .to_owned()

@@ -96,7 +96,8 @@ impl DiscoveryAccess {
             ca: given.discovery_cacert.clone(),
             cert: given.discovery_cert.clone(),
             key: given.discovery_key.clone(),
-            server_name: None,
+            server_name: Some(settings.etcd.discovery_server_name.clone())
+                .filter(|name| !name.is_empty()),
             insecure_skip_verify: given.discovery_insecure_skip_tls_verify.unwrap_or_default(),
         };
         Self {
@@ -136,7 +137,7 @@ impl TokenDiscovery {
     ) -> Result<Option<Self>, String> {
         let endpoints = endpoints.unwrap_or_default();
         let token = token.unwrap_or_default();
-        if token.contains('/') {
+        if token.contains('/') && !access.from_etcd {
             return Err("'discovery-token' must not contain '/'".to_owned());
         }
         match (endpoints.is_empty(), token.is_empty()) {
@@ -170,6 +171,7 @@ impl TokenDiscovery {
         let tls = access.tls.clone();
         let client = client
             .endpoints(self.endpoints.iter().map(|url| url.with_tls().to_string()))
+            .tls_server_name(tls.server_name.unwrap_or_default())
             .tls_ca(tls.ca.unwrap_or_default())
             .tls_cert(tls.cert.unwrap_or_default())
             .tls_key(tls.key.unwrap_or_default());

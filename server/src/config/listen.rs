@@ -4,6 +4,8 @@ use std::str::FromStr;
 
 use quorate_types::input;
 
+use crate::address;
+
 /// What a port accepts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Transport {
@@ -32,12 +34,15 @@ impl Transport {
     }
 }
 
-/// Where to listen: `HOST:PORT`, with or without `http://` or `https://`; port 0 lets the system choose.
+/// Where to listen: `HOST:PORT`, with or without `http://` or `https://`; port 0 lets the system choose. Or a Unix
+/// socket, as `unix://PATH` or `unixs://PATH`.
 #[derive(Clone, Debug, Eq)]
 pub(crate) struct ListenAddress {
     address: String,
     transport: Transport,
     has_scheme: bool,
+    /// From etcd's `--listen-client-http-urls`.
+    is_http_only: bool,
 }
 
 impl PartialEq for ListenAddress {
@@ -47,9 +52,39 @@ impl PartialEq for ListenAddress {
 }
 
 impl ListenAddress {
-    /// `HOST:PORT`.
+    /// `HOST:PORT`, or the URL of a Unix socket.
     pub(crate) fn as_str(&self) -> &str {
         &self.address
+    }
+
+    pub(crate) fn socket_path(&self) -> Option<&str> {
+        address::socket_path(&self.address)
+    }
+
+    /// Its URL, with the port as it was given.
+    pub(crate) fn url(&self) -> String {
+        match (self.socket_path(), self.transport) {
+            (_, Transport::Tls) => address::with_tls(&self.address),
+            (Some(_), _) => self.address.clone(),
+            (None, _) => format!("http://{}", self.address),
+        }
+    }
+
+    pub(crate) fn is_http_only(&self) -> bool {
+        self.is_http_only
+    }
+
+    pub(super) fn for_http_only(mut self) -> Self {
+        self.is_http_only = true;
+        self
+    }
+
+    /// Whether both need the same socket.
+    pub(super) fn collides_with(&self, other: &Self) -> bool {
+        match self.socket_path() {
+            Some(path) => other.socket_path() == Some(path),
+            None => self.address == other.address && !self.address.ends_with(":0"),
+        }
     }
 
     pub(crate) fn transport(&self) -> Transport {
@@ -69,7 +104,8 @@ impl ListenAddress {
         self
     }
 
-    /// Applies the TLS settings. As in etcd, an address that is listed with both schemes is one port for both.
+    /// Applies the TLS settings. As in etcd, an address that is listed with both schemes is one port for both. Unix
+    /// sockets go last, so that the others line up with the bound TCP addresses.
     pub(super) fn settle(addresses: &mut Vec<Self>, tls_by_default: bool, allow_plaintext: bool) {
         for mut next in std::mem::take(addresses) {
             if tls_by_default && !next.has_scheme && !next.is_tls() {
@@ -78,16 +114,14 @@ impl ListenAddress {
             if allow_plaintext && next.is_tls() {
                 next.transport = Transport::Both;
             }
-            let is_twin = |other: &&mut Self| {
-                other.address == next.address
-                    && other.transport != next.transport
-                    && !next.address.ends_with(":0")
-            };
+            let is_twin =
+                |other: &&mut Self| other.collides_with(&next) && other.transport != next.transport;
             match addresses.iter_mut().find(is_twin) {
                 Some(twin) => twin.transport = Transport::Both,
                 None => addresses.push(next),
             }
         }
+        addresses.sort_by_key(|one| one.socket_path().is_some());
     }
 }
 
@@ -95,6 +129,22 @@ impl FromStr for ListenAddress {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
+        let url = input::trim(text);
+        if let Some(path) = address::socket_path(url) {
+            if path.is_empty() {
+                return Err("expected a file, such as unix:///run/quorate.sock".to_owned());
+            }
+            return Ok(Self {
+                address: url.replacen("unixs:", "unix:", usize::from(address::is_tls(url))),
+                transport: if address::is_tls(url) {
+                    Transport::Tls
+                } else {
+                    Transport::Plaintext
+                },
+                has_scheme: true,
+                is_http_only: false,
+            });
+        }
         let has_scheme = text.contains("://");
         let (transport, address) = match input::trim(text).split_once("://") {
             Some((scheme, rest)) if scheme.eq_ignore_ascii_case("https") => {
@@ -112,6 +162,7 @@ impl FromStr for ListenAddress {
             address: address.to_owned(),
             transport,
             has_scheme,
+            is_http_only: false,
         })
     }
 }
@@ -128,6 +179,7 @@ mod tests {
             "localhost:0",
             "[::1]:2379",
             "0.0.0.0:65535",
+            "unix:///run/q.sock",
         ] {
             assert_eq!(good.parse::<ListenAddress>().unwrap().as_str(), good);
         }
@@ -137,7 +189,8 @@ mod tests {
             "host:",
             "host:65536",
             "::1:2379",
-            "unix://host:2379",
+            "unix://",
+            "ftp://host:2379",
             "",
         ] {
             assert!(bad.parse::<ListenAddress>().is_err(), "{bad}");
@@ -166,6 +219,7 @@ mod tests {
                 &[Both, Plaintext, Both],
             ),
             ("http://h:1 https://h:1", false, false, &[Both]),
+            ("unixs://a h:1 unix:a", false, false, &[Plaintext, Both]),
             ("http://h:0 https://h:0", false, false, &[Plaintext, Tls]),
         ] {
             let mut addresses = list.split(' ').map(|one| one.parse().unwrap()).collect();

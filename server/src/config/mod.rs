@@ -15,6 +15,7 @@ mod values;
 mod variables;
 
 use std::num::{NonZeroU16, NonZeroUsize};
+use std::ops::RangeInclusive;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -24,9 +25,11 @@ use quorate_registry::{DEFAULT_CAPACITY, EvictionBudget, MAX_CAPACITY};
 pub(crate) use arguments::ServeArguments;
 pub(crate) use cluster::{Duty, InitialClusterState, InitialMember, PeerUrl, Role};
 pub(crate) use discovery::{SrvDiscovery, TokenDiscovery, V2Discovery};
-pub(crate) use etcd::{EtcdOptions, EtcdRequest, help as etcd_help};
+pub(crate) use etcd::{EtcdOptions, EtcdRequest, LogRotation, LogTarget, help as etcd_help};
 #[cfg(test)]
-pub(crate) use etcd::{FLAGS as ETCD_FLAGS, Meaning as EtcdMeaning};
+pub(crate) use etcd::{
+    Flag as EtcdFlag, GATES as ETCD_GATES, Meaning as EtcdMeaning, key_of as etcd_key_of,
+};
 #[cfg(test)]
 pub(crate) use file::parse as parse_file;
 pub(crate) use file::{decode, near_misses};
@@ -41,6 +44,10 @@ use self::limits::CountLimits;
 use self::secure::{JoinTarget, SecureSettings};
 use crate::auth::AuthOptions;
 use crate::failure::{Exit, Failure};
+
+const REQUEST_SIZES: RangeInclusive<usize> = 4 << 10..=64 << 20;
+const WATCH_PROGRESS_INTERVALS: RangeInclusive<Duration> =
+    Duration::from_millis(100)..=Duration::from_secs(24 * 3600);
 
 /// All settings, decided. [`ServeArguments`] says what each is for.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -299,7 +306,7 @@ impl Config {
             ("'initial-cluster'", !self.initial_cluster.is_empty()),
             ("'discovery-srv'", self.discovery_srv.is_some()),
             ("'discovery-token'", self.discovery.is_some()),
-            ("'discovery'", self.discovery_v2.is_some()),
+            ("--discovery", self.discovery_v2.is_some()),
         ];
         let chosen: Vec<&str> = ways
             .iter()
@@ -312,8 +319,7 @@ impl Config {
                 chosen.join(" and ")
             ));
         }
-        let (least, most) = (4 << 10, 64 << 20);
-        if !(least..=most).contains(&self.max_request_bytes) {
+        if !REQUEST_SIZES.contains(&self.max_request_bytes) {
             return Err("'max-request-size' must be from 4KiB to 64MiB".to_owned());
         }
         // A message of gRPC's has 2 GiB at most.
@@ -339,8 +345,7 @@ impl Config {
                 "'lease-reads' requires an 'election-timeout' of at least 500ms".to_owned(),
             );
         }
-        let (least, most) = (Duration::from_millis(100), Duration::from_secs(24 * 3600));
-        if !(least..=most).contains(&self.watch_progress_interval) {
+        if !WATCH_PROGRESS_INTERVALS.contains(&self.watch_progress_interval) {
             return Err("'watch-progress-interval' must be from 100ms to 24h".to_owned());
         }
         if self.push_interval > Duration::from_secs(10) {

@@ -1,7 +1,7 @@
 //! Finds environment variables that look like misspelt settings, which the server would otherwise ignore silently.
 
 use super::ServeArguments;
-use super::etcd::{FLAGS, Meaning};
+use super::etcd::Flag;
 use super::file::{kebab_case, near_misses};
 
 /// Variables that `quorate elect` sets for its command, or that clients read, and that resemble a setting.
@@ -20,10 +20,9 @@ pub(crate) fn misspelt_variables(names: impl IntoIterator<Item = String>) -> Vec
     let warning = |name: String| {
         let spelling = kebab_case(&name);
         let spelling = spelling.strip_prefix("quorate-")?;
-        let etcd_equivalent = FLAGS.iter().find_map(|flag| match flag.meaning {
-            Meaning::Sets(setting, _) if flag.name == spelling => Some(setting.replace('_', "-")),
-            _ => None,
-        });
+        let etcd_equivalent = Flag::all()
+            .find(|flag| flag.name == spelling)
+            .and_then(Flag::setting);
         let near = near_misses(etcd_equivalent.as_deref().unwrap_or(spelling), &settings);
         let meant = variable(near.first()?);
         (meant != name && !NOT_SETTINGS.contains(&name.as_str()))

@@ -217,7 +217,7 @@ impl Identity {
     /// The same, for a restored cluster that has not started yet and will use TLS between its members.
     pub(super) fn with_tls_founders(mut self) -> Self {
         for url in self.founders.iter_mut().flat_map(|one| &mut one.peer_urls) {
-            *url = format!("https://{}", crate::address::bare(url));
+            *url = crate::address::with_tls(url);
         }
         self
     }

@@ -10,7 +10,7 @@
 //! SECURE     there if the member runs with --secure; its credentials are in tls/ and root.pem (authority/files.rs)
 //! IMPORTED   there if the store was imported from etcd's files in member/, which stay as they are
 //! LOCK       held with flock(2) while a process runs; the kernel releases it at any death
-//! wal/       the log (quorate-wal)
+//! wal/       the log (quorate-wal), or a link to it (wal_dir.rs)
 //! store/     the state (quorate-store)
 //! ```
 
@@ -21,6 +21,7 @@ mod lock;
 mod renewal;
 pub(crate) mod restore;
 pub(crate) mod secure;
+mod wal_dir;
 
 use std::ffi::OsString;
 use std::fs::{self, File};
@@ -59,6 +60,37 @@ impl DataDir {
         found: impl FnOnce() -> Result<Identity, String>,
     ) -> Result<Self, Failure> {
         refuse_foreign(path)?;
+        Self::open_checked(path, found)
+    }
+
+    /// As [`open`](Self::open), but accepts unrelated files, as etcd does: its log file or socket may be among them.
+    ///
+    /// # Errors
+    /// The same.
+    pub(crate) fn open_beside_others(
+        path: &Path,
+        found: impl FnOnce() -> Result<Identity, String>,
+    ) -> Result<Self, Failure> {
+        let markers = [
+            REMOVED,
+            history::REJECTED,
+            history::PEERS,
+            restore::UNFINISHED,
+        ];
+        let mut data = [STORE, "member", "proxy", "SECURE"]
+            .into_iter()
+            .chain(markers);
+        let has_log = entries(&path.join(WAL)).is_ok_and(|names| !names.is_empty());
+        if has_log || data.any(|name| path.join(name).exists()) {
+            refuse_foreign(path)?;
+        }
+        Self::open_checked(path, found)
+    }
+
+    fn open_checked(
+        path: &Path,
+        found: impl FnOnce() -> Result<Identity, String>,
+    ) -> Result<Self, Failure> {
         let mut lock = Lock::acquire(path)?;
         let known = identity::read(path).map_err(|why| rejected(path, why))?;
         let used_before = known.is_some();

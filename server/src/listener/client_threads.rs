@@ -5,19 +5,18 @@
 //! work-stealing runtime.
 
 use std::io;
-use std::net::SocketAddr;
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::thread::{Builder, JoinHandle};
 use std::time::Duration;
 
-use tokio::net::TcpListener;
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 
 use super::connection_limit::ConnectionLimit;
 use super::handshake::{Accepted, Port};
 use super::http::HttpServer;
-use super::socket;
+use super::listening::Incoming;
 use crate::api::Router;
 
 /// Accepted connections that wait for their thread; more stay in the kernel's backlog.
@@ -31,6 +30,9 @@ const LARGE_READS: usize = 4;
 pub(crate) struct ClientLimits {
     pub(crate) threads: usize,
     pub(crate) streams_per_connection: u32,
+    /// The idle time after which an HTTP/2 connection is pinged; `None`: never.
+    pub(crate) ping_interval: Option<Duration>,
+    pub(crate) ping_timeout: Duration,
     /// How long calls may take to finish once asked to stop.
     pub(crate) drain_timeout: Duration,
 }
@@ -109,7 +111,7 @@ async fn serve(
     mut accepted: mpsc::Receiver<Accepted>,
     stopping: CancellationToken,
 ) {
-    let server = HttpServer::new(routes, limits.streams_per_connection);
+    let server = HttpServer::new(routes, limits);
     // Ends when nobody is accepted any more: a signal would leave those out who have just been.
     let serving = async {
         while let Some(accepted) = accepted.recv().await {
@@ -167,7 +169,7 @@ impl Dealer {
     /// Accepts until `stopping`, and then those who were connected by then: they may have asked something already.
     pub(super) async fn accept_from(
         self,
-        listener: TcpListener,
+        listener: Incoming,
         port: Arc<Port>,
         stopping: CancellationToken,
     ) {
@@ -178,25 +180,20 @@ impl Dealer {
                 () = stopping.cancelled() => break,
                 accepted = listener.accept() => accepted,
             };
-            match accepted.and_then(|(socket, from)| Ok((socket.into_std()?, from))) {
+            match accepted {
                 Ok((socket, from)) => self.deal(socket, from, &port, turns.next()).await,
                 Err(error) => pause_after(&error).await,
             }
         }
-        let Ok(listener) = listener.into_std() else {
-            return;
-        };
-        while let Ok((socket, from)) = listener.accept() {
-            if socket.set_nonblocking(true).is_ok() {
-                self.deal(socket, from, &port, turns.next()).await;
-            }
+        while let Ok((socket, from)) = listener.accept_waiting() {
+            self.deal(socket, from, &port, turns.next()).await;
         }
     }
 
     async fn deal(
         &self,
         socket: std::net::TcpStream,
-        from: SocketAddr,
+        from: IpAddr,
         port: &Arc<Port>,
         turn: Option<usize>,
     ) {
@@ -205,13 +202,10 @@ impl Dealer {
             tracing::warn!(%from, "{}", self.full);
             return;
         };
-        if let Err(error) = socket::configure(&socket) {
-            return tracing::debug!(%from, %error, "cannot set up a new connection");
-        }
         if let Some(way) = turn.and_then(|turn| self.ways.get(turn)) {
             let accepted = Accepted {
                 socket,
-                from: from.ip().to_canonical(),
+                from,
                 place,
                 port: Arc::clone(port),
                 routes: self.routes.clone(),

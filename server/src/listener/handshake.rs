@@ -12,6 +12,7 @@ use tokio_util::task::TaskTracker;
 use tonic::Status;
 
 use super::connection::Connection;
+use super::protocols::Protocols;
 use super::rejection::reject;
 use super::socket::Socket;
 use crate::api::Router;
@@ -32,18 +33,24 @@ pub(super) struct Port {
     /// `None`: only plaintext.
     acceptor: Option<Arc<Acceptor>>,
     allows_plaintext: bool,
+    pub(super) protocols: Protocols,
     handshakes: Semaphore,
 }
 
 impl Port {
     /// `None` if the address needs an acceptor, and there is none.
-    pub(super) fn new(transport: Transport, acceptor: Option<&Arc<Acceptor>>) -> Option<Arc<Self>> {
+    pub(super) fn new(
+        transport: Transport,
+        acceptor: Option<&Arc<Acceptor>>,
+        protocols: Protocols,
+    ) -> Option<Arc<Self>> {
         Some(Arc::new(Self {
             acceptor: match transport {
                 Transport::Plaintext => None,
                 Transport::Tls | Transport::Both => Some(Arc::clone(acceptor?)),
             },
             allows_plaintext: transport != Transport::Tls,
+            protocols,
             handshakes: Semaphore::new(MAX_HANDSHAKES),
         }))
     }

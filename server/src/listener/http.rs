@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use futures::TryFutureExt as _;
+use futures::future::Either;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
 use hyper_util::server::conn::auto::Builder;
@@ -11,6 +12,7 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use tower::Service as _;
 
+use super::client_threads::ClientLimits;
 use super::deadline::Deadline;
 use super::flood_limits::{CONNECTION_WINDOW, MAX_ERROR_RESETS, MAX_PENDING_RESETS, STREAM_WINDOW};
 use super::handshake::Accepted;
@@ -35,22 +37,22 @@ pub(super) struct HttpServer {
 }
 
 impl HttpServer {
-    /// A server of these routes; a connection has so many calls at a time.
-    pub(super) fn new(routes: Router, streams_per_connection: u32) -> Self {
+    /// A server of these routes.
+    pub(super) fn new(routes: Router, limits: ClientLimits) -> Self {
         let mut protocol = Builder::new(Executor::new());
         protocol
             .http2()
             // gRPC has no use for it.
             .auto_date_header(false)
             .timer(TokioTimer::new())
-            .keep_alive_interval(Some(Duration::from_secs(30)))
-            .keep_alive_timeout(Duration::from_secs(20))
+            .keep_alive_interval(limits.ping_interval)
+            .keep_alive_timeout(limits.ping_timeout)
             .initial_stream_window_size(STREAM_WINDOW)
             .initial_connection_window_size(CONNECTION_WINDOW)
             .max_pending_accept_reset_streams(MAX_PENDING_RESETS)
             .max_local_error_reset_streams(MAX_ERROR_RESETS)
             .max_header_list_size(MAX_METADATA_BYTES)
-            .max_concurrent_streams(streams_per_connection);
+            .max_concurrent_streams(limits.streams_per_connection);
         protocol
             .http1()
             // With a timer, headers must come within 30 s.
@@ -73,12 +75,16 @@ impl HttpServer {
             .unwrap_or_else(|| Arc::clone(&self.routes));
         let account = self.routes.budget().open();
         account.source.get_or_init(|| accepted.from);
+        let protocols = accepted.port.protocols;
         let opening = Box::pin(accepted.open(Some(&self.sockets)));
         let service = service_fn({
             let account = Arc::clone(&account);
-            move |request| {
+            move |request: http::Request<hyper::body::Incoming>| {
                 let timer = Timer::start(Method::of(&request), Instant::now());
-                let response = Deadline(&*routes).call(request);
+                let response = match protocols.rejection(request.headers()) {
+                    None => Either::Left(Deadline(&*routes).call(request)),
+                    Some(rejection) => Either::Right(std::future::ready(Ok(rejection))),
+                };
                 let response = response.map_ok(move |response| timer.responded(response));
                 Scope::new(Some(Arc::clone(&account))).respond(response)
             }

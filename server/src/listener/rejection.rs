@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use axum::body::Body;
 use axum::response::IntoResponse;
-use http::header::{CONNECTION, CONTENT_TYPE};
+use http::header::CONNECTION;
 use http::{Request, StatusCode, Version};
 use hyper::body::Incoming;
 use hyper::service::service_fn;
@@ -14,6 +14,7 @@ use hyper_util::server::conn::auto::Builder;
 use tonic::Status;
 
 use super::connection::Connection;
+use super::protocols::is_grpc;
 
 /// The longest life of such a connection.
 const REJECTION_TIMEOUT: Duration = Duration::from_secs(3);
@@ -21,10 +22,8 @@ const MAX_STREAMS: u32 = 16;
 
 pub(super) async fn reject(connection: Connection, status: Status) {
     let service = service_fn(move |request: Request<Incoming>| {
-        let kind = request.headers().get(CONTENT_TYPE);
         let text = format!("{}\n", status.message());
-        let response = if kind.is_some_and(|kind| kind.as_bytes().starts_with(b"application/grpc"))
-        {
+        let response = if is_grpc(request.headers()) {
             status.clone().into_http::<Body>()
         } else if request.version() == Version::HTTP_2 {
             (StatusCode::BAD_REQUEST, text).into_response()

@@ -18,7 +18,7 @@ const LINGER: Duration = Duration::from_secs(1);
 /// How long a write may make no progress. Neither HTTP/1 nor a closing HTTP/2 connection has a timeout for that.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Sets the options of a newly accepted socket.
+/// Sets the options of a newly accepted TCP socket.
 pub(super) fn configure(socket: &std::net::TcpStream) -> io::Result<()> {
     #[cfg(target_os = "linux")]
     {

@@ -86,7 +86,7 @@ fn derive_client_urls(advertised: &[String], bound: &[String], peers: &[String])
     let derive = |given: &String| {
         let given = with_host_of(given, hosts);
         match (address::split(&given), bound) {
-            ((host, "0"), [bound]) => {
+            ((host, "0"), [bound]) if !address::is_unix(&given) => {
                 format!("{}://{host}:{}", scheme(&given), address::split(bound).1)
             }
             _ => given,
@@ -141,10 +141,15 @@ pub(super) fn warnings(clients: &[String], peers: &[String], all_peers: &[String
 
 /// The URLs of listen addresses, with the ports that they were bound to.
 pub(super) fn urls_of(listen: &[ListenAddress], bound: &[SocketAddr]) -> Vec<String> {
-    let url = |(listen, bound): (&ListenAddress, &SocketAddr)| {
-        format!("{}://{bound}", listen.transport().scheme())
+    let mut bound = bound.iter();
+    let url = |listen: &ListenAddress| {
+        let url = match bound.next() {
+            Some(bound) => format!("{}://{bound}", listen.transport().scheme()),
+            None => listen.url(),
+        };
+        (!listen.is_http_only()).then_some(url)
     };
-    listen.iter().zip(bound).map(url).collect()
+    listen.iter().filter_map(url).collect()
 }
 
 fn scheme(url: &str) -> &str {

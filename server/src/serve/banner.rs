@@ -8,7 +8,7 @@ use crate::config::{Config, LogFormat, Transport};
 
 /// Says where the server answers and how to try it; nothing when logs are for programs.
 pub(super) fn print(config: &Config, client: &[SocketAddr], peers: &[SocketAddr]) {
-    if config.log_format == LogFormat::Json {
+    if config.log_format == LogFormat::Json || client.is_empty() {
         return;
     }
     // A closed stdout is no reason to stop.

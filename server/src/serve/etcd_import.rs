@@ -18,7 +18,7 @@ const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
 /// etcd's files cannot be read, or this member has already run in the restored cluster.
 pub(super) fn run(config: &Config, runtime: &Runtime) -> Result<(), Failure> {
     let path = &config.data_dir;
-    let Some(restored) = etcd::find(path, None)? else {
+    let Some(restored) = etcd::find(path, config.etcd.wal_dir.as_deref())? else {
         return Ok(());
     };
     let identity = if restored.members.len() == 1 {

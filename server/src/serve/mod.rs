@@ -9,6 +9,7 @@ mod advertised;
 mod automatic;
 mod banner;
 mod etcd_import;
+mod etcd_start;
 mod history_check;
 mod options;
 mod ready_file;
@@ -42,8 +43,12 @@ const CHORES_WITHIN: Duration = Duration::from_secs(2);
 pub(crate) fn run(mut config: Config) -> Result<(), Failure> {
     bootstrap::proxy::configure(&mut config);
     secure::decide(&mut config)?;
-    let initial = InitialCluster::of(&config)
-        .map_err(|contradiction| Failure::new(Exit::Usage, contradiction))?;
+    let initial = if config.from_etcd {
+        etcd_start::initial_cluster(&mut config)
+    } else {
+        InitialCluster::of(&config)
+    };
+    let initial = initial.map_err(|contradiction| Failure::new(Exit::Usage, contradiction))?;
     // Before anything is written.
     match config.auth.jwt.as_ref().map(Jwt::load) {
         Some(Err(why)) if config.is_lenient() => {
@@ -76,8 +81,9 @@ pub(crate) fn run(mut config: Config) -> Result<(), Failure> {
         joining::refuse_local(&config.join, &own)?;
         background.block_on(bootstrap::identity(&config, initial.as_ref(), &own))
     };
-    let (mut data_dir, signals) = if config.join_or_bootstrap.is_empty() || config.force_new_cluster
-    {
+    let (mut data_dir, signals) = if config.from_etcd {
+        (DataDir::open_beside_others(&config.data_dir, found)?, None)
+    } else if config.join_or_bootstrap.is_empty() || config.force_new_cluster {
         (DataDir::open(&config.data_dir, found)?, None)
     } else {
         let (data_dir, signals) = automatic::open(&mut config, &listeners, &background)?;
@@ -89,6 +95,7 @@ pub(crate) fn run(mut config: Config) -> Result<(), Failure> {
     if data_dir.used_before() {
         background.block_on(check_cluster_flags(&config, initial.as_ref(), &data_dir))?;
     }
+    data_dir.place_wal(config.etcd.wal_dir.as_deref())?;
     let saved = listeners.tls.save_self_signed();
     saved.map_err(|error| {
         data_dir.rejected(format!("cannot save a self-signed certificate: {error}"))
@@ -135,8 +142,10 @@ async fn check_cluster_flags(
         && config.initial_cluster_state != InitialClusterState::Existing
     {
         let known = state::recorded_members(data_dir)?;
-        restart::check_initial_cluster(initial, identity, &known)
-            .map_err(|why| data_dir.rejected(why))?;
+        match restart::check_initial_cluster(initial, identity, &known) {
+            Err(why) if config.from_etcd => etcd_start::ignore(config, &why),
+            checked => checked.map_err(|why| data_dir.rejected(why))?,
+        }
     }
     if !config.force_new_cluster {
         let checked = restart::check_join(&config.join, identity).await;

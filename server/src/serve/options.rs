@@ -78,7 +78,7 @@ pub(super) fn registry_options(
     // Clients that are sent here write keys here, too.
     let urls = member.client_urls.iter().filter(|_| !member.read_only);
     let addresses = urls.map(|url| address::bare(url));
-    let is_reachable = |url: &&str| address::defect(url, false).is_none();
+    let is_reachable = |url: &&str| address::defect(url, false).is_none() && !address::is_unix(url);
     options.node = NodeOptions {
         zone: config.zone.clone(),
         capacity: if config.has_duty(Duty::Data) {
@@ -99,6 +99,8 @@ pub(super) fn client_limits(config: &Config) -> ClientLimits {
     ClientLimits {
         threads: config.client_threads,
         streams_per_connection: config.max_streams_per_connection,
+        ping_interval: config.etcd.keepalive.interval(),
+        ping_timeout: config.etcd.keepalive.timeout,
         drain_timeout: config.drain_timeout,
     }
 }

@@ -193,16 +193,18 @@ fn hosts(config: &Config, addresses: &Addresses) -> Vec<String> {
     let urls = advertised::client_urls(config, addresses).into_iter();
     let urls = urls.chain(advertised::peer_urls(config, addresses));
     let urls = urls.chain(listed).chain(bound);
-    let hosts = urls.filter(|url| !address::is_wildcard(url)).map(|url| {
-        // An advertised URL may have no port.
-        let bare = address::bare(&url);
-        let host = if authority::is_host_name(bare) {
-            bare
-        } else {
-            address::split(bare).0
-        };
-        host.to_owned()
-    });
+    let hosts = urls
+        .filter(|url| !address::is_wildcard(url) && !address::is_unix(url))
+        .map(|url| {
+            // An advertised URL may have no port.
+            let bare = address::bare(&url);
+            let host = if authority::is_host_name(bare) {
+                bare
+            } else {
+                address::split(bare).0
+            };
+            host.to_owned()
+        });
     let local = ["localhost", "127.0.0.1", "::1"].map(str::to_owned);
     let extra = config.secure.extra_hosts.iter().cloned();
     hosts.chain(local).chain(extra).collect()

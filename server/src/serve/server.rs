@@ -256,7 +256,7 @@ impl Server {
         }
         auth_copy::before_ready(&self.auth).await;
         self.secured.cancelled().await;
-        check_advertised(&self.member);
+        check_advertised(&self.member, config);
         for warning in self
             .member
             .options()
@@ -359,7 +359,7 @@ impl Server {
 }
 
 /// Warns about this member's published addresses, if others cannot connect to them.
-fn check_advertised(member: &Member) {
+fn check_advertised(member: &Member, config: &Config) {
     let status = member.node().status();
     let options = member.options();
     // The others dial what the membership records, whatever the flags say now.
@@ -375,7 +375,7 @@ fn check_advertised(member: &Member) {
     let warnings = advertised::warnings(&options.client_urls, own, &all.collect::<Vec<_>>());
     let unnamed = options.tls.name_warning(&options.client_urls);
     for warning in warnings.into_iter().chain(unnamed) {
-        tracing::warn!("{warning}");
+        tracing::warn!("{}", config.etcd.spelling.apply(&warning));
     }
 }
 

@@ -42,7 +42,11 @@ fn header(member: &Member) -> Option<pb::ResponseHeader> {
 /// Addresses as they are kept. etcd has them with a scheme, without a path, and sorted.
 fn peer_urls(given: Vec<String>) -> Result<Vec<String>, Status> {
     let urls = given.iter().map(|url| match url.parse::<PeerUrl>() {
-        Ok(parsed) if url.contains("://") && url.starts_with("http") => Ok(parsed.to_string()),
+        Ok(parsed)
+            if url.contains("://") && url.starts_with("http") || crate::address::is_unix(url) =>
+        {
+            Ok(parsed.to_string())
+        }
         _ => Err(refused(EtcdError::BadMemberUrls)),
     });
     let mut urls = urls.collect::<Result<Vec<_>, _>>()?;

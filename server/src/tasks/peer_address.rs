@@ -24,11 +24,11 @@ pub(crate) async fn record_tls(member: Member) {
             let id = status.member_id;
             if let Some(own) = status.members.iter().find(|known| known.id == id) {
                 let recorded = &own.member.peer_urls;
-                if recorded.iter().all(|url| url.starts_with("https://")) {
+                if recorded.iter().all(|url| address::is_tls(url)) {
                     return;
                 }
                 let addresses = address::all_bare(recorded).into_iter();
-                let mut peer_urls: Vec<_> = addresses.map(|one| format!("https://{one}")).collect();
+                let mut peer_urls: Vec<_> = addresses.map(address::with_tls).collect();
                 peer_urls.dedup();
                 match member
                     .change_members(MemberChange::Move { id, peer_urls })
@@ -57,7 +57,9 @@ pub(crate) async fn warn_if_changed(member: Member, listening: Vec<SocketAddr>) 
         return;
     };
     let recorded = &own.member.peer_urls;
-    let is_served = |url: &String| listening.iter().any(|address| may_reach(url, *address));
+    let is_served = |url: &String| {
+        address::is_unix(url) || listening.iter().any(|address| may_reach(url, *address))
+    };
     if !recorded.iter().any(is_served) {
         tracing::error!(
             "the other members dial this one at {}, but it listens on {listening:?}; unless that address is forwarded \

@@ -286,6 +286,7 @@ fn to_peers(config: &Config, port: &Acceptor, protocol: Protocol) -> anyhow::Res
             Transport::Plaintext => Policy::ByScheme,
         },
         revocations: port.revocations.clone(),
+        source: None,
     })
 }
 
@@ -296,7 +297,7 @@ fn hosts(config: &Config) -> Vec<String> {
         .map(ListenAddress::as_str)
         .chain(config.advertise_client.iter().map(String::as_str))
         .chain(config.advertise_peer.iter().map(PeerUrl::as_str))
-        .filter(|url| url.is_ascii() && !address::is_wildcard(url));
+        .filter(|url| url.is_ascii() && !address::is_unix(url) && !address::is_wildcard(url));
     let hosts = urls.map(|url| address::split(url).0.trim_matches(['[', ']']));
     let mut hosts: Vec<String> = hosts
         .chain(["localhost", "127.0.0.1", "::1"])

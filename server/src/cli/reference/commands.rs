@@ -55,9 +55,7 @@ fn section(command: &Command, level: &str) -> String {
         "quorate serve" => {
             text += "The options are listed in [Configuration](configuration.md).\n\n"
         }
-        "quorate etcd" => {
-            text += "The flags are listed in [Configuration](configuration.md#etcd-flags).\n\n"
-        }
+        "quorate etcd" => text += "The flags are listed in [etcd's flags](etcd-flags.md).\n\n",
         _ => {
             let mut own = arguments(command)
                 .filter(|argument| !is_common(argument))

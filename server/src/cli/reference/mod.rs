@@ -5,6 +5,7 @@
 
 mod commands;
 mod configuration;
+mod etcd_flags;
 mod markdown;
 
 use clap::{Arg, Command, CommandFactory};

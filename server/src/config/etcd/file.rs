@@ -1,138 +1,201 @@
-//! etcd's configuration file: YAML, its keys the names of the flags.
+//! etcd's configuration file: its keys, and the YAML 1.1 types of their values.
 
-use std::collections::HashMap;
 use std::path::Path;
 
-use yaml_rust2::parser::Parser;
-use yaml_rust2::{Event, Yaml, YamlLoader};
+use yaml_rust2::Yaml;
 
-use super::Given;
-use super::flags::Flag;
-use super::line::{normal, unknown};
+use super::flag::{Flag, Given, Kind};
+use super::yaml::{self, Node};
+use super::{go, line};
 use crate::config::file::read_text;
 
-/// Keys whose flags have another name than the file's: within these, what comes in front.
-const SECTIONS: [(&str, &str); 3] = [
-    ("discovery-config", "discovery-"),
-    ("client-transport-security", ""),
-    ("peer-transport-security", "peer-"),
+/// The keys inside sections, and their flags. Any other key is a flag's name.
+#[rustfmt::skip]
+const NESTED: &[(&str, &str)] = &[
+    ("client-transport-security.cert-file", "cert-file"),
+    ("client-transport-security.key-file", "key-file"),
+    ("client-transport-security.client-cert-file", "client-cert-file"),
+    ("client-transport-security.client-key-file", "client-key-file"),
+    ("client-transport-security.client-cert-auth", "client-cert-auth"),
+    ("client-transport-security.trusted-ca-file", "trusted-ca-file"),
+    ("client-transport-security.auto-tls", "auto-tls"),
+    ("client-transport-security.allowed-cn", "client-cert-allowed-cn"),
+    ("client-transport-security.allowed-hostname", "client-cert-allowed-hostname"),
+    ("client-transport-security.skip-client-san-verification", "skip-client-san-verification"),
+    ("peer-transport-security.cert-file", "peer-cert-file"),
+    ("peer-transport-security.key-file", "peer-key-file"),
+    ("peer-transport-security.client-cert-file", "peer-client-cert-file"),
+    ("peer-transport-security.client-key-file", "peer-client-key-file"),
+    ("peer-transport-security.client-cert-auth", "peer-client-cert-auth"),
+    ("peer-transport-security.trusted-ca-file", "peer-trusted-ca-file"),
+    ("peer-transport-security.auto-tls", "peer-auto-tls"),
+    ("peer-transport-security.allowed-cn", "peer-cert-allowed-cn"),
+    ("peer-transport-security.allowed-hostname", "peer-cert-allowed-hostname"),
+    ("peer-transport-security.skip-client-san-verification", "peer-skip-client-san-verification"),
+    ("socket-options.reuse-port", "socket-reuse-port"),
+    ("socket-options.reuse-address", "socket-reuse-address"),
+    ("discovery-config.token", "discovery-token"),
+    ("discovery-config.client.endpoints", "discovery-endpoints"),
+    ("discovery-config.client.dial-timeout", "discovery-dial-timeout"),
+    ("discovery-config.client.request-timeout", "discovery-request-timeout"),
+    ("discovery-config.client.keepalive-time", "discovery-keepalive-time"),
+    ("discovery-config.client.keepalive-timeout", "discovery-keepalive-timeout"),
+    ("discovery-config.client.max-request-bytes", "discovery-max-request-bytes"),
+    ("discovery-config.client.max-recv-bytes", "discovery-max-recv-bytes"),
+    ("discovery-config.client.secure.cert", "discovery-cert"),
+    ("discovery-config.client.secure.key", "discovery-key"),
+    ("discovery-config.client.secure.cacert", "discovery-cacert"),
+    ("discovery-config.client.secure.server-name", "discovery-server-name"),
+    ("discovery-config.client.secure.insecure-transport", "discovery-insecure-transport"),
+    ("discovery-config.client.secure.insecure-skip-tls-verify", "discovery-insecure-skip-tls-verify"),
+    ("discovery-config.client.auth.username", "discovery-user"),
+    ("discovery-config.client.auth.password", "discovery-password"),
+    ("discovery-config.client.auth.token", "discovery-auth-token"),
 ];
 
-/// Maximum nesting of lists and mappings. etcd's settings need three levels.
-const MAX_DEPTH: usize = 16;
-/// Maximum number of nodes plus bytes of text, with aliases expanded.
-const MAX_SIZE: usize = 100_000;
+/// etcd ignores other keys in these sections. Here they are the flags with this prefix, so that a misplaced
+/// `endpoints` does not make each member bootstrap a cluster of its own.
+const PREFIXES: [(&str, &str); 3] = [
+    ("discovery-config.", "discovery-"),
+    ("client-transport-security.", ""),
+    ("peer-transport-security.", "peer-"),
+];
 
-/// What a file says.
-#[derive(Debug, Default)]
-pub(super) struct File {
-    pub(super) given: Vec<Given>,
-    /// Keys that etcd would pass over in silence.
-    pub(super) unknown: Vec<String>,
+/// The key of a flag, with dots between sections.
+pub(crate) fn key_of(flag: &'static str) -> &'static str {
+    let nested = NESTED.iter().find(|(_, name)| *name == flag);
+    nested.map_or(flag, |(key, _)| key)
 }
 
-/// Reads the settings of a file.
+/// Reads the settings of a file, and adds a warning for each unknown key.
 ///
 /// # Errors
 /// One sentence with the file's name in it.
-pub(super) fn read(path: &Path) -> Result<File, String> {
-    let shown = path.display();
-    let text = read_text(path)?;
-    parse(&text).map_err(|error| format!("configuration file {shown}: {error}"))
+pub(super) fn read(path: &Path, warnings: &mut Vec<String>) -> Result<Vec<Given>, String> {
+    let mut given = Vec::new();
+    yaml::load(&read_text(path)?)
+        .and_then(|root| section(&root, "", &mut given, warnings))
+        .map_err(|error| format!("configuration file {}: {error}", path.display()))?;
+    Ok(given)
 }
 
-fn parse(text: &str) -> Result<File, String> {
-    check_size(text)?;
-    let documents = YamlLoader::load_from_str(text).map_err(|error| error.to_string())?;
-    let mut file = File::default();
-    match documents.first() {
-        None | Some(Yaml::Null) => {}
-        Some(settings) => section(settings, "", &mut file)?,
-    }
-    Ok(file)
-}
-
-/// The loader recurses for each level and copies each alias, so a small file could exhaust the stack or the memory.
-fn check_size(text: &str) -> Result<(), String> {
-    let mut parser = Parser::new_from_str(text);
-    let (mut size, mut open, mut anchors) = (0, Vec::new(), HashMap::new());
-    loop {
-        let (event, mark) = parser.next_token().map_err(|error| error.to_string())?;
-        match event {
-            Event::StreamEnd => return Ok(()),
-            Event::SequenceStart(anchor, _) | Event::MappingStart(anchor, _) => {
-                open.push((anchor, size));
-                size += 1;
-            }
-            Event::SequenceEnd | Event::MappingEnd => {
-                anchors.extend(open.pop().map(|(anchor, start)| (anchor, size - start)));
-            }
-            Event::Scalar(text, _, anchor, _) => {
-                anchors.insert(anchor, 1 + text.len());
-                size += 1 + text.len();
-            }
-            Event::Alias(anchor) => size += anchors.get(&anchor).unwrap_or(&1),
-            _ => {}
-        }
-        if open.len() > MAX_DEPTH || size > MAX_SIZE {
-            return Err(format!(
-                "line {}: the settings exceed {MAX_DEPTH} levels of nesting, or {MAX_SIZE} bytes with aliases \
-                 expanded; remove the keys that are not etcd flags",
-                mark.line()
+/// `path` is empty, or ends with a dot.
+fn section(
+    node: &Node,
+    path: &str,
+    given: &mut Vec<Given>,
+    warnings: &mut Vec<String>,
+) -> Result<(), String> {
+    let entries = match (node, path.strip_suffix('.')) {
+        (Node::Mapping(entries), _) => entries,
+        (Node::Null, _) => return Ok(()),
+        (_, None) => return Err("expected a mapping of keys to values".to_owned()),
+        (_, Some(key)) => return Err(format!("'{key}': expected a mapping of keys to values")),
+    };
+    for (name, value) in entries {
+        let key = format!("{path}{name}");
+        // Go matches the keys in any case.
+        let (lower, below) = (key.to_lowercase(), format!("{}.", key.to_lowercase()));
+        if NESTED.iter().any(|(nested, _)| nested.starts_with(&below)) {
+            section(value, &format!("{key}."), given, warnings)?;
+        } else if let Node::Null = value {
+            // etcd's sample file leaves many keys without a value.
+        } else if let Some(flag) = flag_of(&lower) {
+            let text = text_of(value).ok_or_else(|| {
+                format!("invalid value for '{key}': expected a scalar or a list of scalars")
+            })?;
+            given.push(Given {
+                flag,
+                source: format!("'{key}'"),
+                decoded: decode(flag.kind, value, &text),
+                text,
+            });
+        } else {
+            warnings.push(format!(
+                "ignoring the unknown key '{key}': {}",
+                line::advice(name)
             ));
         }
-    }
-}
-
-fn section(settings: &Yaml, prefix: &str, file: &mut File) -> Result<(), String> {
-    let settings = settings
-        .as_hash()
-        .ok_or_else(|| "expected a mapping of keys to values".to_owned())?;
-    for (key, value) in settings {
-        let key =
-            scalar(key).ok_or_else(|| format!("invalid key {key:?}: expected a flag name"))?;
-        if value.is_null() {
-            continue;
-        }
-        if let Some((_, prefix)) = SECTIONS.iter().find(|(section, _)| *section == key) {
-            section(value, prefix, file)?;
-            continue;
-        }
-        if prefix == "discovery-" && matches!(key.as_str(), "client" | "secure" | "auth") {
-            section(value, prefix, file)?;
-            continue;
-        }
-        let name = match (prefix, key.as_str()) {
-            ("peer-", "allowed-cn" | "allowed-hostname") => format!("peer-cert-{key}"),
-            ("", "allowed-cn" | "allowed-hostname") => format!("client-cert-{key}"),
-            ("discovery-", "username") => "discovery-user".to_owned(),
-            _ => format!("{prefix}{key}"),
-        };
-        let Some(flag) = Flag::find(&name) else {
-            file.unknown.push(unknown(&name));
-            continue;
-        };
-        let value = match value {
-            Yaml::Array(several) => several
-                .iter()
-                .map(scalar)
-                .collect::<Option<Vec<_>>>()
-                .map(|several| several.join(",")),
-            value => scalar(value),
-        };
-        let value = value.ok_or_else(|| {
-            format!("invalid value for '{key}': expected a scalar or a list of scalars")
-        })?;
-        file.given.push((flag, normal(flag, value)?));
     }
     Ok(())
 }
 
-fn scalar(value: &Yaml) -> Option<String> {
+fn flag_of(key: &str) -> Option<&'static Flag> {
+    if let Some((_, name)) = NESTED.iter().find(|(nested, _)| *nested == key) {
+        return Flag::find(name);
+    }
+    match PREFIXES
+        .iter()
+        .find(|(section, _)| key.starts_with(section))
+    {
+        Some((_, prefix)) => Flag::find(&format!("{prefix}{}", key.rsplit('.').next()?)),
+        None => Flag::find(key),
+    }
+}
+
+/// A value as a flag would have it.
+fn text_of(value: &Node) -> Option<String> {
+    let scalar = |value: &Node| match value {
+        Node::Plain(text) => Some(match Yaml::from_str(text) {
+            Yaml::Integer(number) => number.to_string(),
+            Yaml::Boolean(yes) => yes.to_string(),
+            _ => text.clone(),
+        }),
+        Node::Quoted(text) => Some(text.clone()),
+        Node::Null => Some(String::new()),
+        _ => None,
+    };
     match value {
-        Yaml::String(text) | Yaml::Real(text) => Some(text.clone()),
-        Yaml::Integer(number) => Some(number.to_string()),
-        Yaml::Boolean(yes) => Some(yes.to_string()),
+        Node::Sequence(items) => Some(
+            items
+                .iter()
+                .map(scalar)
+                .collect::<Option<Vec<_>>>()?
+                .join(","),
+        ),
+        value => scalar(value),
+    }
+}
+
+/// As [`Kind::decode`], for a value that must have the flag's type in YAML.
+fn decode(kind: Kind, value: &Node, text: &str) -> Option<String> {
+    let plain = match value {
+        Node::Plain(plain) => plain.as_str(),
+        _ => "",
+    };
+    let is_sequence = matches!(value, Node::Sequence(_));
+    let whole = number(plain).filter(|number| number.fract() == 0.0 && number.abs() < 1e18);
+    // A float cannot hold every integer.
+    let whole = go::integer(&plain.replace('_', "")).or(whole.map(|number| number as i64));
+    match kind {
+        Kind::Switch => boolean(plain).map(|value| value.to_string()),
+        Kind::Signed | Kind::Unsigned => kind.decode(&whole?.to_string()),
+        Kind::Duration => Some(whole?.max(0).to_string()),
+        Kind::List => is_sequence.then(|| text.to_owned()),
+        _ if is_sequence
+            || whole.is_some()
+            || number(plain).is_some()
+            || boolean(plain).is_some() =>
+        {
+            None
+        }
+        _ => kind.decode(text),
+    }
+}
+
+fn boolean(plain: &str) -> Option<bool> {
+    match plain {
+        "y" | "Y" | "yes" | "Yes" | "YES" | "on" | "On" | "ON" | "true" | "True" | "TRUE" => {
+            Some(true)
+        }
+        "n" | "N" | "no" | "No" | "NO" | "off" | "Off" | "OFF" | "false" | "False" | "FALSE" => {
+            Some(false)
+        }
         _ => None,
     }
+}
+
+fn number(plain: &str) -> Option<f64> {
+    let number = plain.replace('_', "").parse::<f64>().ok();
+    number.filter(|number| number.is_finite())
 }

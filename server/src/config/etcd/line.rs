@@ -2,14 +2,13 @@
 
 use quorate_types::input;
 
-use super::Given;
-use super::flags::Flag;
+use super::flag::{Flag, Given, Kind};
 use crate::config::file::suggestion;
 
 /// What a command line says.
 #[derive(Debug)]
 pub(super) enum Line {
-    /// The last of each flag counts, so that comes first.
+    /// In their order.
     Flags(Vec<Given>),
     Version,
     Help,
@@ -22,8 +21,11 @@ pub(super) enum Line {
 pub(super) fn parse(line: impl IntoIterator<Item = String>) -> Result<Line, String> {
     let mut given = Vec::new();
     let mut version = false;
-    let mut line = line.into_iter();
+    let mut line = line.into_iter().peekable();
     while let Some(argument) = line.next() {
+        if argument == "--" && line.peek().is_none() {
+            break;
+        }
         let dashes = argument.bytes().take_while(|byte| *byte == b'-').count();
         let (name, value) = match argument[dashes..].split_once('=') {
             Some((name, value)) => (name, Some(value.to_owned())),
@@ -51,14 +53,13 @@ pub(super) fn parse(line: impl IntoIterator<Item = String>) -> Result<Line, Stri
         let flag = Flag::find(name).ok_or_else(|| unknown(name))?;
         let value = match value {
             Some(value) => value,
-            None if flag.is_switch => "true".to_owned(),
+            None if matches!(flag.kind, Kind::Switch | Kind::Obsolete) => "true".to_owned(),
             None => line
                 .next()
                 .ok_or_else(|| format!("--{name} requires a value"))?,
         };
-        given.push((flag, normal(flag, value)?));
+        given.push(Given::new(flag, format!("--{name}"), value));
     }
-    given.reverse();
     Ok(if version {
         Line::Version
     } else {
@@ -66,18 +67,12 @@ pub(super) fn parse(line: impl IntoIterator<Item = String>) -> Result<Line, Stri
     })
 }
 
-/// A switch as `true` or `false`, in whichever way it is spelled.
-pub(super) fn normal(flag: &Flag, value: String) -> Result<String, String> {
-    if !flag.is_switch {
-        return Ok(value);
-    }
-    input::boolean(&value)
-        .map(|value| value.to_string())
-        .map_err(|cause| format!("invalid value '{value}' for --{}: {cause}", flag.name))
+fn unknown(name: &str) -> String {
+    format!("unknown etcd flag '{name}': {}", advice(name))
 }
 
-pub(super) fn unknown(name: &str) -> String {
-    let known: Vec<String> = Flag::names().map(str::to_owned).collect();
-    let advice = suggestion(name, &known).unwrap_or_else(|| "see 'etcd --help'".to_owned());
-    format!("unknown etcd flag '{name}': {advice}")
+/// The next step after a name that is no flag's.
+pub(super) fn advice(name: &str) -> String {
+    let known: Vec<String> = Flag::all().map(|flag| flag.name.to_owned()).collect();
+    suggestion(name, &known).unwrap_or_else(|| "see 'etcd --help'".to_owned())
 }

@@ -1,42 +1,31 @@
 //! Settings as etcd takes them: its flags, its `ETCD_…` variables, its configuration file.
 //!
-//! They become the settings of `quorate serve`, with etcd's defaults. What has no counterpart is told, so that
-//! nobody relies on it; what must not be ignored is an error.
+//! [`line`] and [`file`] collect the values. The tables in [`effective`] and [`inert`] give each flag's type and
+//! meaning, and [`settings`] turns them into the settings of `quorate serve`.
 
+mod effective;
 mod file;
-mod flags;
+mod flag;
+mod gates;
+mod go;
+mod help;
+mod inert;
 mod line;
 mod options;
+mod read;
+mod settings;
+mod spelling;
+mod yaml;
 
-use std::path::PathBuf;
+use std::path::Path;
 
-pub(crate) use self::flags::{FLAGS, Flag, Meaning};
-pub(crate) use self::options::EtcdOptions;
-use super::{ListenAddress, LogFormat, ServeArguments};
-
-/// Flags for which earlier releases took any value. Those had no TLS, so without it a wrong value is only a warning.
-const ONCE_IGNORED: [&str; 9] = [
-    "auth-token",
-    "auth-token-ttl",
-    "bcrypt-cost",
-    "cipher-suites",
-    "host-whitelist",
-    "listen-metrics-urls",
-    "self-signed-cert-validity",
-    "tls-max-version",
-    "tls-min-version",
-];
-
-/// A flag, and what it was set to.
-type Given = (&'static Flag, String);
-
-/// What an etcd would have been started with.
-#[derive(Debug)]
-pub(crate) struct EtcdSettings {
-    pub(crate) arguments: ServeArguments,
-    /// What was asked for and is not there; each a sentence.
-    pub(crate) warnings: Vec<String>,
-}
+pub(crate) use self::flag::Flag;
+use self::flag::Given;
+pub(crate) use self::help::help;
+pub(crate) use self::options::{EtcdOptions, LogRotation, LogTarget};
+use self::settings::EtcdSettings;
+#[cfg(test)]
+pub(crate) use self::{file::key_of, flag::Meaning, gates::GATES};
 
 /// What a command line asks for.
 #[derive(Debug)]
@@ -47,8 +36,8 @@ pub(crate) enum EtcdRequest {
 }
 
 impl EtcdRequest {
-    /// Reads a command line without the program's name, and the environment. As in etcd, a flag wins over its
-    /// variable, and with a configuration file only that counts.
+    /// Reads a command line without the program's name, and the environment. A flag wins over its variable, and with a
+    /// configuration file only that counts.
     ///
     /// # Errors
     /// One sentence.
@@ -56,123 +45,63 @@ impl EtcdRequest {
         line: impl IntoIterator<Item = String>,
         environment: impl IntoIterator<Item = (String, String)>,
     ) -> Result<Self, String> {
-        let mut given = match line::parse(line)? {
+        let flags = match line::parse(line)? {
             line::Line::Version => return Ok(Self::Version),
             line::Line::Help => return Ok(Self::Help),
             line::Line::Flags(given) => given,
         };
         let mut warnings = Vec::new();
-        for (variable, value) in environment {
-            let Some(name) = variable.strip_prefix("ETCD_") else {
-                continue;
-            };
-            let name = name.to_lowercase().replace('_', "-");
-            match Flag::find(&name) {
-                Some(_) if value.is_empty() => {}
-                // The first one counts.
-                Some(flag) => given.push((flag, line::normal(flag, value)?)),
-                None => warnings.push(format!(
-                    "ignoring unrecognized environment variable {variable}"
-                )),
+        let mut given = variables(environment, &mut warnings);
+        let shadowed = given.iter().filter_map(|variable| {
+            let flag = flags
+                .iter()
+                .find(|flag| flag.flag.name == variable.flag.name)?;
+            Some(format!(
+                "etcd would not start: {} and {} are both set; using the flag",
+                flag.source, variable.source
+            ))
+        });
+        let shadowed: Vec<String> = shadowed.collect();
+        given.extend(flags);
+        let file = given
+            .iter()
+            .rfind(|one| one.flag.name == "config-file" && !one.text.is_empty());
+        let file = file.map(|file| file.text.clone());
+        match &file {
+            Some(path) => {
+                if given.len() > 1 {
+                    warnings.push(format!(
+                        "using only the configuration file {path}; other flags and environment variables are ignored"
+                    ));
+                }
+                given = file::read(Path::new(path), &mut warnings)?;
             }
+            None => warnings.extend(shadowed),
         }
-        if let Some((_, path)) = given.iter().find(|(flag, _)| flag.name == "config-file") {
-            let path = PathBuf::from(path);
-            if given.len() > 1 {
-                warnings.push(format!(
-                    "using only the configuration file {}; other flags and environment variables are ignored",
-                    path.display()
-                ));
-            }
-            let file = file::read(&path)?;
-            given = file.given;
-            warnings.extend(file.unknown);
-        }
-        let settings = EtcdSettings::of(given, warnings)?;
+        let settings = EtcdSettings::of(&given, file.is_some(), warnings)?;
         Ok(Self::Serve(Box::new(settings)))
     }
 }
 
-impl EtcdSettings {
-    fn of(given: Vec<Given>, mut warnings: Vec<String>) -> Result<Self, String> {
-        let mut arguments = ServeArguments {
-            from_etcd: true,
-            etcd: EtcdOptions {
-                strict_reconfig_check: true,
-                max_learners: Some(1),
-                slow_request: Some(std::time::Duration::from_millis(300)),
-                ..EtcdOptions::default()
-            },
-            ..ServeArguments::default()
+/// The `ETCD_*` variables that are not empty.
+fn variables(
+    environment: impl IntoIterator<Item = (String, String)>,
+    warnings: &mut Vec<String>,
+) -> Vec<Given> {
+    let mut given = Vec::new();
+    for (variable, value) in environment {
+        let Some(name) = variable.strip_prefix("ETCD_") else {
+            continue;
         };
-        let mut tls_errors = Vec::new();
-        // From behind, so that the first one counts.
-        for (flag, value) in given.iter().rev() {
-            let told = |error| format!("invalid value '{value}' for --{}: {error}", flag.name);
-            match flag.meaning {
-                Meaning::Sets(_, set) if ONCE_IGNORED.contains(&flag.name) => {
-                    tls_errors.extend(set(&mut arguments, value).map_err(told).err());
-                }
-                Meaning::Sets(_, set) => set(&mut arguments, value).map_err(told)?,
-                Meaning::Moot => {}
-                Meaning::Absent(instead) if value != flag.default => {
-                    warnings.push(format!("--{} has no effect: {instead}", flag.name));
-                }
-                Meaning::Refused(instead) if value != flag.default => {
-                    return Err(format!("--{} is not supported: {instead}", flag.name));
-                }
-                Meaning::Absent(_) | Meaning::Refused(_) => {}
-            }
-        }
-        let listens = [&arguments.listen_client, &arguments.listen_peer];
-        let uses_tls = listens
-            .into_iter()
-            .flatten()
-            .flatten()
-            .any(ListenAddress::is_tls);
-        for error in tls_errors {
-            if uses_tls {
-                return Err(error);
-            }
-            warnings.push(format!("ignoring the {error}"));
-        }
-        let name = arguments.name.get_or_insert_with(|| "default".to_owned());
-        let directory = PathBuf::from(format!("{name}.etcd"));
-        arguments.data_dir.get_or_insert(directory);
-        let token = || "etcd-cluster".to_owned();
-        arguments.initial_cluster_token.get_or_insert_with(token);
-        arguments.log_format.get_or_insert(LogFormat::Json);
-        Ok(Self {
-            arguments,
-            warnings,
-        })
-    }
-}
-
-/// The flags that count here, and those that are taken without an effect.
-pub(crate) fn help() -> String {
-    let (mut supported, mut ignored) = (String::new(), String::new());
-    for flag in FLAGS {
-        let usage = match flag.default {
-            "" => format!("--{}", flag.name),
-            default => format!("--{} '{default}'", flag.name),
-        };
-        match flag.meaning {
-            Meaning::Sets(setting, _) => {
-                supported += &format!("  {usage:<55} {}\n", setting.replace('_', "-"));
-            }
-            Meaning::Absent(instead) => ignored += &format!("  {usage:<38} {instead}\n"),
-            Meaning::Moot | Meaning::Refused(_) => {}
+        match Flag::find(&super::file::kebab_case(name)) {
+            Some(_) if value.is_empty() => {}
+            Some(flag) => given.push(Given::new(flag, variable, value)),
+            None => warnings.push(format!(
+                "ignoring unrecognized environment variable {variable}"
+            )),
         }
     }
-    format!(
-        "Run a Quorate server with etcd's flags, ETCD_* environment variables and configuration file.\n\n\
-         Usage: quorate etcd [flags]\n       etcd [flags]\n\n\
-         Flags take one dash or two. --config-file FILE reads a YAML file instead of flags and variables.\n\n\
-         Supported flags, with their defaults and the equivalent setting in 'quorate serve --help':\n{supported}\n\
-         Flags that have no effect, and log a warning if set to anything but the default:\n{ignored}\n\
-         Flags for etcd v2 are rejected. Other etcd flags are silently ignored.\n"
-    )
+    given
 }
 
 #[cfg(test)]

@@ -1,5 +1,8 @@
+use std::path::PathBuf;
+use std::time::Duration;
+
 use super::*;
-use crate::config::{Config, InitialClusterState};
+use crate::config::{Config, InitialClusterState, LogFormat, Retention};
 
 fn read(line: &str, environment: &[(&str, &str)]) -> Result<EtcdRequest, String> {
     let line = line.split_whitespace().map(str::to_owned);
@@ -66,7 +69,8 @@ fn a_flag_wins_over_its_variable_and_the_last_flag_counts() {
         ("HOME", "/root"),
     ];
     let given = settings("--name one --name two", &variables);
-    assert_eq!(given.warnings.len(), 1, "{:?}", given.warnings);
+    assert_eq!(given.warnings.len(), 2, "{:?}", given.warnings);
+    assert!(given.warnings[1].contains("--name and ETCD_NAME"));
     assert!(given.warnings[0].contains("ETCD_SERVICE_HOST"));
     let config = Config::resolve(given.arguments).unwrap();
     assert_eq!(config.name, "two");
@@ -79,9 +83,9 @@ fn what_is_not_there_is_told_unless_it_is_the_default() {
     let quiet = "--max-txn-ops 128 --client-cert-auth=false --heartbeat-interval=100 --snapshot-count 5 \
                  --experimental-initial-corrupt-check --experimental-corrupt-check-time 1h";
     assert!(settings(quiet, &[]).warnings.is_empty());
-    let loud = "--max-txn-ops 1000 --memory-mlock --wal-dir elsewhere --enable-pprof=1";
+    let loud = "--pre-vote=F --memory-mlock --enable-pprof=1";
     let warnings = settings(loud, &[]).warnings;
-    for name in ["max-txn-ops", "memory-mlock", "wal-dir", "enable-pprof"] {
+    for name in ["pre-vote", "memory-mlock", "enable-pprof"] {
         assert!(
             warnings.iter().any(|warning| warning.contains(name)),
             "{warnings:?}"
@@ -181,7 +185,7 @@ fn a_file_counts_alone() {
 
 #[test]
 fn every_flag_is_there_once() {
-    let mut names: Vec<_> = Flag::names().collect();
+    let mut names: Vec<_> = Flag::all().map(|flag| flag.name).collect();
     names.sort_unstable();
     let all = names.len();
     names.dedup();
@@ -201,8 +205,6 @@ fn members_that_are_not_named_are_found() {
         &[],
     );
     assert_eq!((nothing.discovery_srv, nothing.discovery), (None, None));
-    let old = read("--discovery http://a:1/t", &[]).unwrap_err();
-    assert!(old.contains("--discovery-token"), "{old}");
 }
 
 #[test]
@@ -226,4 +228,106 @@ fn values_may_be_spelled_as_for_serve() {
     let typed = "--election-timeout 1.5s --quota-backend-bytes 8Gi --listen-client-urls localhost:1, \
                  --initial-cluster-state Existing --log-level WARNING --force-new-cluster=yes";
     assert_eq!(config(typed, &[]), config(plain, &[]));
+    let rejected = |line| {
+        settings(line, &[])
+            .warnings
+            .join("\n")
+            .matches("etcd would reject")
+            .count()
+    };
+    assert_eq!((rejected(plain), rejected(typed)), (0, 6));
+}
+
+fn from_file(text: &str) -> EtcdSettings {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(file.path(), text).unwrap();
+    settings(&format!("--config-file {}", file.path().display()), &[])
+}
+
+#[test]
+fn every_default_is_valid_and_changes_nothing() {
+    let unchanged = |line: &str| {
+        let mut config = config(line, &[]);
+        config.etcd.log_targets.clear();
+        config
+    };
+    for flag in Flag::all().filter(|flag| !flag.default.contains(['$', ' ', '*'])) {
+        assert!(flag.kind.decode(flag.default).is_some(), "{}", flag.name);
+        // Listen URLs that are given are advertised.
+        if !flag.name.starts_with("listen-") && flag.name != "initial-cluster" {
+            let line = format!("--{}={}", flag.name, flag.default);
+            assert_eq!(unchanged(&line), unchanged(""), "{line}");
+        }
+    }
+}
+
+#[test]
+fn numbers_and_retentions_have_gos_grammar() {
+    let config = config(
+        "--heartbeat-interval 0144 --election-timeout 0x7d0 --max-txn-ops 1_0",
+        &[],
+    );
+    let timing = [config.timing.heartbeat, config.timing.election].map(|time| time.as_millis());
+    assert_eq!((timing, config.max_txn_ops), ([100, 2000], 10));
+    let minutes = |minutes: u64| Some(Retention::Period(Duration::from_secs(60 * minutes)));
+    for (line, expected) in [
+        ("010", minutes(600)),
+        (".5h", minutes(30)),
+        ("-1h", None),
+        (
+            "1us --auto-compaction-mode revision",
+            Some(Retention::Revisions(1000)),
+        ),
+    ] {
+        let line = format!("--auto-compaction-retention={line}");
+        assert_eq!(self::config(&line, &[]).auto_compaction, expected, "{line}");
+    }
+}
+
+#[test]
+fn a_file_has_yaml_1_1s_types_merges_and_repeated_keys() {
+    let given = from_file(
+        "<<: {name: merged, max-txn-ops: 7}\nname: first\nname: last\nHeartbeat-Interval: 0144\n\
+         election-timeout: 2e3\nsocket-options: {reuse-port: on}\ngrpc-keepalive-timeout: 1_000_000_000\n\
+         discovery-config: {token: t, client: {endpoints: [h:1], auth: {token: ''}}}\n---\n[",
+    );
+    assert_eq!(given.warnings, [""; 0]);
+    let config = Config::resolve(given.arguments).unwrap();
+    assert_eq!((config.name.as_str(), config.max_txn_ops), ("last", 7));
+    assert_eq!(config.timing.election, 20 * config.timing.heartbeat);
+    assert!(config.etcd.reuse_port);
+    assert_eq!(config.etcd.keepalive.timeout, Duration::from_secs(1));
+    assert_eq!(config.discovery.unwrap().token, "t");
+}
+
+#[test]
+fn messages_name_what_the_user_gave() {
+    let message = "set --listen-client, 'max-request-size' (--peer-key-file) or 'name'; run 'quorate x --data-dir D' with --data-dir.";
+    let variables = [("ETCD_MAX_REQUEST_BYTES", "5000"), ("ETCD_DATA_DIR", "d")];
+    assert_eq!(
+        settings("", &variables)
+            .arguments
+            .etcd
+            .spelling
+            .apply(message),
+        "set --listen-client-urls, ETCD_MAX_REQUEST_BYTES (--peer-key-file) or 'name'; run 'quorate x --data-dir D' with ETCD_DATA_DIR."
+    );
+    let in_file = from_file("").arguments.etcd.spelling.apply(message);
+    assert!(
+        in_file.contains("('peer-transport-security.key-file')"),
+        "{in_file}"
+    );
+}
+
+#[test]
+fn the_gate_for_the_local_address_picks_a_routable_peer_url() {
+    let source = |gates: &str| {
+        let line =
+            format!("--initial-advertise-peer-urls http://127.0.0.1:1,http://10.0.0.1:1 {gates}");
+        config(&line, &[]).etcd.peer_source.map(|ip| ip.to_string())
+    };
+    let set = "--feature-gates SetMemberLocalAddr=true --feature-gates AllAlpha=false";
+    assert_eq!(source(set).as_deref(), Some("10.0.0.1"));
+    assert_eq!(source("--feature-gates AllAlpha=1"), source(set));
+    assert_eq!(source("--feature-gates LeaseCheckpoint=true"), None);
 }

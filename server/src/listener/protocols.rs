@@ -1,0 +1,39 @@
+//! Separates gRPC from other HTTP requests, for etcd's `--listen-client-http-urls`.
+
+use http::header::CONTENT_TYPE;
+use http::{HeaderMap, Response, StatusCode};
+use tonic::Status;
+use tonic::body::Body;
+
+/// What a client address serves.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Protocols {
+    All,
+    Grpc,
+    Http,
+}
+
+impl Protocols {
+    /// The response to a request that belongs on another address.
+    pub(super) fn rejection(self, headers: &HeaderMap) -> Option<Response<Body>> {
+        match self {
+            Self::Grpc if !is_grpc(headers) => {
+                let text = "this address serves only gRPC; send HTTP requests to an address of --listen-client-http-urls\n";
+                let mut response = Response::new(Body::new(text.to_owned()));
+                *response.status_mut() = StatusCode::NOT_FOUND;
+                Some(response)
+            }
+            Self::Http if is_grpc(headers) => {
+                let text =
+                    "this address serves no gRPC; connect to an address of --listen-client-urls";
+                Some(Status::unavailable(text).into_http())
+            }
+            _ => None,
+        }
+    }
+}
+
+pub(super) fn is_grpc(headers: &HeaderMap) -> bool {
+    let kind = headers.get(CONTENT_TYPE);
+    kind.is_some_and(|kind| kind.as_bytes().starts_with(b"application/grpc"))
+}

@@ -1,0 +1,165 @@
+"""The effects of etcd's flags on a running `quorate etcd`."""
+
+import gzip
+import shutil
+import socket
+
+import pytest
+from servers import ETCDCTL, QUORATE, TIMEOUT, fetch, run, until
+
+HTTP2_OPENING = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n" + bytes([0, 0, 0, 4, 0, 0, 0, 0, 0])
+HTTP2_PING = bytes([0, 0, 8, 6, 0, 0, 0, 0, 0])
+
+
+def with_flag(server, flag, value):
+    server.command[server.command.index(flag) + 1] = str(value)
+    return server
+
+
+def refusal(server):
+    assert server.start().process.wait(TIMEOUT) != 0
+    return server.output().splitlines()[-1]
+
+
+def ready(server, times=1):
+    server.until("it is ready", lambda: server.output().count("ready to serve") == times)
+    return server
+
+
+def test_http_urls_separate_http_from_grpc(servers):
+    http = f"http://{servers.address()}"
+    server = servers.member("quorate-etcd", "--listen-client-http-urls", http).start()
+    server.until("it is healthy", lambda: fetch(f"{http}/health")[0] == 200)
+    server.etcdctl("put", "a", "b")
+    assert fetch(f"{http}/v3/kv/range", '{"key": "YQ=="}')[1].count('"value":"Yg=="') == 1
+    status, text = server.http("/health")
+    assert (status, "--listen-client-http-urls" in text) == (404, True)
+    refused = run(ETCDCTL, "--endpoints", http, "get", "a", check=False)
+    assert "serves no gRPC" in refused.stderr
+
+
+def test_a_client_that_ignores_pings_is_disconnected(servers):
+    server = servers.start("quorate-etcd", "--grpc-keepalive-interval=1s", "--grpc-keepalive-timeout=.1s")
+    # The default of `quorate serve` would take 50 s.
+    with socket.create_connection(server.client.split(":"), timeout=25) as client:
+        client.sendall(HTTP2_OPENING)
+        assert HTTP2_PING in b"".join(iter(lambda: client.recv(4096), b""))
+
+
+def test_a_port_is_shared_only_on_request(servers):
+    def can_share(server):
+        host, port = server.client.split(":")
+        with socket.socket() as other:
+            other.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+            other.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEPORT, 1)
+            try:
+                other.bind((host, int(port)))
+            except OSError:
+                return False
+            return True
+
+    assert can_share(servers.start("quorate-etcd", "--socket-reuse-port"))
+    assert not can_share(servers.start("quorate-etcd"))
+
+
+@pytest.mark.parametrize("scheme", ["unix", "unixs"])
+def test_members_join_and_replicate_over_unix_sockets(servers, scheme):
+    def member(number):
+        server, url = servers.member("quorate-etcd", "--peer-auto-tls", "--strict-reconfig-check=0"), urls[number]
+        server.command += ["--initial-cluster", ",".join(f"m{at + 1}={urls[at]}" for at in range(number + 1))]
+        return with_flag(with_flag(server, "--listen-peer-urls", url), "--initial-advertise-peer-urls", url)
+
+    urls = [f"{scheme}://localhost:1", f"{scheme}://second.sock"]
+    first, second = member(0).start().wait(), member(1)
+    first.etcdctl("member", "add", "m2", "--peer-urls", urls[1])
+    second.command += ["--initial-cluster-state", "existing"]
+    second.start().wait()
+    first.etcdctl("put", "a", "b")
+    until("it has the key", lambda: second.etcdctl("get", "a", "--consistency=s").stdout == "a\nb\n")
+    # The socket's file outlives a crash, but not a shutdown.
+    second.kill()
+    assert second.start().wait().stop() == 0
+    assert not (servers.directory / "second.sock").exists()
+
+
+def test_a_socket_replaces_neither_a_file_nor_a_running_server(servers):
+    def on(path):
+        return with_flag(servers.member("quorate-etcd"), "--listen-client-urls", f"unix://{path}")
+
+    (servers.directory / "notes").write_text("mine")
+    assert "--listen-client-urls" in refusal(on("notes"))
+    assert (servers.directory / "notes").read_text() == "mine"
+    ready(on("taken").start())
+    assert "in use" in refusal(on("taken"))
+    assert (servers.directory / "taken").is_socket()
+
+
+def test_the_log_lives_in_the_wal_directory(servers):
+    disk = servers.directory / "disk"
+    server = servers.start("quorate-etcd", "--wal-dir", disk)
+    server.etcdctl("put", "a", "b")
+    server.kill()
+    assert list(disk.glob("quorate-*/*.wal"))
+    disk.rename(servers.directory / "unmounted")
+    assert "is missing; mount its volume" in refusal(server)
+    (servers.directory / "unmounted").rename(disk)
+    with_flag(server, "--wal-dir", "").start().wait()
+    assert server.etcdctl("get", "a").stdout == "a\nb\n"
+    server.kill()
+    shutil.rmtree(server.data)
+    assert "holds an earlier one" in refusal(with_flag(server, "--wal-dir", disk))
+
+
+def test_an_existing_log_stays_where_it_is(servers):
+    server = servers.start("quorate-etcd")
+    server.etcdctl("put", "a", "b")
+    server.kill()
+    server.command += ["--wal-dir", "disk"]
+    assert server.start().wait().etcdctl("get", "a").stdout == "a\nb\n"
+    assert "ignoring --wal-dir" in server.output()
+
+
+def test_log_files_are_rotated_compressed_and_deleted(servers):
+    server = servers.member("quorate-etcd", "--enable-log-rotation", "--log-outputs=m1/etcd.log")
+    server.command += ["--log-rotation-config-json", '{"MaxSize": 1, "maxbackups": 2, "compress": true}']
+    server.data.mkdir()
+    log, full = server.data / "etcd.log", b"." * 2**20
+    log.write_bytes(full)
+    for day in "12":
+        (server.data / f"etcd-2020-01-0{day}T00-00-00.000.log").write_text(day)
+    server.start().until("it logs", lambda: log.exists() and "ready to serve" in log.read_text())
+
+    def backups():
+        files = sorted(server.data.glob("etcd-*"))
+        return [file.suffix for file in files] == [".gz", ".gz"] and files
+
+    assert [gzip.decompress(file.read_bytes()) for file in until("two backups are left", backups)] == [b"2", full]
+    assert server.output() == ""
+
+
+def test_bootstrap_flags_count_only_on_the_first_start(servers):
+    server = servers.member("quorate-etcd", "--initial-cluster-state", "existing", "--initial-cluster", "")
+    assert "--initial-cluster-state is 'existing'" in refusal(server)
+    assert not server.data.exists()
+    with_flag(server, "--initial-cluster-state", "new").start().wait().etcdctl("put", "a", "b")
+    for state, members in ("existing", ""), ("new", "nonsense"), ("new", "other=http://127.0.0.1:1"):
+        server.kill()
+        with_flag(with_flag(server, "--initial-cluster-state", state), "--initial-cluster", members).start().wait()
+        assert server.etcdctl("get", "a").stdout == "a\nb\n"
+    assert server.output().count("ignoring the bootstrap flags") == 3
+
+
+@pytest.mark.parametrize(
+    ("flag", "variables", "text", "named"),
+    [
+        ("--experimental-watch-progress-notify-interval=soon", {}, "", "for --experimental-watch-progress-notify"),
+        ("--heartbeat-interval=500", {"ETCD_ELECTION_TIMEOUT": "600"}, "", "ETCD_ELECTION_TIMEOUT must be at least"),
+        ("--name=a", {"ETCD_PRE_VOTE": "perhaps"}, "", "'perhaps' for ETCD_PRE_VOTE"),
+        ("--config-file=c.yml", {}, "peer-transport-security: {auto-tls: 2}", "'peer-transport-security.auto-tls'"),
+        ("--config-file=c.yml", {}, "discovery-config: {token: t}", "'discovery-config.client.endpoints' and"),
+    ],
+)
+def test_an_error_names_what_the_user_gave(tmp_path, flag, variables, text, named):
+    (tmp_path / "c.yml").write_text(text)
+    done = run(QUORATE, "etcd", flag, env=variables, cwd=tmp_path, check=False)
+    assert (done.returncode, named in done.stderr) == (2, True), done.stderr
