@@ -80,7 +80,7 @@ pub fn convert_to_etcd(
     let mut export = Export::default();
     for pass in 0..2 {
         let mut progress = |Progress { done, total }| {
-            let (done, total) = (pass * total + done, 2 * total);
+            let done = (pass * total + done) / 2;
             progress(Progress { done, total });
         };
         read_native(Input::open(path)?, &mut progress, &mut |part| {

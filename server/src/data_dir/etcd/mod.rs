@@ -101,7 +101,8 @@ pub(crate) fn import(
             fs::remove_dir_all(path.join(STORE))?;
         }
         let mut marker = File::create(path.join(IMPORTED))?;
-        writeln!(marker, "{}", describe_database(path)?)?;
+        let (size, modified) = stamp(path)?;
+        writeln!(marker, "{size} {modified}")?;
         marker.sync_all()?;
         sync(path)
     };
@@ -109,24 +110,30 @@ pub(crate) fn import(
     restore::fill_locked(path, identity, |store| fill(&path.join(DATABASE), store))
 }
 
-/// The size and modification time. The content would not tell a second restore of one snapshot from the first.
-fn describe_database(path: &Path) -> io::Result<String> {
+/// The size, and the modification time in milliseconds. The content would not tell a second restore of one snapshot
+/// from the first.
+fn stamp(path: &Path) -> io::Result<(u64, i64)> {
     let file = path.join(DATABASE).metadata()?;
-    Ok(format!(
-        "{} {}.{:09}",
+    let modified = file.mtime().saturating_mul(1_000);
+    Ok((
         file.len(),
-        file.mtime(),
-        file.mtime_nsec()
+        modified.saturating_add(file.mtime_nsec() / 1_000_000),
     ))
 }
 
 /// Refuses to choose between Quorate's data and newer data of etcd.
 fn refuse_changed(path: &Path, identity: &Identity) -> Result<(), Failure> {
-    let current = describe_database(path);
-    let current = current.map_err(|error| io_failure(path, "read etcd's database", &error))?;
+    let (size, modified) =
+        stamp(path).map_err(|error| io_failure(path, "read etcd's database", &error))?;
+    // An archive of the directory may have rounded the time.
+    let tolerance = if modified % 1_000 == 0 { 1_000 } else { 1 };
+    let is_imported = |marker: &str| {
+        let recorded = marker.trim_end().strip_prefix(&format!("{size} "));
+        let recorded = recorded.and_then(|time| time.parse::<i64>().ok());
+        recorded.is_some_and(|time| time.abs_diff(modified) <= tolerance)
+    };
     match fs::read_to_string(path.join(IMPORTED)) {
-        // A copy of the directory may have lost some digits of the time.
-        Ok(imported) if imported.starts_with(current.trim_end_matches('0')) => Ok(()),
+        Ok(marker) if is_imported(&marker) => Ok(()),
         // Older releases started beside etcd's files.
         Err(_) if !identity.knows_etcd_imports() => {
             tracing::warn!("ignoring etcd's data in {}", path.join("member").display());

@@ -90,13 +90,17 @@ fn import(
     }
     let bytes = file.metadata().map_err(Fault::Io)?.len();
     let mut database = Reader::open(file)?;
-    let (mut done, mut total) = (0, bytes);
+    let passes = if check == HashCheck::Require { 2 } else { 1 };
+    let mut report = |read: u64| {
+        let (done, total) = (read / passes, bytes);
+        progress(Progress { done, total });
+    };
+    let mut done = 0;
     if check == HashCheck::Require {
         if bytes % BLOCK as u64 != CHECKSUM as u64 {
             return Err(Fault::Named(SnapshotError::MissingHash { path }));
         }
-        total += bytes;
-        verify_hash(file, bytes, &mut |done| progress(Progress { done, total }))?;
+        verify_hash(file, bytes, &mut report)?;
         done = bytes;
     }
 
@@ -108,7 +112,7 @@ fn import(
         history.add(key, value)?;
         if history.pending_bytes >= PIECE {
             take(history.take_rows()).map_err(Fault::Named)?;
-            progress(Progress { done, total });
+            report(done);
         }
         Ok::<(), Fault>(())
     })?;
@@ -116,7 +120,7 @@ fn import(
         return Err(Fault::Named(SnapshotError::Foreign { path }));
     }
     take(history.take_rows()).map_err(Fault::Named)?;
-    progress(Progress { done: total, total });
+    report(passes * bytes);
 
     // A compaction may have removed the newest rows.
     let newest = history.last.map_or(1, |last| last.main);

@@ -3,7 +3,8 @@
 use std::path::PathBuf;
 
 use clap::Args;
-use quorate_store::snapshot::{RevisionBump, SnapshotSummary, restore_snapshot};
+use quorate_store::Store;
+use quorate_store::snapshot::{RevisionBump, SnapshotError, SnapshotSummary, restore_snapshot};
 use tokio::runtime::Handle;
 use tokio::task::block_in_place;
 
@@ -58,6 +59,10 @@ pub(super) struct RestoreArguments {
     /// again. Requires --bump-revision. Must be the same on every member
     #[arg(long, requires = "bump_revision")]
     mark_compacted: bool,
+    /// Make the new cluster a standby, which rejects writes and which 'quorate mirror' brings up to date from the
+    /// snapshot's revision. Must be the same on every member
+    #[arg(long, conflicts_with = "bump_revision")]
+    standby: bool,
     #[command(flatten)]
     hash: HashFlag,
     #[command(flatten)]
@@ -90,7 +95,7 @@ pub(super) async fn restore(
         amount: arguments.bump_revision.unwrap_or(0),
         mark_compacted: arguments.mark_compacted,
     };
-    let check = arguments.hash.check();
+    let (check, is_standby) = (arguments.hash.check(), arguments.standby);
     data_dir::restore::require_empty(&path)?;
     // Checked before anything is made; and the new cluster's token is made of what it is.
     let summary = cancellation.run(work::verify(&file, check)).await?;
@@ -102,7 +107,11 @@ pub(super) async fn restore(
         let store = store.to_owned();
         let restoring = cancellation.run(async {
             let restored = work::blocking("restoring", move |report| {
-                restore_snapshot(&file, &store, bump, check, report)
+                let summary = restore_snapshot(&file, &store, bump, check, report)?;
+                if is_standby {
+                    Store::demote_in(&store)?;
+                }
+                Ok::<_, SnapshotError>(summary)
             });
             restored.await.map_err(|error| failure(&error))
         });
@@ -125,6 +134,9 @@ async fn identity(
     // Members that were restored to different revisions must not form one cluster.
     if bump != RevisionBump::default() {
         token += &format!(" bumped {} {}", bump.amount, bump.mark_compacted);
+    }
+    if arguments.standby {
+        token += " standby";
     }
     let config = Config::resolve(ServeArguments {
         name: arguments.name,
