@@ -63,7 +63,8 @@ def state(server, compacted):
         "keys": now,
         "history": [keys(server, "--rev", at)[1] for at in (compacted, compacted + 2)],
         "is compacted": not succeeds(ROOT_USER, "get", "large", "--rev", compacted - 1),
-        "leases": (sorted(text("lease", "list").split()), lease["granted-ttl"], lease["keys"]),
+        # etcd 3.5.1 forgets a lease with a negative ID when it restarts.
+        "lease": (lease["granted-ttl"], lease["keys"]),
         "auth": [text("user", "list"), text("user", "get", "app"), text("role", "get", "reader")],
         "logins": [
             succeeds("get", "app/colour"),

@@ -49,7 +49,8 @@ def test_a_snapshot_goes_from_etcd_to_quorate_and_back_and_forth_again(servers, 
     quorate.quorate("role", "grant-service", "reader", "discover", "db", **root)
     quorate.etcdctl(ROOT_USER, "snapshot", "save", tmp_path / "quorate.db")
     assert json.loads(run(OFFLINE, "snapshot", "status", tmp_path / "quorate.db", "-w=json").stdout)["totalKey"] > 0
-    assert status(tmp_path / "quorate.db")["written_by"].startswith("quorate ")
+    summary = status(tmp_path / "quorate.db")
+    assert (summary["written_by"].split()[0], summary["leases"]) == ("quorate", 2)
     (etcd,) = restore_etcd(servers, tmp_path / "quorate.db", "etcd")
     assert state(etcd.start().wait(), source.compacted) == source.state
 

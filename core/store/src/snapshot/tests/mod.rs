@@ -1,4 +1,5 @@
 //! Saved snapshots, and those for another member.
 
+mod etcd;
 mod received;
 mod saved;

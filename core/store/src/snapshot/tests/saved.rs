@@ -9,7 +9,7 @@ use crate::store::{Store, StoreOptions};
 use crate::testing::*;
 
 /// All of a snapshot; `between` is called between its pieces.
-fn all(store: &Store, mut between: impl FnMut(usize)) -> Vec<u8> {
+pub(super) fn all(store: &Store, mut between: impl FnMut(usize)) -> Vec<u8> {
     let mut source = store.snapshot().unwrap();
     let mut saved = Vec::new();
     let mut pieces = 0;
@@ -22,12 +22,12 @@ fn all(store: &Store, mut between: impl FnMut(usize)) -> Vec<u8> {
     saved
 }
 
-struct Saved {
+pub(super) struct Saved {
     directory: tempfile::TempDir,
-    path: PathBuf,
+    pub(super) path: PathBuf,
 }
 
-fn save(bytes: &[u8]) -> Saved {
+pub(super) fn save(bytes: &[u8]) -> Saved {
     let directory = temporary();
     let path = directory.path().join("snapshot");
     fs::write(&path, bytes).unwrap();
@@ -35,11 +35,11 @@ fn save(bytes: &[u8]) -> Saved {
 }
 
 impl Saved {
-    fn inspect(&self) -> Result<SnapshotSummary, SnapshotError> {
+    pub(super) fn inspect(&self) -> Result<SnapshotSummary, SnapshotError> {
         inspect_snapshot(&self.path, HashCheck::Require, &mut |_| {})
     }
 
-    fn restore(&self) -> (Store, SnapshotSummary) {
+    pub(super) fn restore(&self) -> (Store, SnapshotSummary) {
         let directory = self.directory.path().join("store");
         fs::create_dir(&directory).unwrap();
         let summary = restore_snapshot(
@@ -62,7 +62,7 @@ fn everything(revision: i64) -> RangeRequest {
     }
 }
 
-fn assert_same(one: &Store, other: &Store) {
+pub(super) fn assert_same(one: &Store, other: &Store) {
     assert_eq!(one.revision(), other.revision());
     assert_eq!(one.compacted_revision(), other.compacted_revision());
     for revision in 0..one.revision() + 2 {
