@@ -1,0 +1,112 @@
+"""Patroni runs two PostgreSQL servers on a cluster of three, through the JSON gateway and with authentication."""
+
+import contextlib
+import json
+import os
+import shutil
+import signal
+import tempfile
+from pathlib import Path
+
+import pytest
+from gateway import b64, call, enable_auth
+from servers import TOOLS, fetch, run, until
+
+PATRONI, POSTGRESQL = TOOLS / "patroni/bin", TOOLS / "postgresql/bin"
+#: Patroni's shortest lease is 20 s.
+FAILOVER_TIMEOUT = 120
+
+
+@pytest.fixture
+def home():
+    """A directory for the databases, and the command prefix of their owner: PostgreSQL does not run as root."""
+    with tempfile.TemporaryDirectory() as directory:
+        if os.geteuid() != 0:
+            yield Path(directory), []
+        else:
+            shutil.chown(directory, 65534, 65534)
+            yield Path(directory), ["setpriv", "--reuid=65534", "--regid=65534", "--clear-groups"]
+
+
+class Node:
+    def __init__(self, servers, home, name, cluster):
+        directory, as_owner = home
+        self.name, self.api, self.address, self.data = name, servers.address(), servers.address(), directory / name
+        self.configuration = directory / f"{name}.yml"
+        settings = {
+            "scope": "demo",
+            "name": name,
+            "restapi": {"listen": self.api, "connect_address": self.api},
+            "etcd3": {"hosts": [member.client for member in cluster], "username": "patroni", "password": "p"},
+            "bootstrap": {"dcs": {"ttl": 20, "loop_wait": 1, "retry_timeout": 9}, "initdb": ["no-sync"]},
+            "postgresql": {
+                "listen": self.address,
+                "connect_address": self.address,
+                "data_dir": str(self.data),
+                "bin_dir": str(POSTGRESQL),
+                "pgpass": str(directory / f"{name}.pgpass"),
+                "authentication": {"superuser": {"username": "postgres"}, "replication": {"username": "replicator"}},
+                "pg_hba": ["host all all 127.0.0.1/32 trust", "host replication all 127.0.0.1/32 trust"],
+                "parameters": {"unix_socket_directories": "", "fsync": "off"},
+                "basebackup": {"checkpoint": "fast"},
+            },
+        }
+        self.configuration.write_text(json.dumps(settings))
+        command = [*as_owner, "env", "-C", directory, f"HOME={directory}", PATRONI / "patroni", self.configuration]
+        self.patroni = servers.spawn(name, *command)
+        servers.callback(self.kill)
+
+    def kill(self):
+        """Patroni starts PostgreSQL in a session of its own."""
+        self.patroni.kill()
+        with contextlib.suppress(FileNotFoundError, ProcessLookupError):
+            pid_file = self.data / "postmaster.pid"
+            os.kill(int(pid_file.read_text().split()[0]), signal.SIGQUIT)
+            until("PostgreSQL has stopped", lambda: not pid_file.exists())
+
+    def becomes(self, role):
+        url = f"http://{self.api}/{role}"
+        self.patroni.until(f"{self.name} is the {role}", lambda: fetch(url)[0] == 200, FAILOVER_TIMEOUT)
+
+    def sql(self, statement):
+        url = f"postgresql://postgres@{self.address}/postgres"
+        return run(POSTGRESQL / "psql", "-XAtc", statement, url, check=False).stdout.strip()
+
+    def patronictl(self, *arguments):
+        return run(PATRONI / "patronictl", "-c", self.configuration, *arguments).stdout
+
+
+def test_patroni_survives_a_lost_member_and_fails_over(home, servers):
+    cluster = servers.cluster("quorate-etcd", 3)
+    scope = {"permType": "READWRITE", "key": b64("/service/"), "range_end": b64("/service0")}
+    call(cluster[0], "auth/role/add", {"name": "patroni"})
+    call(cluster[0], "auth/role/grant", {"name": "patroni", "perm": scope})
+    call(cluster[0], "auth/user/add", {"name": "patroni", "password": "p"})
+    call(cluster[0], "auth/user/grant", {"user": "patroni", "role": "patroni"})
+    root = {"Authorization": enable_auth(cluster[0])}
+
+    first = Node(servers, home, "first", cluster)
+    first.becomes("primary")
+    second = Node(servers, home, "second", cluster)
+    second.becomes("replica")
+    assert first.sql("create table t as select 1 as n") == "SELECT 1"
+
+    # The primary keeps its lease while the consensus leader is replaced.
+    statuses = [call(member, "maintenance/status", "", root) for member in cluster]
+    cluster[[status["leader"] == status["header"]["member_id"] for status in statuses].index(True)].kill()
+    first.patronictl("edit-config", "--force", "--pg", "work_mem=7MB")
+    for node in (first, second):
+        node.patroni.until("the setting has arrived", lambda node=node: node.sql("show work_mem") == "7MB")
+    assert first.sql("insert into t values (2)") == "INSERT 0 1"
+    second.patroni.until("the row is replicated", lambda: second.sql("select sum(n) from t") == "3")
+    assert "demot" not in first.patroni.output().lower()
+
+    first.kill()
+    second.becomes("primary")
+    second.patroni.until("it takes writes", lambda: second.sql("insert into t values (4)") == "INSERT 0 1")
+    assert second.sql("select sum(n) from t") == "7"
+    first.patroni.start()
+    first.becomes("replica")
+    first.patroni.until("the old primary has caught up", lambda: first.sql("select sum(n) from t") == "7")
+    members = json.loads(second.patronictl("list", "--format", "json"))
+    assert {member["Member"]: member["Role"] for member in members} == {"first": "Replica", "second": "Leader"}
