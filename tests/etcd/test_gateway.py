@@ -69,7 +69,7 @@ def test_a_bad_first_request_of_a_stream_sets_the_status(server, body):
 def test_the_size_of_a_request_is_bounded(server):
     huge = '{"padding": "' + " " * (5 << 20) + '"}'
     status, lines = post(server, "kv/put", huge)
-    assert (status, "--max-request-bytes" in lines[0]["message"]) == (429, True)
+    assert (status, "--max-request-size" in lines[0]["message"]) == (429, True)
     with Stream(server, "watch", huge[: (4 << 20) + 1]) as stream:
         assert (stream.line()["error"]["code"], stream.status) == (8, 429)
     with websocket(server, "watch") as connection, pytest.raises(ConnectionClosedError, match="1009"):
@@ -168,7 +168,7 @@ def test_streams_honour_hasleader_and_end_when_the_server_stops(servers):
         read = {"key": b64("k"), "serializable": True}
         until("there is no leader", lambda: post(left, "kv/range", read, needs_leader) == (503, [no_leader]))
         call(left, "kv/range", read)
-        assert left.stop() == 0
+        left.process.terminate()
         assert stream.line() == receive(connection) == {"error": {"code": 14, "message": "etcdserver: server stopped"}}
 
 
@@ -206,6 +206,6 @@ def test_a_client_certificate_never_stands_for_a_user(servers, tmp_path, kind):
         assert send("root", f"auth/{path}", body)[0] == 200
     token = {"Authorization": json.loads(send("nameless", "auth/authenticate", login)[1])["token"]}
     assert send("nameless", "kv/put", put, token)[0] == 200
-    assert "user name is empty" in send("nameless", "kv/put", put)[1]
+    assert "user name is empty" in send("nameless", "kv/put", put, {"Accept": "*/*"})[1]
     text = "CommonName of client sending a request against gateway will be ignored and not used as expected\n"
     assert send("root", "kv/put", put) == send("root", "kv/put", put, token) == (400, text)

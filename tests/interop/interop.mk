@@ -99,3 +99,16 @@ $(INTEROP_DIR)/etcd-mixin/alerts.json: | $(ETCD_34_DIR)/etcd
 interop: interop-configuration
 interop-configuration: $(INTEROP_NEEDS) $(ETCD_34_DIR)/etcd ## Start etcd and `quorate etcd` with generated configurations, and compare
 	$(INTEROP_PYTEST) tests/interop/test_configuration.py tests/interop/test_unix_sockets.py
+
+.PHONY: interop-gateway interop-patroni
+interop: interop-gateway interop-patroni
+interop-gateway: $(INTEROP_NEEDS) ## Compare the JSON gateway with etcd 3.7's
+	$(INTEROP_PYTEST) tests/etcd/test_gateway.py tests/etcd/test_gateway_differential.py
+
+interop-patroni: $(INTEROP_NEEDS) $(INTEROP_DIR)/patroni/bin/patroni ## Run Patroni and PostgreSQL through a failover
+	$(INTEROP_PYTEST) tests/interop/test_patroni.py
+
+# With a Python of its own: under root, the test runs Patroni as another user, who may not reach root's Python.
+$(INTEROP_DIR)/patroni/bin/patroni:
+	$(call conda,$(INTEROP_DIR)/patroni,postgresql=17 python=3.12 pip)
+	$(INTEROP_DIR)/patroni/bin/python -m pip install -q 'patroni[etcd3,psycopg3]==4.1.5'

@@ -12,7 +12,7 @@ import pytest
 from gateway import b64, call, enable_auth
 from servers import TOOLS, fetch, run, until
 
-PATRONI, POSTGRESQL = TOOLS / "patroni/bin", TOOLS / "postgresql/bin"
+BIN = TOOLS / "patroni/bin"
 #: Patroni's shortest lease is 20 s.
 FAILOVER_TIMEOUT = 120
 
@@ -43,7 +43,7 @@ class Node:
                 "listen": self.address,
                 "connect_address": self.address,
                 "data_dir": str(self.data),
-                "bin_dir": str(POSTGRESQL),
+                "bin_dir": str(BIN),
                 "pgpass": str(directory / f"{name}.pgpass"),
                 "authentication": {"superuser": {"username": "postgres"}, "replication": {"username": "replicator"}},
                 "pg_hba": ["host all all 127.0.0.1/32 trust", "host replication all 127.0.0.1/32 trust"],
@@ -52,7 +52,7 @@ class Node:
             },
         }
         self.configuration.write_text(json.dumps(settings))
-        command = [*as_owner, "env", "-C", directory, f"HOME={directory}", PATRONI / "patroni", self.configuration]
+        command = [*as_owner, "env", "-C", directory, f"HOME={directory}", BIN / "patroni", self.configuration]
         self.patroni = servers.spawn(name, *command)
         servers.callback(self.kill)
 
@@ -70,10 +70,10 @@ class Node:
 
     def sql(self, statement):
         url = f"postgresql://postgres@{self.address}/postgres"
-        return run(POSTGRESQL / "psql", "-XAtc", statement, url, check=False).stdout.strip()
+        return run(BIN / "psql", "-XAtc", statement, url, check=False).stdout.strip()
 
     def patronictl(self, *arguments):
-        return run(PATRONI / "patronictl", "-c", self.configuration, *arguments).stdout
+        return run(BIN / "patronictl", "-c", self.configuration, *arguments).stdout
 
 
 def test_patroni_survives_a_lost_member_and_fails_over(home, servers):

@@ -4,6 +4,7 @@ use bytes::Bytes;
 use http::header::{CONTENT_TYPE, WWW_AUTHENTICATE};
 use http::{HeaderValue, Response, StatusCode};
 use http_body_util::Full;
+use quorate_gateway::Route;
 use serde_json::{Value, json};
 use tonic::body::Body;
 use tonic::{Code, Status};
@@ -29,6 +30,17 @@ pub(super) fn stream(status: &Status) -> Response<Body> {
 /// The last line of a stream that fails.
 pub(super) fn line(status: &Status) -> Bytes {
     format!("{}\n", json!({ "error": document(status) })).into()
+}
+
+/// etcd's lock and election services lose the code of an error, and keep its text. Over gRPC, the SDKs need the code.
+pub(super) fn as_in_etcd(route: &Route, status: Status) -> Status {
+    let is_recipe = !route.rpc.starts_with("/etcdserverpb.");
+    match status.code() {
+        // These come from outside those services.
+        Code::DeadlineExceeded | Code::Unavailable | Code::ResourceExhausted => status,
+        _ if is_recipe => Status::unknown(status.message()),
+        _ => status,
+    }
 }
 
 /// etcd's response, which is not JSON.

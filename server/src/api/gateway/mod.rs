@@ -109,7 +109,8 @@ impl Gateway {
         if route.streams_responses {
             Ok(responses::stream(route, messages).await)
         } else {
-            responses::single(route, messages).await
+            let response = responses::single(route, messages).await;
+            response.map_err(|status| errors::as_in_etcd(route, status))
         }
     }
 

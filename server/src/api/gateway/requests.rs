@@ -119,6 +119,6 @@ fn invalid(error: InvalidJson) -> Status {
 
 pub(super) fn too_large(max_bytes: usize) -> Status {
     Status::resource_exhausted(format!(
-        "the request's JSON is larger than {max_bytes} bytes; send less, or raise the server's --max-request-bytes"
+        "the request's JSON is larger than {max_bytes} bytes; send less, or raise the server's --max-request-size"
     ))
 }

@@ -366,6 +366,12 @@ async fn every_rpc_command_and_route_follows_its_rule() -> Result<()> {
             let found = call(&channel, &rpc, streams[&rpc], request).await;
             expect(&rpc, rule, found.with_context(|| rpc.clone())?);
         }
+        let rules = rpcs();
+        for route in quorate_gateway::ROUTES {
+            let (rule, request) = &rules[&route.rpc[1..]];
+            let found = call_gateway(&server, route, &header, request).await;
+            expect(route.path, *rule, found.context(route.path)?);
+        }
         for (_, name, rpc, rule, request) in inner_commands() {
             expect(
                 name,
@@ -476,6 +482,31 @@ async fn call(
         };
         return Ok(outcome(&status));
     }
+}
+
+/// The same through the JSON gateway, where a route has the rule of its RPC.
+async fn call_gateway(
+    server: &Server,
+    route: &quorate_gateway::Route,
+    header: &str,
+    request: &[u8],
+) -> Result<Outcome> {
+    let mut json = Vec::new();
+    quorate_gateway::Writer::new(route.request, request.to_vec().into())
+        .write(&mut json, usize::MAX)?;
+    let line = format!("POST /v3/{}", route.path);
+    let mut response = Exchange::send(server, &line, &[header], &json).await?;
+    if route.streams_responses {
+        response.until("}}\n").await?;
+    } else {
+        response.body().await?;
+    }
+    let code = match response.status() {
+        404 if response.text().contains("\"Not Found\"") => Code::Unimplemented,
+        501 => Code::Unimplemented,
+        _ => Code::Unknown,
+    };
+    Ok(outcome(&Status::new(code, response.text())))
 }
 
 /// etcd's own errors are told apart by their text.
