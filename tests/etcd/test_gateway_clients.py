@@ -74,7 +74,9 @@ def test_the_calls_of_lua_resty_etcd(servers):
     (found,) = lua("kv/range", **directory, **defaults)["kvs"]
     assert (found["value"], found["lease"]) == (value, lease)
     put = [{"requestPut": {"key": key, "value": value, "lease": lease}}]
-    assert "succeeded" not in lua("kv/txn", compare=[{"key": key, "target": "CREATE", "createRevision": 0}], success=put)
+    assert "succeeded" not in lua(
+        "kv/txn", compare=[{"key": key, "target": "CREATE", "createRevision": 0}], success=put
+    )
     unchanged = {"key": key, "target": "MOD", "result": "EQUAL", "mod_revision": found["mod_revision"]}
     assert lua("kv/txn", compare=[unchanged], success=put)["succeeded"]
     assert lua("lease/keepalive", ID=lease)["result"]["TTL"] == "600"

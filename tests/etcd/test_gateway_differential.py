@@ -232,7 +232,7 @@ def test_users_roles_and_tokens(servers):
     same = pair.same
     same("auth/status")
     same("auth/enable", "", 400)
-    same("auth/user/add", {"name": "ann \"é\"", "options": {"no_password": True}})
+    same("auth/user/add", {"name": 'ann "é"', "options": {"no_password": True}})
     same("auth/user/add", {"name": "bob", "password": "old"})
     same("auth/user/changepw", {"name": "bob", "password": "new"})
     same("auth/role/add", {"name": "r"})
