@@ -364,7 +364,7 @@ mod tests {
         });
         let service = ServiceKey::new("", "web").unwrap();
         driver.follow(service.clone()).unwrap();
-        let loading = || driver.shared.core.lock().engine.loading();
+        let loading = || driver.shared.core.lock().engine.primary.loading();
         task.tick();
         assert!(loading().contains(&service), "it has its time");
         task.tick();

@@ -85,7 +85,11 @@ impl Bench {
     fn hear(&mut self, site: Site, body: Event) {
         let events = vec![v1::SessionEvent { body: Some(body) }];
         let session = self.sessions.session(site);
-        session.received(self.now, v1::SessionResponse { events });
+        let response = v1::SessionResponse {
+            events,
+            ..Default::default()
+        };
+        session.received(self.now, response);
         self.pass(Duration::ZERO);
     }
 
