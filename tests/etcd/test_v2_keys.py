@@ -27,7 +27,7 @@ def client(server):
 
 def test_random_requests_get_the_same_responses_as_from_etcd(servers):
     ours, theirs = (servers.start(kind, "--enable-v2") for kind in ("quorate-etcd", "etcd"))
-    assert compare(ours, theirs, seed=1, steps=900) == EVERYTHING
+    assert compare(ours, theirs, seed=1, steps=900, updates_directories=False) == EVERYTHING
 
 
 def test_python_etcd_writes_compares_and_lists(client):

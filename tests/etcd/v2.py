@@ -122,8 +122,11 @@ def comparable(document, is_sorted=False):
     return document
 
 
-def compare(quorate, etcd, seed, steps, known_faults=lambda request, theirs: False):
-    """Asserts equal responses, live events and histories. Returns the actions and error codes that occurred."""
+def compare(quorate, etcd, seed, steps, updates_directories=True):
+    """Asserts equal responses, live events and histories. Returns the actions and error codes that occurred.
+
+    etcd 3.5 fails every update of a directory, and needs `updates_directories=False`.
+    """
     until("etcd has written its cluster version", lambda: "not_decided" not in etcd.http("/version")[1])
     ours, theirs = Keys(quorate), Keys(etcd)
     # etcd's own records count in its index.
@@ -135,12 +138,11 @@ def compare(quorate, etcd, seed, steps, known_faults=lambda request, theirs: Fal
     def both(method, key, body=None, query=None):
         request = (method, key, body, query := query or {})
         expected = theirs.send(method, key, body, **query)
-        if known_faults(request, expected):
-            return expected
+        if not updates_directories and expected.status == 500 and "Not a file" in expected.body["cause"]:
+            return expected._replace(body=None)
         actual = ours.send(method, key, body, **query)
-        assert actual._replace(body=comparable(actual.body, is_sorted=True)) == expected._replace(
-            body=comparable(expected.body)
-        ), (seed, request)
+        actual = actual._replace(body=comparable(actual.body, is_sorted=True))
+        assert actual == expected._replace(body=comparable(expected.body)), (seed, request, actual, expected)
         return expected
 
     streams = [[keys.stream(key, recursive=recursive) for keys in (ours, theirs)] for key, recursive in WATCHED]
@@ -152,12 +154,11 @@ def compare(quorate, etcd, seed, steps, known_faults=lambda request, theirs: Fal
             tree[node] = index_of(body)
         if step == steps // 2:
             both("DELETE", "/a", query={"recursive": "true"})
-            both("PUT", "/a", "dir=true&ttl=5000")
             both("PUT", "/a/b/c", "ttl=5000")
-            # One after the other: a TTL of 0 can pass before the next request.
+            # The servers expire it at different moments, so each is awaited.
             for keys in (ours, theirs):
-                keys.get("/a", wait="true", waitIndex=keys.put("/a/b", dir="true", prevExist="true", ttl=0).index + 1,
-                         recursive="true")  # fmt: skip
+                brief = keys.put("/a/b" if updates_directories else "/a/b/c", prevExist="true", ttl=0)
+                keys.get("/a", wait="true", waitIndex=brief.index + 1, recursive="true")
     both("GET", "/", query={"recursive": "true"})
 
     # Each watcher gets a last event, so that none of the reads below can hang.
@@ -171,7 +172,8 @@ def compare(quorate, etcd, seed, steps, known_faults=lambda request, theirs: Fal
             # etcd sends the removal of a watched node twice.
             if event == last:
                 continue
-            assert comparable(next(actual)) == comparable(last := event), (seed, watched)
+            last, found = event, next(actual)
+            assert comparable(found) == comparable(event), (seed, watched, found, event)
             if event["node"].get("value") == "end":
                 break
     for _ in range(steps // 5):
