@@ -5,7 +5,7 @@ from concurrent.futures import ThreadPoolExecutor
 from itertools import islice
 
 import pytest
-from servers import TIMEOUT, fetch, run, until
+from servers import QUORATE, TIMEOUT, fetch, run, until
 from v2 import Keys, index_of
 
 
@@ -21,7 +21,7 @@ def names(server):
 
 
 def test_writers_on_all_members_share_one_order_which_survives_failover_and_compaction(servers):
-    members = servers.cluster("serve", 3, "--enable-v2")
+    members = servers.cluster("serve", 3, "--enable-v2", "--election-timeout", "3s")
     Keys(members[0]).put("/counter", value=0)
     streams = [Keys(one).stream("/", recursive="true", waitIndex=2) for one in members]
 
@@ -65,6 +65,39 @@ def test_writers_on_all_members_share_one_order_which_survives_failover_and_comp
         cleared = keys.get("/", wait="true", recursive="true", waitIndex=oldest - 1)
         assert (cleared.status, cleared.body["errorCode"]) == (400, 401)
         assert cleared.body["cause"].endswith(f"[{oldest}/{oldest - 1}]")
+
+
+def test_a_standby_and_a_restored_backup_have_the_tree_and_its_history(servers):
+    primary, standby, restored = (servers.member("serve", "--enable-v2") for _ in range(3))
+    keys = Keys(primary.start().wait())
+    first = keys.put("/dir/k", value="v", ttl=100_000).body
+    servers.spawn("mirror", QUORATE, "mirror", "--from", primary.url, "--to", standby.start().wait().url)
+    copy = Keys(standby)
+    until("the copy is complete", lambda: copy.get("/dir/k").status == 200)
+    events = copy.stream("/dir", recursive="true", waitIndex=1)
+    keys.put("/dir/brief", ttl=0)
+    assert next(events) == first
+    assert [next(events)["action"] for _ in range(2)] == ["set", "expire"]
+    assert "standby" in copy.put("/k").body["cause"]
+    standby.quorate("standby", "promote")
+
+    primary.quorate("snapshot", "save", servers.directory / "backup")
+    run(QUORATE, "snapshot", "restore", servers.directory / "backup", "--data-dir", restored.data)
+    for heir in (copy, Keys(restored.start().wait())):
+        assert heir.get("/dir/k", wait="true", waitIndex=1).body == first
+        assert heir.post("/dir").index == 4
+    assert index_of(next(events)) == 4
+
+
+def test_writes_wait_for_the_cluster_version_and_any_leader_expires_keys(servers):
+    server = servers.start("serve", "--enable-v2", "--max-cluster-version", 3)
+    assert "need cluster version 4" in Keys(server).put("/k").body["cause"]
+    server.kill()
+    del server.command[-2:]
+    assert Keys(server.start().wait()).put("/k", ttl=1).status == 201
+    server.kill()
+    server.command.remove("--enable-v2")
+    server.start().wait().until("it has expired", lambda: not server.etcdctl("get", "_v2/nodes//k").stdout)
 
 
 def test_proxies_take_etcds_command_line_and_a_read_only_one_rejects_writes(servers):

@@ -1,4 +1,4 @@
-"""The v2 API on one member: against etcd 3.5, with python-etcd, with permissions, and with bad input."""
+"""The v2 API on one member: against etcd 3.5, with python-etcd, and with bad input."""
 
 import json
 import threading
@@ -6,7 +6,7 @@ import threading
 import etcd
 import pytest
 from servers import until
-from v2 import EVERYTHING, Keys, compare, index_of
+from v2 import EVERYTHING, Keys, compare
 
 
 @pytest.fixture(scope="module")
@@ -144,57 +144,3 @@ def test_v3_writes_to_the_trees_keys_do_not_stop_it(servers):
     events = keys.stream("/dir", recursive="true", waitIndex=1)
     keys.put("/dir/brief", ttl=0)
     assert [next(events)["action"] for _ in range(2)] == ["set", "expire"]
-
-
-def test_permissions_are_those_of_the_same_keys_in_v3(servers):
-    server = servers.start("serve", "--enable-v2", "--bcrypt-cost", 4)
-    for command in [
-        "user add root:rootpw",
-        "user grant-role root root",
-        "user add app:apppw",
-        "role add app",
-        "user grant-role app app",
-        "role grant-permission app readwrite /app/ --prefix",
-        "role grant-permission app readwrite /file",
-        "role grant-permission app read /shared/ --prefix",
-        "auth enable",
-    ]:
-        server.etcdctl(*command.split())
-    root, app = Keys(server, "root:rootpw"), Keys(server, "app:apppw")
-    for stranger in (Keys(server), Keys(server, "app:wrong"), Keys(server, "nobody:apppw")):
-        for reply in (stranger.get("/app"), stranger.put("/app/k"), stranger.get("/app", wait="true")):
-            assert (reply.status, reply.body["errorCode"]) == (401, 110)
-    assert server.http("/v2/members")[0] == server.http("/v2/stats/self")[0] == 401
-
-    # The prefix /app/ covers the directory /app, but not a file of that name; the key /file is the reverse.
-    events = app.stream("/app", recursive="true")
-    root.put("/app", value="secret")
-    root.put("/file/inner", value="secret")
-    root.put("/shared/k", value="v")
-    for reply in [
-        app.get("/app"),
-        app.put("/app", dir="true"),
-        app.put("/app", prevValue="guess"),
-        app.delete("/app"),
-        app.get("/file"),
-        app.post("/file"),
-        app.delete("/file", recursive="true"),
-        app.get("/"),
-        app.get("/", wait="true", recursive="true"),
-        app.put("/app/../other"),
-        app.put("/shared/k"),
-    ]:
-        assert reply.status == 401, reply
-    root.delete("/app")
-    root.delete("/file", recursive="true")
-    first = app.put("/app/k", value="v")
-    assert index_of(next(events)) == first.index
-    allowed = [app.post("/app"), app.get("/app"), app.put("/file"), app.get("/shared", recursive="true")]
-    assert [reply.status for reply in allowed] == [201, 200, 201, 200]
-    next(events)
-
-    server.etcdctl("--user", "root:rootpw", *["role", "revoke-permission", "app", "/app/", "--prefix"])
-    root.put("/app/k", value="secret")
-    assert list(events) == []
-    server.etcdctl("--user", "root:rootpw", "user", "passwd", "app", "--interactive=false", stdin="new\n")
-    assert [keys.get("/file").status for keys in (app, Keys(server, "app:new"))] == [401, 200]

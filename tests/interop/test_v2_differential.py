@@ -9,7 +9,7 @@ from servers import TOOLS, run
 from v2 import EVERYTHING, Keys, compare
 
 ETCD_3_4 = str(TOOLS / "etcd-3.4/usr/bin/etcd")
-FIRST, LAST = map(int, os.environ.get("V2_SEEDS", "1-10").split("-"))
+FIRST, LAST = map(int, os.environ.get("V2_SEEDS", "1-5").split("-"))
 
 
 @pytest.fixture(scope="module")

@@ -35,30 +35,46 @@ pub(crate) async fn keep(member: Member) {
 /// Returns the time until the next step.
 async fn step(member: &Member) -> Result<Duration, Status> {
     let options = member.options();
-    if !member.node().is_leader() || options.cluster_version.get() < version::V2_API {
+    if !member.node().is_leader()
+        || options.cluster_version.get() < version::V2_API
+        || member.store().is_standby()
+        || member.read_v2(|keys| read::index(keys))? == 0
+    {
         return Ok(INTERVAL);
     }
-    let index = member.range(&RangeRequest {
-        key: layout::INDEX.to_vec(),
-        ..RangeRequest::default()
-    })?;
-    let Some(v2_writes) = index.kvs.first().map(|kv| kv.version) else {
-        return Ok(INTERVAL);
-    };
     let pause = expire(member).await?;
-    // A v2 client cannot compact, and etcd never needs it to. Once there is a v3 write, the history is a client's to keep.
-    let revision = index.header.map_or(0, |header| header.revision);
-    if !options.auto_compaction
-        && revision == v2_writes + 1
-        && revision - member.store().compacted_revision() >= 2 * KEPT_REVISIONS
-    {
+    if !options.auto_compaction {
+        compact(member).await?;
+    }
+    Ok(pause)
+}
+
+/// A v2 client cannot compact, and etcd never needs it to. But the history of a v3 write is a client's to keep.
+async fn compact(member: &Member) -> Result<(), Status> {
+    let (from, to) = (
+        member.store().compacted_revision().max(1),
+        member.store().revision(),
+    );
+    if to - from < 2 * KEPT_REVISIONS {
+        return Ok(());
+    }
+    // Each v2 write is one revision, and one version of this key.
+    let v2_writes = |revision| {
+        let found = member.range(&RangeRequest {
+            key: layout::INDEX.to_vec(),
+            revision,
+            ..RangeRequest::default()
+        });
+        found.map(|found| found.kvs.first().map_or(0, |kv| kv.version))
+    };
+    if v2_writes(to)? - v2_writes(from)? == to - from {
         let request = CompactionRequest {
-            revision: revision - KEPT_REVISIONS,
+            revision: to - KEPT_REVISIONS,
             physical: false,
         };
         member.compact(Actor::Server, request).await?;
     }
-    Ok(pause)
+    Ok(())
 }
 
 /// The state machine checks each time again, so a node that was refreshed meanwhile stays.
