@@ -228,7 +228,7 @@ simulation: ## Inject faults in simulated time; a seed always gives the same tra
 	SIMULATION_SEEDS=$(SIMULATION_SEEDS) $(CARGO_TEST) $(RUST) --lib -- --nocapture divided::simulation
 
 # FUZZ selects the parsers, and FUZZ_SECONDS is the time for each. `make -j2 fuzz` runs two at a time.
-FUZZ ?= wal log snapshot etcd-snapshot cache config selector
+FUZZ ?= wal log snapshot etcd-snapshot cache config selector gateway
 FUZZ_SECONDS ?= 600
 .PHONY: fuzz fuzzer
 fuzz: $(FUZZ:%=fuzz-%) ## Fuzz each parser with libFuzzer for ten minutes (needs a C++ compiler)

@@ -6,6 +6,7 @@
 mod cache;
 mod config;
 mod etcd_snapshot;
+mod gateway;
 mod input;
 mod log;
 mod mutate;
@@ -47,6 +48,7 @@ pub fn target(name: &str) -> &'static Target {
         &cache::TARGET,
         &config::TARGET,
         &selector::TARGET,
+        &gateway::TARGET,
     ];
     let found = targets.into_iter().find(|target| target.name == name);
     found.unwrap_or_else(|| {

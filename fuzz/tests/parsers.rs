@@ -98,6 +98,11 @@ fn configuration() {
 }
 
 #[test]
+fn gateway_requests() {
+    survives_mutations("gateway", 10_000);
+}
+
+#[test]
 fn selectors() {
     survives_mutations("selector", 10_000);
 }
