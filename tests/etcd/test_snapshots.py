@@ -1,5 +1,6 @@
 """Snapshots move between etcd and Quorate in both directions. `make interop` runs this file with etcd 3.4 and 3.7."""
 
+import base64
 import hashlib
 import json
 import shutil
@@ -92,6 +93,13 @@ def test_etcd_mode_sends_etcds_format_to_etcdctl_unless_an_upgrade_is_held(serve
     assert (tmp_path / "etcdctl.db").read_bytes().startswith(b"quorsnap") == is_native
     assert (tmp_path / "native.db").read_bytes().startswith(b"quorsnap")
     assert status(tmp_path / "etcdctl.db")["hash"] == status(tmp_path / "native.db")["hash"]
+
+
+@pytest.mark.parametrize(("agent", "is_native"), [("curl/8", False), ("tonic/0.14.6", True)])
+def test_the_first_releases_command_line_gets_the_format_that_it_reads(servers, agent, is_native):
+    lines = servers.start("quorate-etcd").http("/v3/maintenance/snapshot", "{}", headers={"User-Agent": agent})[1]
+    first = base64.b64decode(json.loads(lines.splitlines()[0])["result"]["blob"])
+    assert first.startswith(b"quorsnap") == is_native
 
 
 def test_three_restored_directories_form_one_cluster_and_stay_intact(servers, source):
