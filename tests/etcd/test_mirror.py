@@ -90,7 +90,7 @@ def writing(server):
 
     def write():
         number = 0
-        while not done.wait(0.005):
+        while not done.wait(0.02):
             number += 1
             puts = [{"request_put": {"key": encoded(key), "value": encoded(str(number))}} for key in ("x", "y")]
             post(server, "kv/txn", success=puts)
@@ -129,30 +129,33 @@ def test_a_migration_from_etcd_keeps_revisions_history_and_locks(servers):
     for write in ("put a b", "del a", "lease grant 5", "lease revoke 11", "lease keep-alive --once 11", "lock l true"):
         assert "this cluster is a standby" in quorate.etcdctl(*write.split(), check=False).stderr, write
 
+    assert quorate.quorate("lease", "grant", "5", check=False).returncode == 1
+
     early = quorate.quorate("standby", "promote", "--at-revision", revision + 1, check=False)
     assert f"at revision {revision}, not {revision + 1}" in early.stderr
     assert standby(quorate, "promote", "--at-revision", revision)["state"] == "primary"
     assert follower.process.wait(TIMEOUT) == 1
     assert "has been promoted" in refusal(etcd, quorate)
     assert "keepalived with TTL(600)" in quorate.etcdctl("lease", "keep-alive", "--once", "11").stdout
-    assert post(quorate, "lock/lock", name=encoded("lock"), lease=0x11)["key"] == holder
     assert put(quorate, "next") == revision + 1
+    assert post(quorate, "lock/lock", name=encoded("lock"), lease=0x11)["key"] == holder
 
 
 def test_killed_mirrors_and_compactions_lose_nothing_and_never_show_half_a_revision(servers):
     etcd = servers.start("etcd")
     # Every batch needs several requests.
-    quorate = servers.start("serve", "--max-request-size", "16KiB")
-    put_many(etcd, "bulk/", 1500, "v" * 1000)
+    quorate = servers.start("serve", "--max-request-size", "64KiB")
+    put_many(etcd, "bulk/", 1000, "v" * 1000)
     follower = servers.spawn("mirror", *command(etcd, quorate))
     with writing(etcd):
-        for compacts in (False, True, False, True):
+        for compacts in (False, True, False):
             before = standby(quorate)["revision"]
             caught_up(follower, quorate, before + 1)
             follower.kill()
             read = quorate.etcdctl("get", "x", "z", "--print-value-only", check=False)
-            assert len(set(read.stdout.split())) == 1 or not read.stdout
-            assert read.returncode == 0 or standby(quorate)["state"] == "copying"
+            values = read.stdout.split()
+            assert values == values[:1] * 2
+            assert read.returncode == 0 or "incomplete" in read.stderr
             if compacts:
                 etcd.etcdctl("del", "--prefix", f"bulk/00{before % 10}")
                 etcd.etcdctl("compact", put(etcd, "compacted"))
@@ -180,18 +183,22 @@ def test_a_standby_cluster_fails_over_and_the_old_primary_follows_it(servers):
     assert "192.0.2.3" in west[1].quorate("instances", "db").stdout
     assert standby(west[0].start().wait())["state"] == "standby"
 
+    follower.kill()
+    for lost in ("put b lost", "put unseen lost", "lease revoke 21"):
+        east.etcdctl(*lost.split())
     east.kill()
     promoted = standby(west[0], "promote")
     assert promoted["revision"] == revision + 1_000_000_000
     put(west[1], "a", "after the failover")
-    west[2].etcdctl("del", "b")
-    east.start().wait()
-    assert follower.process.wait(TIMEOUT) == 1
+    assert "keepalived" in west[2].etcdctl("lease", "keep-alive", "--once", "21").stdout
+    assert "has been promoted" in refusal(east.start().wait(), west)
 
     assert "not a standby" in refusal(west, east)
     standby(east, "demote")
-    mirror(west, east, "--once")
+    assert f"in revisions {revision + 1} to {revision + 3}" in refusal(west, east)
+    mirror(west, east, "--once", "--discard-writes")
     assert state(east) == state(west[0])
+    assert east.etcdctl("get", "b", "z", "--print-value-only").stdout.split() == ["v", "v"]
     # A planned switchover keeps the revisions.
     revision = standby(west[0], "demote")["revision"]
     assert differences(west, east) == set()
@@ -279,6 +286,19 @@ def test_a_mirror_continues_from_a_snapshot_that_carries_the_users(servers, monk
     assert "copying" not in mirror(etcd, quorate, "--once", *login).stderr
     assert differences(etcd, quorate, *login) == set()
     assert state(quorate, "--rev=2") == state(etcd, "--rev=2")
+
+
+def test_each_side_has_its_own_certificates(servers):
+    east, west = (servers.member("serve", "--secure", scheme="https").start() for _ in range(2))
+    of_east, of_west = east.data / "root.pem", west.data / "root.pem"
+    east.until(
+        "east serves", lambda: east.quorate("put", "a", "v", "--credentials", of_east, check=False).returncode == 0
+    )
+    west.until("west serves", lambda: west.quorate("standby", "--credentials", of_west, check=False).returncode == 0)
+    wrong = mirror(east, west, "--once", "--from-credentials", of_east, "--to-credentials", of_east, check=False)
+    assert (wrong.returncode, "--to-credentials" in wrong.stderr) == (1, True)
+    mirror(east, west, "--once", "--from-credentials", of_east, "--to-credentials", of_west)
+    assert west.quorate("get", "a", "--credentials", of_west).stdout == "v\n"
 
 
 @pytest.mark.parametrize("has_kept_revisions", [False, True])

@@ -55,16 +55,23 @@ def fill_more(address):
     etcdctl(address, "txn", stdin='\nput txn/c "in the log"\nget txn/ --prefix\n\n\n')
 
 
+def put_v2(address, key):
+    url = f"http://{address}/v2/keys/{key}"
+    observe.run("curl", "-fsS", "--noproxy", "*", "-X", "PUT", url, "-d", "value=v", "-d", "ttl=999999999")
+
+
 def describe(address):
     return {"contents": observe.contents(address), "identity": observe.identity(address)}
 
 
 def write_single():
-    with serving("single") as address:
+    with serving("single", "--enable-v2") as address:
         fill(address)
+        put_v2(address, "directory/stored")
         # The new file is a checkpoint, so both the store and the log hold data.
         cli(address, "defrag")
         fill_more(address)
+        put_v2(address, "directory/logged")
         cli(address, "snapshot", "save", "snapshot.db")
         return describe(address)
 

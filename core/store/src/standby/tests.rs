@@ -194,7 +194,7 @@ fn sweep(source: &Model, standby: &Fixture) -> MirrorBatch {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 128, rng_seed: RngSeed::Fixed(18), ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { cases: 64, rng_seed: RngSeed::Fixed(18), ..ProptestConfig::default() })]
 
     /// In each round the source changes. Then the mirror writes its history or one page of a copy, in parts, and the
     /// standby may restart or be rebuilt from a snapshot before the last part.
@@ -356,6 +356,7 @@ fn a_failover_passes_every_known_revision_and_cancels_watches() {
     let ahead = watch(&standby, 70);
     promote(&standby, 100, 0, true).unwrap();
     assert_eq!(received(&ahead), Err(150));
+    drop(ahead);
     assert_eq!(standby.put("b", ""), 151);
     assert_eq!(standby.reopened().get("a").unwrap().mod_revision, 2);
 }

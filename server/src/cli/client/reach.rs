@@ -8,6 +8,7 @@ use quorate::raw::Dialer;
 use quorate::{Error, ErrorCode};
 use quorate_proto::etcdserverpb::maintenance_client::MaintenanceClient;
 use quorate_proto::etcdserverpb::{MemberListRequest, StatusRequest};
+use quorate_store::EtcdError;
 use tonic::Request;
 use tonic::metadata::MetadataValue;
 
@@ -83,6 +84,11 @@ pub(super) async fn try_each<T, Answer: Future<Output = Result<T, String>>>(
             // This member may not know of a new user yet.
             untrusted = Some(failure);
             continue;
+        }
+        // Every member of a standby would say the same.
+        if error.contains(EtcdError::Standby.message()) {
+            let error = Error::new(ErrorCode::FailedPrecondition, error);
+            return Err(at_once(rejected_by(endpoint, &error)));
         }
         if unanswered.leaderless.is_some() {
             continue;

@@ -83,7 +83,11 @@ impl<'a> History<'a> {
     }
 
     fn take(&mut self, response: Result<Option<WatchResponse>, Status>) -> Result<(), Stop> {
-        let response = response.map_err(|status| Stop::of(self.source.name, &status))?;
+        // Also if the login is no longer valid: the next session logs in again.
+        let response = response.map_err(|status| match Stop::of(self.source.name, &status) {
+            Stop::Fatal(_) => Stop::Retry(format!("the source: {}", status.message())),
+            stop => stop,
+        })?;
         let response =
             response.ok_or_else(|| Stop::Retry("the source ended the watch".to_owned()))?;
         if response.compact_revision != 0 {

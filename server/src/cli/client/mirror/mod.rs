@@ -63,6 +63,10 @@ pub(crate) struct MirrorArguments {
     /// Exit when the destination has everything that the source had at the start
     #[arg(long)]
     once: bool,
+    /// If the destination is a demoted primary with writes that the source lacks, discard them. The keys that they
+    /// changed are written again in the source, with the same values
+    #[arg(long, conflicts_with = "verify")]
+    discard_writes: bool,
     /// Write nothing, and list every difference in keys, revisions, leases, overrides and persistent instances
     #[arg(long, conflicts_with_all = ["once", "metrics_listen"])]
     verify: bool,
@@ -88,6 +92,7 @@ struct Mirror {
     /// Tells this process from other mirrors of the same clusters.
     id: u64,
     once: bool,
+    discards_writes: bool,
     /// The source's endpoints, for people.
     source: String,
     lag: Arc<Lag>,
@@ -111,6 +116,7 @@ pub(super) async fn run(arguments: MirrorArguments) -> Ending {
     let mirror = Mirror {
         id: fastrand::u64(1..),
         once: arguments.once,
+        discards_writes: arguments.discard_writes,
         source: source.description(),
         lag: Arc::default(),
         is_attached: Cell::new(false),
@@ -212,6 +218,22 @@ impl Mirror {
         self.lag.observe(asked, revision);
         Ok(revision)
     }
+}
+
+/// Such as `no keys`, `1 key` or `2 keys`.
+fn counted(count: usize, noun: &str) -> String {
+    match count {
+        0 => format!("no {noun}s"),
+        1 => format!("1 {noun}"),
+        _ => format!("{count} {noun}s"),
+    }
+}
+
+fn announce_copy(revision: i64, changed: usize, deleted: usize) {
+    let (changed, deleted) = (counted(changed, "key"), counted(deleted, "key"));
+    warn(format_args!(
+        "copying the source at revision {revision}: {changed} to write, {deleted} to delete"
+    ));
 }
 
 /// Repeats background work about once a second, or less often if it takes long. Returns only its failure.

@@ -5,12 +5,15 @@
 //! changed after N, in the order of their changes, and then the deletion of those that the source no longer has.
 
 use bytes::Bytes;
-use quorate_proto::etcdserverpb::RangeRequest;
 use quorate_proto::etcdserverpb::range_request::{SortOrder, SortTarget};
+use quorate_proto::etcdserverpb::{PutRequest, RangeRequest};
+use quorate_store::EtcdError;
 
 use super::cluster::Cluster;
+use super::counted;
 use super::keys::{self, Scan};
 use super::stop::Stop;
+use crate::failure::warn;
 
 /// The most recently changed keys, which are compared after every reconnection.
 const RECENT_KEYS: i64 = 16;
@@ -21,6 +24,10 @@ pub(super) struct Plan {
     /// By modification revision.
     pub(super) changed: Vec<(i64, Bytes)>,
     pub(super) deleted: Vec<Bytes>,
+    /// Keys that only the standby has changed. It cannot take them back, because its revisions only grow.
+    conflicts: Vec<Bytes>,
+    /// Whether the standby has keys, and none of them was ever the source's.
+    is_unrelated: bool,
 }
 
 /// The two sides, and the standby's revision.
@@ -29,8 +36,17 @@ pub(super) struct Comparison<'a> {
     pub(super) source: &'a Cluster,
     pub(super) standby: &'a Cluster,
     pub(super) position: i64,
-    /// Whether the standby's data is not known to come from this source. Values are then compared too.
-    pub(super) is_foreign: bool,
+    pub(super) origin: Origin,
+}
+
+/// Where a standby's data comes from. Values are compared too, unless a mirror of this source has written it.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Origin {
+    Mirrored,
+    /// The source was its standby, and was promoted.
+    OldPrimary,
+    /// A restored snapshot, for example.
+    Unknown,
 }
 
 impl Comparison<'_> {
@@ -72,8 +88,46 @@ impl Comparison<'_> {
 
     /// Plans a copy of the source at `revision`. It holds the names of all changed keys in memory.
     pub(super) async fn plan(self, revision: i64) -> Result<Plan, Stop> {
+        let plan = self.compare(revision).await?;
+        if self.origin == Origin::Unknown && plan.is_unrelated {
+            return Err(Stop::other_data());
+        }
+        match plan.conflicts.first() {
+            Some(key) => Err(keys::differs(key)),
+            None => Ok(plan),
+        }
+    }
+
+    /// Writes each conflicting key again in the source, unchanged. Its new revision makes a copy include it.
+    pub(super) async fn resolve_conflicts(self, revision: i64) -> Result<(), Stop> {
+        let plan = self.compare(revision).await?;
+        if self.origin == Origin::Unknown && plan.is_unrelated {
+            return Err(Stop::other_data());
+        }
+        warn(format_args!(
+            "discarding the destination's own writes: writing {} again in the source",
+            counted(plan.conflicts.len(), "key")
+        ));
+        for key in plan.conflicts {
+            let request = PutRequest {
+                key: key.into(),
+                ignore_value: true,
+                ignore_lease: true,
+                ..PutRequest::default()
+            };
+            match self.source.try_call(self.source.kv().put(request)).await {
+                Err(status) if status.message() != EtcdError::KeyNotFound.message() => {
+                    return Err(Stop::of(self.source.name, &status));
+                }
+                _ => {}
+            }
+        }
+        Ok(())
+    }
+
+    async fn compare(self, revision: i64) -> Result<Plan, Stop> {
         let [mut source, mut standby] = self.scans(revision);
-        let (mut changed, mut deleted) = (Vec::new(), Vec::new());
+        let (mut changed, mut deleted, mut conflicts) = (Vec::new(), Vec::new(), Vec::new());
         let (mut has_keys, mut shares_a_key) = (false, false);
         while let Some((key, theirs, ours)) = source.next_with(&mut standby).await? {
             has_keys |= ours.is_some();
@@ -87,22 +141,21 @@ impl Comparison<'_> {
                 }
                 None if revision > self.position => deleted.push(name()),
                 _ if theirs == ours => {}
-                _ => return Err(keys::differs(&key)),
+                _ => conflicts.push(name()),
             }
-        }
-        if self.is_foreign && has_keys && !shares_a_key {
-            return Err(Stop::other_data());
         }
         changed.sort_unstable();
         Ok(Plan {
             revision,
             changed,
             deleted,
+            conflicts,
+            is_unrelated: has_keys && !shares_a_key,
         })
     }
 
     fn scans(&self, source_revision: i64) -> [Scan<'_>; 2] {
-        let with_values = self.is_foreign && self.position > 1;
+        let with_values = self.origin != Origin::Mirrored && self.position > 1;
         [
             Scan::new(self.source, source_revision, with_values),
             Scan::new(self.standby, self.position, with_values),

@@ -110,8 +110,8 @@ impl Side {
         builder: Builder,
         timeout: Duration,
     ) -> Result<Self, Failure> {
-        let endpoints = endpoints.iter().map(|one| input::trim(one).to_owned());
-        let endpoints: Vec<_> = endpoints.filter(|one| !one.is_empty()).collect();
+        let endpoints = endpoints.iter().flat_map(|list| input::list(list));
+        let endpoints: Vec<_> = endpoints.map(str::to_owned).collect();
         if endpoints.is_empty() {
             let why = format!("the {name} has no address; give HOST:PORT");
             return Err(Failure::new(Exit::Usage, why));
@@ -164,6 +164,13 @@ impl Side {
             Ok(Ok(channel)) => Cluster::identify(self.name, channel, self.timeout).await,
             Ok(Err(error)) if error.code() == ErrorCode::Unauthenticated => {
                 Err(Stop::denied(self.name, &error))
+            }
+            Ok(Err(error)) if error.message() == "invalid address" => {
+                let why = format!(
+                    "the {} has the invalid address {endpoint:?}; give HOST:PORT",
+                    self.name
+                );
+                Err(Failure::new(Exit::Usage, why).into())
             }
             Ok(Err(error)) => Err(Stop::Retry(error.to_string())),
             Err(_) => Err(Stop::Retry("timed out while connecting".to_owned())),

@@ -77,6 +77,8 @@ impl Stop {
             _ if is(EtcdError::MirrorDiverged) => Self::diverged("it rejects the next change"),
             _ if is(EtcdError::TooManyOps) || is_too_large => Self::TooLarge(text),
             _ if is(EtcdError::StandbyMoved) => Self::Retry(text),
+            // It rises by itself once all members are up and upgraded.
+            _ if text.contains("need cluster version") => Self::Retry(text),
             Code::InvalidArgument | Code::FailedPrecondition | Code::Unimplemented => {
                 Self::Fatal(Failure::new(Exit::Failed, text))
             }
@@ -101,7 +103,7 @@ impl Stop {
     pub(super) fn into_failure(self) -> Failure {
         match self {
             Self::Fatal(failure) => failure,
-            other => Failure::new(Exit::Unavailable, other),
+            other => Failure::new(Exit::Unavailable, format!("{other}; try again")),
         }
     }
 }

@@ -22,7 +22,7 @@ use super::etcd_leases::Leases;
 use super::history::History;
 use super::keys::{self, Scan};
 use super::stop::Stop;
-use super::{Mirror, repeat};
+use super::{Mirror, announce_copy, repeat};
 use crate::cli::client::progress::share;
 use crate::failure::warn;
 
@@ -175,7 +175,8 @@ impl Session<'_> {
             return Ok((head, None));
         }
         // Expiring leases raise the revision of a restored snapshot.
-        for candidate in [revision.min(head), last_put.min(head)] {
+        let earliest = self.source.oldest_revision(last_put.min(head)).await?;
+        for candidate in [revision.min(head), earliest] {
             match self.relation(candidate, KeyValue::eq).await? {
                 Relation::Equal => return Ok((head, Some(candidate))),
                 Relation::Subset => return Ok((head, None)),
@@ -271,10 +272,7 @@ impl Session<'_> {
             }
         }
         let total = changed.len();
-        warn(format_args!(
-            "copying the source at revision {revision}: {total} keys to write, {} to delete",
-            deleted.len()
-        ));
+        announce_copy(revision, total, deleted.len());
         // Locks and elections go by the order of creation, so no transaction creates two keys of one wait queue.
         changed.sort_unstable();
         let (mut page, mut queues, mut done) = (deleted, BTreeSet::new(), 0);

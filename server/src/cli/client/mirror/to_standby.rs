@@ -14,11 +14,10 @@ use quorate_store::MAX_MIRROR_BATCH_BYTES;
 
 use super::cluster::Cluster;
 use super::history::{History, revision_of};
-use super::plan::{Comparison, Plan};
+use super::plan::{Comparison, Origin, Plan};
 use super::stop::Stop;
-use super::{Mirror, keys, registry, repeat};
+use super::{Mirror, announce_copy, keys, registry, repeat};
 use crate::cli::client::progress::share;
-use crate::failure::warn;
 
 /// A batch is closed at the first end of a revision after this size.
 const BATCH_BYTES: usize = 512 << 10;
@@ -96,16 +95,25 @@ impl Session<'_> {
         }
         let is_copying = state.copying_revision != 0;
         let newest = position.max(state.copying_revision);
-        let revision = mirror.source_revision(self.source, newest).await?;
+        let mut revision = mirror.source_revision(self.source, newest).await?;
         mirror
             .lag
             .set_activity(Some("comparing the keys".to_owned()));
-        let comparison = self.comparison(state.source_cluster_id == 0);
-        if !comparison.is_foreign {
+        let origin = match state.source_cluster_id {
+            0 => self.origin().await?,
+            _ => Origin::Mirrored,
+        };
+        let comparison = self.comparison(origin);
+        let discards_writes = mirror.discards_writes && origin != Origin::Mirrored && position > 1;
+        if origin == Origin::Mirrored {
             comparison.check_recent(revision, is_copying).await?;
+        } else if discards_writes {
+            comparison.resolve_conflicts(revision).await?;
+            revision = mirror.source_revision(self.source, revision).await?;
         }
         let mut plan = None;
-        if is_copying || position == 1 || !self.source.has_revision(position).await? {
+        let needs_copy = is_copying || discards_writes || position == 1;
+        if needs_copy || !self.source.has_revision(position).await? {
             plan = Some(comparison.plan(revision).await?).filter(|_| revision > position);
         } else if !is_attached {
             comparison.check_equal().await?;
@@ -126,12 +134,35 @@ impl Session<'_> {
         Ok((revision, plan))
     }
 
-    fn comparison(&self, is_foreign: bool) -> Comparison<'_> {
+    /// Of a standby without a source. Fails for an old primary whose last writes would be lost unasked.
+    async fn origin(&self) -> Result<Origin, Stop> {
+        let state = self
+            .source
+            .standby_status()
+            .await?
+            .and_then(|status| status.state);
+        let promotion =
+            state.filter(|state| !state.is_standby && state.source_cluster_id == self.standby.id);
+        let Some(promoted) = promotion.map(|state| state.promoted_revision) else {
+            return Ok(Origin::Unknown);
+        };
+        let position = self.position.get();
+        if position > promoted && !self.mirror.discards_writes {
+            return Err(Stop::refused(format!(
+                "the destination has writes that the source never received, in revisions {} to {position}; save a \
+                 snapshot of it if you need them, then pass --discard-writes",
+                promoted + 1
+            )));
+        }
+        Ok(Origin::OldPrimary)
+    }
+
+    fn comparison(&self, origin: Origin) -> Comparison<'_> {
         Comparison {
             source: self.source,
             standby: self.standby,
             position: self.position.get(),
-            is_foreign,
+            origin,
         }
     }
 
@@ -153,16 +184,13 @@ impl Session<'_> {
             if revision == position {
                 return Err(Stop::Compacted);
             }
-            plan = Some(self.comparison(false).plan(revision).await?);
+            plan = Some(self.comparison(Origin::Mirrored).plan(revision).await?);
         }
     }
 
     async fn copy(&self, plan: Plan) -> Result<(), Stop> {
         let (revision, total) = (plan.revision, plan.changed.len());
-        warn(format_args!(
-            "copying the source at revision {revision}: {total} keys to write, {} to delete",
-            plan.deleted.len()
-        ));
+        announce_copy(revision, total, plan.deleted.len());
         let read = |chunk: &[(i64, bytes::Bytes)]| {
             let names = chunk.iter().map(|(_, key)| key.clone()).collect();
             keys::get(self.source, names, revision)

@@ -13,9 +13,9 @@ use tokio::time::Instant;
 
 use super::cluster::Cluster;
 use super::keys::Scan;
-use super::registry;
 use super::stop::Stop;
 use super::to_etcd::{POSITION_KEY, Position};
+use super::{counted, registry};
 use crate::cli::client::output::{Format, Printer, bytes};
 use crate::cli::client::progress;
 use crate::cli::client::readable::lease_id;
@@ -117,7 +117,7 @@ pub(super) async fn run(
         collected: Vec::new(),
     };
     let ([revision, destination_revision], is_followed) = revisions(source, destination).await?;
-    let keys = Cell::new(0_u64);
+    let keys = Cell::new(0_usize);
     let compare = async {
         let mut theirs = Scan::new(source, revision, true);
         let mut ours = Scan::new(destination, destination_revision, true);
@@ -125,7 +125,7 @@ pub(super) async fn run(
             if !is_quorate && key == POSITION_KEY {
                 continue;
             }
-            keys.set(keys.get() + u64::from(theirs.is_some()));
+            keys.set(keys.get() + usize::from(theirs.is_some()));
             let (Some(theirs), Some(ours)) = (&theirs, &ours) else {
                 report.add(Difference::lone("key", bytes(&key), theirs.is_some()))?;
                 continue;
@@ -157,12 +157,12 @@ pub(super) async fn run(
     }
     lasting.into_iter().try_for_each(|one| report.add(one))?;
     let (count, keys) = (report.count, keys.get());
-    let found = match count {
-        0 => "no differences".to_owned(),
-        1 => "1 difference".to_owned(),
-        _ => format!("{count} differences"),
-    };
-    let text = format!("{found} at revision {revision}: compared {keys} keys and {leases} leases");
+    let text = format!(
+        "{} at revision {revision}: compared {} and {}",
+        counted(count, "difference"),
+        counted(keys, "key"),
+        counted(leases, "lease")
+    );
     let result = json!({
         "equal": count == 0,
         "revision": revision,
