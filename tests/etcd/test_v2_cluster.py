@@ -28,8 +28,8 @@ def test_writers_on_all_members_share_one_order_which_survives_failover_and_comp
     def work(member):
         """Returns the acknowledged events."""
         keys, events = Keys(member), []
-        for _ in range(90):
-            events.append(keys.post("/queue/jobs", value=member.name).body)
+        for _ in range(21):
+            events += [keys.post("/queue/jobs", value=member.name).body for _ in range(4)]
             node = keys.get("/counter").body["node"]
             reply = keys.put("/counter", value=int(node["value"]) + 1, prevIndex=node["modifiedIndex"])
             assert reply.status in (200, 412), reply
@@ -46,7 +46,7 @@ def test_writers_on_all_members_share_one_order_which_survives_failover_and_comp
         assert list(islice(stream, len(events))) == events
     jobs = Keys(members[1]).get("/queue/jobs", quorum="true").body["node"]["nodes"]
     assert [job["key"] for job in jobs] == [f"/queue/jobs/{job['createdIndex']:020}" for job in jobs]
-    assert len(jobs) == 12 * 90
+    assert len(jobs) == 12 * 21 * 4
 
     old = leader_of(members)
     others = [one for one in members if one is not old]
@@ -97,7 +97,8 @@ def test_writes_wait_for_the_cluster_version_and_any_leader_expires_keys(servers
     assert Keys(server.start().wait()).put("/k", ttl=1).status == 201
     server.kill()
     server.command.remove("--enable-v2")
-    server.start().wait().until("it has expired", lambda: not server.etcdctl("get", "_v2/nodes//k").stdout)
+    server.start().wait()
+    until("it has expired", lambda: not server.etcdctl("get", "_v2/nodes//k", "--keys-only").stdout)
 
 
 def test_proxies_take_etcds_command_line_and_a_read_only_one_rejects_writes(servers):

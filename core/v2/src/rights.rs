@@ -29,7 +29,8 @@ pub fn may_send(rights: &Rights<'_>, write: &V2Write) -> bool {
 }
 
 fn may(rights: &Rights<'_>, access: Access, path: &str, dir: bool) -> bool {
-    if !dir {
+    // The root is never a file, and no permission covers its empty path.
+    if !dir && !path.is_empty() {
         return rights.may_access(access, path.as_bytes(), &[]);
     }
     let prefix = format!("{path}/").into_bytes();
