@@ -3,6 +3,7 @@
 import gzip
 import shutil
 import socket
+import ssl
 
 import pytest
 from servers import ETCDCTL, QUORATE, TIMEOUT, fetch, run, until
@@ -69,7 +70,7 @@ def test_members_join_and_replicate_over_unix_sockets(servers, scheme):
         server.command += ["--initial-cluster", ",".join(f"m{at + 1}={urls[at]}" for at in range(number + 1))]
         return with_flag(with_flag(server, "--listen-peer-urls", url), "--initial-advertise-peer-urls", url)
 
-    urls = [f"{scheme}://localhost:1", f"{scheme}://second.sock"]
+    urls = [f"{scheme}://localhost:1", f"{scheme}://second:2"]
     first, second = member(0).start().wait(), member(1)
     first.etcdctl("member", "add", "m2", "--peer-urls", urls[1])
     second.command += ["--initial-cluster-state", "existing"]
@@ -79,7 +80,7 @@ def test_members_join_and_replicate_over_unix_sockets(servers, scheme):
     # The socket's file outlives a crash, but not a shutdown.
     second.kill()
     assert second.start().wait().stop() == 0
-    assert not (servers.directory / "second.sock").exists()
+    assert not (servers.directory / "second:2").exists()
 
 
 def test_a_socket_replaces_neither_a_file_nor_a_running_server(servers):
@@ -92,6 +93,26 @@ def test_a_socket_replaces_neither_a_file_nor_a_running_server(servers):
     ready(on("taken").start())
     assert "in use" in refusal(on("taken"))
     assert (servers.directory / "taken").is_socket()
+
+
+def test_client_cert_auth_without_a_ca_file_trusts_the_systems_cas(servers):
+    def issue(name, *options):
+        cert, key = servers.directory / f"{name}.pem", servers.directory / f"{name}.key"
+        new_key = ["-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-keyout", key]
+        run("openssl", "req", "-x509", *new_key, "-out", cert, "-subj", f"/CN={name}", *options)
+        return cert, key
+
+    ca, ca_key = issue("ca")
+    leaf = ["-addext", "basicConstraints=CA:FALSE", "-addext", "subjectAltName=IP:127.0.0.1"]
+    own, stranger = issue("own", "-CA", ca, "-CAkey", ca_key, *leaf), issue("stranger", *leaf)
+    trusted, untrusted = (ssl.create_default_context(cafile=ca) for _ in range(2))
+    for context, files in (trusted, own), (untrusted, stranger):
+        context.verify_flags &= ~ssl.VERIFY_X509_STRICT
+        context.load_cert_chain(*files)
+    flags = ["--cert-file", own[0], "--key-file", own[1], "--client-cert-auth"]
+    server = servers.start("quorate-etcd", *flags, context=trusted, env={"SSL_CERT_FILE": str(ca)})
+    assert server.http("/health", context=untrusted)[0] is None
+    assert "accepts the certificates of every CA" in server.output()
 
 
 def test_the_log_lives_in_the_wal_directory(servers):

@@ -1,6 +1,6 @@
 """Runs a server in the working directory, and prints as JSON whether it starts and where it listens.
 
-It takes every listening socket for the server's, so it must run in a network namespace of its own.
+It takes every listening socket for the server's, so it must run in network and mount namespaces of its own.
 """
 
 import contextlib
@@ -57,6 +57,8 @@ def survey():
 
 def main():
     subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
+    Path("hosts").write_text("127.0.0.1 localhost member.test\n")
+    subprocess.run(["mount", "--bind", "hosts", "/etc/hosts"], check=True)
     with Path("output").open("w") as output:
         server = subprocess.Popen(sys.argv[1:], stdout=output, stderr=output)
     deadline = time.monotonic() + TIMEOUT

@@ -17,10 +17,12 @@ from servers import ETCD, QUORATE, ROOT, run
 FIRST, LAST = map(int, os.environ.get("CONFIGURATION_SEEDS", "1-60").split("-"))
 RELEASED = os.environ.get("QUORATE_RELEASED")
 ETCD_34 = ROOT / "target/interop/etcd-3.4/usr/bin/etcd"
-ISOLATED = ["unshare", "--map-root-user", "--net", "--pid", "--fork", "--kill-child"]
+ISOLATED = ["unshare", "--map-root-user", "--net", "--mount", "--pid", "--fork", "--kill-child"]
 SECTIONS = {
     "auto-tls": "client-transport-security",
     "peer-auto-tls": "peer-transport-security",
+    "client-cert-auth": "client-transport-security",
+    "peer-client-cert-auth": "peer-transport-security",
     "socket-reuse-port": "socket-options",
     "socket-reuse-address": "socket-options",
 }
@@ -46,10 +48,12 @@ VALID = [
         *map(clients, ["http://localhost:7001", "unix://localhost:7001", "unix://c.sock,HTTP://127.0.0.1:7001"]),
         clients("https://127.0.0.1:7001,http://127.0.0.1:7001", **{"auto-tls": ("T", "on")}),
         clients("unixs://localhost:7001", **{"auto-tls": "true"}),
+        clients("https://0.0.0.0:7001", **{"auto-tls": "true", "client-cert-auth": "true"}),
         clients(""),
     ],
     [
-        peers("http://0.0.0.0:7002", "http://localhost:7002", "http://127.0.0.1:7002"),
+        peers("http://0.0.0.0:7002", "http://member.test:7002", "http://127.0.0.1:7002"),
+        peers("https://[::1]:7002", "https://[::1]:7002", **{"peer-auto-tls": "true", "peer-client-cert-auth": "true"}),
         peers("unix://localhost:7002", "unix://localhost:7002"),
         peers("https://127.0.0.1:7002", "https://127.0.0.1:7002", **{"peer-auto-tls": ("1", "Yes")}),
         {"name": "other", "initial-cluster": "default=http://localhost:2380"},
@@ -76,11 +80,11 @@ VALID = [
     each("socket-reuse-port", ("TRUE", "y"), ("0", "off")),
     each("socket-reuse-address", "true"),
     each("force-new-cluster", "true", "False"),
-    each("host-whitelist", "localhost,*.example.com", ""),
+    each("host-whitelist", "localhost,*.example.com", "*"),
     each("cors", "*", "http://example.com:80"),
     each("auth-token", "simple", "simple,option=1", ""),
     each("bcrypt-cost", "99", "0x4"),
-    each("max-learners", "3", "-1"),
+    each("max-learners", "3", "0"),
     each("snapshot-count", "0", "1_000"),
     each("enable-grpc-gateway", "false"),
 ]
@@ -92,6 +96,7 @@ DOUBTFUL = [
     *each("listen-metrics-urls", "http://127.0.0.1:2380"),
     *each("initial-cluster", "stranger=http://localhost:2380", "nonsense"),
     *each("initial-cluster-state", "existing", "New", "old"),
+    *each("max-learners", "-1"),
     *each("discovery-token", "t"),
     *each("election-timeout", "0", "100", "50001", "1.5s", "-1", "08"),
     *each("quota-backend-bytes", "8GiB", "much"),
@@ -146,7 +151,7 @@ def observe(directory, command, flags, variables, text):
     observer = [sys.executable, Path(__file__).with_name("listeners.py")]
     done = run(*ISOLATED, *observer, *command, *flags, cwd=directory, env=os.environ | variables, timeout=120)
     seen = json.loads(done.stdout)
-    if seen and "member" in seen["files"] or seen and "IDENTITY" in seen["files"]:
+    if seen and {"member", "IDENTITY"} & set(seen["files"]):
         # The working directory is the data directory, whose layouts differ.
         seen["files"] = "data"
     logs = [directory / "output", *directory.glob("*.log")]
@@ -163,7 +168,8 @@ def compare(directory, *configuration):
         assert "etcd would" not in log
     elif ours:
         # At the level `error`, there are no warnings.
-        assert re.search("etcd would|ignoring the invalid|cannot (open|listen)", log) or "dpanic" in str(configuration)
+        has_warned = re.search("etcd would|ignoring the invalid|cannot (open|listen)", log)
+        assert has_warned or "dpanic" in str(configuration)
     else:
         assert "panicked" not in log
         if RELEASED and "existing" not in str(configuration):

@@ -38,7 +38,6 @@ impl Listeners {
         let options = |one: &ListenAddress| SocketOptions {
             reuse_port: config.etcd.reuse_port,
             dual_stack: from_etcd && !all.iter().any(|other| collide_in_ipv6(one, other)),
-            keepalive: from_etcd,
         };
         let bind_all = |addresses: &mut Vec<ListenAddress>, purpose: &str, flag: &str| {
             let mut sockets = Vec::new();

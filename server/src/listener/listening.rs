@@ -21,7 +21,6 @@ pub(super) struct SocketOptions {
     pub(super) reuse_port: bool,
     /// Whether a wildcard address accepts both IPv4 and IPv6, as it does in Go.
     pub(super) dual_stack: bool,
-    pub(super) keepalive: bool,
 }
 
 /// A bound socket that belongs to no runtime yet.
@@ -70,11 +69,10 @@ impl Listening {
             if dual_stack {
                 socket.set_only_v6(false)?;
             }
-            if options.keepalive {
-                // Accepted sockets inherit it.
-                let probes = TcpKeepalive::new().with_time(TCP_KEEPALIVE);
-                socket.set_tcp_keepalive(&probes.with_interval(TCP_KEEPALIVE))?;
-            }
+            // Accepted sockets inherit it. HTTP/1 has no pings that would reveal a vanished client.
+            let probes = TcpKeepalive::new().with_time(TCP_KEEPALIVE);
+            // Some sandboxes lack it.
+            drop(socket.set_tcp_keepalive(&probes.with_interval(TCP_KEEPALIVE)));
             listen(socket, &address.into())
         };
         let socket = if options.dual_stack && address.ip().is_unspecified() {

@@ -1,11 +1,12 @@
-//! The checks of etcd's bootstrap flags. As in etcd, they count only on a member's first start.
+//! Starts with the flags that etcd starts with, where `quorate serve` is stricter. The bootstrap flags count only on a
+//! member's first start.
 
 use std::collections::BTreeSet;
 use std::net::ToSocketAddrs as _;
 
 use crate::address;
 use crate::bootstrap::InitialCluster;
-use crate::config::{Config, InitialClusterState, PeerUrl};
+use crate::config::{Config, InitialClusterState, PeerUrl, Transport};
 
 /// As [`InitialCluster::of`], with etcd's tolerance.
 ///
@@ -32,6 +33,22 @@ pub(super) fn initial_cluster(config: &mut Config) -> Result<Option<InitialClust
             Ok(None)
         }
         initial => initial,
+    }
+}
+
+/// Gives the flags that restrict certificates the meaning that they have in etcd.
+pub(super) fn check_certificates_as_etcd(config: &mut Config) {
+    let (client, peer) = (config.client_transport(), config.peer_transport());
+    let ports = [
+        (client, &mut config.tls.client, ""),
+        (peer, &mut config.tls.peer, "peer-"),
+    ];
+    for (transport, port, prefix) in ports {
+        if transport != Transport::Plaintext
+            && let Some(warning) = port.check_as_etcd(prefix)
+        {
+            tracing::warn!("{}", config.etcd.spelling.apply(&warning));
+        }
     }
 }
 
@@ -72,7 +89,11 @@ fn resolve_alike(one: &PeerUrl, other: &PeerUrl) -> bool {
             .flatten()
             .collect()
     };
+    // etcd does not resolve this name.
+    let is_localhost = |url: &PeerUrl| address::split(url.as_str()).0 == "localhost";
     one == other
-        || address::is_tls(one.as_str()) == address::is_tls(other.as_str())
+        || !is_localhost(one)
+            && !is_localhost(other)
+            && address::is_tls(one.as_str()) == address::is_tls(other.as_str())
             && !resolve(one).is_disjoint(&resolve(other))
 }

@@ -44,6 +44,7 @@ pub(crate) fn run(mut config: Config) -> Result<(), Failure> {
     bootstrap::proxy::configure(&mut config);
     secure::decide(&mut config)?;
     let initial = if config.from_etcd {
+        etcd_start::check_certificates_as_etcd(&mut config);
         etcd_start::initial_cluster(&mut config)
     } else {
         InitialCluster::of(&config)

@@ -245,8 +245,9 @@ fn check_plaintext(
     }
     for plain in addresses.iter().filter(|address| !address.is_tls()) {
         tracing::warn!(
-            "the {name} address {} has no TLS, so the TLS flags have no effect on it; for TLS, listen on https://{0}",
-            plain.as_str()
+            "the {name} address {} has no TLS, so the TLS flags have no effect on it; for TLS, listen on {}",
+            plain.as_str(),
+            address::with_tls(plain.as_str())
         );
     }
     Ok(())

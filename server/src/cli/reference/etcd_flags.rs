@@ -22,6 +22,8 @@ to 3.7. It does not read `QUORATE_*` variables, so settings that etcd lacks, suc
 - Values have Go's grammar: `0x10` and `020` are 16, and `1.5h` is a duration. The file has YAML 1.1's types.
 - A URL is `http://`, `https://`, `unix://` or `unixs://`. `0.0.0.0` accepts IPv6 as well. Only `https://` and `unixs://`
   turn [TLS](../operations/tls.md) on; on any other address, the TLS flags log a warning and **there is no encryption**.
+- As in etcd, `--client-cert-auth` without a CA file trusts the system's CAs, and with `--auto-tls` checks nothing. Allowed
+  names and a CRL need a CA. Each of these logs a warning, on the peer port too.
 - The bootstrap flags count only on a member's first start.
 
 ## Differences from etcd
@@ -34,7 +36,6 @@ It refuses to start where etcd would, in these cases:
 
 | case | reason |
 |---|---|
-| `--client-cert-auth`, allowed names or a CRL without a CA file; `--peer-auto-tls` with one | The check that the flag promises would not be made. |
 | A running member in `--initial-cluster` belongs to another cluster | The new member would bootstrap a second cluster. |
 | A Unix socket's path is another kind of file, or a running server's socket | etcd deletes it. |
 | `etcd gateway`, `etcd grpc-proxy` | They are separate programs; etcd's own work in front of Quorate. |

@@ -15,6 +15,7 @@ mod options;
 mod read;
 mod settings;
 mod spelling;
+mod tls;
 mod yaml;
 
 use std::path::Path;

@@ -120,11 +120,7 @@ pub(super) fn proxy(text: &str) -> Value<Option<Role>> {
 }
 
 pub(super) fn max_learners(text: &str) -> Value<Option<usize>> {
-    let count = match text.parse::<i64>() {
-        Ok(..0) => 0,
-        _ => input::count(text).map_err(cause)?,
-    };
-    Ok(Some(Some(count)))
+    Ok(Some(Some(input::count(text).map_err(cause)?)))
 }
 
 pub(super) fn max_txn_ops(text: &str) -> Value<Count> {
@@ -181,7 +177,11 @@ pub(super) fn retention(to: &mut ServeArguments, text: &str) -> Result<(), Strin
         (_, Some(..=0)) => None,
         (_, Some(nanos)) if counts_revisions => Some(nanos.to_string()),
         (_, Some(nanos)) => Some(format!("{}ms", (nanos / 1_000_000).max(1))),
-        (_, None) => Some(text.to_owned()),
+        (_, None) => {
+            let why = "etcd would reject the value of --auto-compaction-retention: it expects an integer or a duration such as 1h30m";
+            to.etcd.warnings.push(why.to_owned());
+            Some(text.to_owned())
+        }
     };
     Ok(())
 }

@@ -128,7 +128,11 @@ fn warn_where_etcd_refuses(to: &mut ServeArguments, from_file: bool) {
             .warnings
             .push(format!("etcd would not start: {why}"))
     };
-    if to.listen_client.is_some() && to.advertise_client.is_none() && !from_file {
+    if to.listen_client.is_some()
+        && to.advertise_client.is_none()
+        && !from_file
+        && to.etcd.proxy.is_none()
+    {
         warn(
             "--listen-client-urls requires --advertise-client-urls; advertising the listen addresses",
         );
@@ -152,7 +156,7 @@ fn warn_where_etcd_refuses(to: &mut ServeArguments, from_file: bool) {
         .initial_cluster
         .as_ref()
         .map_or(is_moved && !is_named, Vec::is_empty);
-    if lacks_members && !discovers {
+    if lacks_members && !discovers && to.etcd.proxy.is_none() {
         warn(
             "a new member requires its name and peer URLs in --initial-cluster; without them, it bootstraps alone",
         );
