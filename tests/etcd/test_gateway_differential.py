@@ -17,6 +17,7 @@ VOLATILE = {
 }
 A, B, C, V = map(b64, "abcv")
 ALL = {"key": b64("\0"), "range_end": b64("\0")}
+IDENTITY = ["ID", "name", "peerURLs", "clientURLs"]
 LEASE = 7587869753155676421
 
 
@@ -203,13 +204,9 @@ def test_locks_and_elections(pair):
     same("election/proclaim", {"leader": won["leader"], "value": A}, 500)
 
 
-def test_members_and_maintenance(pair, module_servers):
-    same, url = pair.same, f"http://{module_servers.address()}"
-    identity = ["ID", "name", "peerURLs", "clientURLs"]
-    same("cluster/member/list", volatile=identity)
-    for path in ["remove", "promote", "update"]:
-        same(f"cluster/member/{path}", {"ID": str(2**64 - 2), "peerURLs": [url]}, 404)
-    same("cluster/member/add", {"peerURLs": ["no URL"]}, 400)
+def test_maintenance(pair):
+    same = pair.same
+    same("cluster/member/list", volatile=IDENTITY)
     same("maintenance/alarm", {"action": "GET"})
     same("maintenance/hash")
     same("maintenance/transfer-leadership", {"targetID": 5}, 400)
@@ -220,11 +217,19 @@ def test_members_and_maintenance(pair, module_servers):
         pair.both(lambda server: post(server, "maintenance/defragment")[0])
         same("maintenance/downgrade", {"action": "VALIDATE", "version": "3.6"})
 
+
+@pytest.mark.skipif(not IS_CURRENT, reason="etcd 3.5 can hang on a membership change that closely follows another")
+def test_membership_changes(pair, module_servers):
+    url = f"http://{module_servers.address()}"
+    for path in ["remove", "promote", "update"]:
+        pair.same(f"cluster/member/{path}", {"ID": str(2**64 - 2), "peerURLs": [url]}, 404)
+    pair.same("cluster/member/add", {"peerURLs": ["no URL"]}, 400)
+
     def add_and_remove(server):
         added = call(server, "cluster/member/add", {"peerURLs": [url], "isLearner": True})["member"]
         return added, call(server, "cluster/member/remove", {"ID": added["ID"]})
 
-    assert pair.both(add_and_remove, identity)[0]["isLearner"]
+    assert pair.both(add_and_remove, IDENTITY)[0]["isLearner"]
 
 
 def test_users_roles_and_tokens(servers):
@@ -280,5 +285,6 @@ def test_every_documented_path_exists_in_both(pair):
     paths = {prefix + name for prefix, names in rows for name in re.findall(r"`([a-z/-]+)`", names)}
     routes = (ROOT / "core/gateway/build.rs").read_text().split("type Result")[0]
     assert paths == set(re.findall(r'"([a-z][a-z/-]+)"', routes))
-    for path in sorted(paths - {"watch", "lease/keepalive"}):
+    newer = set() if IS_CURRENT else {"maintenance/hashkv"}
+    for path in sorted(paths - {"watch", "lease/keepalive"} - newer):
         pair.same(path, "?", 400, volatile=["message"])

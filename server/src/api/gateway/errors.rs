@@ -3,7 +3,8 @@
 use bytes::Bytes;
 use http::header::{CONTENT_TYPE, WWW_AUTHENTICATE};
 use http::{HeaderValue, Response, StatusCode};
-use http_body_util::Full;
+use http_body_util::{Full, StreamBody};
+use hyper::body::Frame;
 use quorate_gateway::Route;
 use serde_json::{Value, json};
 use tonic::body::Body;
@@ -13,7 +14,7 @@ use super::responses::json_response;
 
 /// The response to a call that failed, unless it failed as a stream.
 pub(super) fn unary(status: &Status) -> Response<Body> {
-    let mut response = failure(status, document(status).to_string().into());
+    let mut response = failure(status, Body::new(document(status).to_string()));
     if status.code() == Code::Unauthenticated
         && let Ok(challenge) = HeaderValue::from_str(status.message())
     {
@@ -22,9 +23,10 @@ pub(super) fn unary(status: &Status) -> Response<Body> {
     response
 }
 
-/// The response to a stream that failed before its first message.
+/// The response to a stream that failed before its first message. It is chunked too, as clients of a stream expect.
 pub(super) fn stream(status: &Status) -> Response<Body> {
-    failure(status, line(status))
+    let frames = futures::stream::iter([Ok::<_, Status>(Frame::data(line(status)))]);
+    failure(status, Body::new(StreamBody::new(frames)))
 }
 
 /// The last line of a stream that fails.
@@ -47,7 +49,10 @@ pub(super) fn as_in_etcd(route: &Route, status: Status) -> Status {
 pub(super) fn certificate_has_a_user() -> Response<Body> {
     const TEXT: &[u8] =
         b"CommonName of client sending a request against gateway will be ignored and not used as expected\n";
-    let mut response = failure(&Status::invalid_argument(""), Bytes::from_static(TEXT));
+    let mut response = failure(
+        &Status::invalid_argument(""),
+        Body::new(Full::new(Bytes::from_static(TEXT))),
+    );
     let plain = HeaderValue::from_static("text/plain; charset=utf-8");
     response.headers_mut().insert(CONTENT_TYPE, plain);
     response
@@ -57,8 +62,8 @@ fn document(status: &Status) -> Value {
     json!({ "code": status.code() as i32, "message": status.message() })
 }
 
-fn failure(status: &Status, body: Bytes) -> Response<Body> {
-    let mut response = json_response(Body::new(Full::new(body)));
+fn failure(status: &Status, body: Body) -> Response<Body> {
+    let mut response = json_response(body);
     *response.status_mut() = http_status(status.code());
     // For the request metrics.
     response.extensions_mut().insert(status.code());
