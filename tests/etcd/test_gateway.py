@@ -141,6 +141,17 @@ def test_a_web_page_cannot_write(server):
         assert "access-control-allow-origin: https://ui.example" in response
 
 
+def test_etcd_mode_has_the_gateway_on_its_http_port_and_allows_no_origin(servers):
+    address = servers.address()
+    server = servers.member("quorate-etcd", "--listen-client-http-urls", f"http://{address}")
+    server.command += ["--initial-cluster", f"{server.name}={server.peer_url}"]
+    server.start()
+    server.client, put = address, {"key": b64("k")}
+    server.until("it is healthy", lambda: fetch(f"http://{address}/health")[0] == 200)
+    assert post(server, "kv/put", put, EVIL)[0] == 403
+    assert call(server, "kv/put", put)["header"]["revision"] == "2"
+
+
 def test_any_origin_cannot_use_the_token_cookie(servers):
     server = servers.start("serve", "--cors", "*")
     token = enable_auth(server)
