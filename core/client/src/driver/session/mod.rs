@@ -280,7 +280,7 @@ impl SessionDriver {
         self.shared.index.store(Arc::new(index));
         let options = &self.shared.options;
         let configured = options.configured.get(&key).cloned().unwrap_or_default();
-        core.engine.follow(&key, configured, options.loads);
+        core.engine.follow(now(), &key, configured, options.loads);
         if options.loads {
             core.loads.push(key);
         }

@@ -186,6 +186,11 @@ impl View {
         self.origin == Origin::Server
     }
 
+    /// Whether the server has reported that instances may be missing.
+    pub(crate) fn is_filling(&self) -> bool {
+        self.is_from_server() && !self.complete
+    }
+
     /// Whether a server has removed the instance since this record of it. Revisions are times, so the record may be
     /// from another cluster.
     pub(crate) fn has_removed(&self, instance: &Instance) -> bool {

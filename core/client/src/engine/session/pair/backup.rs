@@ -16,6 +16,7 @@ use crate::engine::session::connection::Phase;
 use crate::engine::session::deadlines::Deadlines;
 use crate::engine::session::registrations::{Name, Notice, Registrations};
 use crate::engine::session::{Output, Session, Settings, Ticket};
+use crate::engine::view::View;
 
 /// The primary is down when it has had no session for this long. A move to another of its servers takes less.
 const FAILOVER_DELAY: Duration = Duration::from_secs(1);
@@ -38,6 +39,8 @@ pub(super) struct Backup {
     pub(super) merges: BTreeMap<ServiceKey, Merge>,
     /// When a merge ends at the latest.
     returns: Deadlines<ServiceKey>,
+    /// New services, and until when they may wait for the backup's first view.
+    first_views: Deadlines<ServiceKey>,
     primary: Primary,
     /// Since when the primary has had no session.
     absent_since: Option<Instant>,
@@ -56,6 +59,7 @@ impl Backup {
             waiting: Waiting::default(),
             merges: BTreeMap::new(),
             returns: Deadlines::default(),
+            first_views: Deadlines::default(),
             primary: Primary::Reachable,
             absent_since: None,
             delay,
@@ -75,8 +79,19 @@ impl Backup {
             self.waiting.served.next(),
             self.waiting.held.next(),
             self.returns.next(),
+            self.first_views.next(),
         ];
         timers.into_iter().flatten().min()
+    }
+
+    pub(super) fn follow(&mut self, now: Instant, service: &ServiceKey) {
+        self.session.follow(service, Vec::new(), false);
+        self.first_views.set(service.clone(), now + 2 * self.delay);
+    }
+
+    /// Whether an empty view is withheld, because the primary is still filling and the backup's view may be on its way.
+    pub(super) fn withholds(&self, service: &ServiceKey, primary: &View) -> bool {
+        primary.is_filling() && primary.instances().is_empty() && self.first_views.contains(service)
     }
 
     /// A caller has just changed `name` in the primary's session.
@@ -122,6 +137,11 @@ impl Backup {
             self.pass_on(Site::Primary, output, &mut outputs);
         }
         changed.extend(std::iter::from_fn(|| self.returns.pop_due(now)));
+        while let Some(service) = self.first_views.pop_due(now) {
+            if is_filling(primary, &service) {
+                changed.insert(service);
+            }
+        }
         for service in changed {
             self.merge(now, primary, &service);
             outputs.push((Site::Primary, Output::Changed(service)));
@@ -144,7 +164,7 @@ impl Backup {
         if state == Primary::Down && before != Primary::Down {
             tracing::warn!(
                 cause = primary.last_failure(),
-                "the primary cluster is unreachable; discovering from the backup cluster"
+                "the primary cluster is unreachable; trying the backup cluster"
             );
             // Puts back what was evicted from the backup alone.
             primary.registrations.touch_all();
@@ -182,7 +202,10 @@ impl Backup {
                 }
                 Output::Notice(_) => {}
                 Output::Changed(service) => {
-                    if self.primary != Primary::Reachable || self.merges.contains_key(&service) {
+                    if self.primary != Primary::Reachable
+                        || self.merges.contains_key(&service)
+                        || is_filling(primary, &service)
+                    {
                         changed.insert(service);
                     }
                 }
@@ -303,6 +326,7 @@ impl Backup {
             return;
         };
         let needs_backup = match self.primary {
+            _ if primary.in_contact => primary.view.is_filling(),
             Primary::Reachable => false,
             Primary::Failing => !primary.view.is_from_server(),
             Primary::Down => true,
@@ -322,4 +346,9 @@ impl Backup {
             None => self.returns.clear(service),
         }
     }
+}
+
+fn is_filling(session: &Session, service: &ServiceKey) -> bool {
+    let subscription = session.subscription(service);
+    subscription.is_some_and(|subscription| subscription.view.is_filling())
 }

@@ -1,4 +1,4 @@
-//! One service's instances from the primary's loss until its return.
+//! One service's instances while the primary is unreachable or still filling.
 //!
 //! A switch between clusters removes no instance by itself:
 //! 1. The backup's view leads. What it removes, under the rules of [`crate::engine::view`], is gone.

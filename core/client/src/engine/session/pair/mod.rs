@@ -2,7 +2,7 @@
 //!
 //! Callers act on the primary's session, whose redo log stays the one record of what is wanted. The backup's session
 //! copies that log ([`backup`]) and subscribes to the same services, so that its views are current when the primary
-//! becomes unreachable. Callers then see a [`merge`] of both views, until the primary is back and has filled.
+//! becomes unreachable. While it is, or is still filling after a restart, callers see a [`merge`] of both views.
 
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -159,10 +159,16 @@ impl Sessions {
     }
 
     /// The disk cache and the configured instances belong to the primary's view.
-    pub(crate) fn follow(&mut self, service: &ServiceKey, configured: Vec<Instance>, loads: bool) {
+    pub(crate) fn follow(
+        &mut self,
+        now: Instant,
+        service: &ServiceKey,
+        configured: Vec<Instance>,
+        loads: bool,
+    ) {
         self.primary.follow(service, configured, loads);
         if let Some(backup) = &mut self.backup {
-            backup.session.follow(service, Vec::new(), false);
+            backup.follow(now, service);
         }
     }
 
@@ -205,6 +211,10 @@ impl Sessions {
         let other = backup.session.subscription(service)?;
         Some(match backup.merges.get(service) {
             Some(merge) => merge.shown(primary, other),
+            None if backup.withholds(service, &primary.view) => Shown {
+                state: None,
+                ..shown
+            },
             None if shown.state.is_none() && backup.primary_is_down() => Shown {
                 refused: shown.refused.or(other.refused.as_ref()),
                 ..shown

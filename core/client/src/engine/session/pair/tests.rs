@@ -61,7 +61,7 @@ impl Bench {
             outputs: Vec::new(),
             revision: 0,
         };
-        bench.sessions.follow(&web(), configured, false);
+        bench.sessions.follow(bench.now, &web(), configured, false);
         bench.pass(Duration::ZERO);
         bench
     }
@@ -234,6 +234,28 @@ fn a_primary_that_is_filling_neither_shrinks_the_list_nor_brings_instances_back(
     assert_eq!(bench.shown(), merged("b c"), "an empty list never wins");
     bench.view(Primary, "b c", true);
     assert_eq!(bench.shown(), primary("b c"));
+}
+
+#[test]
+fn a_client_that_starts_while_the_primary_fills_waits_briefly_for_the_backup() {
+    let filling = || {
+        let mut bench = Bench::new(Vec::new());
+        bench.open(Primary);
+        bench.view(Primary, "", false);
+        bench
+    };
+    let state = |bench: &Bench| bench.sessions.shown(&web()).unwrap().state;
+    let mut bench = filling();
+    assert_eq!(state(&bench), None);
+    bench.open(Backup);
+    bench.view(Backup, "a", true);
+    assert_eq!(bench.shown(), merged("a"));
+    bench.view(Primary, "a", true);
+    assert_eq!(bench.shown(), primary("a"));
+
+    let mut bench = filling();
+    bench.pass(2 * SECOND);
+    assert_eq!(state(&bench), Some(CacheState::Live));
 }
 
 #[test]
