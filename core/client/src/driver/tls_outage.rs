@@ -41,8 +41,13 @@ impl TlsOutage {
 
 /// Whether a call failed in the handshake with every server that it reached. `core/tls` marks those messages.
 pub(crate) fn is_tls_failure(error: &Error) -> bool {
-    matches!(
-        error.code(),
-        ErrorCode::Unauthenticated | ErrorCode::Unavailable
-    ) && error.message().contains(": TLS: ")
+    let Some((_, cause)) = error.message().split_once(": TLS: ") else {
+        return false;
+    };
+    match error.code() {
+        ErrorCode::Unauthenticated => true,
+        // Some servers are down. A proxy without a backend also fails the handshake, but for no certificate.
+        ErrorCode::Unavailable => cause.contains("certificate"),
+        _ => false,
+    }
 }
