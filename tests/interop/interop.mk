@@ -112,3 +112,8 @@ interop-patroni: $(INTEROP_NEEDS) $(INTEROP_DIR)/patroni/bin/patroni ## Run Patr
 $(INTEROP_DIR)/patroni/bin/patroni:
 	$(call conda,$(INTEROP_DIR)/patroni,postgresql=17 python=3.12 pip)
 	$(INTEROP_DIR)/patroni/bin/python -m pip install -q 'patroni[etcd3,psycopg3]==4.1.5'
+
+.PHONY: interop-mirror
+interop: interop-mirror
+interop-mirror: $(INTEROP_NEEDS) ## Mirror between the server and etcd 3.7, in both directions
+	$(INTEROP_PYTEST) tests/etcd/test_mirror.py

@@ -59,22 +59,23 @@ impl Cluster {
         Ok(cluster)
     }
 
-    /// Awaits a response, or the server's error.
-    pub(super) async fn try_call<T>(
+    /// Awaits a response, or the server's error. The call is boxed at once, so that its callers' futures stay small.
+    pub(super) fn try_call<T>(
         &self,
         call: impl Future<Output = Result<Response<T>, Status>>,
-    ) -> Result<T, Status> {
-        let late = || Status::deadline_exceeded(format!("no response within {:?}", self.timeout));
-        let response = tokio::time::timeout(self.timeout, Box::pin(call)).await;
-        response.map_err(|_| late())?.map(Response::into_inner)
+    ) -> impl Future<Output = Result<T, Status>> {
+        let timeout = self.timeout;
+        let late = move |_| Status::deadline_exceeded(format!("no response within {timeout:?}"));
+        let response = tokio::time::timeout(timeout, Box::pin(call));
+        async move { response.await.map_err(late)?.map(Response::into_inner) }
     }
 
-    pub(super) async fn call<T>(
+    pub(super) fn call<T>(
         &self,
         call: impl Future<Output = Result<Response<T>, Status>>,
-    ) -> Result<T, Stop> {
-        let response = self.try_call(call).await;
-        response.map_err(|status| Stop::of(self.name, &status))
+    ) -> impl Future<Output = Result<T, Stop>> {
+        let (name, response) = (self.name, self.try_call(call));
+        async move { response.await.map_err(|status| Stop::of(name, &status)) }
     }
 
     /// As [`call`](Self::call); `None` if the server does not have the RPC.
