@@ -262,6 +262,7 @@ async fn pause(inner: &Inner, backoff: &mut Backoff) {
 fn watch_key(inner: &Arc<Inner>, key: Vec<u8>, revision: i64) -> KeyWatch {
     let spec = WatchSpec {
         key,
+        continues_read: true,
         ..WatchSpec::default()
     };
     watch(inner, spec, revision)

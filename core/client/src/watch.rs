@@ -62,6 +62,7 @@ impl WatchOptions {
             key,
             range_end,
             previous: self.previous,
+            continues_read: false,
         })
     }
 }

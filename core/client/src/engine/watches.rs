@@ -29,6 +29,8 @@ pub(crate) struct WatchSpec {
     pub(crate) key: Vec<u8>,
     pub(crate) range_end: Vec<u8>,
     pub(crate) previous: bool,
+    /// It continues a read of a lock or an observer, and so counts as established from the start.
+    pub(crate) continues_read: bool,
 }
 
 /// What the driver has to do.
@@ -112,11 +114,11 @@ impl WatchSet {
         self.watches.insert(
             watch,
             Watch {
+                established: spec.continues_read,
                 spec,
                 next_revision: revision,
                 id: None,
                 parked: false,
-                established: false,
                 incomplete: Vec::new(),
                 progress: None,
             },

@@ -70,7 +70,8 @@ async fn streams_outlast_a_late_renewal_and_end_with_the_cause_if_none_comes() -
     other.get("key").await?;
     other.put("key", "value").await?;
     timeout(PATIENCE, watch.next()).await?.context("ended")??;
-    ensure!(!waiter.is_finished() && !observer.is_finished());
+    ensure!(!waiter.is_finished(), "{:?}", waiter.await);
+    ensure!(!observer.is_finished(), "{:?}", observer.await);
 
     identity.replace_with(&stranger.root)?;
     server.restart()?;
