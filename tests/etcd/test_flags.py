@@ -22,11 +22,6 @@ def refusal(server):
     return server.output().splitlines()[-1]
 
 
-def ready(server, times=1):
-    server.until("it is ready", lambda: server.output().count("ready to serve") == times)
-    return server
-
-
 def test_http_urls_separate_http_from_grpc(servers):
     http = f"http://{servers.address()}"
     server = servers.member("quorate-etcd", "--listen-client-http-urls", http).start()
@@ -90,7 +85,8 @@ def test_a_socket_replaces_neither_a_file_nor_a_running_server(servers):
     (servers.directory / "notes").write_text("mine")
     assert "--listen-client-urls" in refusal(on("notes"))
     assert (servers.directory / "notes").read_text() == "mine"
-    ready(on("taken").start())
+    first = on("taken").start()
+    first.until("it is ready", lambda: "ready to serve" in first.output())
     assert "in use" in refusal(on("taken"))
     assert (servers.directory / "taken").is_socket()
 
@@ -121,9 +117,10 @@ def test_the_log_lives_in_the_wal_directory(servers):
     server.etcdctl("put", "a", "b")
     server.kill()
     assert list(disk.glob("quorate-*/*.wal"))
-    disk.rename(servers.directory / "unmounted")
-    assert "is missing; mount its volume" in refusal(server)
-    (servers.directory / "unmounted").rename(disk)
+    disk = disk.rename(servers.directory / "moved")
+    assert "mount its volume or check --wal-dir" in refusal(server)
+    assert "is missing; mount its volume" in refusal(with_flag(server, "--wal-dir", ""))
+    with_flag(server, "--wal-dir", disk).start().wait().kill()
     with_flag(server, "--wal-dir", "").start().wait()
     assert server.etcdctl("get", "a").stdout == "a\nb\n"
     server.kill()

@@ -11,13 +11,22 @@ use std::path::Path;
 use super::{DataDir, entries, sync};
 use crate::failure::Failure;
 
+/// Begins the name of a member's subdirectory.
+const PREFIX: &str = "quorate-";
+
 impl DataDir {
     /// Puts the log under `wanted`, unless the member already has one elsewhere.
     ///
     /// # Errors
-    /// When the link leads nowhere, or `wanted` has the log of a lost data directory.
+    /// When the log is not where the link or `wanted` says, or `wanted` has the log of a lost data directory.
     pub(crate) fn place_wal(&self, wanted: Option<&Path>) -> Result<(), Failure> {
         let link = self.wal();
+        if let (Some(wanted), Ok(old)) = (wanted, link.read_link())
+            && let Some(name) = old.file_name()
+            && name.as_encoded_bytes().starts_with(PREFIX.as_bytes())
+        {
+            return self.follow_wal(&old, &wanted.join(name));
+        }
         if let (Ok(target), false) = (link.read_link(), link.is_dir()) {
             return Err(self.rejected(format!(
                 "the write-ahead log {} is missing; mount its volume or, if it has moved, point the link {} at it",
@@ -41,7 +50,7 @@ impl DataDir {
             }
             return Ok(());
         }
-        let target = wanted.join(format!("quorate-{}", self.identity.member_id));
+        let target = wanted.join(format!("{PREFIX}{}", self.identity.member_id));
         if has_files(&target) {
             return Err(self.rejected(format!(
                 "it has no write-ahead log, but {} holds an earlier one of this member; check --data-dir and \
@@ -53,6 +62,29 @@ impl DataDir {
             tracing::warn!(%error, path = %wanted.display(), "cannot use --wal-dir; keeping the write-ahead log in the data directory");
         }
         Ok(())
+    }
+
+    /// Points the link at a log that was moved or copied. A copy of a data directory must not write the original's log.
+    fn follow_wal(&self, old: &Path, new: &Path) -> Result<(), Failure> {
+        let follow = || {
+            let new = fs::canonicalize(new)?;
+            if new == old {
+                return Ok(());
+            }
+            let unfinished = self.path.join(".wal");
+            // From an interrupted start. If it stays, the next step fails.
+            drop(fs::remove_file(&unfinished));
+            symlink(new, &unfinished)?;
+            fs::rename(unfinished, self.wal())?;
+            sync(&self.path)
+        };
+        follow().map_err(|error: io::Error| {
+            self.rejected(format!(
+                "cannot use the write-ahead log {}: {error}; it was last in {}, so mount its volume or check --wal-dir",
+                new.display(),
+                old.display()
+            ))
+        })
     }
 
     fn link_wal(&self, wanted: &Path, target: &Path) -> io::Result<()> {

@@ -55,7 +55,8 @@ These defaults and ranges differ:
 | `--client-cert-file`, `--client-key-file` | the certificate for probes | The JSON gateway makes no connection that would need it. |
 
 `--wal-dir` makes `wal` in the data directory a symbolic link to `WAL_DIR/quorate-MEMBER_ID`, and leaves etcd's files in
-`WAL_DIR` alone. A member whose log already exists keeps it where it is, and logs how to move it.
+`WAL_DIR` alone. After moving or copying that subdirectory, give the flag its new parent. A member whose log is already
+in the data directory keeps it there, and logs how to move it.
 
 ";
 

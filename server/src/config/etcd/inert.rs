@@ -8,8 +8,9 @@ use super::gates::{DEFRAGMENTATION, HASH_CHECKS, LEASE_CHECKPOINTS, NO_BBOLT};
 const BBOLT: Meaning = Moot(NO_BBOLT);
 const LOG_TAIL: Meaning =
     Moot("the log is trimmed after each checkpoint, to a tail of 64 MiB or 100,000 entries");
-const COMPACTION: Meaning =
-    Moot("compaction is not a bbolt transaction that must be split into batches");
+const COMPACTION: Meaning = Moot(
+    "it paces bbolt transactions; compaction here runs in the background, in steps of its own",
+);
 const PEER_TIMEOUT: Meaning = Moot("HTTP/2 pings detect a broken connection between members");
 const DISCOVERY_TIMEOUT: Meaning =
     Moot("each request to the discovery service may take 30s, including reconnects");
