@@ -180,7 +180,7 @@ def test_a_standby_cluster_fails_over_and_the_old_primary_follows_it(servers):
     revision = put(east, "b")
     follower.until("the keys arrive", lambda: f"revision {revision}\n" in west[1].http("/metrics")[1])
     follower.until("the rest arrives", lambda: differences(east, west[1]) == set())
-    assert "192.0.2.3" in west[1].quorate("instances", "db").stdout
+    until("it is served", lambda: "192.0.2.3" in west[1].quorate("instances", "db", check=False).stdout)
     assert standby(west[0].start().wait())["state"] == "standby"
 
     follower.kill()
