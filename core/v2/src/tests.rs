@@ -77,7 +77,7 @@ fn random_writes_leave_no_orphan_and_one_expiry_entry_for_each_ttl() {
             .wrapping_add(1);
         (state >> 33) % below
     };
-    for now_ms in 1..5_000 {
+    for now_ms in 1..7_000 {
         // Names that sort on both sides of the slash.
         let names = (0..draw(4)).map(|_| ["/a", "/a.", "/a0", "/_"][draw(4) as usize]);
         let path: String = names.collect();
