@@ -266,6 +266,12 @@ impl Writing<'_> {
     pub(crate) fn delete(&mut self, key: Bytes, head: Head) {
         let revision = self.next_revision();
         self.write_row(revision, Record::Tombstone { key: &key });
+        // As in etcd, a watcher's previous version is the one before this whole revision.
+        let previous = if head.revision.main == revision.main {
+            self.state.read().index.before(&key, revision.main)
+        } else {
+            Some(head.revision)
+        };
         self.state.write().index.delete(&key, revision);
         if head.lease != 0 {
             self.leases.write().reattach(&key, head.lease, 0);
@@ -280,7 +286,7 @@ impl Writing<'_> {
                 }),
                 prev_kv: None,
             },
-            previous: Some(head.revision),
+            previous,
         });
     }
 

@@ -64,12 +64,14 @@ impl Collector<'_> {
         }
         let kv = record.to_key_value(revision);
         self.bytes += kv.key.len() + kv.value.len();
+        // The key may have existed before this revision all the same, if that deleted it first.
+        let is_creation = kv.version == 1;
         let mut event = Event {
             r#type: kind.into(),
             kv: Some(kv),
             prev_kv: None,
         };
-        if self.watcher.prev_kv {
+        if self.watcher.prev_kv && !is_creation {
             let state = self.shared.state.read();
             // The index may be compacted further than the view is.
             let kept = revision.main > state.view.standing.compacted;
