@@ -34,6 +34,11 @@ pub(crate) fn recorded(catalog: &Catalog) -> u32 {
     catalog.get(VERSION).map_or(unrecorded, decoded)
 }
 
+/// Whether a catalog has a record of at least this version. One that is only inferred can fall, as at a promotion.
+pub(crate) fn has_record_of(catalog: &Catalog, version: u32) -> bool {
+    catalog.get(VERSION).is_some() && recorded(catalog) >= version
+}
+
 /// Names the members that keep the cluster from a version, each with the reason; empty if none does.
 pub(crate) fn obstacles(members: &[MemberVersion], version: u32) -> String {
     let obstacles = members.iter().filter_map(|member| {
@@ -105,7 +110,7 @@ impl Member {
     /// Records a higher cluster version; `false` if the catalog has changed meanwhile or has that version.
     pub(crate) async fn raise_cluster_version(&self, version: u32) -> Result<bool, Status> {
         let catalog = self.catalog();
-        if recorded(&catalog) >= version {
+        if recorded(&catalog) > version || has_record_of(&catalog, version) {
             return Ok(false);
         }
         let mut put = vec![Document {

@@ -25,15 +25,16 @@ pub(crate) async fn raise(member: Member) {
         );
     }
     loop {
-        let current = versions::recorded(&member.catalog());
-        if current >= version::SUPPORTED {
+        if versions::has_record_of(&member.catalog(), version::SUPPORTED) {
             return;
         }
+        let current = versions::recorded(&member.catalog());
+        let next = current.saturating_add(1).min(version::SUPPORTED);
         if member.node().is_leader() {
             let members = member.member_versions().await;
-            let waiting = versions::obstacles(&members, current + 1);
+            let waiting = versions::obstacles(&members, next);
             let is_allowed = |version: &u32| versions::obstacles(&members, *version).is_empty();
-            if let Some(version) = (current + 1..=version::SUPPORTED).rfind(is_allowed) {
+            if let Some(version) = (next..=version::SUPPORTED).rfind(is_allowed) {
                 if let Err(status) = member.raise_cluster_version(version).await {
                     tracing::debug!(%status, "cannot raise the cluster version; will retry");
                 }
