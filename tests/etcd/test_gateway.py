@@ -2,6 +2,7 @@
 
 import base64
 import json
+import socket
 import ssl
 
 import pytest
@@ -220,3 +221,25 @@ def test_a_client_certificate_never_stands_for_a_user(servers, tmp_path, kind):
     assert "user name is empty" in send("nameless", "kv/put", put, {"Accept": "*/*"})[1]
     text = "CommonName of client sending a request against gateway will be ignored and not used as expected\n"
     assert send("root", "kv/put", put) == send("root", "kv/put", put, token) == (400, text)
+
+
+def test_pongs_do_not_pile_up_for_a_client_that_does_not_read(server):
+    def ping(byte):
+        return b"\x89\xfd" + bytes(4) + byte * 125
+
+    host, port = server.client.rsplit(":", 1)
+    with socket.create_connection((host, int(port)), TIMEOUT) as connection:
+        connection.sendall(
+            b"GET /v3/watch HTTP/1.1\r\nHost: localhost\r\nConnection: upgrade\r\nUpgrade: websocket\r\n"
+            b"Sec-WebSocket-Version: 13\r\nSec-WebSocket-Key: AAAAAAAAAAAAAAAAAAAAAA==\r\n\r\n"
+        )
+        assert b" 101 " in connection.recv(1000)
+        # Far more than the sockets' buffers hold in both directions.
+        for _ in range(300):
+            connection.sendall(ping(b"a") * 1000)
+        connection.sendall(ping(b"z"))
+        received, last = 0, b""
+        while not last.endswith(b"z"):
+            assert (last := connection.recv(1 << 20))
+            received += len(last)
+    assert received < 300_000 * 127

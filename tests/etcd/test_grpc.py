@@ -2,6 +2,8 @@
 
 import contextlib
 import json
+import random
+import threading
 import warnings
 
 import grpc
@@ -128,17 +130,46 @@ def test_gzip_requests_are_bounded_after_decompression(servers):
         kv.Put(pb.PutRequest(key=b"a", value=bytes(20_000_000)), **gzip)
 
 
+def test_open_gzip_requests_share_a_bound(servers):
+    channel = connect(servers, servers.start("serve"))
+    gzip = {"compression": grpc.Compression.Gzip, "timeout": TIMEOUT}
+    # It stays over 2 KiB when compressed, so it counts as a whole message of 2 MiB.
+    key = random.Random(1).randbytes(3000) + bytes(3000)
+    watch = pb.WatchRequest(create_request=pb.WatchCreateRequest(key=key))
+    done = threading.Event()
+    servers.callback(done.set)
+
+    def requests():
+        yield watch
+        done.wait()
+
+    streams = []
+    with fails("RESOURCE_EXHAUSTED", "too many compressed requests"):
+        while len(streams) < 300:
+            streams.append(stubs.WatchStub(channel).Watch(requests(), **gzip))
+            assert next(streams[-1]).created
+    assert len(streams) == 257
+    stubs.KVStub(channel).Put(pb.PutRequest(key=key), timeout=TIMEOUT)
+    streams[0].cancel()
+    until("a place is free", lambda: not stubs.KVStub(channel).Put.future(pb.PutRequest(key=key), **gzip).exception())
+
+
 def test_a_transaction_clears_the_keys_and_writes_new_ones_as_in_etcd(servers):
     def history(server):
         channel = connect(servers, server)
         kv = stubs.KVStub(channel)
+        watch = pb.WatchRequest(create_request=pb.WatchCreateRequest(start_revision=1, prev_kv=True, **ALL))
+        live = stubs.WatchStub(channel).Watch(iter([watch]), timeout=TIMEOUT)
+        assert next(live).created
         kv.Txn(pb.TxnRequest(success=[put(b"a", b"1"), put(b"b", b"1")]))
         kv.Txn(pb.TxnRequest(success=[clear, put(b"a", b"2")]))
         kv.Txn(pb.TxnRequest(success=[put(b"c", b"3"), clear, put(b"b", b"3")]))
-        watch = pb.WatchRequest(create_request=pb.WatchCreateRequest(start_revision=1, **ALL))
-        responses, events = stubs.WatchStub(channel).Watch(iter([watch]), timeout=TIMEOUT), []
-        while len(events) < 9:
-            events += next(responses).events
+        events = [], []
+        for seen, responses in zip(
+            events, [live, stubs.WatchStub(channel).Watch(iter([watch]), timeout=TIMEOUT)], strict=True
+        ):
+            while len(seen) < 9:
+                seen += next(responses).events
         states = [list(kv.Range(pb.RangeRequest(revision=at, **ALL)).kvs) for at in (2, 3, 4)]
         kv.Compact(pb.CompactionRequest(revision=4, physical=True))
         server.kill()

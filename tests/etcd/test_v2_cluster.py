@@ -1,5 +1,6 @@
 """The v2 API on several members: concurrent writers, failover, compaction, proxies and discovery."""
 
+import itertools
 import json
 from concurrent.futures import ThreadPoolExecutor
 from itertools import islice
@@ -157,3 +158,22 @@ def test_discovery_explains_what_is_wrong_without_showing_the_token(servers):
         member = servers.member("serve", "--discovery", url)
         done = run(*member.command, check=False)
         assert done.returncode != 0 and advice in done.stderr and "s3cret" not in done.stderr, done.stderr
+
+
+def test_a_member_that_joins_a_restored_and_promoted_standby_has_its_cluster_version(servers):
+    backup, standby = servers.directory / "backup", servers.member("serve", "--enable-v2")
+    servers.start("serve").quorate("snapshot", "save", backup)
+    run(QUORATE, "snapshot", "restore", backup, "--standby", "--data-dir", standby.data)
+    standby.start().wait().quorate("standby", "promote")
+    joined = servers.member("serve", "--enable-v2", "--join", standby.peer, "--role", "learner").start().wait()
+    until("it accepts v2 writes", lambda: Keys(joined).put("/k").status == 201)
+
+
+def test_waits_that_are_not_read_share_a_bound_and_end_without_a_gap(servers):
+    keys = Keys(servers.start("serve", "--enable-v2"))
+    # Each stays below 16 MiB. The first one's socket takes a few events, and its others are the oldest that are kept.
+    waits = [keys.stream(f"/{name}", recursive="true") for name in "abcd"]
+    written = [[keys.put(f"/{name}/{at}", value="v" * 1_000_000).index for at in range(16)] for name in "abcd"]
+    received = [index_of(event) for event in itertools.islice(waits[0], 16)]
+    assert received == written[0][: len(received)] and len(received) < 16
+    assert [index_of(next(waits[3])) for _ in range(16)] == written[3]

@@ -108,3 +108,10 @@ def test_a_certificate_is_a_login_and_discovery_can_use_tls_with_either(servers)
         servers.start("serve", "--discovery", f"{server.url}/v2/keys{token}", *tls, *flags)
     denied = run(*servers.member("serve", "--discovery", f"{server.url}/v2/keys/token", *tls).command, check=False)
     assert "--discovery-user" in denied.stderr
+
+
+def test_a_page_cannot_write_through_dns_rebinding(servers):
+    server = servers.start("serve", "--enable-v2")
+    rebound = {"Origin": "http://evil.example:2379", "Host": "evil.example:2379"}
+    assert server.http("/v2/keys/k", b"value=v", method="PUT", headers=rebound)[0] == 421
+    assert server.http("/v2/keys/k", headers={"Host": "any.example"})[0] == 404

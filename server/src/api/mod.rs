@@ -14,6 +14,7 @@ mod grpc;
 mod grpc_size;
 mod grpc_stream;
 pub(crate) mod grpc_timeout;
+mod gzip;
 mod http;
 mod quorate;
 mod request_body;

@@ -13,7 +13,7 @@ use tonic::Status;
 /// Longer than the HTTP API's own timeout, which responds with a JSON error.
 const BODY_TIMEOUT: Duration = Duration::from_secs(40);
 
-type BoxError = Box<dyn std::error::Error + Send + Sync>;
+pub(super) type BoxError = Box<dyn std::error::Error + Send + Sync>;
 
 /// A request body. One type serves all requests, so that each gRPC service is compiled once.
 pub(super) enum RequestBody<B = Incoming> {
@@ -22,7 +22,7 @@ pub(super) enum RequestBody<B = Incoming> {
         body: B,
         deadline: Option<Pin<Box<Sleep>>>,
     },
-    /// Made by the JSON gateway.
+    /// Made by the JSON gateway, or wrapped by a check.
     Local(tonic::body::Body),
 }
 

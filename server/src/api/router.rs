@@ -13,6 +13,7 @@ use tonic::service::Routes;
 use tower::Service;
 
 use super::gateway::Gateway;
+use super::gzip::GzipBudget;
 use super::request_body::RequestBody;
 use super::{BrowserPolicy, Budget, grpc_size, grpc_stream};
 
@@ -24,6 +25,7 @@ type Handler = Arc<dyn Fn(Request<RequestBody>) -> Answer + Send + Sync>;
 pub(crate) struct Router {
     services: Vec<(&'static str, Handler)>,
     gateway: Option<Arc<Gateway>>,
+    gzip: Option<GzipBudget>,
     others: Routes,
     budget: Arc<Budget>,
     browsers: Arc<BrowserPolicy>,
@@ -38,6 +40,7 @@ impl Router {
         Self {
             services: Vec::new(),
             gateway: None,
+            gzip: None,
             others: others.prepare(),
             budget,
             browsers,
@@ -48,6 +51,12 @@ impl Router {
     pub(crate) fn with_gateway(mut self, service: &crate::service::Service) -> Self {
         let browsers = Arc::clone(&self.browsers);
         self.gateway = Some(Gateway::new(self.clone(), service.clone(), browsers));
+        self
+    }
+
+    /// For services that accept compressed messages of up to this size.
+    pub(super) fn with_gzip(mut self, max_message_bytes: usize) -> Self {
+        self.gzip = Some(GzipBudget::new(max_message_bytes));
         self
     }
 
@@ -81,7 +90,10 @@ impl Router {
     pub(super) fn route(&self, request: Request<RequestBody>) -> Answer {
         let wanted = request.uri().path().split('/').nth(1);
         match self.services.iter().find(|(name, _)| Some(*name) == wanted) {
-            Some((_, handler)) => handler(request),
+            Some((_, handler)) => handler(match &self.gzip {
+                Some(gzip) => gzip.apply(request),
+                None => request,
+            }),
             None => match &self.gateway {
                 Some(gateway) if quorate_gateway::relative_path(request.uri().path()).is_some() => {
                     Arc::clone(gateway).serve(request)
@@ -95,7 +107,11 @@ impl Router {
     fn route_checked(&self, request: Request<RequestBody>) -> Answer {
         let router = self.clone();
         Box::pin(async move {
-            match router.browsers.rejection(&request) {
+            let mut rejection = router.browsers.rejection(&request);
+            if rejection.is_none() && request.uri().path().starts_with("/v2/") {
+                rejection = router.browsers.rebinding_rejection(&request);
+            }
+            match rejection {
                 Some(rejection) => Ok(rejection),
                 None => router.route(request).await,
             }

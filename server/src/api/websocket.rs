@@ -22,6 +22,8 @@ use super::budget::Scope;
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 /// Enough for a control frame. The default is 128 KiB per connection.
 const READ_BUFFER_BYTES: usize = 256;
+/// Only control frames are buffered. By default, the pongs to a client that does not read would grow without a bound.
+const MAX_WRITE_BUFFER_BYTES: usize = 4096;
 
 pub(super) type Socket = WebSocketStream<TokioIo<Upgraded>>;
 
@@ -64,6 +66,8 @@ impl Handshake {
     ) -> Response<B> {
         let config = WebSocketConfig::default()
             .read_buffer_size(READ_BUFFER_BYTES)
+            .write_buffer_size(0)
+            .max_write_buffer_size(MAX_WRITE_BUFFER_BYTES)
             .max_frame_size(Some(max_message_bytes))
             .max_message_size(Some(max_message_bytes));
         let (account, upgrade) = (Scope::account(), self.upgrade);

@@ -57,6 +57,8 @@ pub(crate) fn service(
         stopping: stopping.clone(),
     })
     .accept_compressed(tonic::codec::CompressionEncoding::Gzip)
+    // Anyone may call, and a request holds only a service's name.
+    .max_decoding_message_size(16 << 10)
 }
 
 #[tonic::async_trait]

@@ -31,6 +31,7 @@ pub(super) fn add(service: &Service, router: Router) -> Router {
         };
     }
     router
+        .with_gzip(max_bytes)
         .add_service(server!(KvServer, max_bytes))
         .add_service(server!(WatchServer, max_bytes))
         .add_service(server!(LeaseServer, max_bytes))

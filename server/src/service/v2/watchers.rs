@@ -1,42 +1,61 @@
 //! Passes new v2 events to this member's watchers. One store watch feeds them all, and an event costs a lookup for each
 //! segment of its path, however many watchers there are elsewhere.
 
-use std::collections::{BTreeMap, HashMap};
-use std::sync::Arc;
+use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use parking_lot::Mutex;
 use prost::Message as _;
 use quorate_proto::etcdserverpb::RangeRequest;
 use quorate_v2::{Path, V2Action, V2Event, Wait, index_of, layout, read, removes};
-use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
+use tokio::sync::mpsc;
 use tonic::Status;
 
 use crate::member::Member;
 use crate::service::key_events::KeyEvents;
 
-/// The bytes of unread events at which a watcher is dropped.
-const MAX_QUEUED_BYTES: usize = 16 << 20;
+/// The number of unread events at which a watcher is dropped.
+const MAX_QUEUED_EVENTS: usize = 4096;
+/// The bytes of events that are kept for all watchers together. One that has not read an older event is dropped.
+const MAX_KEPT_BYTES: usize = 32 << 20;
 /// What an event counts for beside its encoded size.
 const EVENT_OVERHEAD: usize = 256;
 /// The pause after the tree could not be read.
 const RETRY: Duration = Duration::from_millis(500);
 
-type Queued = (Arc<V2Event>, OwnedSemaphorePermit);
+/// Owns the newest events that were queued, with their sizes. The queues only refer to them.
+#[derive(Default)]
+struct Kept {
+    events: VecDeque<(Arc<V2Event>, usize)>,
+    bytes: usize,
+}
+
+impl Kept {
+    fn push(&mut self, event: Arc<V2Event>) {
+        let bytes = event.encoded_len() + EVENT_OVERHEAD;
+        self.bytes += bytes;
+        while self.bytes > MAX_KEPT_BYTES
+            && let Some((_, oldest)) = self.events.pop_front()
+        {
+            self.bytes -= oldest;
+        }
+        self.events.push_back((event, bytes));
+    }
+}
 
 #[derive(Default)]
 pub(super) struct Watchers {
     by_path: Mutex<BTreeMap<String, HashMap<u64, Entry>>>,
+    kept: Mutex<Kept>,
     next_id: AtomicU64,
     expired: AtomicU64,
 }
 
 struct Entry {
     wait: Wait,
-    queue: mpsc::UnboundedSender<Queued>,
-    /// One permit per byte that may still be queued.
-    room: Arc<Semaphore>,
+    queue: mpsc::Sender<Weak<V2Event>>,
 }
 
 /// The new events of one watcher, until this is dropped.
@@ -44,13 +63,13 @@ pub(super) struct Subscription {
     watchers: Arc<Watchers>,
     path: Path,
     id: u64,
-    queue: mpsc::UnboundedReceiver<Queued>,
+    queue: mpsc::Receiver<Weak<V2Event>>,
 }
 
 impl Subscription {
     /// `None` if the next event was lost.
     pub(super) async fn next(&mut self) -> Option<Arc<V2Event>> {
-        Some(self.queue.recv().await?.0)
+        self.queue.recv().await?.upgrade()
     }
 }
 
@@ -68,12 +87,11 @@ impl Drop for Subscription {
 
 impl Watchers {
     pub(super) fn subscribe(self: &Arc<Self>, wait: Wait) -> Subscription {
-        let (sender, queue) = mpsc::unbounded_channel();
+        let (sender, queue) = mpsc::channel(MAX_QUEUED_EVENTS);
         let (id, path) = (self.next_id.fetch_add(1, Relaxed), wait.path.clone());
         let entry = Entry {
             wait,
             queue: sender,
-            room: Arc::new(Semaphore::new(MAX_QUEUED_BYTES)),
         };
         let mut by_path = self.by_path.lock();
         let entries = by_path.entry(path.as_str().to_owned()).or_default();
@@ -140,16 +158,11 @@ impl Watchers {
         if event.action() == V2Action::Expire {
             self.expired.fetch_add(1, Relaxed);
         }
-        let bytes = (event.encoded_len() + EVENT_OVERHEAD).min(MAX_QUEUED_BYTES) as u32;
         let event = Arc::new(event);
         let Some(node) = &event.node else { return };
         let deliver = |entries: &mut HashMap<u64, Entry>| {
             entries.retain(|_, entry| {
-                if !entry.wait.matches(&event) {
-                    return true;
-                }
-                let room = Arc::clone(&entry.room).try_acquire_many_owned(bytes);
-                room.is_ok_and(|room| entry.queue.send((Arc::clone(&event), room)).is_ok())
+                !entry.wait.matches(&event) || entry.queue.try_send(Arc::downgrade(&event)).is_ok()
             });
         };
         let (path, mut by_path) = (node.path.as_str(), self.by_path.lock());
@@ -166,6 +179,10 @@ impl Watchers {
                     deliver(entries);
                 }
             }
+        }
+        // A watcher on another thread may have taken its reference already, and then needs the event no longer.
+        if Arc::weak_count(&event) > 0 {
+            self.kept.lock().push(Arc::clone(&event));
         }
     }
 }
