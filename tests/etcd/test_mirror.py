@@ -330,3 +330,29 @@ def test_the_way_back_into_etcd(servers, has_kept_revisions):
     assert follower.process.wait(TIMEOUT) == 8
     put(etcd, "a client's write")
     assert "holds other data" in refusal(quorate, etcd)
+
+
+def test_a_second_promotion_does_not_hide_the_old_primarys_writes(servers):
+    east, west = servers.start("serve"), servers.start("serve")
+    put(east, "shared")
+    mirror(east, west, "--once")
+    put(east, "unreplicated")
+    for change in ("promote", "demote", "promote"):
+        standby(west, change)
+    standby(east, "demote")
+    assert "--discard-writes" in refusal(west, east)
+    assert len(state(east)[1]) == 2
+    mirror(west, east, "--once", "--discard-writes")
+    assert state(east) == state(west)
+
+
+def test_swapped_sides_change_nothing(servers):
+    etcd = servers.start("etcd")
+    put(etcd, "shared")
+    copy = restored(servers, etcd, "--standby")
+    grant(etcd, 0x31, 600)
+    assert "swapped" in refusal(copy, etcd)
+    assert post(etcd, "lease/leases")["leases"] == [{"ID": str(0x31)}]
+    primary = servers.start("serve")
+    put(primary, "own")
+    assert "swapped" in refusal(copy, primary)

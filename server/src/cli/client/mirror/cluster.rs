@@ -109,6 +109,12 @@ impl Cluster {
             .await
     }
 
+    /// The default if the cluster has never been a standby.
+    pub(super) async fn standby_state(&self) -> Result<quorate_proto::v1::StandbyState, Stop> {
+        let status = self.standby_status().await?;
+        Ok(status.and_then(|status| status.state).unwrap_or_default())
+    }
+
     /// As [`standby_status`](Self::standby_status), for the destination: its keys can then be read during a copy.
     pub(super) async fn probe_standby(&mut self) -> Result<Option<StandbyStatusResponse>, Stop> {
         let status = self.standby_status().await?;

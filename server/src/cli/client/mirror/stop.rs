@@ -56,6 +56,13 @@ impl Stop {
         )
     }
 
+    pub(super) fn swapped() -> Self {
+        Self::refused(
+            "the source is a standby, and the destination takes writes; check whether --from and --to are swapped. To \
+             change the direction, run 'quorate standby promote' on the source first",
+        )
+    }
+
     pub(super) fn replaced() -> Self {
         let why = "another mirror has taken over the destination, or an operator has detached this one (conflict); \
                    run one mirror at a time";

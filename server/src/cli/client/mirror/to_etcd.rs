@@ -132,6 +132,10 @@ impl Session<'_> {
         self.mirror.position_key_revision.set(written_at);
         (self.mirror.lag).set_activity(Some("comparing the keys".to_owned()));
         let Some(position) = position else {
+            // A live etcd can have the same keys as its standby, and the first sweep would revoke its newer leases.
+            if self.source.standby_state().await?.is_standby {
+                return Err(Stop::swapped());
+            }
             return self.begin_without_position().await;
         };
         if position.source_cluster_id != self.source.id {

@@ -85,6 +85,9 @@ impl Session<'_> {
         let state = status.state.unwrap_or_default();
         let is_attached = mirror.is_attached.get();
         if !state.is_standby && (is_attached || !is_new) {
+            if !is_attached && self.source.standby_state().await?.is_standby {
+                return Err(Stop::swapped());
+            }
             return Err(Stop::not_standby());
         }
         if is_attached && state.mirror != mirror.id {
@@ -136,17 +139,18 @@ impl Session<'_> {
 
     /// Of a standby without a source. Fails for an old primary whose last writes would be lost unasked.
     async fn origin(&self) -> Result<Origin, Stop> {
-        let state = self
-            .source
-            .standby_status()
-            .await?
-            .and_then(|status| status.state);
-        let promotion =
-            state.filter(|state| !state.is_standby && state.source_cluster_id == self.standby.id);
-        let Some(promoted) = promotion.map(|state| state.promoted_revision) else {
+        let (state, position) = (self.source.standby_state().await?, self.position.get());
+        if state.is_standby || state.source_cluster_id != self.standby.id {
+            // A later demotion or promotion of the source has erased what it received from whom.
+            if (2..state.watchable_from).contains(&position) && !self.mirror.discards_writes {
+                return Err(Stop::refused(
+                    "the destination is older than the source's history, and may have writes that the source never \
+                     received; save a snapshot of it if you need them, then pass --discard-writes",
+                ));
+            }
             return Ok(Origin::Unknown);
-        };
-        let position = self.position.get();
+        }
+        let promoted = state.promoted_revision;
         if position > promoted && !self.mirror.discards_writes {
             return Err(Stop::refused(format!(
                 "the destination has writes that the source never received, in revisions {} to {position}; save a \
