@@ -67,6 +67,7 @@ def test_the_chunks_of_a_range_stream_merge_into_the_range(servers):
         {"key": b"k0100", "range_end": b"k2000", "keys_only": True},
         ALL | {"revision": 3},
         ALL | {"count_only": True},
+        ALL | {"sort_target": pb.RangeRequest.MOD},
         *(ALL | {"limit": limit} for limit in (-1, 1, 1024, 1025, 2099, 2100, 2101)),
     ]:
         chunks = list(range_stream(channel, **fields))

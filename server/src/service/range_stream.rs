@@ -51,17 +51,20 @@ impl Service {
     }
 }
 
-/// A stream can only go up the keys. The texts are etcd's.
+/// As in etcd, a sort target without an order is accepted. The texts are etcd's.
 fn check_supported(request: &RangeRequest) -> Result<(), Status> {
-    let is_by_key =
-        request.sort_target() == SortTarget::Key && request.sort_order() != SortOrder::Descend;
+    let is_default_order = match request.sort_order() {
+        SortOrder::None => true,
+        SortOrder::Ascend => request.sort_target() == SortTarget::Key,
+        SortOrder::Descend => false,
+    };
     let filters = [
         request.min_mod_revision,
         request.max_mod_revision,
         request.min_create_revision,
         request.max_create_revision,
     ];
-    let unsupported = if !is_by_key {
+    let unsupported = if !is_default_order {
         "custom sort orders"
     } else if filters != [0; 4] {
         "revision filters"
@@ -90,7 +93,8 @@ impl Cursor {
         let wrap = |chunk| RangeStreamResponse {
             range_response: Some(chunk),
         };
-        if self.request.count_only {
+        // Chunks can only go up the keys.
+        if self.request.count_only || self.request.sort_target() != SortTarget::Key {
             return Ok((wrap(self.member.range(&self.request)?), None));
         }
         self.request.limit = CHUNK_KEYS.min(self.wanted - self.sent);
