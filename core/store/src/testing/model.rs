@@ -223,7 +223,8 @@ impl Model {
                     mod_revision: main,
                     ..KeyValue::default()
                 }),
-                prev_kv: Some(kv.clone()),
+                // Not a version that this revision has written itself.
+                prev_kv: self.states.last().unwrap().get(&kv.key[..]).cloned(),
             });
         }
         DeleteRangeResponse {
