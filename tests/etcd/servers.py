@@ -2,6 +2,7 @@
 
 import contextlib
 import os
+import shutil
 import signal
 import socket
 import subprocess
@@ -137,6 +138,13 @@ class Servers(contextlib.ExitStack):
     def __init__(self, directory):
         super().__init__()
         self.directory, self.count = directory, 0
+        self.callback(self.remove_data)
+
+    def remove_data(self):
+        """pytest keeps its directories, and each server's preallocated log takes over 100 MB."""
+        for path in self.directory.iterdir():
+            if path.is_dir():
+                shutil.rmtree(path, ignore_errors=True)
 
     def address(self):
         """A free HOST:PORT. It stays reserved by a socket that is bound but does not listen."""
