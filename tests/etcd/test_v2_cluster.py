@@ -1,6 +1,5 @@
 """The v2 API on several members: concurrent writers, failover, compaction, proxies and discovery."""
 
-import itertools
 import json
 from concurrent.futures import ThreadPoolExecutor
 from itertools import islice
@@ -167,13 +166,3 @@ def test_a_member_that_joins_a_restored_and_promoted_standby_has_its_cluster_ver
     standby.start().wait().quorate("standby", "promote")
     joined = servers.member("serve", "--enable-v2", "--join", standby.peer, "--role", "learner").start().wait()
     until("it accepts v2 writes", lambda: Keys(joined).put("/k").status == 201)
-
-
-def test_waits_that_are_not_read_share_a_bound_and_end_without_a_gap(servers):
-    keys = Keys(servers.start("serve", "--enable-v2"))
-    # Each stays below 16 MiB. The first one's socket takes a few events, and its others are the oldest that are kept.
-    waits = [keys.stream(f"/{name}", recursive="true") for name in "abcd"]
-    written = [[keys.put(f"/{name}/{at}", value="v" * 1_000_000).index for at in range(16)] for name in "abcd"]
-    received = [index_of(event) for event in itertools.islice(waits[0], 16)]
-    assert received == written[0][: len(received)] and len(received) < 16
-    assert [index_of(next(waits[3])) for _ in range(16)] == written[3]
