@@ -96,7 +96,7 @@ impl Router {
             }),
             None => match &self.gateway {
                 Some(gateway) if quorate_gateway::relative_path(request.uri().path()).is_some() => {
-                    Arc::clone(gateway).serve(request)
+                    Arc::clone(gateway).handle(request)
                 }
                 _ => self.others.clone().call(request).boxed(),
             },

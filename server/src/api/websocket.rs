@@ -58,11 +58,11 @@ impl Handshake {
         })
     }
 
-    /// Returns the response, and then runs `serve` in a task that takes over the connection's account.
+    /// Returns the response, and then runs `handler` in a task that takes over the connection's account.
     pub(super) fn accept<B: Default, F: Future<Output = Result<(), Error>> + Send>(
         self,
         max_message_bytes: usize,
-        serve: impl FnOnce(Socket) -> F + Send + 'static,
+        handler: impl FnOnce(Socket) -> F + Send + 'static,
     ) -> Response<B> {
         let config = WebSocketConfig::default()
             .read_buffer_size(READ_BUFFER_BYTES)
@@ -75,7 +75,7 @@ impl Handshake {
             let Ok(upgraded) = upgrade.await else { return };
             let socket =
                 Socket::from_raw_socket(TokioIo::new(upgraded), Role::Server, Some(config)).await;
-            if let Err(error) = serve(socket).await {
+            if let Err(error) = handler(socket).await {
                 tracing::debug!(%error, "WebSocket failed");
             }
         })));

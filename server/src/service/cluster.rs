@@ -59,6 +59,11 @@ fn peer_urls(given: Vec<String>) -> Result<Vec<String>, Status> {
 }
 
 impl Service {
+    /// The new entry of the member list.
+    pub(crate) fn added(response: MemberAddResponse) -> quorate_proto::etcdserverpb::Member {
+        response.member.unwrap_or_default()
+    }
+
     /// Makes and audits a change that the caller was admitted to.
     pub(super) async fn change_members(
         &self,

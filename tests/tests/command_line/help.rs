@@ -34,7 +34,7 @@ fn bash_completes_commands_flags_and_values() -> Result<()> {
         _quorate quorate "${COMP_WORDS[-1]}" "${COMP_WORDS[-2]}"
         echo "${COMPREPLY[*]}""#;
     for (words, expected) in [
-        (&["m"][..], "member\n"),
+        (&["me"][..], "member\n"),
         (&["snapshot", "r"], "restore\n"),
         (&["cluster-version", "--end"], "--endpoints\n"),
         (&["get", "--output", "j"], "json\n"),

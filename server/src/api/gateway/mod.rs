@@ -46,7 +46,7 @@ impl Gateway {
         })
     }
 
-    pub(super) fn serve(
+    pub(super) fn handle(
         self: Arc<Self>,
         request: Request<RequestBody>,
     ) -> BoxFuture<'static, Result<Response<Body>, Infallible>> {

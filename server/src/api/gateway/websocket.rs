@@ -39,11 +39,11 @@ pub(super) fn accept(
     parts.method = Method::POST;
     let max_bytes = gateway.max_json_bytes();
     Ok(handshake.accept(max_bytes, move |socket| {
-        serve(gateway, route, parts, socket)
+        relay(gateway, route, parts, socket)
     }))
 }
 
-async fn serve(
+async fn relay(
     gateway: Arc<Gateway>,
     route: &'static Route,
     parts: Parts,

@@ -11,7 +11,7 @@ use serde_json::{Map, Value, json};
 
 use super::error::ClusterError;
 use super::{json, read_body};
-use crate::service::{Caller, V2Cluster, V2Service};
+use crate::service::{Caller, Service, V2Cluster, V2Service};
 
 const MAX_BODY_BYTES: usize = 64 << 10;
 
@@ -52,7 +52,7 @@ pub(super) async fn add(
         is_learner: false,
     };
     let added = v2.shared().member_add(&caller, request).await?;
-    let added = added.member.unwrap_or_default();
+    let added = Service::added(added);
     let document = describe(added.id, &added.name, &added.peer_ur_ls, &[]);
     Ok(json::respond(StatusCode::CREATED, json::line(&document)))
 }
