@@ -26,11 +26,11 @@ PYTHON ?= python3
 VENV := .venv
 VENV_PYTHON := $(VENV)/bin/python
 # Sources of the Python package: a change in one of them rebuilds it.
-PYTHON_SOURCES := $(shell find core/types core/proto core/balance core/tls core/client core/bridge bindings/python \
+PYTHON_SOURCES := $(shell find core/types core/proto core/balance core/policy core/tls core/client core/bridge bindings/python \
 	-path '*/tests/*' -prune -o \( -name '*.rs' -o -name '*.proto' -o -name '*.py' -o -name '*.pyi' -o -name '*.toml' \) -print 2>/dev/null)
 NODE := bindings/node
 # The same for the Node package.
-NODE_SOURCES := $(shell find core/types core/proto core/balance core/tls core/client core/bridge $(NODE) \
+NODE_SOURCES := $(shell find core/types core/proto core/balance core/policy core/tls core/client core/bridge $(NODE) \
 	\( -path '*/tests/*' -o -path '*/node_modules' -o -path '$(NODE)/dist' -o -path '$(NODE)/test' \) -prune \
 	-o \( -name '*.rs' -o -name '*.proto' -o -name '*.ts' -o -name '*.mts' -o -name '*.js' -o -name '*.mjs' \
 	-o -name '*.toml' -o -name '*.json' \) -print 2>/dev/null)
@@ -75,7 +75,7 @@ test: ## Run everything that CI runs
 .PHONY: suites idle-work
 suites:
 	MAKEFLAGS= $(MAKE) PROFILE=$(PROFILE) -o workspace -o debug \
-		test-python test-node test-parity test-conformance test-stored test-etcd test-packages-quick
+		test-python test-node test-parity test-conformance test-stored test-etcd test-governance test-packages-quick
 	MAKEFLAGS= $(MAKE) PROFILE=$(PROFILE) test-rust test-c test-docs test-foreign
 
 idle-work:
@@ -139,7 +139,7 @@ lint-c: $(VENV)/created
 # Tests
 
 .PHONY: test-rust test-python test-node test-c test-foreign test-conformance test-parity test-docs
-.PHONY: test-stored test-etcd upgrade-test chaos simulation
+.PHONY: test-stored test-etcd test-governance upgrade-test chaos simulation
 
 test-rust: ## Run the unit, property, process and end-to-end tests in Rust
 	$(CARGO_TEST) $(RUST)
@@ -188,6 +188,9 @@ test-docs: debug python node c $(VENV)/etcdctl ## Run the examples in the docume
 
 test-etcd: debug python $(VENV)/etcdctl ## Test etcd's HTTP APIs, flags and endpoints with real clients
 	$(VENV_PYTHON) -m pytest -q tests/etcd
+
+test-governance: debug python ## Test policies, traffic monitoring, rollouts and alerts with real servers and SDK traffic
+	$(VENV_PYTHON) -m pytest -q tests/governance
 
 include tests/interop/interop.mk
 

@@ -14,7 +14,7 @@ from native import assert_example_ran, readme_block, run, serving, unpack
 
 pytestmark = pytest.mark.full
 
-SDK_CRATES = ["quorate-types", "quorate-proto", "quorate-balance", "quorate-tls", "quorate"]
+SDK_CRATES = ["quorate-types", "quorate-proto", "quorate-balance", "quorate-policy", "quorate-tls", "quorate"]
 
 
 @pytest.fixture(scope="module")
