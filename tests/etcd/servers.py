@@ -1,4 +1,4 @@
-"""Starts Quorate, etcd and other programs on free loopback ports, for tests/etcd, tests/governance and tests/interop."""
+"""Starts Quorate, etcd and other programs on free loopback ports, for the suites that test with real processes."""
 
 import contextlib
 import os
