@@ -181,3 +181,11 @@ def test_an_error_names_what_the_user_gave(tmp_path, flag, variables, text, name
     (tmp_path / "c.yml").write_text(text)
     done = run(QUORATE, "etcd", flag, env=variables, cwd=tmp_path, check=False)
     assert (done.returncode, named in done.stderr) == (2, True), done.stderr
+
+
+def test_an_error_in_a_file_names_the_line_of_a_no_break_space(tmp_path):
+    path = tmp_path / "etcd.yml"
+    path.write_text("# Copied from a page\nname:\N{NO-BREAK SPACE}one\n")
+    assert (
+        "line 2 has a no-break space" in run(QUORATE, "etcd", "--config-file", path, check=False, cwd=tmp_path).stderr
+    )

@@ -356,3 +356,15 @@ def test_swapped_sides_change_nothing(servers):
     primary = servers.start("serve")
     put(primary, "own")
     assert "swapped" in refusal(copy, primary)
+
+
+def test_commands_tell_a_standby_from_its_primary(servers):
+    primary, backup = servers.start("serve"), servers.start("serve")
+    mirror(primary, backup, "--once")
+    for server, expected in [(primary, False), (backup, True)]:
+        done = server.quorate("status", "--output", "json", "--request-timeout", TIMEOUT)
+        assert (json.loads(done.stdout)[0]["cluster"]["standby"], "is a standby" in done.stderr) == (expected, expected)
+    both = f"{primary.url},{backup.url}"
+    done = run(QUORATE, "standby", "demote", "--endpoints", both, "--request-timeout", TIMEOUT, check=False)
+    assert (done.returncode, "belong to different clusters" in done.stderr) == (2, True)
+    assert standby(primary)["state"] == "primary"

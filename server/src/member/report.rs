@@ -9,6 +9,7 @@ use quorate_raft::{PeerAnswer, PeerRequest};
 
 use super::blocking::away;
 use super::quota::Space;
+use super::standby::Lag;
 use super::{ETCD_VERSION, Member};
 use crate::status::no_leader;
 
@@ -75,6 +76,7 @@ impl Member {
             auth_enabled: auth.is_enabled(),
             auth_revision: auth.revision(),
             file_bytes: self.store().size_bytes(),
+            standby_lag_ms: Lag::of(&self.standby_status()).map(|lag| (lag.seconds * 1e3) as u64),
         }
     }
 

@@ -1,6 +1,9 @@
 //! `quorate standby`: shows, begins and ends the state in which only a mirror writes to a cluster.
 
 use clap::{Args, Subcommand, value_parser};
+use futures::future::join_all;
+use quorate_proto::etcdserverpb::StatusRequest;
+use quorate_proto::etcdserverpb::maintenance_client::MaintenanceClient;
 use quorate_proto::v1::standby_client::StandbyClient;
 use quorate_proto::v1::{
     DemoteRequest, PromoteRequest, Promotion, StandbyStatusRequest, StandbyStatusResponse,
@@ -9,7 +12,7 @@ use tonic::{Code, Response, Status};
 
 use super::admin::{Signing, answer};
 use super::output::{Format, Printer};
-use super::reach::{Channel, first};
+use super::reach::{Channel, connect, first};
 use super::{Connection, Ending};
 use crate::failure::{Exit, Failure};
 use crate::member::standby::Lag;
@@ -67,6 +70,7 @@ enum Action {
 pub(super) async fn run(arguments: StandbyArguments) -> Ending {
     let StandbyArguments { action, connection } = arguments;
     let action = action.unwrap_or(Action::Status);
+    require_one_cluster(&connection).await?;
     let (mut server, before) = reach(&connection, matches!(action, Action::Status)).await?;
     let status = match action {
         Action::Status => before,
@@ -101,6 +105,36 @@ pub(super) async fn run(arguments: StandbyArguments) -> Ending {
     };
     print(&connection, &status)?;
     Ok(0.into())
+}
+
+/// With the endpoints of a primary and its standby, the command would act on whichever responds first.
+async fn require_one_cluster(connection: &Connection) -> Result<(), Failure> {
+    if connection.endpoints.len() < 2 {
+        return Ok(());
+    }
+    let queries = connection.endpoints.iter().map(|endpoint| async move {
+        let query = async {
+            let mut server = MaintenanceClient::new(connect(connection, endpoint).await.ok()?);
+            server
+                .status(StatusRequest {})
+                .await
+                .ok()?
+                .into_inner()
+                .header
+        };
+        let header = tokio::time::timeout(connection.request_timeout / 2, Box::pin(query)).await;
+        Some((endpoint, header.ok()??.cluster_id))
+    });
+    let mut clusters = join_all(queries).await.into_iter().flatten();
+    if let Some((one, id)) = clusters.next()
+        && let Some((other, _)) = clusters.find(|(_, other)| *other != id)
+    {
+        let message = format!(
+            "{one} and {other} belong to different clusters (invalid_argument); give --endpoints those of one cluster"
+        );
+        return Err(Failure::new(Exit::Usage, message));
+    }
+    Ok(())
 }
 
 /// A server, and its state. Without a quorum, that is the server's own copy if `may_be_stale`.

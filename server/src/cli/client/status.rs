@@ -160,6 +160,7 @@ fn cluster_json(cluster: &ClusterView) -> Value {
     json!({
         "id": format!("{:x}", cluster.id),
         "quorum": cluster.has_quorum,
+        "standby": cluster.standby_lag().is_some(),
         "leader": cluster.leader.map(|id| format!("{id:x}")),
         "members": members.map(|member| member_json(cluster, member)).collect::<Value>(),
     })
@@ -205,6 +206,12 @@ fn warnings(clusters: &[ClusterView]) -> Vec<String> {
             ));
         } else if !down.is_empty() {
             warnings.push(format!("down: {down} ({voters}); run 'quorate doctor'"));
+        }
+        if cluster.standby_lag().is_some() {
+            warnings.push(format!(
+                "cluster {:x} is a standby, and rejects writes of keys; see 'quorate standby status'",
+                cluster.id
+            ));
         }
         for member in &cluster.members {
             if let Some((used, quota)) = member.usage()

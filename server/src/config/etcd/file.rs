@@ -73,10 +73,28 @@ pub(crate) fn key_of(flag: &'static str) -> &'static str {
 /// One sentence with the file's name in it.
 pub(super) fn read(path: &Path, warnings: &mut Vec<String>) -> Result<Vec<Given>, String> {
     let mut given = Vec::new();
-    yaml::load(&read_text(path)?)
+    let text = read_text(path)?;
+    yaml::load(&text)
         .and_then(|root| section(&root, "", &mut given, warnings))
-        .map_err(|error| format!("configuration file {}: {error}", path.display()))?;
+        .map_err(|error| {
+            format!(
+                "configuration file {}: {error}{}",
+                path.display(),
+                no_break_space(&text)
+            )
+        })?;
     Ok(given)
+}
+
+/// Names the first no-break space. Text from a web page has them, and YAML does not take them for spaces.
+fn no_break_space(text: &str) -> String {
+    let index = text.lines().position(|line| line.contains('\u{a0}'));
+    index.map_or_else(String::new, |index| {
+        format!(
+            "; line {} has a no-break space: replace it with a plain one",
+            index + 1
+        )
+    })
 }
 
 /// `path` is empty, or ends with a dot.

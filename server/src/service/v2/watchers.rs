@@ -197,3 +197,50 @@ fn existed(member: &Member, path: &Path, revision: i64) -> bool {
     });
     !found.is_ok_and(|found| found.count == 0)
 }
+
+#[cfg(test)]
+mod tests {
+    use futures::FutureExt as _;
+    use quorate_v2::V2Node;
+
+    use super::*;
+
+    /// How many of `count` events a watcher can read after all have been sent, and whether it is then dropped.
+    fn read_late(count: usize, value_bytes: usize) -> (usize, bool) {
+        let watchers = Arc::new(Watchers::default());
+        let mut subscription = watchers.subscribe(Wait {
+            path: Path::parse("/key").unwrap(),
+            recursive: false,
+        });
+        let event = V2Event {
+            node: Some(V2Node {
+                path: "/key".to_owned(),
+                value: vec![0; value_bytes],
+                ..V2Node::default()
+            }),
+            ..V2Event::default()
+        };
+        for _ in 0..count {
+            watchers.notify(event.clone(), |_| true);
+        }
+        assert!(watchers.kept.lock().bytes <= MAX_KEPT_BYTES);
+        let mut read = 0;
+        loop {
+            match subscription.next().now_or_never() {
+                Some(Some(_)) => read += 1,
+                end => return (read, end.is_some()),
+            }
+        }
+    }
+
+    #[test]
+    fn a_watcher_is_dropped_when_its_unread_events_exceed_a_bound() {
+        assert_eq!(read_late(MAX_QUEUED_EVENTS, 1), (MAX_QUEUED_EVENTS, false));
+        assert_eq!(
+            read_late(MAX_QUEUED_EVENTS + 1, 1),
+            (MAX_QUEUED_EVENTS, true)
+        );
+        assert_eq!(read_late(31, 1 << 20), (31, false));
+        assert_eq!(read_late(32, 1 << 20), (0, true));
+    }
+}

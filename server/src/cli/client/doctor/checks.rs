@@ -20,6 +20,8 @@ const MIN_FSYNCS: usize = 10;
 const MAX_CLOCK_SKEW_MS: i64 = 1_000;
 /// In log entries.
 const MAX_LAG: u64 = 1_000;
+/// As in the alert rule `QuorateStandbyLagging`.
+const MAX_STANDBY_LAG: Duration = Duration::from_secs(60);
 /// Leaves time to act before the `NOSPACE` alarm.
 const MIN_DISK_FREE: u64 = 4 * DISK_RESERVE;
 
@@ -83,7 +85,14 @@ pub(super) fn diagnose(
     let mut findings = Vec::new();
     findings.extend(several_clusters(clusters));
     for cluster in clusters {
-        let checks = [quorum, voter_count, clock_skew, compaction, versions];
+        let checks = [
+            quorum,
+            voter_count,
+            clock_skew,
+            compaction,
+            versions,
+            standby,
+        ];
         findings.extend(checks.iter().filter_map(|check| check(cluster)));
         findings.extend(security::exposure(cluster));
         for member in &cluster.members {
@@ -203,6 +212,18 @@ fn compaction(cluster: &ClusterView) -> Option<Finding> {
             "restart each with --auto-compaction-retention 1h, unless a client compacts regularly",
         )
     })
+}
+
+fn standby(cluster: &ClusterView) -> Option<Finding> {
+    let lag = cluster.standby_lag().filter(|lag| *lag > MAX_STANDBY_LAG)?;
+    Some(warning(
+        "standby_lagging",
+        format!(
+            "the cluster is a standby, and is {} behind its source",
+            duration(lag)
+        ),
+        "start 'quorate mirror' and check its output; to accept writes here instead, run 'quorate standby promote'",
+    ))
 }
 
 fn versions(cluster: &ClusterView) -> Option<Finding> {

@@ -244,3 +244,14 @@ fn a_member_with_old_users_and_roles_is_found_only_while_they_are_in_use() {
     assert_eq!(with([(5, true), (5, true), (5, false)]), "auth_lagging");
     assert_eq!(with([(1, false), (1, false), (0, false)]), "");
 }
+
+#[test]
+fn a_standby_is_reported_only_when_it_lags() {
+    for (lag_ms, expected) in [(60_000, ""), (60_001, "standby_lagging")] {
+        let mut cluster = healthy(3);
+        for member in &mut cluster.members {
+            report(member).standby_lag_ms = Some(lag_ms);
+        }
+        assert_eq!(codes(&diagnose(&[cluster], &[])), expected);
+    }
+}

@@ -1,5 +1,7 @@
 //! Merges what several servers report into one view of each cluster. No I/O.
 
+use std::time::Duration;
+
 use quorate_proto::etcdserverpb::StatusResponse;
 use quorate_proto::v1::{MemberReport, MemberStatus};
 
@@ -114,6 +116,13 @@ impl ClusterView {
             leader: newest.map(|status| status.leader),
             members,
         }
+    }
+
+    /// How far a standby is behind its source, by its most current member. `None` for a primary.
+    pub(crate) fn standby_lag(&self) -> Option<Duration> {
+        let reports = self.members.iter().filter_map(|one| one.report.as_ref());
+        let newest = reports.max_by_key(|report| Some(report.status.as_ref()?.raft_applied_index));
+        newest?.standby_lag_ms.map(Duration::from_millis)
     }
 
     pub(crate) fn voters(&self) -> impl Iterator<Item = &MemberView> {
