@@ -72,11 +72,15 @@ test: ## Run everything that CI runs
 	@echo "make test: all passed"
 
 # The first suites need no cargo; -o keeps them from waiting for its lock only to learn that nothing has changed.
-.PHONY: suites idle-work
+# The Rust tests then run beside the remaining suites.
+.PHONY: suites other-suites idle-work
 suites:
 	MAKEFLAGS= $(MAKE) PROFILE=$(PROFILE) -o workspace -o debug \
 		test-python test-node test-parity test-conformance test-stored test-etcd test-governance test-packages-quick
-	MAKEFLAGS= $(MAKE) PROFILE=$(PROFILE) test-rust test-c test-docs test-foreign
+	MAKEFLAGS= $(MAKE) PROFILE=$(PROFILE) -j2 -o workspace -o debug test-rust other-suites
+
+other-suites:
+	MAKEFLAGS= $(MAKE) PROFILE=$(PROFILE) -o workspace -o debug test-c test-docs test-foreign
 
 idle-work:
 	MAKEFLAGS= nice -n 19 $(CARGO_TEST) -q $(RUST) --no-run
