@@ -14,6 +14,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
             "quorate/certificates.proto",
             "quorate/peer.proto",
             "quorate/log.proto",
+            "quorate/rollout.proto",
             "quorate/snapshot.proto",
             "quorate/standby.proto",
         ],
@@ -49,6 +50,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
             ".quorate.v1.Authority",
             ".quorate.v1.CertificateAuthority",
         ])
+        .btree_map(".quorate.v1.Alert.labels")
         .btree_map(".quorate.v1.Instance.metadata")
         .btree_map(".quorate.v1.MetadataUpdate.entries")
         .compile_fds(descriptors)?;

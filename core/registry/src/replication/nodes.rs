@@ -176,6 +176,7 @@ impl Plane {
             is_new: self.warm_up.is_new(),
             is_refilling: self.is_refilling(),
             is_cut_off: routes.is_cut_off(),
+            suspects: self.counters.suspects.get(),
         }
     }
 
