@@ -45,6 +45,8 @@ def test_there_are_enough() -> None:
         {"kill": "server", "call": "close", "client": "a"},
         {"kill": "server", "expect": {}},
         {"route": "wire"},
+        {"delete_policy": "shop", "as": "revision"},
+        {"call": "admit", "client": "a", "service": "shop", "baggage": "lane=blue"},
         {"kill": "server", "to": "two"},
         {"await": "x", "program": "y"},
         {"check": "$a"},
@@ -67,6 +69,8 @@ def test_what_the_mistakes_vary_is_valid() -> None:
         {"call": "txn", "client": "a", "then": [{"op": "put", "key": "k", "value": ""}]},
         {"kill": "server", "within_ms": 1},
         {"route": "wire", "to": "two"},
+        {"apply_policy": {"service": "shop"}, "as": "revision"},
+        {"call": "admit", "client": "a", "service": "shop", "labels": {"user": "u"}},
         {"check": "$a", "is": {"greater": 1}},
         {"repeat": 2, "steps": [{"pause": "server"}]},
     ]

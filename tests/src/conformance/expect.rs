@@ -18,7 +18,8 @@
 //! | `as` | always: it is kept under this name |
 //!
 //! `*` in a field's name stands for every number there (`instance.*.id`), or at the end for every
-//! name; the values, in order, are a list. `took_ms` is how long the answer took.
+//! name; the values, in order, are a list. `took_ms` is how long the answer took. `share:FIELD` is
+//! that count of `pick_many`, or the sum of those that match, as a percentage of all its picks.
 
 use std::time::Duration;
 
@@ -139,6 +140,16 @@ impl Found {
     fn of(key: &str, fields: &Fields, took: Duration) -> Self {
         if key == "took_ms" {
             return Self::Raw(Some(took.as_millis().to_string().into_bytes()));
+        }
+        if let Some(pattern) = key.strip_prefix("share:") {
+            let sum = |pattern: &str| -> f64 {
+                let names = fields.keys().filter(|name| matches(pattern, name));
+                let counts = names.filter_map(|name| number(&fields.get(name)?).ok());
+                counts.fold(0.0, |sum, count| sum + count)
+            };
+            let picks = sum("count.*") + sum("failed");
+            let share = (picks > 0.0).then(|| (100.0 * sum(pattern) / picks).to_string());
+            return Self::Raw(share.map(String::into_bytes));
         }
         if !key.contains('*') {
             let list = fields.get_list(key).unwrap_or_default();
@@ -365,6 +376,15 @@ mod tests {
         variables.set("ten", "10");
         let took = Duration::from_millis(5);
         compare(&expected, &answer(), took, &mut variables).map(|()| variables)
+    }
+
+    #[test]
+    fn shares_are_percentages_of_all_picks() {
+        let fields = Fields::read("count.a:1=5 count.a:2=10 count.b:1=25 failed=10").unwrap();
+        let share = |key| Found::of(key, &fields, Duration::ZERO).number().unwrap();
+        assert_eq!(share("share:count.b:1"), 50.0);
+        assert_eq!(share("share:count.a:*"), 30.0);
+        assert_eq!(share("share:subset.none"), 0.0);
     }
 
     #[test]

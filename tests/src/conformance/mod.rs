@@ -9,6 +9,7 @@
 //! - [`performer`]: one of them, running;
 //! - [`world`]: the servers, networks and programs of one scenario;
 //! - [`simple_client`]: what can be done to a server without the SDK;
+//! - [`policy`]: the steps that change a traffic policy;
 //! - [`play`]: a scenario's steps, one after the other;
 //! - [`report`]: the table, and what a failure shows.
 
@@ -17,6 +18,7 @@ pub mod language;
 pub mod line;
 pub mod performer;
 pub mod play;
+pub mod policy;
 pub mod report;
 pub mod scenario;
 pub mod security;

@@ -120,6 +120,10 @@ impl Player<'_> {
                 self.transcript.note(&format!("quorate {line}"));
                 self.world.operate(server, line).await
             }
+            Action::Policy { change, server } => {
+                self.transcript.note(&format!("{change:?}"));
+                self.world.change_policy(server, change).await
+            }
             Action::Write { file, contents } => {
                 self.transcript
                     .note(&format!("Write {contents:?} to {file}"));

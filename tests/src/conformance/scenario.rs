@@ -8,6 +8,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, bail};
 use serde_json::{Map, Value};
 
+use super::policy::PolicyChange;
 use super::security::Security;
 use super::simple_client::SimpleCall;
 
@@ -87,6 +88,13 @@ pub enum Action {
     Operator {
         /// The arguments, separated by spaces.
         line: String,
+        /// The name of the server.
+        server: String,
+    },
+    /// An operator changes a policy.
+    Policy {
+        /// What changes.
+        change: PolicyChange,
         /// The name of the server.
         server: String,
     },
@@ -336,8 +344,11 @@ fn read_step(value: Value) -> Result<Step> {
     } else if let Some(keys) = map.remove("simple_compact") {
         Action::Simple(SimpleCall::Compact(object(keys)?))
     } else if let Some(line) = text(&mut map, "operator")? {
-        let server = text(&mut map, "at")?.unwrap_or_else(|| "server".to_owned());
+        let server = server_at(&mut map)?;
         Action::Operator { line, server }
+    } else if let Some(change) = PolicyChange::take(&mut map) {
+        let server = server_at(&mut map)?;
+        Action::Policy { change, server }
     } else if let Some(file) = text(&mut map, "write")? {
         let contents = match text(&mut map, "from")? {
             Some(other) => Contents::File(other),
@@ -355,6 +366,10 @@ fn read_step(value: Value) -> Result<Step> {
     };
     nothing_left(&map)?;
     Ok(Step { action, within })
+}
+
+fn server_at(map: &mut Map<String, Value>) -> Result<String> {
+    Ok(text(map, "at")?.unwrap_or_else(|| "server".to_owned()))
 }
 
 fn expected(map: &mut Map<String, Value>) -> Result<Expected> {

@@ -13,6 +13,7 @@ use tokio::task::block_in_place;
 
 use super::language::Language;
 use super::performer::Performer;
+use super::policy::PolicyChange;
 use super::scenario::{Contents, Control, MAIN, Program, Scenario};
 use super::security::{add_app, certificates};
 use super::values::Variables;
@@ -221,6 +222,20 @@ impl World {
     pub async fn operate(&mut self, server: &str, line: &str) -> Result<()> {
         let line = self.variables.key(line)?;
         self.server(server)?.command(&line).await.map(drop)
+    }
+
+    /// Applies or deletes a policy at a server of the scenario's own, or at the shared one.
+    ///
+    /// # Errors
+    /// When the command fails.
+    pub async fn change_policy(&mut self, server: &str, change: &PolicyChange) -> Result<()> {
+        let mut variables = self.variables.clone();
+        match self.shared.clone() {
+            Some(shared) => change.perform(&shared, &mut variables).await?,
+            None => change.perform(self.server(server)?, &mut variables).await?,
+        }
+        self.variables = variables;
+        Ok(())
     }
 
     /// Replaces a file atomically.
