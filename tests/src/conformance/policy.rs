@@ -29,7 +29,10 @@ impl PolicyChange {
                 document,
                 revision: step.remove("as").and_then(text),
             }),
-            None => step.remove("delete_policy").and_then(text).map(Self::Delete),
+            None => step
+                .remove("delete_policy")
+                .and_then(text)
+                .map(Self::Delete),
         }
     }
 

@@ -112,7 +112,9 @@ async fn run(arguments: Arguments) -> Result<bool> {
             .filter(|language| language.not_built.is_none())
             .map(|language| (language.name.clone(), language))
             .collect(),
-        server: Arc::new(tokio::task::block_in_place(Server::start)?),
+        server: Arc::new(tokio::task::block_in_place(|| {
+            Server::start_with(&["--traffic-interval", "200ms"])
+        })?),
         places: Semaphore::new(arguments.jobs as usize),
         machine: RwLock::new(()),
     });
