@@ -13,6 +13,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
             "quorate/calls.proto",
             "quorate/certificates.proto",
             "quorate/peer.proto",
+            "quorate/policy.proto",
             "quorate/log.proto",
             "quorate/rollout.proto",
             "quorate/snapshot.proto",
@@ -39,6 +40,8 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         .bytes(".quorate.snapshot.v1.Row.record")
         .bytes(".quorate.v1.SessionOpen.resume_token")
         .bytes(".quorate.v1.SessionOpened.resume_token")
+        // One policy is sent to many sessions.
+        .bytes(".quorate.v1.ServicePolicy.document")
         // Rare and large: it must not grow every peer response.
         .boxed(".quorate.v1.PeerAnswer.body.report")
         .boxed(".quorate.v1.ForwardOutcome.outcome.v2")
@@ -53,6 +56,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         .btree_map(".quorate.v1.Alert.labels")
         .btree_map(".quorate.v1.Instance.metadata")
         .btree_map(".quorate.v1.MetadataUpdate.entries")
+        .btree_map(".quorate.v1.ExplainPolicyRequest.labels")
         .compile_fds(descriptors)?;
     Ok(())
 }

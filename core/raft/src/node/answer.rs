@@ -73,6 +73,7 @@ impl Node {
                 | PeerRequest::LeaseTimeLeft(_)
                 | PeerRequest::Hash(_)
                 | PeerRequest::Version(_)
+                | PeerRequest::PolicyCensus(_)
                 | PeerRequest::Report(_)
                 | PeerRequest::Registry(_)
                 | PeerRequest::Detour(_) => {

@@ -103,7 +103,7 @@ impl Session {
                 }
                 Err(error)
             }
-            None => Err(Error::new(
+            _ => Err(Error::new(
                 ErrorCode::Unimplemented,
                 "this server does not support the command",
             )),

@@ -331,6 +331,7 @@ impl Plane {
             member_id: self.options.member_id,
             epoch: self.options.epoch,
             nodes: Some(self.session_nodes()),
+            ..Default::default()
         }))
     }
 }

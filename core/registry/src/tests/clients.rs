@@ -132,6 +132,7 @@ impl World {
             client_id: client_id.into(),
             resume_token: token.to_vec().into(),
             client_name: "test".into(),
+            ..Default::default()
         };
         let session = self
             .registry

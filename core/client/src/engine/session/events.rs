@@ -61,6 +61,7 @@ impl Session {
                 let why = format!("the server is shutting down: {}", drain.reason);
                 self.part(now, Parting::Drained(after), &why);
             }
+            _ => {}
         }
     }
 

@@ -347,6 +347,7 @@ impl Session {
                     client_id: self.settings.client_id.clone(),
                     resume_token: self.resume_token.clone(),
                     client_name: self.settings.client_name.clone(),
+                    ..Default::default()
                 }),
             ));
         }

@@ -293,6 +293,7 @@ pub(super) fn shown(commands: &[SessionCommand]) -> Vec<String> {
                 format!("unsubscribe {}", unsubscribe.service.as_ref().unwrap().name)
             }
             Body::Close(_) => "close".to_owned(),
+            other => format!("{other:?}"),
         })
         .collect()
 }

@@ -260,7 +260,7 @@ impl Server {
                 }
             }
             Body::Unsubscribe(_) => self.subscribed = None,
-            Body::Update(_) | Body::Close(_) => panic!("not part of this"),
+            _ => panic!("not part of this"),
         }
         if command.request_id > 0 {
             self.outbox
