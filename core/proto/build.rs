@@ -18,6 +18,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
             "quorate/rollout.proto",
             "quorate/snapshot.proto",
             "quorate/standby.proto",
+            "quorate/traffic.proto",
         ],
         ["proto"],
     )?;
@@ -42,8 +43,10 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         .bytes(".quorate.v1.SessionOpened.resume_token")
         // One policy is sent to many sessions.
         .bytes(".quorate.v1.ServicePolicy.document")
+        .bytes(".quorate.v1.TrafficFrame.traffic")
         // Rare and large: it must not grow every peer response.
         .boxed(".quorate.v1.PeerAnswer.body.report")
+        .boxed(".quorate.v1.PeerRequest.body.traffic_query")
         .boxed(".quorate.v1.ForwardOutcome.outcome.v2")
         .boxed(".quorate.log.v1.Command.op.v2")
         // They hold secrets.

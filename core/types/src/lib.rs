@@ -5,11 +5,13 @@
 //! - [`instance`]: what a service registers, its limits, and its content hash;
 //! - [`selector`]: which instances of a service a consumer wants;
 //! - [`input`]: the grammar of durations, sizes and other values that people type;
+//! - [`latency`]: the buckets of the latency histograms that clients report;
 //! - [`error`]: the one list of error codes, the same in every language.
 
 pub mod error;
 pub mod input;
 pub mod instance;
+pub mod latency;
 pub mod selector;
 pub mod service;
 

@@ -75,6 +75,9 @@ impl Node {
                 | PeerRequest::Version(_)
                 | PeerRequest::PolicyCensus(_)
                 | PeerRequest::Report(_)
+                | PeerRequest::TrafficBatch(_)
+                | PeerRequest::TrafficQuery(_)
+                | PeerRequest::TrafficFetch(_)
                 | PeerRequest::Registry(_)
                 | PeerRequest::Detour(_) => {
                     Err(refusal(RefusalReason::Invalid, "not a Raft request"))

@@ -1,0 +1,122 @@
+//! Arithmetic on counts of attempts and their latency histogram.
+
+use std::time::Duration;
+
+use quorate_proto::v1::TrafficCounts;
+use quorate_types::latency::{self, BUCKETS};
+
+/// Sums and statistics of [`TrafficCounts`]. Sums saturate.
+pub trait Counts {
+    /// Adds other counts. Buckets that do not exist are ignored.
+    fn add(&mut self, other: &Self);
+
+    /// Attempts of every outcome.
+    fn calls(&self) -> u64;
+
+    /// Attempts that failed, timed out, could not connect or found no instance.
+    fn errors(&self) -> u64;
+
+    /// Errors as a part of all attempts that were not cancelled; `None` without any.
+    fn error_ratio(&self) -> Option<f64>;
+
+    /// The mean latency; `None` without any.
+    fn mean(&self) -> Option<Duration>;
+
+    /// The latency that the part `quantile` (0 to 1) of the histogram does not exceed; `None` if it is empty.
+    fn quantile(&self, quantile: f64) -> Option<Duration>;
+
+    /// The attempts in the buckets above that of `threshold`, which rounds the threshold up by at most 9 %.
+    fn slower_than(&self, threshold: Duration) -> u64;
+}
+
+impl Counts for TrafficCounts {
+    fn add(&mut self, other: &Self) {
+        for (sum, more) in [
+            (&mut self.ok, other.ok),
+            (&mut self.fail, other.fail),
+            (&mut self.timeout, other.timeout),
+            (&mut self.connect_fail, other.connect_fail),
+            (&mut self.overloaded, other.overloaded),
+            (&mut self.cancelled, other.cancelled),
+            (&mut self.no_endpoints, other.no_endpoints),
+            (&mut self.retries, other.retries),
+            (&mut self.fallbacks, other.fallbacks),
+            (&mut self.latency_sum_us, other.latency_sum_us),
+        ] {
+            *sum = sum.saturating_add(more);
+        }
+        for (bucket, count) in buckets(other) {
+            if self.latency.is_empty() {
+                self.first_bucket = bucket as u32;
+            }
+            let first = self.first_bucket as usize;
+            if bucket < first {
+                self.latency.splice(..0, vec![0; first - bucket]);
+                self.first_bucket = bucket as u32;
+            }
+            let index = bucket.saturating_sub(first);
+            if index >= self.latency.len() {
+                self.latency.resize(index + 1, 0);
+            }
+            self.latency[index] = self.latency[index].saturating_add(count);
+        }
+    }
+
+    fn calls(&self) -> u64 {
+        sum([self.ok, self.overloaded, self.cancelled, self.errors()])
+    }
+
+    fn errors(&self) -> u64 {
+        sum([
+            self.fail,
+            self.timeout,
+            self.connect_fail,
+            self.no_endpoints,
+        ])
+    }
+
+    fn error_ratio(&self) -> Option<f64> {
+        let finished = sum([self.ok, self.overloaded, self.errors()]);
+        (finished > 0).then(|| self.errors() as f64 / finished as f64)
+    }
+
+    fn mean(&self) -> Option<Duration> {
+        let mean = self.latency_sum_us.checked_div(timed(self));
+        mean.filter(|_| self.latency_sum_us > 0)
+            .map(Duration::from_micros)
+    }
+
+    fn quantile(&self, quantile: f64) -> Option<Duration> {
+        let total = sum(buckets(self).map(|(_, count)| count));
+        let rank = ((total as f64 * quantile).ceil() as u64).min(total);
+        let mut seen = 0u64;
+        let (bucket, _) = buckets(self).find(|(_, count)| {
+            seen = seen.saturating_add(*count);
+            seen >= rank
+        })?;
+        // The bucket's geometric midpoint.
+        let seconds = latency::upper_bound(bucket) / (1.0f64 / 16.0).exp2();
+        Some(Duration::from_secs_f64(seconds))
+    }
+
+    fn slower_than(&self, threshold: Duration) -> u64 {
+        let last_fast = latency::bucket(threshold);
+        let slow = buckets(self).filter(|(bucket, _)| *bucket > last_fast);
+        sum(slow.map(|(_, count)| count))
+    }
+}
+
+/// The buckets that exist and are not empty, with their counts.
+fn buckets(counts: &TrafficCounts) -> impl Iterator<Item = (usize, u64)> {
+    let buckets = (counts.first_bucket as usize..BUCKETS).zip(counts.latency.iter().copied());
+    buckets.filter(|(_, count)| *count > 0)
+}
+
+/// The attempts that have a latency.
+fn timed(counts: &TrafficCounts) -> u64 {
+    sum([counts.ok, counts.fail, counts.timeout])
+}
+
+fn sum(numbers: impl IntoIterator<Item = u64>) -> u64 {
+    numbers.into_iter().fold(0, u64::saturating_add)
+}
