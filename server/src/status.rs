@@ -113,6 +113,25 @@ pub(crate) fn from_error(error: Error) -> Status {
     from_code(error.code(), error.message())
 }
 
+/// A status as one of our own errors, for APIs without gRPC's codes.
+pub(crate) fn to_error(status: &Status) -> Error {
+    let code = match status.code() {
+        Code::InvalidArgument => ErrorCode::InvalidArgument,
+        Code::Unavailable => ErrorCode::Unavailable,
+        Code::DeadlineExceeded => ErrorCode::Timeout,
+        Code::AlreadyExists => ErrorCode::Conflict,
+        Code::NotFound => ErrorCode::NotFound,
+        Code::Unauthenticated => ErrorCode::Unauthenticated,
+        Code::PermissionDenied => ErrorCode::PermissionDenied,
+        Code::FailedPrecondition => ErrorCode::FailedPrecondition,
+        Code::ResourceExhausted => ErrorCode::ResourceExhausted,
+        Code::OutOfRange => ErrorCode::OutOfRange,
+        Code::Unimplemented => ErrorCode::Unimplemented,
+        _ => ErrorCode::Internal,
+    };
+    Error::new(code, status.message().trim_start_matches("etcdserver: "))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

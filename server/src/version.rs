@@ -24,6 +24,8 @@ pub(crate) const STANDBY: u32 = 4;
 pub(crate) const V2_API: u32 = 4;
 /// The first version in which `quorate etcd` sends snapshots in etcd's format.
 pub(crate) const ETCD_SNAPSHOTS: u32 = 4;
+/// The first version with traffic policies.
+pub(crate) const POLICIES: u32 = 4;
 /// The newest version that this binary supports.
 pub(crate) const SUPPORTED: u32 = 4;
 

@@ -26,7 +26,7 @@ const MAX_REPORT_TIMEOUT: Duration = Duration::from_secs(5);
 /// Applies operators' changes to the catalog.
 pub(super) struct Admin {
     pub(super) member: Member,
-    registry: Registry,
+    pub(super) registry: Registry,
     /// Changes made here wait for each other, rather than all fail but one.
     turn: tokio::sync::Mutex<()>,
 }
@@ -41,7 +41,7 @@ impl Admin {
     }
 
     /// Makes a change of the newest catalog, for a user who may operate the services of `scope`.
-    async fn amend(
+    pub(super) async fn amend(
         &self,
         user: &User,
         scope: v1::ServiceScope,

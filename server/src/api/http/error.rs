@@ -7,6 +7,7 @@ use axum::response::{IntoResponse, Response};
 use http::{Method, StatusCode, header};
 use quorate_types::{Error, ErrorCode};
 use serde::Serialize;
+use tonic::Status;
 
 const LOGIN_ADVICE: &str =
     "get a token with POST /v1/login, and send it as 'Authorization: Bearer TOKEN'";
@@ -89,6 +90,12 @@ impl From<Error> for HttpError {
     fn from(error: Error) -> Self {
         let status = status(error.code());
         Self { status, error }
+    }
+}
+
+impl From<Status> for HttpError {
+    fn from(status: Status) -> Self {
+        crate::status::to_error(&status).into()
     }
 }
 

@@ -13,7 +13,7 @@ use serde::de::DeserializeOwned;
 use super::error::HttpError;
 use super::{Api, LARGEST_BODY, login};
 use crate::api::caller;
-use crate::service::Caller;
+use crate::service::{Caller, RegistryService, Service};
 
 /// How long a body may take to come. HTTP/1.1 has nothing else that would end the wait for a client that has gone.
 const BODY_WITHIN: Duration = Duration::from_secs(30);
@@ -25,6 +25,20 @@ impl FromRequestParts<Api> for Known {
     type Rejection = HttpError;
 
     async fn from_request_parts(parts: &mut Parts, api: &Api) -> Result<Self, HttpError> {
+        Self::of(parts, &api.registry)
+    }
+}
+
+impl FromRequestParts<Service> for Known {
+    type Rejection = HttpError;
+
+    async fn from_request_parts(parts: &mut Parts, service: &Service) -> Result<Self, HttpError> {
+        Self::of(parts, service.registry())
+    }
+}
+
+impl Known {
+    fn of(parts: &Parts, registry: &RegistryService) -> Result<Self, HttpError> {
         let mut caller = caller::from_headers(&parts.headers);
         if !caller.credentials.has_token()
             && let Some(token) = login::cookie(&parts.headers)
@@ -33,7 +47,7 @@ impl FromRequestParts<Api> for Known {
         }
         let has_password = login::basic(&parts.headers).is_some();
         // Pinned, so that a long poll outlasts its token as a stream does.
-        match api.registry.pin(caller) {
+        match registry.pin(caller) {
             Err(error) if has_password && error.code() == ErrorCode::Unauthenticated => {
                 Err(HttpError::new(
                     error.code(),

@@ -6,7 +6,8 @@ use clap::Args;
 use quorate_proto::v1::decision::What;
 use quorate_proto::v1::registry_admin_client::RegistryAdminClient;
 use quorate_proto::v1::{
-    Decision, DecisionsRequest, DecisionsResponse, Signature, SlotsRequest, SlotsResponse,
+    Decision, DecisionsRequest, DecisionsResponse, ServiceKey, Signature, SlotsRequest,
+    SlotsResponse,
 };
 use serde_json::Value;
 use tonic::{Code, Response, Status};
@@ -143,6 +144,37 @@ pub(super) async fn reach(
     .await
 }
 
+/// Makes a call that is safe to repeat, at the first server that can serve it.
+pub(super) async fn query<T, F: Future<Output = Result<Response<T>, Status>>>(
+    connection: &Connection,
+    send: impl Fn(Channel) -> F,
+) -> Result<T, Failure> {
+    let attempt = |channel: Channel| {
+        let sent = send(channel);
+        async {
+            match sent.await {
+                Err(status) if !is_final(&status) => Err(status.message().to_owned()),
+                result => Ok(result),
+            }
+        }
+    };
+    answer(first(connection, connection.request_timeout, attempt).await?)
+}
+
+/// Whether trying another server is useless.
+fn is_final(status: &Status) -> bool {
+    matches!(
+        status.code(),
+        Code::InvalidArgument | Code::FailedPrecondition | Code::NotFound | Code::Unimplemented
+    )
+}
+
+/// The service that an argument names: `orders` in the command's namespace, or `shop/orders`.
+pub(super) fn service_key(connection: &Connection, name: &str) -> Result<ServiceKey, Failure> {
+    let key = quorate_policy::parse_service(name, &connection.namespace);
+    Ok((&key.map_err(|error| super::failure(&error))?).into())
+}
+
 /// A call's answer, or its failure as the command line tells it.
 pub(super) fn answer<T>(result: Result<Response<T>, Status>) -> Result<T, Failure> {
     result.map(Response::into_inner).map_err(|status| {
@@ -155,6 +187,10 @@ pub(super) fn answer<T>(result: Result<Response<T>, Status>) -> Result<T, Failur
         let (exit, advice) = match status.code() {
             Code::InvalidArgument => (Exit::Usage, ""),
             Code::NotFound => (Exit::NotFound, ""),
+            Code::Unimplemented if status.message().is_empty() => (
+                Exit::Failed,
+                "the server's release does not have this command; upgrade it",
+            ),
             Code::Unavailable => (
                 Exit::Unavailable,
                 "; changes require a majority of the voters, so check 'quorate status'",
