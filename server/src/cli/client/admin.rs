@@ -171,7 +171,10 @@ fn is_final(status: &Status) -> bool {
 
 /// The service that an argument names: `orders` in the command's namespace, or `shop/orders`.
 pub(super) fn service_key(connection: &Connection, name: &str) -> Result<ServiceKey, Failure> {
-    let key = quorate_policy::parse_service(name, &connection.namespace);
+    let (namespace, name) = name
+        .split_once('/')
+        .unwrap_or((&connection.namespace, name));
+    let key = quorate_types::ServiceKey::new(namespace, name);
     Ok((&key.map_err(|error| super::failure(&error))?).into())
 }
 
