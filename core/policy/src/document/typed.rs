@@ -1,0 +1,229 @@
+//! Turns a canonical document that passed all checks into a [`Policy`], and fills in the defaults.
+
+use std::time::Duration;
+
+use percent_encoding::percent_decode_str;
+use quorate_balance::Outcome;
+use quorate_types::input;
+use serde_json::Value;
+
+use super::{fields, items, scalar, texts};
+use crate::condition::{CallerPattern, Condition, PathMatch};
+use crate::model::{
+    Alerts, CallSettings, Callers, Lanes, Limit, LimitKey, LimitKind, MissingLane, Policy, Rollout,
+    Route, Subset, Target, Zones,
+};
+use crate::overlay::BalancerOverlay;
+
+/// `skipped` has the paths of the rules to leave out.
+pub(super) fn policy(document: &Value, skipped: &[String]) -> Policy {
+    let subset = |(name, selector): (&str, &Value)| {
+        let selector = selector.as_str()?.parse().ok()?;
+        let name = name.into();
+        Some(Subset { name, selector })
+    };
+    let mut subsets: Vec<Subset> = entries(&document["subsets"]).filter_map(subset).collect();
+    subsets.sort_by(|one, other| one.name.cmp(&other.name));
+
+    let mut skipped_names = Vec::new();
+    let [routes, limits] = ["routes", "limits"].map(|list| {
+        let mut rules = Vec::new();
+        for (index, rule) in items(&document[list]).enumerate() {
+            if skipped.contains(&format!("{list}[{index}]")) {
+                skipped_names.push(format!(
+                    "{list}.{}",
+                    text(&rule["name"]).unwrap_or_default()
+                ));
+            } else {
+                rules.push(rule);
+            }
+        }
+        rules.into_iter()
+    });
+
+    let call = call(&document["call"], CallSettings::default());
+    let outlier = &document["outlier"];
+    Policy {
+        balancer: balancer(document),
+        fleet_ejection: outlier["fleet"]
+            .as_bool()
+            .unwrap_or(outlier["enabled"] != false),
+        lanes: document.get("lanes").map(lanes),
+        zones: document.get("zones").map(zones),
+        routes: routes.filter_map(|r| route(r, &subsets, call)).collect(),
+        callers: callers(&document["callers"]),
+        limits: limits.filter_map(limit).collect(),
+        rollout: rollout(&document["rollout"]),
+        alerts: alerts(&document["alerts"]),
+        skipped: skipped_names,
+        subsets,
+        call,
+    }
+}
+
+fn entries(map: &Value) -> impl Iterator<Item = (&str, &Value)> {
+    let entries = map.as_object().into_iter().flatten();
+    entries.map(|(key, value)| (key.as_str(), value))
+}
+
+fn text(value: &Value) -> Option<String> {
+    value.as_str().map(str::to_owned)
+}
+
+fn strings(list: &Value) -> Vec<String> {
+    texts(list).map(str::to_owned).collect()
+}
+
+fn count<T: TryFrom<u64>>(value: &Value) -> Option<T> {
+    value.as_u64()?.try_into().ok()
+}
+
+fn duration(value: &Value) -> Option<Duration> {
+    input::duration(value.as_str()?, None).ok()
+}
+
+fn patterns(list: &Value) -> Vec<CallerPattern> {
+    texts(list).map(CallerPattern::from_canonical).collect()
+}
+
+fn balancer(document: &Value) -> BalancerOverlay {
+    let settings = fields::balancer_settings().filter_map(|(section, name, setting)| {
+        let number = match document.pointer(section)?.get(name)? {
+            Value::Bool(flag) => u8::from(*flag).into(),
+            Value::Number(number) => number.as_f64()?,
+            other => duration(other)?.as_nanos() as f64 / 1e6,
+        };
+        Some((setting.name, number))
+    });
+    let algorithm = document["balance"]["algorithm"].as_str();
+    BalancerOverlay {
+        algorithm: algorithm.and_then(|name| name.parse().ok()),
+        settings: settings.collect(),
+    }
+}
+
+fn lanes(lanes: &Value) -> Lanes {
+    Lanes {
+        label: lanes["label"].as_str().unwrap_or("lane").to_owned(),
+        missing: match lanes["missing"].as_str() {
+            Some("fail") => MissingLane::Fail,
+            _ => MissingLane::Base,
+        },
+    }
+}
+
+fn zones(zones: &Value) -> Zones {
+    Zones {
+        prefer_local: zones["prefer"] != "none",
+        then: strings(&zones["then"]),
+        others: zones["others"] != false,
+    }
+}
+
+fn call(call: &Value, base: CallSettings) -> CallSettings {
+    let outcomes = |list| texts(list).filter_map(|name| Outcome::from_name(name, None));
+    CallSettings {
+        timeout: duration(&call["timeout"]).or(base.timeout),
+        try_timeout: duration(&call["try_timeout"]).or(base.try_timeout),
+        attempts: count(&call["attempts"]).or(base.attempts),
+        retry_on: (call.get("retry_on").map(|list| outcomes(list).collect())).or(base.retry_on),
+    }
+}
+
+fn condition(condition: &Value) -> Condition {
+    let decoded = |path: &Value| {
+        let path = percent_decode_str(path.as_str()?);
+        Some(path.decode_utf8_lossy().into_owned())
+    };
+    let path = |path: &Value| match decoded(&path["prefix"]) {
+        Some(prefix) => Some(PathMatch::Prefix(prefix.trim_end_matches('/').to_owned())),
+        None => decoded(&path["exact"]).map(PathMatch::Exact),
+    };
+    let label = |(key, values): (&str, &Value)| (key.to_owned(), strings(values));
+    Condition {
+        callers: patterns(&condition["caller"]),
+        methods: strings(&condition["method"]),
+        paths: items(&condition["path"]).filter_map(path).collect(),
+        labels: entries(&condition["labels"]).map(label).collect(),
+    }
+}
+
+fn route(route: &Value, subsets: &[Subset], base: CallSettings) -> Option<Route> {
+    let index = |name: &Value| subsets.iter().position(|subset| *name == *subset.name);
+    let target = |target: &Value| {
+        Some(Target {
+            subset: index(&target["subset"])?,
+            weight: count(&target["weight"]).unwrap_or(100),
+        })
+    };
+    Some(Route {
+        name: route["name"].as_str()?.into(),
+        condition: condition(&route["match"]),
+        to: items(&route["to"]).map(target).collect::<Option<_>>()?,
+        otherwise: index(&route["else"]),
+        sticky: text(&route["sticky"]),
+        call: call(&route["call"], base),
+    })
+}
+
+fn callers(callers: &Value) -> Callers {
+    Callers {
+        allow: callers.get("allow").map(patterns),
+        deny: patterns(&callers["deny"]),
+        audit: callers["mode"] == "audit",
+    }
+}
+
+fn limit(limit: &Value) -> Option<Limit> {
+    let kind = match limit["rate"].as_str().and_then(scalar::rate) {
+        Some((calls, period)) => LimitKind::Rate {
+            per_second: calls / period.as_secs_f64(),
+            burst: count(&limit["burst"]).unwrap_or(calls.ceil() as u32),
+            fleet: limit["scope"] == "fleet",
+        },
+        None => LimitKind::Concurrency(count(&limit["concurrency"])?),
+    };
+    let per = |per: &str| match (per, per.strip_prefix("labels.")) {
+        (_, Some(key)) => LimitKey::Label(key.to_owned()),
+        ("caller", _) => LimitKey::Caller,
+        ("method", _) => LimitKey::Method,
+        _ => LimitKey::Path,
+    };
+    Some(Limit {
+        name: limit["name"].as_str()?.into(),
+        condition: condition(&limit["match"]),
+        kind,
+        per: limit["per"].as_str().map(per),
+        max_keys: count(&limit["max_keys"]).unwrap_or(10_000),
+    })
+}
+
+fn rollout(rollout: &Value) -> Option<Rollout> {
+    Some(Rollout {
+        route: text(&rollout["route"])?,
+        subset: text(&rollout["subset"])?,
+        steps: match rollout.get("steps") {
+            Some(steps) => items(steps).filter_map(count).collect(),
+            None => vec![5, 25, 50, 100],
+        },
+        hold: duration(&rollout["hold"]).unwrap_or(Duration::from_secs(300)),
+        min_calls: count(&rollout["min_calls"]).unwrap_or(2000),
+        worse: rollout["worse"].as_f64().unwrap_or(2.0),
+        slow: duration(&rollout["slow"]),
+        max_wait: duration(&rollout["max_wait"]),
+    })
+}
+
+fn alerts(alerts: &Value) -> Alerts {
+    let label = |(key, value): (&str, &Value)| Some((key.to_owned(), text(value)?));
+    Alerts {
+        min_healthy: count(&alerts["min_healthy"]),
+        error_rate: alerts["error_rate"].as_f64(),
+        latency: duration(&alerts["latency"]),
+        percentile: alerts["percentile"].as_f64().map(|percent| percent / 100.0),
+        min_calls: count(&alerts["min_calls"]),
+        window: duration(&alerts["window"]),
+        pending: duration(&alerts["for"]),
+        labels: entries(&alerts["labels"]).filter_map(label).collect(),
+    }
+}

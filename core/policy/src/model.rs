@@ -1,0 +1,294 @@
+//! The typed policy of one service, with references resolved and defaults filled in.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use quorate_balance::Outcome;
+use quorate_types::Selector;
+
+use crate::call::Call;
+use crate::condition::{CallerPattern, Condition};
+use crate::overlay::BalancerOverlay;
+
+/// A service's policy. The default changes nothing.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Policy {
+    /// `balance`, `breaker`, `outlier` and `retry_budget`.
+    pub balancer: BalancerOverlay,
+    /// Whether an instance that fails for many callers is ejected for all of them.
+    pub fleet_ejection: bool,
+    /// Sorted by name.
+    pub subsets: Vec<Subset>,
+    /// `None`: the baggage does not affect picks.
+    pub lanes: Option<Lanes>,
+    /// `None`: zones do not affect picks.
+    pub zones: Option<Zones>,
+    /// For calls that match no route.
+    pub call: CallSettings,
+    /// The first that matches applies.
+    pub routes: Vec<Route>,
+    /// Who may call.
+    pub callers: Callers,
+    /// All that match apply.
+    pub limits: Vec<Limit>,
+    /// The plan for a rollout.
+    pub rollout: Option<Rollout>,
+    /// Alert thresholds.
+    pub alerts: Alerts,
+    /// The rules whose condition this version does not understand, as `routes.NAME` or `limits.NAME`.
+    pub skipped: Vec<String>,
+}
+
+impl Default for Policy {
+    fn default() -> Self {
+        Self {
+            balancer: BalancerOverlay::default(),
+            fleet_ejection: true,
+            subsets: Vec::new(),
+            lanes: None,
+            zones: None,
+            call: CallSettings::default(),
+            routes: Vec::new(),
+            callers: Callers::default(),
+            limits: Vec::new(),
+            rollout: None,
+            alerts: Alerts::default(),
+            skipped: Vec::new(),
+        }
+    }
+}
+
+impl Policy {
+    /// The first route that matches.
+    #[must_use]
+    pub fn route_of(&self, call: &Call<'_>) -> Option<&Route> {
+        let mut routes = self.routes.iter();
+        routes.find(|route| route.condition.matches(call))
+    }
+}
+
+/// A named group of instances.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Subset {
+    /// Unique within the policy.
+    pub name: Arc<str>,
+    /// Filters only: it has no `subset` or `consumer`.
+    pub selector: Selector,
+}
+
+/// Routing by the `lane` of a call's baggage.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Lanes {
+    /// The metadata key that puts an instance in a lane.
+    pub label: String,
+    /// Applies when the call's lane has no instance.
+    pub missing: MissingLane,
+}
+
+/// The handling of a call whose lane has no instance.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum MissingLane {
+    /// Use the instances that are in no lane.
+    Base,
+    /// Fail the pick.
+    Fail,
+}
+
+/// The order in which zones are used.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Zones {
+    /// Whether the caller's own zone comes first.
+    pub prefer_local: bool,
+    /// The next zones, in order.
+    pub then: Vec<String>,
+    /// Whether the remaining zones are used last, or never.
+    pub others: bool,
+}
+
+/// Timeouts and retries. `None` leaves a setting to the caller's code.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct CallSettings {
+    /// For all attempts together.
+    pub timeout: Option<Duration>,
+    /// For one attempt.
+    pub try_timeout: Option<Duration>,
+    /// Including the first.
+    pub attempts: Option<u32>,
+    /// The outcomes that are retried.
+    pub retry_on: Option<RetryOn>,
+}
+
+/// A set of outcomes.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct RetryOn(u8);
+
+impl RetryOn {
+    /// The empty set.
+    pub const NONE: Self = Self(0);
+
+    /// The inverse of [`bits`](Self::bits).
+    #[must_use]
+    pub const fn from_bits(bits: u8) -> Self {
+        Self(bits)
+    }
+
+    /// The bit `1 << outcome.number()` for each member.
+    #[must_use]
+    pub const fn bits(self) -> u8 {
+        self.0
+    }
+
+    /// Whether this kind of outcome is a member.
+    #[must_use]
+    pub const fn contains(self, outcome: Outcome) -> bool {
+        self.0 & (1 << outcome.number()) != 0
+    }
+
+    /// The members' names, in the order of their numbers.
+    pub fn names(self) -> impl Iterator<Item = &'static str> {
+        (0..u8::MAX)
+            .map_while(|number| Outcome::from_number(number, None))
+            .filter(move |outcome| self.contains(*outcome))
+            .map(Outcome::name)
+    }
+}
+
+impl FromIterator<Outcome> for RetryOn {
+    fn from_iter<T: IntoIterator<Item = Outcome>>(outcomes: T) -> Self {
+        let bits = outcomes.into_iter().map(|outcome| 1 << outcome.number());
+        Self(bits.fold(0, |all, bit| all | bit))
+    }
+}
+
+/// A rule that sends matching calls to subsets.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Route {
+    /// Unique among the routes.
+    pub name: Arc<str>,
+    /// `match`.
+    pub condition: Condition,
+    /// Empty for all instances. Otherwise the weights add up to more than 0.
+    pub to: Vec<Target>,
+    /// `else`: the index in [`Policy::subsets`] of the subset to use when all targets are empty.
+    pub otherwise: Option<usize>,
+    /// The label of the call whose value decides the target.
+    pub sticky: Option<String>,
+    /// Merged over [`Policy::call`].
+    pub call: CallSettings,
+}
+
+/// A subset and its share of a route's calls.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Target {
+    /// An index in [`Policy::subsets`].
+    pub subset: usize,
+    /// Relative to the route's other weights.
+    pub weight: u32,
+}
+
+/// The allow and deny lists.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Callers {
+    /// If present, all other callers are denied.
+    pub allow: Option<Vec<CallerPattern>>,
+    /// Takes precedence over `allow`.
+    pub deny: Vec<CallerPattern>,
+    /// Whether denied calls are only counted.
+    pub audit: bool,
+}
+
+impl Callers {
+    /// Whether the lists let this caller in, regardless of `audit`.
+    #[must_use]
+    pub fn permits(&self, caller: Option<&str>) -> bool {
+        let names = |list: &[CallerPattern]| list.iter().any(|pattern| pattern.matches(caller));
+        !names(&self.deny) && self.allow.as_deref().is_none_or(names)
+    }
+}
+
+/// A rate or concurrency limit, which providers enforce.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Limit {
+    /// Unique among the limits.
+    pub name: Arc<str>,
+    /// `match`.
+    pub condition: Condition,
+    /// The quantity that is limited.
+    pub kind: LimitKind,
+    /// Gives each value of this attribute a limit of its own.
+    pub per: Option<LimitKey>,
+    /// Values of `per` beyond this many share one limit.
+    pub max_keys: usize,
+}
+
+/// The quantity that a [`Limit`] bounds.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub enum LimitKind {
+    /// Calls over time.
+    Rate {
+        /// The sustained rate.
+        per_second: f64,
+        /// Calls admitted at once after a pause.
+        burst: u32,
+        /// Whether all processes of the service share the limit. Such a limit has no `per`.
+        fleet: bool,
+    },
+    /// Calls in flight in one process.
+    Concurrency(u32),
+}
+
+/// The attribute of a call by which a [`Limit`] is divided.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum LimitKey {
+    /// The calling service.
+    Caller,
+    /// The method.
+    Method,
+    /// The path, without its query.
+    Path,
+    /// The label with this key.
+    Label(String),
+}
+
+/// The plan for raising a canary's share.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Rollout {
+    /// The route whose split changes.
+    pub route: String,
+    /// The canary: one of the route's two or more targets.
+    pub subset: String,
+    /// The canary's shares, as rising percentages.
+    pub steps: Vec<u8>,
+    /// The minimum time at each step.
+    pub hold: Duration,
+    /// The minimum number of calls at each step.
+    pub min_calls: u64,
+    /// The factor by which a faulty canary's failure rate is assumed to exceed the others'. Above 1.
+    pub worse: f64,
+    /// Calls that take longer are compared like failures.
+    pub slow: Option<Duration>,
+    /// A step without a verdict pauses the rollout after this time.
+    pub max_wait: Option<Duration>,
+}
+
+/// Alert thresholds. `None` leaves a setting to the server.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct Alerts {
+    /// Fires with fewer healthy instances.
+    pub min_healthy: Option<u32>,
+    /// Fires above this fraction of failed calls.
+    pub error_rate: Option<f64>,
+    /// Fires when the latency at `percentile` is above this.
+    pub latency: Option<Duration>,
+    /// From 0 to 1.
+    pub percentile: Option<f64>,
+    /// The calls that `window` must have for error rate and latency to count.
+    pub min_calls: Option<u64>,
+    /// The period over which error rate and latency are measured.
+    pub window: Option<Duration>,
+    /// `for`: how long a condition must hold before its alert fires.
+    pub pending: Option<Duration>,
+    /// Added to the service's alerts.
+    pub labels: BTreeMap<String, String>,
+}
