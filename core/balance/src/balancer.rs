@@ -2,20 +2,23 @@
 
 use crate::breaker::stretched;
 use crate::call::{Outcome, PickContext, PickError, Picked, Why};
+use crate::chooser::{Chooser, PanicRule, Shared};
 use crate::config::BalancerConfig;
-use crate::endpoint::{EndpointSpec, EndpointState, EndpointView};
+use crate::endpoint::{CallCounts, Endpoint, EndpointSpec, EndpointState, EndpointView};
+use crate::fleet::FleetEjections;
 use crate::gate::{Event, Gate};
 use crate::moment::Moment;
 use crate::outlier::{self, Record};
+use crate::pool::{Member, Pool};
 use crate::retry_budget::RetryBudget;
 use crate::roster::Roster;
-use crate::snapshot::{Member, Shared, Snapshot};
+use crate::snapshot::{Group, Layout, Snapshot};
 use crate::stats::{Report, Shift};
 use crate::ticket::{PickHandle, Ticket, Tickets};
-use arc_swap::ArcSwap;
+use arc_swap::{ArcSwap, Guard};
 use fastrand::Rng;
 use std::fmt;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -23,13 +26,14 @@ use std::time::Duration;
 ///
 /// Call [`update`](Self::update) when the endpoints change, and [`tick`](Self::tick) every second: breakers open and
 /// close without it, but endpoints that warm up or come back get their share only by it.
-pub struct Balancer<P> {
+///
+/// A router keeps its table `R` in the balancer, so that it changes together with the endpoints: see
+/// [`update_routed`](Self::update_routed).
+pub struct Balancer<P, R = ()> {
     config: BalancerConfig,
-    current: ArcSwap<Snapshot<P>>,
+    current: ArcSwap<Snapshot<P, R>>,
     tickets: Tickets,
     budget: RetryBudget,
-    /// The position of the round robin.
-    sequence: AtomicU64,
     /// Whether a gate moved or somebody warms up since the last rebuild looked.
     restless: AtomicBool,
     writer: Mutex<Writer>,
@@ -40,35 +44,14 @@ pub struct Balancer<P> {
 struct Writer {
     roster: Roster,
     swept: Option<Moment>,
+    fleet: FleetEjections,
 }
 
 impl<P: Send + Sync> Balancer<P> {
     /// A balancer that knows no endpoints yet.
     #[must_use]
     pub fn new(config: BalancerConfig) -> Self {
-        let empty = Snapshot::build(
-            &config,
-            Arc::from([]),
-            Arc::from([]),
-            None,
-            Moment::default(),
-        );
-        Self {
-            current: ArcSwap::from_pointee(empty),
-            tickets: Tickets::new(config.max_outstanding),
-            budget: RetryBudget::new(&config.retry_budget),
-            // Clients that start together should not start with the same endpoint. Far from wrapping.
-            sequence: AtomicU64::new(Rng::with_seed(config.seed).u64(..) >> 16),
-            restless: AtomicBool::new(false),
-            writer: Mutex::default(),
-            config,
-        }
-    }
-
-    /// What it was told.
-    #[must_use]
-    pub fn config(&self) -> &BalancerConfig {
-        &self.config
+        Self::with_routes(config, ())
     }
 
     /// Replaces the endpoints. Picks that run meanwhile see the old ones or the new ones.
@@ -76,9 +59,79 @@ impl<P: Send + Sync> Balancer<P> {
     /// An endpoint keeps its statistics and the state of its breaker as long as its id and address stay the same, also
     /// if it is gone for less than a minute. Of several with one id, the last counts.
     pub fn update(&self, endpoints: Vec<EndpointSpec<P>>, now: Moment) {
+        self.update_routed(endpoints, self.config.clone(), now, |_| ((), Vec::new()));
+    }
+}
+
+impl<P: Send + Sync, R: Clone> Balancer<P, R> {
+    /// A balancer without endpoints that holds a routing table.
+    #[must_use]
+    pub fn with_routes(config: BalancerConfig, routes: R) -> Self {
+        let layout = Layout::new(config.clone(), Vec::new(), routes, Vec::new());
+        let empty = Snapshot::build(layout, Arc::from([]), None, Moment::default());
+        Self {
+            current: ArcSwap::from_pointee(empty),
+            tickets: Tickets::new(config.max_outstanding),
+            budget: RetryBudget::default(),
+            restless: AtomicBool::new(false),
+            writer: Mutex::default(),
+            config,
+        }
+    }
+
+    /// The settings that it was created with.
+    #[must_use]
+    pub fn config(&self) -> &BalancerConfig {
+        &self.config
+    }
+
+    /// Replaces the endpoints, the settings, the routing table and its groups in one step. `max_outstanding` cannot
+    /// change.
+    ///
+    /// `route` gets the endpoints sorted by id. An endpoint has one set of statistics and one breaker, in however many
+    /// groups it is; the panic threshold and slow start apply within each group.
+    pub fn update_routed(
+        &self,
+        endpoints: Vec<EndpointSpec<P>>,
+        config: BalancerConfig,
+        now: Moment,
+        route: impl FnOnce(&[&Endpoint<P>]) -> (R, Vec<Group>),
+    ) {
         let mut writer = self.writer();
         let members = writer.roster.update(endpoints, now);
-        self.rebuild(&writer, members.into(), now);
+        let (routes, groups) = route(&members.iter().map(|m| &*m.endpoint).collect::<Vec<_>>());
+        self.rebuild(
+            &mut writer,
+            Layout::new(config, members, routes, groups),
+            now,
+        );
+    }
+
+    /// Shuts the endpoints that fail for the whole fleet of callers until `until`, in the given order and within
+    /// [`max_ejected`](crate::OutlierConfig::max_ejected). Ends the ejections of an earlier call that are not repeated.
+    pub fn eject(&self, ids: &[String], until: Moment, now: Moment) {
+        let mut writer = self.writer();
+        writer.fleet.replace(ids, until);
+        self.rebuild(&mut writer, self.current.load().layout(), now);
+    }
+
+    /// The current routing table and groups, for one pick. Do not keep it.
+    #[must_use]
+    #[inline]
+    pub fn routed(&self) -> Routed<'_, P, R> {
+        Routed {
+            balancer: self,
+            snapshot: self.current.load(),
+        }
+    }
+
+    /// Calls `each` with every endpoint that completed calls since the last take.
+    pub fn take_counts(&self, mut each: impl FnMut(&Endpoint<P>, CallCounts)) {
+        for member in self.current.load().all.members.iter() {
+            if let Some(counts) = member.stats.take_counts() {
+                each(&member.endpoint, counts);
+            }
+        }
     }
 
     /// Picks an endpoint. No lock, and no allocation but the first time. The first pick with a hash builds the
@@ -89,31 +142,13 @@ impl<P: Send + Sync> Balancer<P> {
     /// healthy, everybody is used.
     #[inline]
     pub fn pick(&self, ctx: &PickContext<'_>, rng: &mut Rng) -> Result<Picked<P>, PickError> {
-        let snapshot = self.current.load();
-        let shared = Shared {
-            sequence: &self.sequence,
-            tickets: &self.tickets,
-            probe_timeout: self.config.breaker.probe_timeout,
-        };
-        let (index, why) = snapshot.choose(shared, ctx, rng)?;
-        let member = &snapshot.members[index];
-        // Before the ticket: as long as there is one, the count is not 0, and the slot is not given away.
-        member.stats.begin();
-        let (handle, abandoned) = self.tickets.issue(Ticket {
-            slot: member.slot,
-            probe: why == Why::Probe,
-        });
-        if let Some(ticket) = abandoned {
-            self.settle(ticket, Outcome::Cancelled, Duration::ZERO, ctx.now);
-        }
-        if ctx.exclude.is_empty() {
-            self.budget.earn(ctx.now);
-        }
-        Ok(Picked {
-            endpoint: member.endpoint.clone(),
-            why,
-            handle,
-        })
+        let routed = self.routed();
+        let all = routed.all();
+        routed
+            .pick(all, PanicRule::Allowed, ctx, rng)
+            .ok_or(PickError::NoEndpoints {
+                known: all.members.len(),
+            })
     }
 
     /// Says how a picked call went, and how long it took. Counts once: `false` if this pick was reported before, or
@@ -136,7 +171,8 @@ impl<P: Send + Sync> Balancer<P> {
     /// is retried is the caller's to count ([`MAX_REPICKS`](crate::MAX_REPICKS)).
     #[must_use]
     pub fn may_retry(&self, now: Moment) -> bool {
-        self.budget.spend(now)
+        self.budget
+            .spend(&self.current.load().config.retry_budget, now)
     }
 
     /// Picks so far.
@@ -155,16 +191,16 @@ impl<P: Send + Sync> Balancer<P> {
     /// snapshot while somebody warms up or is shut. Cheap if there is nothing to do.
     pub fn tick(&self, now: Moment) {
         let mut writer = self.writer();
+        let interval = self.current.load().config.outlier.interval;
         let due = writer
             .swept
-            .is_none_or(|swept| now.since(swept) >= self.config.outlier.interval);
+            .is_none_or(|swept| now.since(swept) >= interval);
         if due && self.sweeps() {
             writer.swept = Some(now);
             self.sweep(now);
         }
         if self.restless.load(Ordering::Acquire) {
-            let members = self.current.load().members.clone();
-            self.rebuild(&writer, members, now);
+            self.rebuild(&mut writer, self.current.load().layout(), now);
         }
     }
 
@@ -173,9 +209,10 @@ impl<P: Send + Sync> Balancer<P> {
     pub fn endpoints(&self, now: Moment) -> Vec<EndpointView> {
         let snapshot = self.current.load();
         snapshot
+            .all
             .members
             .iter()
-            .zip(&snapshot.shares)
+            .zip(&snapshot.all.shares)
             .map(|(m, share)| view(m, share.warmth, now))
             .collect()
     }
@@ -185,23 +222,21 @@ impl<P: Send + Sync> Balancer<P> {
         self.writer.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn rebuild(&self, writer: &Writer, members: Arc<[Member<P>]>, now: Moment) {
+    fn rebuild(&self, writer: &mut Writer, layout: Layout<P, R>, now: Moment) {
         // Cleared before the gates are read: a gate that moves from here on asks for another rebuild.
         self.restless.store(false, Ordering::SeqCst);
-        for member in members.iter() {
+        for member in layout.members.iter() {
             member.stats.gate.apply(Event::Expire {
                 now: now.as_millis(),
             });
         }
+        writer
+            .fleet
+            .apply(&layout.config.outlier, &layout.members, now);
         let previous = self.current.load_full();
-        let next = Snapshot::build(
-            &self.config,
-            members,
-            writer.roster.slots(),
-            Some(&previous),
-            now,
-        );
-        if next.restless {
+        let next = Snapshot::build(layout, writer.roster.slots(), Some(&previous), now);
+        // A group warms up or has a shut endpoint only if the whole has.
+        if next.all.restless {
             self.restless.store(true, Ordering::Release);
         }
         self.current.store(Arc::new(next));
@@ -213,31 +248,34 @@ impl<P: Send + Sync> Balancer<P> {
         let Some(stats) = snapshot.slots.get(ticket.slot as usize) else {
             return;
         };
-        stats.end();
+        stats.end(outcome, latency);
         let report = Report {
             outcome,
             latency,
             now,
             probe: ticket.probe,
         };
-        let shift = stats.record(&self.config.breaker, report, || {
+        let shift = stats.record(&snapshot.config.breaker, report, || {
             self.chance(ticket.slot, now)
         });
         if let Some(shift) = shift {
             // The count may miss a rebuild that runs now; the next one, within a second, counts afresh.
-            snapshot.count_shut(if shift == Shift::Shut { 1 } else { -1 });
+            snapshot.count_shut(ticket.slot, if shift == Shift::Shut { 1 } else { -1 });
             self.restless.store(true, Ordering::Release);
         }
     }
 
     fn sweeps(&self) -> bool {
-        self.config.outlier.enabled && self.current.load().weighted >= self.config.outlier.min_hosts
+        let snapshot = self.current.load();
+        let config = &snapshot.config.outlier;
+        config.enabled && snapshot.all.weighted >= config.min_hosts
     }
 
     fn sweep(&self, now: Moment) {
-        let config = &self.config.outlier;
         let snapshot = self.current.load();
+        let config = &snapshot.config.outlier;
         let open: Vec<&Member<P>> = snapshot
+            .all
             .members
             .iter()
             .filter(|m| m.endpoint.weight > 0 && m.stats.gate.load() == Gate::Closed)
@@ -250,8 +288,8 @@ impl<P: Send + Sync> Balancer<P> {
             }
         };
         let records: Vec<Record> = open.iter().map(record).collect();
-        let shut = snapshot.weighted - open.len();
-        let worst = outlier::outliers(config, &records, shut, snapshot.weighted);
+        let shut = snapshot.all.weighted - open.len();
+        let worst = outlier::outliers(config, &records, shut, snapshot.all.weighted);
         for (index, member) in open.into_iter().enumerate() {
             if !worst.contains(&index) {
                 // Only who was seen to do well: one that just came back has proven nothing yet.
@@ -269,7 +307,7 @@ impl<P: Send + Sync> Balancer<P> {
                 ))
             };
             if member.stats.eject(until) {
-                snapshot.count_shut(1);
+                snapshot.count_shut(member.slot, 1);
                 self.restless.store(true, Ordering::Release);
             }
         }
@@ -278,6 +316,77 @@ impl<P: Send + Sync> Balancer<P> {
     /// A number in 0..1 for jitter, other for each endpoint, time and client.
     fn chance(&self, slot: u32, now: Moment) -> f64 {
         Rng::with_seed(self.config.seed ^ now.as_nanos() ^ u64::from(slot) << 40).f64()
+    }
+}
+
+/// One consistent state of a balancer: the routing table, and the pools that it refers to.
+pub struct Routed<'a, P, R> {
+    balancer: &'a Balancer<P, R>,
+    snapshot: Guard<Arc<Snapshot<P, R>>>,
+}
+
+impl<P: Send + Sync, R: Clone> Routed<'_, P, R> {
+    /// The routing table.
+    #[must_use]
+    #[inline]
+    pub fn routes(&self) -> &R {
+        &self.snapshot.routes
+    }
+
+    /// All endpoints.
+    #[must_use]
+    #[inline]
+    pub fn all(&self) -> &Pool<P> {
+        &self.snapshot.all
+    }
+
+    /// The groups that came with the routing table, in the same order.
+    #[must_use]
+    #[inline]
+    pub fn groups(&self) -> &[Pool<P>] {
+        &self.snapshot.groups
+    }
+
+    /// As [`Balancer::pick`], from one pool of this balancer. `None` if the rule allows none of its endpoints.
+    #[inline]
+    pub fn pick(
+        &self,
+        pool: &Pool<P>,
+        rule: PanicRule,
+        ctx: &PickContext<'_>,
+        rng: &mut Rng,
+    ) -> Option<Picked<P>> {
+        let balancer = self.balancer;
+        let chooser = Chooser {
+            pool,
+            shared: Shared {
+                tickets: &balancer.tickets,
+                config: &self.snapshot.config,
+                eligible: self.snapshot.all.eligible,
+            },
+            ctx,
+            rule,
+            panic: pool.panics(rule),
+        };
+        let (index, why) = chooser.choose(rng)?;
+        let member = &pool.members[index];
+        // Before the ticket: as long as there is one, the count is not 0, and the slot is not given away.
+        member.stats.begin();
+        let (handle, abandoned) = balancer.tickets.issue(Ticket {
+            slot: member.slot,
+            probe: why == Why::Probe,
+        });
+        if let Some(ticket) = abandoned {
+            balancer.settle(ticket, Outcome::Cancelled, Duration::ZERO, ctx.now);
+        }
+        if ctx.exclude.is_empty() {
+            balancer.budget.earn(ctx.now);
+        }
+        Some(Picked {
+            endpoint: member.endpoint.clone(),
+            why,
+            handle,
+        })
     }
 }
 
@@ -310,11 +419,11 @@ fn view<P>(member: &Member<P>, warmth: f32, now: Moment) -> EndpointView {
     }
 }
 
-impl<P> fmt::Debug for Balancer<P> {
+impl<P, R> fmt::Debug for Balancer<P, R> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Balancer")
             .field("algorithm", &self.config.algorithm)
-            .field("endpoints", &self.current.load().members.len())
+            .field("endpoints", &self.current.load().all.members.len())
             .field("outstanding", &self.tickets.outstanding())
             .finish_non_exhaustive()
     }

@@ -98,3 +98,15 @@ pub struct EndpointView {
     /// Requests of the last 10 s that did not.
     pub failures: u32,
 }
+
+/// The calls that one endpoint completed in an interval.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct CallCounts {
+    /// All but cancelled ones.
+    pub calls: u64,
+    /// Those with the outcome `fail`, `timeout` or `connect_fail`.
+    pub failures: u64,
+    /// The total latency of those with the outcome `ok`, `fail` or `timeout`, in microseconds.
+    pub latency_sum_us: u64,
+}

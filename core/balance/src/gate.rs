@@ -32,6 +32,8 @@ pub(crate) enum Event {
     Trip { until: u64 },
     /// It is worse than the others.
     Eject { until: u64 },
+    /// The ejection that ends at `from` now ends at `until`.
+    Reschedule { from: u64, until: u64 },
     /// A pick wants to be the probe.
     Claim { now: u64, lost_at: u64 },
     /// The probe went well.
@@ -76,6 +78,9 @@ impl Gate {
                 if now >= until =>
             {
                 Some(Self::Probing { until: lost_at })
+            }
+            (Self::Ejected { until: end }, Event::Reschedule { from, until }) if end == from => {
+                Some(Self::Ejected { until })
             }
             (Self::Probing { .. }, Event::Passed) => Some(Self::Closed),
             (Self::Probing { .. }, Event::Failed { until }) => Some(Self::Tripped { until }),

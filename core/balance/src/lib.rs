@@ -31,10 +31,12 @@
 //! |---|---|
 //! | `balancer` | the public face: update, pick, report, tick |
 //! | `roster` | the writer's side: which endpoint has which statistics, across updates |
-//! | `snapshot` | what a pick reads, and the pick itself |
+//! | `snapshot`, `pool` | what a pick reads: all endpoints, and the groups of a router |
+//! | `chooser` | the pick from one pool |
 //! | `alias`, `stride`, `maglev`, `p2c` | the algorithms |
 //! | `slow_start` | the weight of an endpoint that warms up |
 //! | `gate`, `breaker`, `outlier` | who is let through; when one endpoint trips; who stands out from the others |
+//! | `fleet` | ejections that the servers decided |
 //! | `stats`, `latency`, `window` | what is known about one endpoint: atomics only |
 //! | `ticket` | which picks are under way |
 //! | `config`, `setting` | what it can be told, by field and by name |
@@ -45,14 +47,17 @@ mod answer;
 mod balancer;
 mod breaker;
 mod call;
+mod chooser;
 mod config;
 mod endpoint;
+mod fleet;
 mod gate;
 mod latency;
 mod maglev;
 mod moment;
 mod outlier;
 mod p2c;
+mod pool;
 mod retry_budget;
 mod roster;
 mod setting;
@@ -63,13 +68,16 @@ mod stride;
 mod ticket;
 mod window;
 
-pub use balancer::Balancer;
+pub use balancer::{Balancer, Routed};
 pub use call::{MAX_REPICKS, Outcome, PickContext, PickError, Picked, Why};
+pub use chooser::PanicRule;
 pub use config::{
     Algorithm, BalancerConfig, BreakerConfig, OutlierConfig, RetryBudgetConfig, SlowStartConfig,
     UnknownAlgorithm,
 };
-pub use endpoint::{Endpoint, EndpointSpec, EndpointState, EndpointView};
+pub use endpoint::{CallCounts, Endpoint, EndpointSpec, EndpointState, EndpointView};
 pub use moment::Moment;
+pub use pool::Pool;
 pub use setting::{Setting, SettingError};
+pub use snapshot::Group;
 pub use ticket::PickHandle;

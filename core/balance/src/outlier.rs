@@ -46,12 +46,15 @@ pub(crate) fn outliers(
     let mean = judged.iter().map(|j| j.0).sum::<f64>() / count;
     let deviation = (judged.iter().map(|j| (j.0 - mean).powi(2)).sum::<f64>() / count).sqrt();
     let least = mean - config.deviations * deviation;
-    let allowed = ((all as f64 * config.max_ejected.clamp(0.0, 1.0)) as usize)
-        .max(1)
-        .saturating_sub(shut);
+    let allowed = max_shut(config, all).saturating_sub(shut);
     judged.retain(|&(rate, _)| rate < least || 1.0 - rate >= config.failure_rate);
     judged.sort_by(|a, b| a.0.total_cmp(&b.0));
     judged.into_iter().take(allowed).map(|(_, i)| i).collect()
+}
+
+/// The number of shut endpoints, of `all`, at which no more are ejected.
+pub(crate) fn max_shut(config: &OutlierConfig, all: usize) -> usize {
+    ((all as f64 * config.max_ejected.clamp(0.0, 1.0)) as usize).max(1)
 }
 
 /// How long the `times`-th ejection in a row lasts, without jitter.

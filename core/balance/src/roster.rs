@@ -2,7 +2,7 @@
 
 use crate::endpoint::{Endpoint, EndpointSpec};
 use crate::moment::Moment;
-use crate::snapshot::{Member, up_since};
+use crate::pool::{Member, up_since};
 use crate::stats::EndpointStats;
 use crate::ticket::MAX_SLOTS;
 use std::collections::{BTreeMap, HashMap};
@@ -121,6 +121,7 @@ impl Roster {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::call::Outcome;
 
     fn update(roster: &mut Roster, names: &[(&str, &str)], seconds: u64) -> Vec<(String, u32)> {
         let specs = names
@@ -186,7 +187,7 @@ mod tests {
             update(&mut roster, &[("b", "x"), ("c", "x")], 1001)[1],
             ("c".to_owned(), 2)
         );
-        roster.slots[0].end();
+        roster.slots[0].end(Outcome::Ok, Duration::ZERO);
         update(&mut roster, &[("b", "x"), ("c", "x")], 1002);
         assert_eq!(
             update(&mut roster, &[("b", "x"), ("c", "x"), ("d", "x")], 1003)[2],

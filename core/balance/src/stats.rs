@@ -3,11 +3,12 @@
 use crate::breaker;
 use crate::call::Outcome;
 use crate::config::BreakerConfig;
+use crate::endpoint::CallCounts;
 use crate::gate::{AtomicGate, Event, Gate};
 use crate::latency::PeakEwma;
-use crate::moment::Moment;
+use crate::moment::{Moment, saturating_nanos};
 use crate::window::{Count, Window};
-use std::sync::atomic::{AtomicU32, Ordering};
+use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
 use std::time::Duration;
 
 /// Lives longer than the snapshots that point to it. Aligned, so that two busy endpoints share no cache line; and in
@@ -17,7 +18,12 @@ use std::time::Duration;
 pub(crate) struct EndpointStats {
     pub(crate) gate: AtomicGate,
     pub(crate) latency: PeakEwma,
-    outstanding: AtomicU32,
+    /// Low half: requests in flight. High half: calls completed since the last take. A report changes both at once.
+    requests: AtomicU64,
+    /// The sum of those calls' latencies, in microseconds.
+    latency_sum: AtomicU64,
+    /// The failures among them.
+    failures: AtomicU32,
     /// Failures in a row.
     row: AtomicU32,
     /// How often the breaker tripped since it last closed: each wait is longer.
@@ -50,19 +56,42 @@ impl EndpointStats {
     /// Requests under way.
     #[inline]
     pub(crate) fn outstanding(&self) -> u32 {
-        self.outstanding.load(Ordering::Relaxed)
+        self.requests.load(Ordering::Relaxed) as u32
     }
 
     /// A request begins.
     #[inline]
     pub(crate) fn begin(&self) {
-        self.outstanding.fetch_add(1, Ordering::Relaxed);
+        self.requests.fetch_add(1, Ordering::Relaxed);
     }
 
     /// A request ends.
     #[inline]
-    pub(crate) fn end(&self) {
-        self.outstanding.fetch_sub(1, Ordering::Relaxed);
+    pub(crate) fn end(&self, outcome: Outcome, latency: Duration) {
+        let calls = u64::from(outcome != Outcome::Cancelled) << 32;
+        self.requests
+            .fetch_add(calls.wrapping_sub(1), Ordering::Relaxed);
+        if matches!(outcome, Outcome::Ok | Outcome::Fail | Outcome::Timeout) {
+            self.latency_sum
+                .fetch_add(saturating_nanos(latency) / 1000, Ordering::Relaxed);
+        }
+        if matches!(
+            outcome,
+            Outcome::Fail | Outcome::Timeout | Outcome::ConnectFail
+        ) {
+            self.failures.fetch_add(1, Ordering::Relaxed);
+        }
+    }
+
+    /// The counts since the last take; `None` if no call completed.
+    pub(crate) fn take_counts(&self) -> Option<CallCounts> {
+        let calls = self.requests.fetch_and(u32::MAX.into(), Ordering::Relaxed) >> 32;
+        (calls > 0).then(|| CallCounts {
+            calls,
+            // A report that runs now may have counted only its call or only its failure.
+            failures: calls.min(self.failures.swap(0, Ordering::Relaxed).into()),
+            latency_sum_us: self.latency_sum.swap(0, Ordering::Relaxed),
+        })
     }
 
     /// Takes a report in. `chance` gives a number in 0..1 if a wait needs jitter.

@@ -15,6 +15,7 @@
 //! | `model`, `overlay` | the typed policy; its balancer settings |
 //! | `call`, `condition`, `name` | a call's attributes; matching them; service and caller names |
 //! | [`baggage`] | the lane in a W3C `baggage` header |
+//! | [`router`] | the caller's side: route, lane, split and zone of a pick; timeouts and retries |
 //! | `admission` | the provider's side: caller lists, concurrency and rate limits |
 
 mod admission;
@@ -27,6 +28,7 @@ mod model;
 mod name;
 mod overlay;
 mod problem;
+pub mod router;
 
 pub use admission::{Admitter, Permit, Refusal, RefusalCount, RefusalReason};
 pub use call::{Call, Labels};

@@ -1,0 +1,213 @@
+//! The pick of one member from a pool.
+
+use crate::alias::AliasTable;
+use crate::call::{PickContext, Why};
+use crate::config::BalancerConfig;
+use crate::gate::{Admission, Event};
+use crate::p2c;
+use crate::pool::{Member, Pool, Table};
+use crate::ticket::Tickets;
+use fastrand::Rng;
+
+/// Draws before all endpoints are looked at. With half of them shut, 1 pick in 256 gets that far.
+const DRAWS: u32 = 8;
+
+/// Whether a pick may return an endpoint that is shut.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum PanicRule {
+    /// Yes, below the panic threshold, and when all are shut.
+    Allowed,
+    /// No, because other endpoints can take the call. A probe is still sent.
+    Never,
+}
+
+/// What the pools of a service share.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Shared<'a> {
+    pub(crate) tickets: &'a Tickets,
+    pub(crate) config: &'a BalancerConfig,
+    /// Endpoints of the whole service that can be drawn.
+    pub(crate) eligible: usize,
+}
+
+/// A member, and how it came to be picked.
+type Choice = (usize, Why);
+
+/// One pick under way.
+pub(crate) struct Chooser<'a, P> {
+    pub(crate) pool: &'a Pool<P>,
+    pub(crate) shared: Shared<'a>,
+    pub(crate) ctx: &'a PickContext<'a>,
+    pub(crate) rule: PanicRule,
+    /// Whether health is ignored.
+    pub(crate) panic: bool,
+}
+
+impl<P> Chooser<'_, P> {
+    /// Picks a member; `None` if there is none, or none that the rule allows.
+    #[inline]
+    pub(crate) fn choose(&self, rng: &mut Rng) -> Option<Choice> {
+        let (table, hash) = (self.pool.table.as_ref()?, self.ctx.hash);
+        for attempt in 0..DRAWS {
+            let choice = match (table, hash) {
+                (Table::Maglev, _) | (_, Some(_)) => {
+                    self.admit(self.pool.maglev().draw(hash, attempt, rng))
+                }
+                (Table::Random(alias), None) => self.admit(alias.draw(rng)),
+                (Table::Stride(stride), None) => self.admit(stride.draw(&self.pool.sequence)),
+                (Table::P2c(alias), None) => self.better_of_two(alias, rng),
+            };
+            if choice.is_some() {
+                return choice;
+            }
+        }
+        match hash {
+            // The last resort sticks, too.
+            Some(hash) => self.search(&mut Rng::with_seed(hash)),
+            None => self.search(rng),
+        }
+    }
+
+    #[inline]
+    fn excluded(&self, member: &Member<P>) -> bool {
+        self.ctx
+            .exclude
+            .iter()
+            .any(|&id| id == &*member.endpoint.id)
+    }
+
+    /// The drawn member, if it may be called. One that is due for a probe is claimed.
+    #[inline]
+    fn admit(&self, drawn: u32) -> Option<Choice> {
+        let index = drawn as usize;
+        let member = &self.pool.members[index];
+        if self.excluded(member) {
+            return None;
+        }
+        match member.stats.gate.admission(self.ctx.now) {
+            Admission::Due if self.claim(member) => Some((index, Why::Probe)),
+            Admission::Pass => Some((index, self.reason(index))),
+            Admission::Due | Admission::Refuse => self.panic.then_some((index, Why::Panic)),
+        }
+    }
+
+    #[cold]
+    fn claim(&self, member: &Member<P>) -> bool {
+        let now = self.ctx.now;
+        let lost_at = now
+            .after(self.shared.config.breaker.probe_timeout)
+            .as_millis();
+        member
+            .stats
+            .gate
+            .apply(Event::Claim {
+                now: now.as_millis(),
+                lost_at,
+            })
+            .is_some()
+    }
+
+    #[inline]
+    fn reason(&self, index: usize) -> Why {
+        if self.panic {
+            Why::Panic
+        } else if self.pool.shares[index].warmth < 1.0 && self.ctx.hash.is_none() {
+            Why::SlowStart
+        } else {
+            Why::Normal
+        }
+    }
+
+    /// Two draws, with replacement: when neither is better, the first counts, and the weights hold exactly.
+    #[inline]
+    fn better_of_two(&self, alias: &AliasTable, rng: &mut Rng) -> Option<Choice> {
+        let Some(first) = self.admit(alias.draw(rng)) else {
+            return self.admit(alias.draw(rng));
+        };
+        let second = alias.draw(rng) as usize;
+        // A probe is not compared: its latency is that of the failures before. Nor is a second one claimed.
+        if first.1 == Why::Probe || second == first.0 {
+            return Some(first);
+        }
+        let member = &self.pool.members[second];
+        let open = self.panic || member.stats.gate.admission(self.ctx.now) == Admission::Pass;
+        if !open || self.excluded(member) {
+            return Some(first);
+        }
+        let lean = p2c::lean(
+            self.load(first.0),
+            self.load(second),
+            || self.queue(),
+            self.ctx.now,
+        );
+        // No coin where there is no lean: it would change no share, and the processor guess wrong every other time.
+        let keep = lean == 0.0 || rng.f32() * 2.0 - 1.0 < lean;
+        Some(if keep {
+            first
+        } else {
+            (second, self.reason(second))
+        })
+    }
+
+    /// The mean number of requests under way per endpoint.
+    fn queue(&self) -> f32 {
+        self.shared.tickets.outstanding() as f32 / self.shared.eligible.max(1) as f32
+    }
+
+    #[inline]
+    fn load(&self, index: usize) -> p2c::Load {
+        let stats = &self.pool.members[index].stats;
+        p2c::Load {
+            latency: stats.latency.load(),
+            outstanding: stats.outstanding() as f32,
+            unit: self.pool.shares[index].unit,
+        }
+    }
+
+    /// The draws found nobody: looks at all, by weight, giving up one wish after the other.
+    #[cold]
+    fn search(&self, rng: &mut Rng) -> Option<Choice> {
+        let admission = |member: &Member<P>| member.stats.gate.admission(self.ctx.now);
+        let passes = |member: &Member<P>| self.panic || admission(member) == Admission::Pass;
+        if let Some(index) = self.lottery(rng, |m| passes(m) && !self.excluded(m)) {
+            return Some((index, self.reason(index)));
+        }
+        if let Some(index) =
+            self.lottery(rng, |m| admission(m) == Admission::Due && !self.excluded(m))
+            && self.claim(&self.pool.members[index])
+        {
+            return Some((index, Why::Probe));
+        }
+        if let Some(index) = self.lottery(rng, passes) {
+            return Some((index, Why::ExcludedFallback));
+        }
+        if self.rule == PanicRule::Never {
+            return None;
+        }
+        // Everything dead means everything alive.
+        let index = self
+            .lottery(rng, |m| !self.excluded(m))
+            .or_else(|| self.lottery(rng, |_| true))?;
+        Some((index, Why::Panic))
+    }
+
+    /// One of the accepted, by weight, in one pass: each takes the prize from those before with its part of the sum.
+    fn lottery(&self, rng: &mut Rng, accept: impl Fn(&Member<P>) -> bool) -> Option<usize> {
+        let (mut sum, mut winner) = (0.0, None);
+        for (index, (member, share)) in self.pool.members.iter().zip(&self.pool.shares).enumerate()
+        {
+            if share.weight > 0.0 && accept(member) {
+                // Slow start would move a key as time passes.
+                let weight = match self.ctx.hash {
+                    Some(_) => f32::from(member.endpoint.weight),
+                    None => share.weight,
+                };
+                sum += weight;
+                if winner.is_none() || rng.f32() * sum < weight {
+                    winner = Some(index);
+                }
+            }
+        }
+        winner
+    }
+}

@@ -1,0 +1,165 @@
+//! The pick under a policy: route, lane, split, zone, balancer.
+//!
+//! [`update`] compiles a policy for one caller and one set of instances into a [`Table`], and stores it in the balancer
+//! together with the groups of endpoints that it refers to. [`pick`] reads both with one atomic load, and neither
+//! allocates nor locks. [`Preview`] runs the same decision for `policy explain` and `--dry-run`.
+//!
+//! | module | its job |
+//! |---|---|
+//! | `membership` | the subsets and the lane of an instance |
+//! | `table` | the compiled policy |
+//! | `decision` | route, lane and split, and the fallbacks from an empty subset |
+//! | `zones` | failover between zones within one subset |
+//! | `facts`, `rules` | the result: names, timeouts and the retry decision |
+//! | `preview`, `steps` | shares and explanations for operators |
+
+mod decision;
+mod facts;
+mod membership;
+mod preview;
+mod rules;
+mod steps;
+mod table;
+#[cfg(test)]
+mod tests;
+mod zones;
+
+use std::sync::Arc;
+
+use fastrand::Rng;
+use quorate_balance::{Balancer, EndpointSpec, Moment, PanicRule, PickContext, Picked};
+use quorate_types::{Instance, InstanceStatus, ServiceKey};
+
+use self::decision::Request;
+use self::zones::Mode;
+use crate::{Call, Policy};
+
+pub use facts::{Fallback, RouteFacts};
+pub use membership::stratum;
+pub use preview::{Destination, Explanation, Preview, RouteShares};
+pub use rules::CallRules;
+pub use steps::Step;
+pub use table::Table;
+
+/// A balancer that holds a service's compiled policy, if it has one. `T` is the user's tag for a route and subset.
+pub type RoutedBalancer<T> = Balancer<Arc<Instance>, Option<Arc<Table<T>>>>;
+
+/// The program that makes the calls.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Origin<'a> {
+    /// Its service, as `namespace/name`.
+    pub caller: Option<&'a str>,
+    /// Its zone.
+    pub zone: Option<&'a str>,
+}
+
+/// Everything that picks from a service depend on, apart from the health of its instances.
+#[derive(Clone, Copy, Debug)]
+pub struct Inputs<'a> {
+    /// The called service.
+    pub service: &'a ServiceKey,
+    /// Its instances, including those that take no calls.
+    pub instances: &'a [Arc<Instance>],
+    /// Its policy.
+    pub policy: Option<&'a Policy>,
+    /// The caller.
+    pub origin: Origin<'a>,
+}
+
+/// Replaces the balancer's instances, settings and routes in one step. `tag` gets the names of a route and a subset,
+/// either of which can be empty; picks return its result.
+pub fn update<T: Copy>(
+    balancer: &RoutedBalancer<T>,
+    inputs: Inputs<'_>,
+    tag: impl Fn(&str, &str) -> T,
+    now: Moment,
+) {
+    let endpoints = (inputs.instances.iter())
+        .filter(|instance| instance.status == InstanceStatus::Up && instance.weight > 0)
+        .map(|instance| {
+            let (id, address) = (instance.id.as_str(), instance.address.as_str());
+            EndpointSpec::new(id, address, instance.weight, Arc::clone(instance))
+        })
+        .collect();
+    let config = match inputs.policy {
+        Some(policy) => policy.balancer.apply(balancer.config()),
+        None => balancer.config().clone(),
+    };
+    balancer.update_routed(endpoints, config, now, |endpoints| {
+        let Some(policy) = inputs.policy else {
+            return (None, Vec::new());
+        };
+        let instances: Vec<&Instance> = endpoints.iter().map(|e| &*e.payload).collect();
+        let (table, groups) =
+            Table::compile(inputs.service, policy, inputs.origin, &instances, tag);
+        (Some(Arc::new(table)), groups)
+    });
+}
+
+/// An endpoint, and how the policy led to it.
+#[derive(Debug)]
+pub struct RoutedPick<T> {
+    /// The balancer's pick.
+    pub picked: Picked<Arc<Instance>>,
+    /// The route and subset, with their tag; `None` without a policy.
+    pub route: Option<(Arc<RouteFacts>, T)>,
+    /// Why the call left its target.
+    pub fallback: Option<Fallback>,
+}
+
+/// No endpoint can take the call.
+#[derive(Debug)]
+pub struct Unrouted<T> {
+    /// The tag of the call's route, and a description of what is empty; `None` without a policy.
+    pub route: Option<(T, String)>,
+}
+
+/// Picks an endpoint for a call.
+///
+/// # Errors
+/// [`Unrouted`] if the call's lane or targets have no instance. Bad health alone never causes it.
+#[inline]
+pub fn pick<T: Copy>(
+    balancer: &RoutedBalancer<T>,
+    call: &Call<'_>,
+    context: &PickContext<'_>,
+    rng: &mut Rng,
+) -> Result<RoutedPick<T>, Unrouted<T>> {
+    let routed = balancer.routed();
+    let Some(table) = routed.routes() else {
+        let picked = routed.pick(routed.all(), PanicRule::Allowed, context, rng);
+        return Ok(RoutedPick {
+            picked: picked.ok_or(Unrouted { route: None })?,
+            route: None,
+            fallback: None,
+        });
+    };
+    let route = table.route(call);
+    let request = Request {
+        groups: routed.groups(),
+        context,
+        lane: table.lane(call),
+        draw: table.draw(route, call, context.hash, rng),
+    };
+    // A second round is needed only if another thread took the probe or shut the last endpoint in the meantime.
+    for mode in [Mode::Probing, Mode::Closed] {
+        let Some(decision) = route.decide(&request, mode) else {
+            break;
+        };
+        let rule = match mode {
+            Mode::Probing => decision.zone.rule,
+            _ => PanicRule::Allowed,
+        };
+        let pool = &request.groups[decision.zone.group];
+        if let Some(picked) = routed.pick(pool, rule, context, rng) {
+            return Ok(RoutedPick {
+                picked,
+                route: Some((Arc::clone(&decision.leaf.facts), decision.leaf.tag)),
+                fallback: decision.fallback,
+            });
+        }
+    }
+    Err(Unrouted {
+        route: Some((route.tag, steps::nothing(table, route, call))),
+    })
+}

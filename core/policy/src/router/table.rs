@@ -1,0 +1,261 @@
+//! A policy compiled for one caller and one set of instances: conditions on the caller are resolved, and subsets,
+//! lanes and zones have become groups of the balancer.
+
+use std::collections::{BTreeMap, HashMap};
+use std::sync::Arc;
+
+use quorate_balance::Group;
+use quorate_types::{Instance, ServiceKey};
+use xxhash_rust::xxh3::xxh3_64_with_seed;
+
+use super::membership::Traits;
+use super::zones::{Place, Preference, Tier};
+use super::{CallRules, Origin, RouteFacts};
+use crate::{Condition, MissingLane, Policy};
+
+/// The resolution of a split.
+pub(super) const BUCKETS: u32 = 10_000;
+
+/// A compiled policy.
+#[derive(Debug)]
+pub struct Table<T> {
+    /// The routes that can match this caller and have another condition, in order.
+    pub(super) routes: Vec<Route<T>>,
+    /// The first route that matches all of this caller's calls, or one without a name.
+    pub(super) last: Route<T>,
+    /// The lanes that have instances, sorted.
+    pub(super) lanes: Vec<Arc<str>>,
+    /// `None` if the policy has no lanes.
+    pub(super) missing_lane: Option<MissingLane>,
+    /// Makes sticky keys fall differently in each service.
+    pub(super) salt: u64,
+}
+
+#[derive(Debug)]
+pub(super) struct Route<T> {
+    pub(super) name: Option<Arc<str>>,
+    pub(super) condition: Condition,
+    pub(super) sticky: Option<String>,
+    pub(super) rules: CallRules,
+    /// The targets with a weight above 0, in the document's order. Never empty.
+    pub(super) targets: Vec<Target<T>>,
+    pub(super) otherwise: Option<Leaf<T>>,
+    /// One for each of the table's lanes.
+    pub(super) lanes: Vec<Leaf<T>>,
+    /// The tag of calls that reach no subset.
+    pub(super) tag: T,
+}
+
+#[derive(Debug)]
+pub(super) struct Target<T> {
+    pub(super) weight: u32,
+    /// Its buckets end before this one, and start where the previous target's end.
+    pub(super) end: u32,
+    pub(super) leaf: Leaf<T>,
+}
+
+/// A subset or lane as the destination of one route.
+#[derive(Debug)]
+pub(super) struct Leaf<T> {
+    pub(super) place: Place,
+    pub(super) facts: Arc<RouteFacts>,
+    pub(super) tag: T,
+}
+
+impl<T: Copy> Table<T> {
+    /// The table, and the groups that it refers to by position.
+    pub(super) fn compile(
+        service: &ServiceKey,
+        policy: &Policy,
+        origin: Origin<'_>,
+        instances: &[&Instance],
+        tag: impl Fn(&str, &str) -> T,
+    ) -> (Self, Vec<Group>) {
+        let mut compiler = Compiler::new(policy, origin, instances);
+        let mut routes = Vec::new();
+        let mut last = None;
+        for route in &policy.routes {
+            if route.condition.matches_caller(origin.caller) {
+                let route = compiler.route(Some(route), &tag);
+                if route.condition.is_empty() {
+                    last = Some(route);
+                    break;
+                }
+                routes.push(route);
+            }
+        }
+        let table = Self {
+            routes,
+            last: last.unwrap_or_else(|| compiler.route(None, &tag)),
+            lanes: compiler.lanes.into_iter().map(|(name, _)| name).collect(),
+            missing_lane: policy.lanes.as_ref().map(|lanes| lanes.missing),
+            salt: xxh3_64_with_seed(b"split", service.stable_hash()),
+        };
+        (table, compiler.groups)
+    }
+}
+
+struct Compiler<'a> {
+    policy: &'a Policy,
+    instances: &'a [&'a Instance],
+    preference: Option<Preference<'a>>,
+    /// The positions of the instances outside all lanes.
+    base: Vec<usize>,
+    lanes: Vec<(Arc<str>, Place)>,
+    /// By the index of the subset; `None` is the whole base.
+    subsets: HashMap<Option<usize>, Place>,
+    groups: Vec<Group>,
+}
+
+impl<'a> Compiler<'a> {
+    fn new(policy: &'a Policy, origin: Origin<'a>, instances: &'a [&'a Instance]) -> Self {
+        let mut compiler = Self {
+            policy,
+            instances,
+            preference: Preference::of(policy, origin),
+            base: Vec::new(),
+            lanes: Vec::new(),
+            subsets: HashMap::new(),
+            groups: Vec::new(),
+        };
+        let mut lanes: BTreeMap<&[u8], Vec<usize>> = BTreeMap::new();
+        for (position, instance) in instances.iter().enumerate() {
+            match traits(instance).lane(policy) {
+                Some(lane) => lanes.entry(lane).or_default().push(position),
+                None => compiler.base.push(position),
+            }
+        }
+        for (lane, members) in lanes {
+            let place = compiler.place(xxh3_64_with_seed(lane, 1), members);
+            let name = String::from_utf8_lossy(lane).into();
+            compiler.lanes.push((name, place));
+        }
+        compiler
+    }
+
+    /// `None` is the route of the calls that match no route.
+    fn route<T: Copy>(
+        &mut self,
+        route: Option<&crate::Route>,
+        tag: &impl Fn(&str, &str) -> T,
+    ) -> Route<T> {
+        let name = route.map(|route| Arc::clone(&route.name));
+        let condition = Condition {
+            callers: Vec::new(),
+            ..route.map(|r| r.condition.clone()).unwrap_or_default()
+        };
+        let rules = CallRules {
+            settings: route.map_or(self.policy.call, |route| route.call),
+            names_method: !condition.methods.is_empty(),
+        };
+        let tag = |subset: &str| tag(name.as_deref().unwrap_or_default(), subset);
+        let leaf = |place, subset: Option<Arc<str>>, lane| Leaf {
+            place,
+            tag: tag(subset.as_deref().unwrap_or_default()),
+            facts: Arc::new(RouteFacts {
+                route: name.clone(),
+                subset,
+                lane,
+                rules,
+            }),
+        };
+        let lanes = (self.lanes.iter())
+            .map(|(lane, place)| leaf(place.clone(), None, Some(Arc::clone(lane))))
+            .collect();
+        let mut subset = |index: Option<usize>| {
+            let name = index.map(|index| Arc::clone(&self.policy.subsets[index].name));
+            leaf(self.subset(index), name, None)
+        };
+        let listed = route.iter().flat_map(|route| &route.to);
+        let mut weights: Vec<_> = listed.map(|to| (Some(to.subset), to.weight)).collect();
+        weights.retain(|&(_, weight)| weight > 0);
+        if weights.is_empty() {
+            weights.push((None, 1));
+        }
+        let targets = (weights.iter().zip(bucket_ends(&weights)))
+            .map(|(&(index, weight), end)| Target {
+                weight,
+                end,
+                leaf: subset(index),
+            })
+            .collect();
+        let otherwise = route.and_then(|route| route.otherwise);
+        Route {
+            condition,
+            sticky: route.and_then(|route| route.sticky.clone()),
+            rules,
+            targets,
+            otherwise: otherwise.map(|index| subset(Some(index))),
+            lanes,
+            tag: tag(""),
+            name,
+        }
+    }
+
+    fn subset(&mut self, index: Option<usize>) -> Place {
+        if let Some(place) = self.subsets.get(&index) {
+            return place.clone();
+        }
+        let subset = index.map(|index| &self.policy.subsets[index]);
+        let mut members = self.base.clone();
+        members.retain(|&i| subset.is_none_or(|subset| traits(self.instances[i]).is_in(subset)));
+        let key = subset.map_or(0, |subset| xxh3_64_with_seed(subset.name.as_bytes(), 0));
+        let place = self.place(key, members);
+        self.subsets.insert(index, place.clone());
+        place
+    }
+
+    /// Adds the groups of one subset or lane: one for all zones that the caller may use, and one for each priority.
+    fn place(&mut self, key: u64, mut members: Vec<usize>) -> Place {
+        let mut tiers: BTreeMap<usize, Vec<usize>> = BTreeMap::new();
+        if let Some(preference) = &self.preference {
+            members.retain(|&i| {
+                let priority = preference.priority(&self.instances[i].zone);
+                priority
+                    .inspect(|&p| tiers.entry(p).or_default().push(i))
+                    .is_some()
+            });
+        }
+        let whole = Tier {
+            group: self.group(key, members),
+            is_remote: tiers.len() == 1 && !tiers.contains_key(&0),
+        };
+        if tiers.len() == 1 {
+            tiers.clear();
+        }
+        let tiers = tiers.into_iter().map(|(priority, members)| Tier {
+            group: self.group(key.wrapping_add(1 + priority as u64), members),
+            is_remote: priority > 0,
+        });
+        Place {
+            whole,
+            tiers: tiers.collect(),
+        }
+    }
+
+    fn group(&mut self, key: u64, endpoints: Vec<usize>) -> usize {
+        self.groups.push(Group { key, endpoints });
+        self.groups.len() - 1
+    }
+}
+
+fn traits<'a>(instance: &'a Instance) -> Traits<'a, impl Fn(&str) -> Option<&'a [u8]>> {
+    Traits {
+        zone: instance.zone.as_bytes(),
+        version: instance.version.as_bytes(),
+        label: |key: &str| instance.metadata.get(key).map(String::as_bytes),
+    }
+}
+
+/// Where each target's buckets end. Each gets at least one, however small its weight.
+fn bucket_ends(weights: &[(Option<usize>, u32)]) -> impl Iterator<Item = u32> {
+    let total: u64 = weights.iter().map(|w| u64::from(w.1)).sum();
+    let (mut sum, mut end, mut later) = (0, 0, weights.len() as u32);
+    weights.iter().map(move |&(_, weight)| {
+        sum += u64::from(weight);
+        later -= 1;
+        let exact = (sum * u64::from(BUCKETS) / total) as u32;
+        end = exact.max(end + 1).min(BUCKETS.saturating_sub(later));
+        end
+    })
+}

@@ -1,0 +1,153 @@
+//! Zone preference within one subset or lane, by Envoy's priority levels: a zone keeps all calls while 72 % of its
+//! instances are available, and below that passes the missing part to the next.
+
+use quorate_balance::{PanicRule, Pool};
+
+use super::Origin;
+use super::decision::Request;
+use crate::Policy;
+
+/// The health of a zone that can take all calls.
+const FULL: u64 = 10_000;
+/// The health of a zone whose instances are all available: Envoy's overprovisioning factor of 1.4.
+const OVERPROVISIONED: u64 = 14_000;
+
+/// A caller's zones, in order.
+#[derive(Debug)]
+pub(super) struct Preference<'a> {
+    pub(super) zones: Vec<&'a str>,
+    /// Whether all other zones follow.
+    pub(super) others: bool,
+}
+
+impl<'a> Preference<'a> {
+    /// `None` if the caller has no preference.
+    pub(super) fn of(policy: &'a Policy, origin: Origin<'a>) -> Option<Self> {
+        let settings = policy.zones.as_ref()?;
+        let mut zones = Vec::new();
+        if settings.prefer_local {
+            zones.push(origin.zone.filter(|zone| !zone.is_empty())?);
+        }
+        zones.extend(settings.then.iter().map(String::as_str));
+        (!zones.is_empty()).then_some(Self {
+            zones,
+            others: settings.others,
+        })
+    }
+
+    /// 0 is the best; `None` for a zone that gets no calls.
+    pub(super) fn priority(&self, zone: &str) -> Option<usize> {
+        let listed = self.zones.iter().position(|&listed| listed == zone);
+        listed.or(self.others.then_some(self.zones.len()))
+    }
+}
+
+/// The groups of one subset or lane.
+#[derive(Clone, Debug)]
+pub(super) struct Place {
+    /// Its instances in all zones that the caller may use.
+    pub(super) whole: Tier,
+    /// The same by priority; empty if they all have the same.
+    pub(super) tiers: Box<[Tier]>,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Tier {
+    pub(super) group: usize,
+    /// Whether it is outside the preferred zone.
+    pub(super) is_remote: bool,
+}
+
+/// Which endpoints can take a call.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Mode {
+    /// Those with a closed breaker or a probe that is due. Without probes, an empty subset would never recover.
+    Probing,
+    /// Those with a closed breaker.
+    Closed,
+    /// All.
+    Panic,
+}
+
+/// The group that gets a call.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct ZoneChoice {
+    pub(super) group: usize,
+    pub(super) is_remote: bool,
+    pub(super) rule: PanicRule,
+}
+
+impl Tier {
+    fn choice(self, rule: PanicRule) -> ZoneChoice {
+        ZoneChoice {
+            group: self.group,
+            is_remote: self.is_remote,
+            rule,
+        }
+    }
+}
+
+impl Place {
+    /// Chooses a zone; `None` if the place is empty in this mode.
+    #[inline]
+    pub(super) fn choose<P>(&self, request: &Request<'_, P>, mode: Mode) -> Option<ZoneChoice> {
+        let pool = &request.groups[self.whole.group];
+        if mode == Mode::Panic {
+            return (pool.size() > 0).then(|| self.whole.choice(PanicRule::Allowed));
+        }
+        if let Some(choice) = self.by_priority(request, mode) {
+            return Some(choice);
+        }
+        if pool.available(&[]) > 0 {
+            return Some(self.whole.choice(PanicRule::Allowed));
+        }
+        (mode == Mode::Probing && pool.is_due(request.context.now))
+            .then(|| self.whole.choice(PanicRule::Never))
+    }
+
+    #[inline]
+    fn by_priority<P>(&self, request: &Request<'_, P>, mode: Mode) -> Option<ZoneChoice> {
+        let health = |tier: &Tier| health(&request.groups[tier.group], request.context.exclude);
+        let mut total = 0;
+        for tier in &self.tiers {
+            match health(tier) {
+                FULL if total == 0 => return Some(tier.choice(PanicRule::Never)),
+                0 if mode == Mode::Probing
+                    && request.groups[tier.group].is_due(request.context.now) =>
+                {
+                    return Some(tier.choice(PanicRule::Never));
+                }
+                health => total += health,
+            }
+            if total >= FULL {
+                break;
+            }
+        }
+        // A zone panics only if all zones together cannot take the calls.
+        let rule = if total < FULL {
+            PanicRule::Allowed
+        } else {
+            PanicRule::Never
+        };
+        let point = (u64::from(request.draw.zone) * total.min(FULL)) >> 32;
+        let mut sum = 0;
+        let tier = self.tiers.iter().find(|tier| {
+            sum += health(tier);
+            point < sum
+        });
+        Some(tier?.choice(rule))
+    }
+}
+
+/// The part of the calls that a zone can take, of `FULL`. A retry skips a zone in which it has tried every instance.
+#[inline]
+fn health<P>(pool: &Pool<P>, exclude: &[&str]) -> u64 {
+    if pool.available(exclude) == 0 {
+        return 0;
+    }
+    let (available, size) = (pool.available(&[]) as u64, pool.size() as u64);
+    if available == size {
+        return FULL;
+    }
+    (OVERPROVISIONED * available / size).clamp(1, FULL)
+}
