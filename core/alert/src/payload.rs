@@ -1,0 +1,123 @@
+//! Alerts in JSON: for Alertmanager's API v2, for webhooks in Alertmanager's format, and for Quorate's own API.
+
+use std::collections::BTreeMap;
+
+use chrono::{DateTime, SecondsFormat};
+use quorate_proto::v1::Alert;
+use serde_json::{Value, json};
+use xxhash_rust::xxh3::xxh3_64;
+
+/// The `endsAt` of a firing alert in a webhook: Go's zero time.
+const NO_END: &str = "0001-01-01T00:00:00Z";
+
+/// The cluster that sends alerts.
+#[derive(Clone, Debug)]
+pub struct Source {
+    /// The label `cluster`.
+    pub cluster_id: u64,
+    /// The sending member's client URL.
+    pub url: String,
+}
+
+impl Source {
+    /// The body of `POST /api/v2/alerts`. A firing alert has no end, so Alertmanager's `resolve_timeout` applies.
+    pub fn for_alertmanager(&self, alerts: &[Alert]) -> Value {
+        alerts.iter().map(|alert| self.posted(alert)).collect()
+    }
+
+    /// The body of a webhook, version 4, for alerts with the same name.
+    pub fn for_webhook(&self, alerts: &[Alert]) -> Value {
+        let status = |is_firing| if is_firing { "firing" } else { "resolved" };
+        let listed = alerts.iter().map(|alert| {
+            let mut one = self.posted(alert);
+            let fingerprint = xxh3_64(one["labels"].to_string().as_bytes());
+            one["fingerprint"] = format!("{fingerprint:016x}").into();
+            one["status"] = status(alert.ends_at_ms == 0).into();
+            if alert.ends_at_ms == 0 {
+                one["endsAt"] = NO_END.into();
+            }
+            one
+        });
+        let name = alerts.first().map_or("", |alert| &alert.name);
+        json!({
+            "version": "4",
+            "groupKey": format!("{{}}:{{alertname={name:?}}}"),
+            "truncatedAlerts": 0,
+            "status": status(alerts.iter().any(|alert| alert.ends_at_ms == 0)),
+            "receiver": "quorate",
+            "groupLabels": {"alertname": name},
+            "commonLabels": common(alerts.iter().map(|alert| self.labels(alert))),
+            "commonAnnotations": common(alerts.iter().map(annotations)),
+            "externalURL": self.url,
+            "alerts": listed.collect::<Vec<_>>(),
+        })
+    }
+
+    fn posted(&self, alert: &Alert) -> Value {
+        let mut one = json!({
+            "labels": self.labels(alert),
+            "annotations": annotations(alert),
+            "startsAt": time(alert.starts_at_ms),
+            "generatorURL": format!("{}/v1/alerts", self.url),
+        });
+        if alert.ends_at_ms > 0 {
+            one["endsAt"] = time(alert.ends_at_ms).into();
+        }
+        one
+    }
+
+    /// The alert's identity, so nothing in them depends on the member or the time.
+    fn labels(&self, alert: &Alert) -> Pairs {
+        let mut labels = Pairs::from([("severity".to_owned(), "warning".to_owned())]);
+        labels.extend(alert.labels.clone());
+        labels.insert("alertname".to_owned(), alert.name.clone());
+        labels.insert("cluster".to_owned(), format!("{:x}", self.cluster_id));
+        if let Some(service) = alert.service.clone() {
+            labels.insert("namespace".to_owned(), service.namespace);
+            labels.insert("service".to_owned(), service.name);
+        }
+        labels
+    }
+}
+
+/// The schema `Alert` of the HTTP API.
+pub fn to_json(alert: &Alert) -> Value {
+    let service = alert.service.as_ref();
+    json!({
+        "name": alert.name,
+        "namespace": service.map(|key| &key.namespace),
+        "service": service.map(|key| &key.name),
+        "summary": alert.summary,
+        "starts_at_ms": alert.starts_at_ms,
+        "labels": alert.labels,
+    })
+}
+
+/// The alert of `quorate alerts test`.
+pub fn test_alert(now_ms: u64) -> Alert {
+    Alert {
+        name: "TestAlert".to_owned(),
+        summary: "a test of Quorate's alert delivery; nothing is wrong".to_owned(),
+        starts_at_ms: now_ms,
+        ..Alert::default()
+    }
+}
+
+type Pairs = BTreeMap<String, String>;
+
+fn annotations(alert: &Alert) -> Pairs {
+    Pairs::from([("summary".to_owned(), alert.summary.clone())])
+}
+
+fn common(all: impl Iterator<Item = Pairs>) -> Pairs {
+    let shared = all.reduce(|mut shared, next| {
+        shared.retain(|name, value| next.get(name) == Some(value));
+        shared
+    });
+    shared.unwrap_or_default()
+}
+
+fn time(unix_ms: u64) -> String {
+    let time = DateTime::from_timestamp_millis(unix_ms as i64).unwrap_or_default();
+    time.to_rfc3339_opts(SecondsFormat::Millis, true)
+}

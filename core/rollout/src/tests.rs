@@ -1,0 +1,341 @@
+//! Transitions, and seeded simulations of whole rollouts.
+
+use quorate_policy::{Document, Effective};
+use quorate_proto::v1::RolloutState::{Aborted, Paused, RolledBack, Running, Succeeded};
+use quorate_proto::v1::{Rollout, RolloutAction, RolloutCalls, Signature};
+use quorate_types::{ErrorCode, ServiceKey};
+
+use super::*;
+
+const DOCUMENT: &str = r#"{
+    "service": "default/shop",
+    "subsets": {"stable": "version=1", "canary": "version=2"},
+    "routes": [{"name": "main", "to": [{"subset": "canary", "weight": 0}, {"subset": "stable", "weight": 100}]}],
+    "rollout": {"route": "main", "subset": "canary", "steps": [10, 50, 100], "hold": "60s", "min_calls": 100,
+                "slow": "300ms", "max_wait": "10m"}
+}"#;
+const HOLD: u64 = 60_000;
+const MAX_WAIT: u64 = 600_000;
+
+fn effective(json: &str) -> Effective {
+    Effective::new(None, Some(&Document::from_json(json).unwrap())).unwrap()
+}
+
+fn at(at_ms: u64) -> Signature {
+    Signature {
+        at_ms,
+        ..Signature::default()
+    }
+}
+
+fn started(json: &str) -> Rollout {
+    let service = ServiceKey::new("default", "shop").unwrap();
+    start(&service, effective(json).policy(), None, &at(0)).unwrap()
+}
+
+/// Calls and failures of each side.
+fn caller(canary: (u64, u64), stable: (u64, u64)) -> CallerCalls {
+    let side = |(calls, failures)| RolloutCalls {
+        calls,
+        failures,
+        slow: 0,
+    };
+    CallerCalls {
+        canary: side(canary),
+        stable: side(stable),
+        diverted: 0,
+    }
+}
+
+fn seen(callers: &[CallerCalls]) -> Observation {
+    Observation {
+        callers: callers.to_vec(),
+        canary: Canary::Up,
+        looking_since_ms: 0,
+    }
+}
+
+fn after(rollout: &Rollout, observation: &Observation, now_ms: u64) -> Rollout {
+    let (Outcome::Waiting(next) | Outcome::Changed(next)) = look(rollout, observation, now_ms);
+    next
+}
+
+#[track_caller]
+fn assert_is(rollout: &Rollout, state: quorate_proto::v1::RolloutState, percent: u32, words: &str) {
+    let reason = &rollout.reason;
+    assert_eq!(
+        (rollout.state(), rollout.percent),
+        (state, Some(percent)),
+        "{reason}"
+    );
+    assert!(reason.contains(words), "{reason}");
+}
+
+#[test]
+fn the_score_is_the_log_likelihood_ratio() {
+    let rollout = after(&started(DOCUMENT), &seen(&[caller((100, 3), (900, 5))]), 1);
+    let (s, q) = (0.1_f64, 0.2 / 1.1_f64);
+    let expected = 3.0 * (q / s).ln() + 5.0 * ((1.0 - q) / (1.0 - s)).ln();
+    assert!((rollout.evidence.unwrap().failure_score - expected).abs() < 1e-9);
+}
+
+#[test]
+fn a_step_needs_both_its_hold_and_its_calls() {
+    let (first, enough) = (started(DOCUMENT), seen(&[caller((100, 0), (900, 0))]));
+    assert_is(&after(&first, &enough, HOLD - 1), Running, 10, "holding");
+    let thin = seen(&[caller((99, 0), (900, 0))]);
+    assert_is(&after(&first, &thin, HOLD), Running, 10, "99 of 100 calls");
+    let second = after(&first, &enough, HOLD);
+    assert_is(&second, Running, 50, "passed at 10%");
+    assert_eq!(second.judged_from_ms, HOLD);
+    assert_is(
+        &after(&second, &enough, 2 * HOLD),
+        Succeeded,
+        100,
+        "passed at 50%",
+    );
+}
+
+#[test]
+fn a_last_step_below_100_is_judged() {
+    let rollout = started(&DOCUMENT.replace("[10, 50, 100]", "[10]"));
+    assert_is(&rollout, Running, 10, "started");
+    let enough = seen(&[caller((100, 0), (900, 0))]);
+    assert_is(&after(&rollout, &enough, HOLD), Succeeded, 10, "passed");
+}
+
+#[test]
+fn thin_traffic_pauses_but_an_outage_of_the_servers_does_not() {
+    let (rollout, mut nothing) = (started(DOCUMENT), seen(&[]));
+    assert_is(
+        &after(&rollout, &nothing, HOLD + MAX_WAIT),
+        Paused,
+        10,
+        "within 10m",
+    );
+    nothing.looking_since_ms = MAX_WAIT;
+    assert_is(
+        &after(&rollout, &nothing, HOLD + MAX_WAIT),
+        Running,
+        10,
+        "0 of 100",
+    );
+}
+
+#[test]
+fn a_canary_without_a_stable_side_does_not_pass() {
+    let alone = seen(&[caller((1_000, 1_000), (0, 0))]);
+    assert_is(
+        &after(&started(DOCUMENT), &alone, HOLD),
+        Running,
+        10,
+        "too few to compare",
+    );
+}
+
+#[test]
+fn failures_slow_calls_ejection_and_absence_roll_back_even_while_paused() {
+    let paused = act(&started(DOCUMENT), RolloutAction::Pause, &at(1)).unwrap();
+    let (mut slow, mut shut_out) = (caller((100, 0), (900, 0)), caller((5, 5), (900, 0)));
+    (slow.canary.slow, shut_out.diverted) = (20, 85);
+    let with = |canary| Observation {
+        canary,
+        ..seen(&[])
+    };
+    for (observation, words) in [
+        (
+            seen(&[caller((100, 20), (900, 1))]),
+            "canary 20 of 100, stable 1 of 900",
+        ),
+        (seen(&[slow]), "slower than 300ms"),
+        (seen(&[shut_out]), "circuit breakers kept 85 calls"),
+        (
+            with(Canary::Ejected("a".to_owned())),
+            "instance a was ejected",
+        ),
+        (with(Canary::Vanished), "no instance"),
+    ] {
+        assert_is(&after(&paused, &observation, 2), RolledBack, 0, words);
+    }
+    let healthy = seen(&[caller((100, 0), (900, 0))]);
+    assert_is(&after(&paused, &healthy, HOLD), Paused, 10, "paused");
+    assert_is(
+        &after(&paused, &with(Canary::Missing), HOLD),
+        Paused,
+        10,
+        "paused",
+    );
+}
+
+#[test]
+fn a_minority_caller_blocks_a_step_but_needs_a_second_one_for_a_rollback() {
+    let rollout = started(DOCUMENT);
+    let (large, broken) = (caller((1_000, 10), (9_000, 90)), caller((50, 50), (450, 0)));
+    assert_is(
+        &after(&rollout, &seen(&[large, broken]), HOLD),
+        Running,
+        10,
+        "one caller",
+    );
+    let large = caller((1_000, 0), (9_000, 0));
+    let both = seen(&[large, broken, broken]);
+    assert_is(&after(&rollout, &both, HOLD), RolledBack, 0, "failed calls");
+    // Nor can it hide a bad canary.
+    let hiding = seen(&[caller((1_000, 50), (9_000, 0)), caller((0, 0), (900, 900))]);
+    assert_is(
+        &after(&rollout, &hiding, HOLD),
+        RolledBack,
+        0,
+        "failed calls",
+    );
+}
+
+#[test]
+fn slow_start_delays_the_judging_and_the_hold() {
+    let balance = r#""balance": {"slow_start": {"window": "30s"}}, "subsets""#;
+    let rollout = started(&DOCUMENT.replace(r#""subsets""#, balance));
+    assert_eq!(
+        (rollout.judged_from_ms, rollout.held_from_ms),
+        (30_000, 30_000)
+    );
+    assert_is(
+        &after(&rollout, &seen(&[]), 10_000),
+        Running,
+        10,
+        "slow start ends in 20s",
+    );
+}
+
+#[test]
+fn operators_pause_resume_promote_and_abort() {
+    use RolloutAction::{Abort, Pause, Promote, PromoteFull, Resume};
+    let then = |rollout: &Rollout, action| act(rollout, action, &at(7)).unwrap();
+    let paused = then(&started(DOCUMENT), Pause);
+    assert_eq!(then(&paused, Pause), paused);
+    assert_eq!(then(&paused, Resume).held_from_ms, 7);
+    assert_is(&then(&paused, Promote), Running, 50, "promoted");
+    let done = then(&paused, PromoteFull);
+    assert_is(&done, Succeeded, 100, "promoted");
+    assert_is(&then(&done, Abort), Aborted, 0, "aborted");
+    for (rollout, action) in [
+        (&done, Pause),
+        (&done, Promote),
+        (&release(&done, 8), Abort),
+    ] {
+        let code = act(rollout, action, &at(9)).unwrap_err().code();
+        assert_eq!(code, ErrorCode::FailedPrecondition);
+    }
+    let restless = (0..100).fold(paused, |one, _| then(&then(&one, Resume), Pause));
+    assert_eq!(restless.events.len(), 50);
+}
+
+#[test]
+fn a_new_rollout_does_not_undo_the_previous_one() {
+    let (service, policy) = (
+        ServiceKey::new("default", "shop").unwrap(),
+        effective(DOCUMENT),
+    );
+    let next = |previous: &Rollout| start(&service, policy.policy(), Some(previous), &at(9));
+    let running = started(DOCUMENT);
+    let ended = |action| act(&running, action, &at(1)).unwrap();
+    let succeeded = ended(RolloutAction::PromoteFull);
+    assert!(next(&running).is_err() && next(&succeeded).is_err());
+    assert_eq!(next(&release(&succeeded, 2)).unwrap().number, 2);
+    assert_is(
+        &next(&ended(RolloutAction::Abort)).unwrap(),
+        Running,
+        10,
+        "started",
+    );
+}
+
+#[test]
+fn a_split_outlasts_every_change_but_one_of_its_route() {
+    let split = split_of(&started(DOCUMENT), effective(DOCUMENT).policy()).unwrap();
+    assert_eq!(
+        split.basis,
+        r#"[["canary",0,["2",null,{}]],["stable",100,["1",null,{}]]]"#
+    );
+    let changed = |from, to| overlay(&effective(&DOCUMENT.replace(from, to)), &split);
+    let kept = changed("60s", "90s").unwrap();
+    let targets = &kept.policy().routes[0].to;
+    assert_eq!(targets[0].weight * 9, targets[1].weight);
+    for (from, to) in [
+        ("version=2", "version=3"),
+        (": 0}", ": 5}"),
+        ("main", "other"),
+    ] {
+        assert!(changed(from, to).is_none(), "{to}");
+    }
+}
+
+/// The percentage of 400 rollouts that is rolled back at a 25% step, with a look after each of ten intervals.
+/// `rates` gives the failure rates of the canary and of stable in an interval.
+fn rolled_back(callers: usize, canary_calls: u64, rates: impl Fn(u64) -> (f64, f64)) -> f64 {
+    let rollout = started(&DOCUMENT.replace("[10,", "[25,"));
+    let mut random = fastrand::Rng::with_seed(19);
+    let runs = (0..400).filter(|_| {
+        let mut observation = seen(&vec![CallerCalls::default(); callers]);
+        (0..10).any(|interval| {
+            let (canary, stable) = rates(interval);
+            let calls = canary_calls / callers as u64;
+            for sum in &mut observation.callers {
+                let canary = (calls, binomial(&mut random, calls, canary));
+                sum.add(&caller(
+                    canary,
+                    (3 * calls, binomial(&mut random, 3 * calls, stable)),
+                ));
+            }
+            after(&rollout, &observation, interval).state() == RolledBack
+        })
+    });
+    runs.count() as f64 / 4.0
+}
+
+/// Counts geometric gaps, so the cost is per failure and not per call.
+fn binomial(random: &mut fastrand::Rng, calls: u64, rate: f64) -> u64 {
+    let gaps = std::iter::repeat_with(|| (random.f64().ln() / (-rate).ln_1p()).floor() + 1.0);
+    let positions = gaps.scan(0.0, |position, gap| {
+        *position += gap;
+        Some(*position)
+    });
+    positions
+        .take_while(|position| *position <= calls as f64)
+        .count() as u64
+}
+
+#[test]
+fn simulated_healthy_canaries_are_rarely_rolled_back() {
+    let outage = |interval| {
+        if interval == 4 {
+            (0.3, 0.3)
+        } else {
+            (0.005, 0.005)
+        }
+    };
+    for (callers, calls) in [(1, 50), (1, 500), (5, 500), (25, 500)] {
+        let steady = rolled_back(callers, calls, |_| (0.005, 0.005));
+        let shared_outage = rolled_back(callers, calls, outage);
+        println!(
+            "{callers} callers, {calls} calls a look: {steady}%, with an outage {shared_outage}%"
+        );
+        assert!(
+            steady <= 1.5 && shared_outage <= 1.5,
+            "{steady} {shared_outage}"
+        );
+    }
+}
+
+#[test]
+fn simulated_faulty_canaries_are_rolled_back() {
+    for (callers, calls, rate) in [
+        (1, 500, 0.02),
+        (5, 500, 0.02),
+        (25, 500, 0.02),
+        (1, 50, 0.1),
+    ] {
+        let caught = rolled_back(callers, calls, |_| (rate, 0.005));
+        println!("{callers} callers, {calls} calls a look, failing {rate}: {caught}%");
+        assert!(caught >= 99.0, "{caught}");
+    }
+}
