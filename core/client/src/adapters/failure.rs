@@ -4,6 +4,7 @@ use std::error::Error as StdError;
 use std::io::ErrorKind;
 
 use quorate_balance::Outcome;
+use quorate_types::{Error, ErrorCode};
 
 /// Reads the error and what caused it. `ConnectFail` only if the request cannot have been sent.
 pub(super) fn outcome_of(error: &(dyn StdError + 'static)) -> Outcome {
@@ -38,7 +39,8 @@ fn told_by(error: &(dyn StdError + 'static)) -> Option<Outcome> {
     if error.is::<::tonic::ConnectError>() {
         return Some(Outcome::ConnectFail);
     }
-    if error.is::<::tonic::TimeoutExpired>() {
+    let own = error.downcast_ref::<Error>().map(Error::code);
+    if error.is::<::tonic::TimeoutExpired>() || own == Some(ErrorCode::Timeout) {
         return Some(Outcome::Timeout);
     }
     // hyper cancels what was still in its queue when the connection closed.

@@ -7,6 +7,7 @@ use http::{HeaderMap, Method, StatusCode};
 use quorate_balance::Outcome;
 
 use super::failure;
+use super::outgoing::RequestHead;
 
 /// Says what to make of requests `Q` and answers `A`. Both directions matter: an outcome that blames
 /// the instance for the caller's errors takes a good instance out.
@@ -19,6 +20,17 @@ pub trait Policy<Q, A> {
 
     /// What an answer, or the lack of one, says of the instance.
     fn outcome(&self, result: Result<&A, &(dyn StdError + 'static)>) -> Outcome;
+
+    /// The request's head, if it is an HTTP request: `Some(request.into())`. Without it, routes cannot match the
+    /// method or path, and the caller's name, baggage and trace context are not sent.
+    fn head<'a>(&self, _request: &'a mut Q) -> Option<RequestHead<'a>> {
+        None
+    }
+
+    /// The HTTP status of an answer, for its span.
+    fn status(&self, _answer: &A) -> Option<u16> {
+        None
+    }
 }
 
 /// HTTP's own rules: what never left is sent again; what failed, or was asked to come later, if its
@@ -49,6 +61,14 @@ impl<B: Clone, A> Policy<http::Request<B>, http::Response<A>> for HttpPolicy {
         Some(request.clone())
     }
 
+    fn head<'a>(&self, request: &'a mut http::Request<B>) -> Option<RequestHead<'a>> {
+        Some(request.into())
+    }
+
+    fn status(&self, answer: &http::Response<A>) -> Option<u16> {
+        Some(answer.status().as_u16())
+    }
+
     fn repeats(&self, copy: &http::Request<B>, outcome: Outcome) -> bool {
         Self::repeats_method(copy.method(), outcome)
     }
@@ -65,6 +85,14 @@ impl<B: Clone, A> Policy<http::Request<B>, http::Response<A>> for HttpPolicy {
 impl Policy<reqwest::Request, reqwest::Response> for HttpPolicy {
     fn copy(&self, request: &reqwest::Request) -> Option<reqwest::Request> {
         request.try_clone()
+    }
+
+    fn head<'a>(&self, request: &'a mut reqwest::Request) -> Option<RequestHead<'a>> {
+        Some(request.into())
+    }
+
+    fn status(&self, answer: &reqwest::Response) -> Option<u16> {
+        Some(answer.status().as_u16())
     }
 
     fn repeats(&self, copy: &reqwest::Request, outcome: Outcome) -> bool {

@@ -18,12 +18,13 @@
 
 use std::fmt;
 use std::net::SocketAddr;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use futures::FutureExt;
 use quorate_types::{Error, ErrorCode};
 use reqwest::dns::{Addrs, Name, Resolve, Resolving};
 use reqwest::{Request, Response};
+use tokio::time::Instant;
 
 use super::attempts::{Unanswered, exchange};
 use super::policy::HttpPolicy;
@@ -37,7 +38,8 @@ use crate::discovery::{PickOptions, ServiceHandle};
 /// The host matches a service's name in any letter case; it is an error if several services match.
 ///
 /// A request's own timeout covers discovery and all attempts. The timeouts of the
-/// [`reqwest::Client`] apply to each attempt, and only a connect timeout leads to another.
+/// [`reqwest::Client`] apply to each attempt, and only a connect timeout leads to another. A traffic
+/// policy's `timeout` and `try_timeout` replace the client's total timeout, and include the body.
 #[derive(Clone)]
 pub struct Caller {
     client: Client,
@@ -83,9 +85,11 @@ impl Caller {
             &service,
             &HttpPolicy,
             request,
-            |pick, mut request| {
-                redirect(&mut request, pick.address());
-                *request.timeout_mut() = timeout.map(|all| all.saturating_sub(began.elapsed()));
+            timeout.and_then(|all| began.checked_add(all)),
+            |attempt, mut request| {
+                redirect(&mut request, attempt.pick.address());
+                let left = timeout.map(|all| all.saturating_sub(began.elapsed()));
+                *request.timeout_mut() = left.into_iter().chain(attempt.limit).min();
                 http.execute(request)
             },
             |error: &reqwest::Error| error,

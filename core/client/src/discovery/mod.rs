@@ -6,6 +6,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use quorate_policy::Call;
 use quorate_proto::v1::registry_client::RegistryClient;
 use quorate_proto::{convert, v1};
 use quorate_types::{Error, ErrorCode, ServiceKey};
@@ -110,8 +111,20 @@ impl Client {
     /// # Errors
     /// [`ErrorCode::NoEndpoints`]; [`ErrorCode::InvalidArgument`]; [`ErrorCode::Closed`].
     pub fn pick(&self, service: &str, options: &PickOptions<'_>) -> Result<Pick, Error> {
-        let service = self.follow(service)?;
-        pick::pick(&service, options)
+        self.pick_call(service, options, &Call::new())
+    }
+
+    /// As [`pick`](Self::pick), for a call whose method, path, labels and baggage the service's policy can route by.
+    ///
+    /// # Errors
+    /// As [`pick`](Self::pick); [`ErrorCode::NoEndpoints`] also if the call's route or lane has no instance.
+    pub fn pick_call(
+        &self,
+        service: &str,
+        options: &PickOptions<'_>,
+        call: &Call<'_>,
+    ) -> Result<Pick, Error> {
+        pick::pick(&self.follow(service)?, options, call)
     }
 
     /// Whether the service can afford one more retry; takes it out of the budget if so. A service

@@ -5,6 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_balance::{Endpoint, Moment, Outcome, PickContext, PickHandle, Why};
+use quorate_policy::router::{self, CallRules, Fallback, RouteFacts, Unrouted};
+use quorate_policy::{Call, RetryOn};
 use quorate_types::{Error, ErrorCode, Instance, ServiceKey};
 
 use super::discover;
@@ -12,6 +14,7 @@ use super::service::Service;
 use super::view::ServiceView;
 use crate::client::Inner;
 use crate::engine::view::CacheState;
+use crate::traffic::SeriesId;
 
 /// What one call wants of its instance.
 #[derive(Clone, Copy, Debug, Default)]
@@ -32,7 +35,7 @@ impl<'a> PickOptions<'a> {
         }
     }
 
-    /// Another instance than these.
+    /// Another instance than these. Under a policy, the pick stays in the subset of the last one, as a retry must.
     #[must_use]
     pub fn excluding(self, ids: &'a [&'a str]) -> Self {
         Self {
@@ -53,6 +56,18 @@ pub struct ServiceHandle {
 impl ServiceHandle {
     pub(crate) fn new(service: Arc<Service>, client: Arc<Inner>) -> Self {
         Self { service, client }
+    }
+
+    #[cfg(any(feature = "reqwest", feature = "tonic", feature = "tower"))]
+    pub(crate) fn client(&self) -> crate::Client {
+        crate::Client {
+            inner: Arc::clone(&self.client),
+        }
+    }
+
+    #[cfg(any(feature = "reqwest", feature = "tonic", feature = "tower"))]
+    pub(crate) fn is_live(&self) -> bool {
+        self.service.state() == Ok(CacheState::Live)
     }
 
     /// All instances known at this moment, sorted by id.
@@ -81,7 +96,15 @@ impl ServiceHandle {
     /// [`ErrorCode::NoEndpoints`] if none is known that is up and has weight;
     /// [`ErrorCode::Closed`].
     pub fn pick(&self, options: &PickOptions<'_>) -> Result<Pick, Error> {
-        pick(&self.service, options)
+        pick(&self.service, options, &Call::new())
+    }
+
+    /// As [`pick`](Self::pick), for a call whose method, path, labels and baggage the service's policy can route by.
+    ///
+    /// # Errors
+    /// As [`pick`](Self::pick); [`ErrorCode::NoEndpoints`] also if the call's route or lane has no instance.
+    pub fn pick_call(&self, options: &PickOptions<'_>, call: &Call<'_>) -> Result<Pick, Error> {
+        pick(&self.service, options, call)
     }
 
     /// Whether the service can afford one more retry; takes it out of the budget if so.
@@ -109,7 +132,11 @@ impl fmt::Debug for ServiceHandle {
 }
 
 /// Picks from a service.
-pub(crate) fn pick(service: &Arc<Service>, options: &PickOptions<'_>) -> Result<Pick, Error> {
+pub(crate) fn pick(
+    service: &Arc<Service>,
+    options: &PickOptions<'_>,
+    call: &Call<'_>,
+) -> Result<Pick, Error> {
     let state = service.state().map_err(|closed| nothing(service, closed))?;
     let now = service.now();
     let context = PickContext {
@@ -117,21 +144,33 @@ pub(crate) fn pick(service: &Arc<Service>, options: &PickOptions<'_>) -> Result<
         hash: options.hash,
         exclude: options.exclude_ids,
     };
-    let picked = RANDOM.with_borrow_mut(|random| service.balancer.pick(&context, random));
-    match picked {
-        Ok(picked) => {
-            service.note_use(now);
-            Ok(Pick {
-                endpoint: picked.endpoint,
-                handle: Some(picked.handle),
-                why: picked.why,
-                state,
-                picked: now,
-                service: Arc::clone(service),
-            })
-        }
-        Err(_) => Err(none_up(service, state)),
+    let routed =
+        RANDOM.with_borrow_mut(|random| router::pick(&service.balancer, call, &context, random));
+    service.note_use(now);
+    let routed = routed.map_err(|unrouted| none_up(service, state, unrouted))?;
+    let (facts, series) = match routed.route {
+        Some((facts, series)) => (Some(facts), series),
+        None => (None, SeriesId::PLAIN),
+    };
+    // Leaving a zone or a lane is routine, and says nothing about a subset.
+    if matches!(
+        routed.fallback,
+        Some(Fallback::EmptySubset | Fallback::Else)
+    ) {
+        service.traffic.fallback(series);
     }
+    Ok(Pick {
+        endpoint: routed.picked.endpoint,
+        handle: Some(routed.picked.handle),
+        why: routed.picked.why,
+        state,
+        picked: now,
+        service: Arc::clone(service),
+        facts,
+        series,
+        is_retry: !options.exclude_ids.is_empty(),
+        fallback: routed.fallback,
+    })
 }
 
 thread_local! {
@@ -158,12 +197,15 @@ fn nothing(service: &Service, closed: bool) -> Error {
 }
 
 #[cold]
-fn none_up(service: &Service, state: CacheState) -> Error {
-    let known = service.published().instances.len();
-    let what = if known == 0 {
-        "has no instances".to_owned()
-    } else {
-        format!("has {known} instances, but none is up with a weight above 0")
+fn none_up(service: &Service, state: CacheState, unrouted: Unrouted<SeriesId>) -> Error {
+    let (series, reason) = unrouted.route.unzip();
+    service.traffic.unrouted(series.unwrap_or(SeriesId::PLAIN));
+    let what = match (service.published().instances.len(), reason) {
+        (0, _) => "has no instances".to_owned(),
+        (known, None) => format!("has {known} instances, but none is up with a weight above 0"),
+        (known, Some(reason)) => {
+            format!("has {known} instances, but {reason}; see 'quorate policy explain'")
+        }
     };
     Error::new(
         ErrorCode::NoEndpoints,
@@ -182,6 +224,10 @@ pub struct Pick {
     state: CacheState,
     picked: Moment,
     service: Arc<Service>,
+    facts: Option<Arc<RouteFacts>>,
+    series: SeriesId,
+    is_retry: bool,
+    fallback: Option<Fallback>,
 }
 
 impl Pick {
@@ -215,13 +261,75 @@ impl Pick {
         self.why
     }
 
+    /// The policy's route that matched the call.
+    #[must_use]
+    pub fn route(&self) -> Option<&str> {
+        self.facts.as_ref()?.route()
+    }
+
+    /// The policy's subset that gets the call.
+    #[must_use]
+    pub fn subset(&self) -> Option<&str> {
+        self.facts.as_ref()?.subset()
+    }
+
+    /// The lane that gets the call; `None` if the instance is outside all lanes.
+    #[must_use]
+    pub fn lane(&self) -> Option<&str> {
+        self.facts.as_ref()?.lane()
+    }
+
+    /// Why the call left its subset, lane or zone.
+    #[must_use]
+    pub fn fallback(&self) -> Option<Fallback> {
+        self.fallback
+    }
+
+    /// The policy's time limit for the call, with all its attempts. Only adapters enforce it.
+    #[must_use]
+    pub fn timeout(&self) -> Option<Duration> {
+        self.rules().timeout()
+    }
+
+    /// The policy's time limit for each attempt. Only adapters enforce it.
+    #[must_use]
+    pub fn try_timeout(&self) -> Option<Duration> {
+        self.rules().try_timeout()
+    }
+
+    /// The policy's maximum number of attempts, including the first.
+    #[must_use]
+    pub fn attempts(&self) -> Option<u32> {
+        self.rules().attempts()
+    }
+
+    /// The outcomes after which the policy retries the call.
+    #[must_use]
+    pub fn retry_on(&self) -> Option<RetryOn> {
+        self.rules().retry_on()
+    }
+
+    /// The timeouts and retries as one value, which outlives the report and has the adapters' retry decision.
+    #[must_use]
+    pub fn rules(&self) -> CallRules {
+        self.facts().map(|facts| facts.rules()).unwrap_or_default()
+    }
+
+    /// The route, subset, lane and rules; `None` if the service has no policy.
+    #[must_use]
+    pub fn facts(&self) -> Option<&Arc<RouteFacts>> {
+        self.facts.as_ref()
+    }
+
     /// Says how the call went. `latency` is how long the call itself took; without it, the time
     /// since the pick, for which picks have to read a slower clock.
     pub fn report(mut self, outcome: Outcome, latency: Option<Duration>) {
-        self.settle(outcome, latency);
+        self.report_in_place(outcome, latency);
     }
 
-    fn settle(&mut self, outcome: Outcome, latency: Option<Duration>) {
+    /// For the bindings: as [`report`](Self::report), but the pick stays readable. Only the first report counts.
+    #[doc(hidden)]
+    pub fn report_in_place(&mut self, outcome: Outcome, latency: Option<Duration>) {
         if let Some(handle) = self.handle.take() {
             if outcome == Outcome::Ok {
                 self.service.note_timing(latency.is_some());
@@ -229,13 +337,21 @@ impl Pick {
             let now = self.service.now();
             let latency = latency.unwrap_or_else(|| now.since(self.picked));
             self.service.balancer.report(handle, outcome, latency, now);
+            if self.is_retry {
+                // Adapters drop a re-pick that they do not use, such as one beyond the retry budget.
+                if outcome == Outcome::Cancelled {
+                    return;
+                }
+                self.service.traffic.retry(self.series);
+            }
+            self.service.traffic.record(self.series, outcome, latency);
         }
     }
 }
 
 impl Drop for Pick {
     fn drop(&mut self) {
-        self.settle(Outcome::Cancelled, None);
+        self.report_in_place(Outcome::Cancelled, None);
     }
 }
 
@@ -247,6 +363,8 @@ impl fmt::Debug for Pick {
             .field("address", &self.address())
             .field("state", &self.state)
             .field("why", &self.why)
+            .field("route", &self.route())
+            .field("subset", &self.subset())
             .finish_non_exhaustive()
     }
 }

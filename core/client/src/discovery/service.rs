@@ -4,9 +4,12 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU8, AtomicU64, Ordering};
 use std::time::{Duration, Instant, SystemTime};
 
+use antidote::Mutex;
 use arc_swap::ArcSwap;
-use quorate_balance::{Balancer, BalancerConfig, EndpointSpec, Moment};
-use quorate_types::{Error, Instance, InstanceStatus, ServiceKey};
+use quorate_balance::{BalancerConfig, CallCounts, Moment};
+use quorate_policy::Policy;
+use quorate_policy::router::{self, Inputs, Origin, RoutedBalancer};
+use quorate_types::{Error, Instance, ServiceKey};
 #[cfg(target_os = "linux")]
 use rustix::time::{ClockId, clock_gettime};
 use tokio::sync::watch;
@@ -15,6 +18,8 @@ use super::host::Spellings;
 use super::view::{Freshness, ServiceView};
 use crate::engine::view::{CacheState, Departed, Version};
 use crate::error::is_denial;
+use crate::identity::Identity;
+use crate::traffic::{Recorder, SeriesId};
 
 /// How the state of a service is kept for picks.
 const CLOSED: u8 = u8::MAX;
@@ -131,11 +136,22 @@ impl Published {
     }
 }
 
+/// What the balancer's routes were compiled from.
+#[derive(Default)]
+struct Routing {
+    instances: Arc<[Arc<Instance>]>,
+    policy: Option<Arc<Policy>>,
+    identity: Identity,
+}
+
 /// One followed service.
 pub(crate) struct Service {
     pub(crate) key: ServiceKey,
     pub(crate) clock: Arc<Clock>,
-    pub(crate) balancer: Balancer<Arc<Instance>>,
+    pub(crate) balancer: RoutedBalancer<SeriesId>,
+    pub(crate) traffic: Recorder,
+    /// Picks never lock it.
+    routing: Mutex<Routing>,
     published: ArcSwap<Published>,
     /// Counts publications, to wake those who wait for one.
     publications: watch::Sender<u64>,
@@ -152,7 +168,9 @@ impl Service {
         let service = Self {
             key,
             clock,
-            balancer: Balancer::new(balancer),
+            balancer: RoutedBalancer::with_routes(balancer, None),
+            traffic: Recorder::default(),
+            routing: Mutex::new(Routing::default()),
             published: ArcSwap::from_pointee(Published::unknown()),
             publications: watch::Sender::new(0),
             state: AtomicU8::new(UNKNOWN),
@@ -166,22 +184,10 @@ impl Service {
 
     /// Replaces what callers see. Only the session's task calls it.
     pub(crate) fn publish(&self, published: Published) {
-        let before = self.published.load_full();
-        if !Arc::ptr_eq(&before.instances, &published.instances) {
-            let endpoints = published
-                .instances
-                .iter()
-                .filter(|instance| instance.status == InstanceStatus::Up && instance.weight > 0)
-                .map(|instance| {
-                    EndpointSpec::new(
-                        instance.id.as_str(),
-                        instance.address.as_str(),
-                        instance.weight,
-                        Arc::clone(instance),
-                    )
-                })
-                .collect();
-            self.balancer.update(endpoints, self.clock.moment());
+        let mut routing = self.routing.lock();
+        if !Arc::ptr_eq(&routing.instances, &published.instances) {
+            routing.instances = Arc::clone(&published.instances);
+            self.compile(&routing);
         }
         self.state.store(
             match published.state {
@@ -196,6 +202,46 @@ impl Service {
         );
         self.published.store(Arc::new(published));
         self.publications.send_modify(|count| *count += 1);
+    }
+
+    /// Replaces the policy of the next pick.
+    pub(crate) fn set_policy(&self, policy: Option<Arc<Policy>>, identity: &Identity) {
+        let mut routing = self.routing.lock();
+        let is_new = routing.policy != policy;
+        if is_new {
+            self.traffic.next_policy();
+        }
+        let has_moved = policy.is_some() && routing.identity != *identity;
+        (routing.policy, routing.identity) = (policy, identity.clone());
+        if is_new || has_moved {
+            self.compile(&routing);
+        }
+    }
+
+    /// Replaces the fleet's ejections, which end at `until`.
+    pub(crate) fn set_ejected(&self, ids: &[String], until: Moment) {
+        self.balancer.eject(ids, until, self.clock.moment());
+    }
+
+    /// Calls `each` with every instance that completed calls since the last take.
+    pub(crate) fn take_instance_counts(&self, mut each: impl FnMut(&Arc<Instance>, CallCounts)) {
+        self.balancer
+            .take_counts(|endpoint, counts| each(&endpoint.payload, counts));
+    }
+
+    /// Gives the balancer the instances and the routes in one swap.
+    fn compile(&self, routing: &Routing) {
+        let inputs = Inputs {
+            service: &self.key,
+            instances: &routing.instances,
+            policy: routing.policy.as_deref(),
+            origin: Origin {
+                caller: routing.identity.caller.as_deref(),
+                zone: routing.identity.zone.as_deref(),
+            },
+        };
+        let series = |route: &str, subset: &str| self.traffic.series(route, subset);
+        router::update(&self.balancer, inputs, series, self.clock.moment());
     }
 
     pub(crate) fn published(&self) -> Arc<Published> {

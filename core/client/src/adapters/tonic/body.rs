@@ -10,12 +10,13 @@ use antidote::Mutex;
 use bytes::Bytes;
 use hyper::body::{Body as HttpBody, Frame, SizeHint};
 use quorate_balance::Outcome;
+use tokio::time::{Instant, Sleep, sleep_until};
 use tonic::Status;
 use tonic::body::Body;
 
-use super::channel::outcome_in;
+use super::channel::status_in;
+use crate::adapters::attempts::Attempt as Picked;
 use crate::adapters::failure::outcome_of;
-use crate::discovery::Pick;
 
 /// Most bytes of a call that are kept to be sent again.
 const MOST_KEPT: usize = 256 * 1024;
@@ -141,16 +142,31 @@ impl HttpBody for Attempt {
 /// cancelled.
 pub(super) struct Reported {
     answer: Body,
-    pick: Option<Pick>,
+    picked: Option<Picked>,
     latency: Duration,
+    /// The end of the policy's `timeout`.
+    end: Option<Pin<Box<Sleep>>>,
 }
 
 impl Reported {
-    pub(super) fn new(answer: Body, pick: Pick, latency: Duration) -> Self {
+    pub(super) fn new(
+        answer: Body,
+        picked: Picked,
+        latency: Duration,
+        end: Option<Instant>,
+    ) -> Self {
         Self {
             answer,
-            pick: Some(pick),
+            picked: Some(picked),
             latency,
+            end: end.map(|end| Box::pin(sleep_until(end))),
+        }
+    }
+
+    fn finish(&mut self, outcome: Outcome, code: Option<u16>) {
+        self.end = None;
+        if let Some(picked) = self.picked.take() {
+            picked.finish(outcome, code, Some(self.latency));
         }
     }
 }
@@ -163,17 +179,26 @@ impl HttpBody for Reported {
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, Status>>> {
-        let frame = ready!(Pin::new(&mut self.answer).poll_frame(context));
-        let outcome = match &frame {
-            Some(Ok(frame)) => frame.trailers_ref().and_then(outcome_in),
-            Some(Err(error)) => Some(outcome_of(error)),
-            // No status: the instance broke off.
-            None => Some(Outcome::Fail),
+        let Poll::Ready(frame) = Pin::new(&mut self.answer).poll_frame(context) else {
+            let Some(end) = &mut self.end else {
+                return Poll::Pending;
+            };
+            ready!(end.as_mut().poll(context));
+            self.finish(Outcome::Timeout, None);
+            self.answer = Body::empty();
+            let status =
+                Status::deadline_exceeded("the response did not end within the policy's timeout");
+            return Poll::Ready(Some(Err(status)));
         };
-        if let Some(outcome) = outcome
-            && let Some(pick) = self.pick.take()
-        {
-            pick.report(outcome, Some(self.latency));
+        match &frame {
+            Some(Ok(frame)) => {
+                if let Some((outcome, code)) = frame.trailers_ref().and_then(status_in) {
+                    self.finish(outcome, Some(code));
+                }
+            }
+            Some(Err(error)) => self.finish(outcome_of(error), None),
+            // No status: the instance broke off.
+            None => self.finish(Outcome::Fail, None),
         }
         Poll::Ready(frame)
     }

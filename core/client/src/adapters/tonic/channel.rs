@@ -3,7 +3,7 @@
 use std::fmt;
 use std::sync::Arc;
 use std::task::{Context, Poll};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use futures::FutureExt;
 use futures::future::BoxFuture;
@@ -18,9 +18,10 @@ use tonic::{Code, Status};
 use super::body::{Replayed, Reported};
 use super::deadline;
 use crate::Client;
-use crate::adapters::attempts::Attempts;
+use crate::adapters::attempts::{Attempts, timed_out, within};
 use crate::adapters::endpoints::Endpoints;
 use crate::adapters::failure::outcome_of;
+use crate::adapters::outgoing::{Outgoing, Protocol};
 use crate::discovery::ServiceHandle;
 
 /// What makes the endpoint of an instance.
@@ -32,6 +33,9 @@ type Connect = dyn Fn(&Instance) -> Result<Endpoint, tonic::transport::Error> + 
 /// A call that never left, because its instance could not be reached, is tried elsewhere; any other
 /// failure only if the channel is [`idempotent`](Self::idempotent). Without an instance, calls fail
 /// with `UNAVAILABLE`. A request's timeout covers discovery and all attempts.
+///
+/// A traffic policy sees a call as `POST /package.Service/Method`. Its `try_timeout` ends when the
+/// response begins; its `timeout` includes a stream. Both fail with `DEADLINE_EXCEEDED`.
 #[derive(Clone)]
 pub struct ServiceChannel {
     service: ServiceHandle,
@@ -92,73 +96,84 @@ impl ServiceChannel {
         }
     }
 
-    async fn call(self, request: http::Request<Body>) -> Result<http::Response<Body>, StdError> {
-        let mut attempts = Attempts::new(&self.service);
+    async fn call(
+        self,
+        mut request: http::Request<Body>,
+    ) -> Result<http::Response<Body>, StdError> {
+        let mut call = Outgoing::prepare(&self.service.client(), Some((&mut request).into()));
+        call.protocol = Protocol::Grpc;
         let deadline = deadline::of(request.headers());
+        let mut attempts = Attempts::new(&self.service, call, deadline);
         let first = match deadline {
-            Some(deadline) => tokio::time::timeout_at(deadline.into(), attempts.first())
+            Some(deadline) => tokio::time::timeout_at(deadline, attempts.first())
                 .await
                 .map_err(|_| tonic::TimeoutExpired(()))?,
             None => attempts.first().await,
         };
         let mut pick = first.map_err(|error| Status::unavailable(error.to_string()))?;
-        let (mut head, body) = request.into_parts();
-        let body = Replayed::new(body, self.idempotent);
+        let rules = attempts.rules;
+        let end = rules
+            .timeout()
+            .and_then(|all| attempts.began.checked_add(all));
+        let (head, body) = request.into_parts();
+        let body = Replayed::new(body, self.idempotent || rules.retry_on().is_some());
         loop {
-            let began = Instant::now();
-            let made = self
-                .channels
-                .of(&self.service, pick.instance(), |instance| {
-                    Ok::<_, tonic::transport::Error>((self.connect)(instance)?.connect_lazy())
-                });
-            if let Some(deadline) = deadline {
-                deadline::set(&mut head.headers, deadline);
+            let mut request = http::Request::from_parts(head.clone(), body.to_send());
+            let attempt = attempts.start(pick, Some(request.headers_mut()));
+            if let Some(deadline) = deadline.into_iter().chain(end).min() {
+                deadline::set(request.headers_mut(), deadline);
             }
-            let request = http::Request::from_parts(head.clone(), body.to_send());
-            let result = match made {
-                Ok(mut channel) => answer(&mut channel, request).await,
-                Err(error) => Err(error.into()),
+            let result = within(attempt.limit, self.send(attempt.pick.instance(), request)).await;
+            let result = result.unwrap_or_else(|| Err(tonic::TimeoutExpired(()).into()));
+            let latency = attempt.started.elapsed();
+            let (outcome, code) = match result.as_ref().map(|answer| status_in(answer.headers())) {
+                Ok(Some((outcome, code))) => (outcome, Some(code)),
+                // The status comes in the trailers.
+                Ok(None) => {
+                    let reported = |body| Body::new(Reported::new(body, attempt, latency, end));
+                    return result.map(|answer| answer.map(reported));
+                }
+                Err(error) => (outcome_of(&**error), None),
             };
-            let latency = began.elapsed();
-            let outcome = match &result {
-                Ok(answer) => outcome_in(answer.headers()),
-                Err(error) => Some(outcome_of(&**error)),
+            // The provider's timer or tonic's may have fired first, and both say `CANCELLED`.
+            let (result, outcome, code, repeats) = if attempt.has_expired(outcome) {
+                let status = Status::deadline_exceeded(timed_out(&self.service));
+                (Err(status.into()), Outcome::Timeout, None, self.idempotent)
+            } else {
+                let repeats = self.repeats(&result, outcome);
+                (result, outcome, code, repeats)
             };
-            // Not told yet: it comes in the trailers.
-            let Some(outcome) = outcome else {
-                return result.map(|answer| {
-                    answer.map(|body| Body::new(Reported::new(body, pick, latency)))
-                });
-            };
-            pick.report(outcome, Some(latency));
-            if !self.repeats(&result, outcome) || !body.can_be_sent_again() {
+            attempt.finish(outcome, code, Some(latency));
+            if !body.can_be_sent_again() {
                 return result;
             }
-            match attempts.elsewhere() {
+            match attempts.retry(outcome, self.idempotent, repeats) {
                 Some(next) => pick = next,
                 None => return result,
             }
         }
     }
+
+    async fn send(
+        &self,
+        instance: &Arc<Instance>,
+        request: http::Request<Body>,
+    ) -> Result<http::Response<Body>, StdError> {
+        let mut channel = self.channels.of(&self.service, instance, |instance| {
+            Ok::<_, tonic::transport::Error>((self.connect)(instance)?.connect_lazy())
+        })?;
+        std::future::poll_fn(|context| Service::poll_ready(&mut channel, context)).await?;
+        Ok(Service::call(&mut channel, request).await?)
+    }
 }
 
-async fn answer(
-    channel: &mut Channel,
-    request: http::Request<Body>,
-) -> Result<http::Response<Body>, StdError> {
-    std::future::poll_fn(|context| Service::poll_ready(channel, context)).await?;
-    Ok(Service::call(channel, request).await?)
-}
-
-/// The outcome, if these headers or trailers hold a status.
-pub(super) fn outcome_in(headers: &HeaderMap) -> Option<Outcome> {
+/// The outcome and the code, if these headers or trailers hold a status.
+pub(super) fn status_in(headers: &HeaderMap) -> Option<(Outcome, u16)> {
     let code = code_in(headers)?;
     let pushback = headers.get("grpc-retry-pushback-ms");
     let pushback = pushback.and_then(|value| value.to_str().ok()?.parse().ok());
-    Some(Outcome::of_grpc(
-        code as i32,
-        pushback.map(Duration::from_millis),
-    ))
+    let outcome = Outcome::of_grpc(code as i32, pushback.map(Duration::from_millis));
+    Some((outcome, code as u16))
 }
 
 fn code_in(headers: &HeaderMap) -> Option<Code> {

@@ -1,8 +1,9 @@
 //! A call's `grpc-timeout` as one deadline for discovery and all attempts.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use http::HeaderMap;
+use tokio::time::Instant;
 
 const HEADER: &str = "grpc-timeout";
 

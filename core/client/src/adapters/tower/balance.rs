@@ -8,10 +8,10 @@ use std::task::{Context, Poll};
 
 use futures::FutureExt;
 use futures::future::BoxFuture;
-use quorate_types::Instance;
+use quorate_types::{Error, ErrorCode, Instance};
 use tower::{BoxError, Service};
 
-use crate::adapters::attempts::{Unanswered, exchange};
+use crate::adapters::attempts::{Unanswered, exchange, timed_out, within};
 use crate::adapters::endpoints::Endpoints;
 use crate::adapters::policy::Policy;
 use crate::discovery::ServiceHandle;
@@ -20,7 +20,8 @@ use crate::discovery::ServiceHandle;
 /// elsewhere what failed, as its [`Policy`] allows. Cheap to clone; always ready.
 ///
 /// Its error is the inner service's of the last attempt, or a [`quorate::Error`](crate::Error) if
-/// there was no instance to call. The first request of all waits until something is known of the
+/// there was no instance to call or a traffic policy's timeout ended before the response began.
+/// The first request of all waits until something is known of the
 /// service, at most the client's request timeout.
 pub struct Balance<M, S, P> {
     service: ServiceHandle,
@@ -96,14 +97,23 @@ where
                 &service,
                 &policy,
                 request,
-                |pick, request| {
+                None,
+                |attempt, request| {
                     let made: Result<_, Infallible> =
-                        endpoints.of(&service, pick.instance(), |instance| Ok(make(instance)));
+                        endpoints.of(&service, attempt.pick.instance(), |instance| {
+                            Ok(make(instance))
+                        });
                     let Ok(mut endpoint) = made;
-                    async move {
+                    let send = async move {
                         let ready = poll_fn(|context| endpoint.poll_ready(context)).await;
-                        ready.map_err(Into::into)?;
-                        endpoint.call(request).await.map_err(Into::into)
+                        ready.map_err(Into::<BoxError>::into)?;
+                        endpoint.call(request).await.map_err(Into::<BoxError>::into)
+                    };
+                    let (limit, service) = (attempt.limit, &service);
+                    async move {
+                        let late =
+                            || Err(Error::new(ErrorCode::Timeout, timed_out(service)).into());
+                        within(limit, send).await.unwrap_or_else(late)
                     }
                 },
                 |error: &BoxError| &**error,

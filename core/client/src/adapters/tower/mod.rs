@@ -26,11 +26,14 @@
 //! ```
 //!
 //! [`Discovery`] gives the instances alone, as tower's `Discover`, to those who balance otherwise.
+//! [`AdmitLayer`] is for the other side: it applies a traffic policy to the requests that a server receives.
 
+mod admit;
 mod balance;
 mod discovery;
 mod to_instance;
 
+pub use admit::{Admit, AdmitLayer, AdmittedBody};
 pub use balance::Balance;
 pub use discovery::Discovery;
 pub use to_instance::ToInstance;

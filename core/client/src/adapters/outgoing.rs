@@ -1,0 +1,127 @@
+//! An outgoing request as a traffic policy sees it, and the headers that every adapter adds to it.
+
+use http::{HeaderMap, Method};
+use quorate_policy::{CALLER_HEADER, Call, baggage};
+
+use super::context::{CallContext, TRACEPARENT, TRACESTATE, joined, replace};
+use super::span;
+use crate::Client;
+
+/// The parts of an HTTP request that an adapter reads and changes.
+#[derive(Debug)]
+pub struct RequestHead<'a> {
+    pub(super) method: Method,
+    pub(super) is_https: bool,
+    pub(super) path: String,
+    pub(super) context: Option<CallContext>,
+    pub(super) headers: &'a mut HeaderMap,
+}
+
+impl<'a, B> From<&'a mut http::Request<B>> for RequestHead<'a> {
+    fn from(request: &'a mut http::Request<B>) -> Self {
+        Self {
+            method: request.method().clone(),
+            is_https: request.uri().scheme_str() == Some("https"),
+            path: request.uri().path().to_owned(),
+            context: request.extensions().get().cloned(),
+            headers: request.headers_mut(),
+        }
+    }
+}
+
+#[cfg(feature = "reqwest")]
+impl<'a> From<&'a mut reqwest::Request> for RequestHead<'a> {
+    fn from(request: &'a mut reqwest::Request) -> Self {
+        Self {
+            method: request.method().clone(),
+            is_https: request.url().scheme() == "https",
+            path: request.url().path().to_owned(),
+            context: None,
+            headers: request.headers_mut(),
+        }
+    }
+}
+
+/// The protocol of a call, for its spans.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Protocol {
+    Http,
+    Https,
+    #[cfg_attr(not(feature = "tonic"), allow(dead_code))]
+    Grpc,
+    /// A tower request that is not HTTP.
+    Unknown,
+}
+
+/// The attributes of a call, which all its attempts share.
+pub(super) struct Outgoing {
+    pub(super) protocol: Protocol,
+    pub(super) method: Option<Method>,
+    pub(super) path: String,
+    baggage: String,
+    context: CallContext,
+}
+
+impl Outgoing {
+    /// Reads the request, and adds the caller's name, the baggage and the trace context to it.
+    pub(super) fn prepare(client: &Client, head: Option<RequestHead<'_>>) -> Self {
+        let (own, head) = match head {
+            Some(mut head) => (head.context.take(), Some(head)),
+            None => (None, None),
+        };
+        let context = own.or_else(CallContext::in_scope);
+        let inherited = match &context {
+            // The tracer may still have a lane that the entry point has removed.
+            Some(context) => baggage::merge(
+                context.baggage(),
+                &baggage::with_lane(&span::baggage(), None),
+            ),
+            None => span::baggage(),
+        };
+        let mut outgoing = Self {
+            protocol: Protocol::Unknown,
+            method: None,
+            path: String::new(),
+            baggage: inherited,
+            context: context.unwrap_or_default(),
+        };
+        if let Some(head) = head {
+            outgoing.add_headers(client, head.headers);
+            outgoing.protocol = if head.is_https {
+                Protocol::Https
+            } else {
+                Protocol::Http
+            };
+            (outgoing.method, outgoing.path) = (Some(head.method), head.path);
+        }
+        outgoing
+    }
+
+    fn add_headers(&mut self, client: &Client, headers: &mut HeaderMap) {
+        let own = joined(headers, baggage::HEADER);
+        if self.baggage.is_empty() {
+            self.baggage = own;
+        } else {
+            self.baggage = baggage::merge(&own, &self.baggage);
+            replace(headers, baggage::HEADER, &self.baggage);
+        }
+        if !headers.contains_key(TRACEPARENT) && !self.context.traceparent.is_empty() {
+            replace(headers, TRACEPARENT, &self.context.traceparent);
+            replace(headers, TRACESTATE, &self.context.tracestate);
+        }
+        // Also without a name: a proxy that copies its incoming headers must not pass as its own caller.
+        replace(
+            headers,
+            CALLER_HEADER,
+            client.caller().as_deref().unwrap_or_default(),
+        );
+    }
+
+    pub(super) fn call(&self) -> Call<'_> {
+        Call::new()
+            .method(self.method.as_ref().map_or("", Method::as_str))
+            .path(&self.path)
+            .labels(&self.context.labels)
+            .baggage(&self.baggage)
+    }
+}
