@@ -9,6 +9,7 @@ use quorate_types::{DEFAULT_NAMESPACE, Error, ErrorCode, Instance, Selector, Ser
 
 use crate::Client;
 use crate::driver::dialer::{self, Dialer};
+use crate::identity::Identity;
 use crate::security::{Authentication, Security};
 
 /// Longest time an option may ask for.
@@ -51,6 +52,8 @@ pub(crate) struct Options {
     pub(crate) balancer: BalancerConfig,
     /// What this program calls itself: in the servers' logs and in `user-agent`.
     pub(crate) client_name: String,
+    pub(crate) identity: Identity,
+    pub(crate) ignore_policies: bool,
     /// `None` if no TLS option is set; an `https://` endpoint still turns TLS on.
     pub(crate) tls: Option<quorate_tls::ClientOptions>,
     pub(crate) authentication: Authentication,
@@ -72,6 +75,8 @@ impl Default for Builder {
                 connect_timeout: Self::CONNECT_TIMEOUT,
                 balancer: BalancerConfig::default(),
                 client_name: concat!("quorate/", env!("CARGO_PKG_VERSION")).to_owned(),
+                identity: Identity::default(),
+                ignore_policies: false,
                 tls: None,
                 authentication: Authentication::None,
             },
@@ -233,7 +238,7 @@ impl Builder {
         let mut options = self.options;
         options.backup_credentials = self.security.backup_credentials(&variable)?;
         (options.tls, options.authentication) = self.security.resolve(&variable)?;
-        let variable = |name| {
+        let variable = |name: &str| {
             let value = input::trim(&variable(name)?).to_owned();
             (!value.is_empty()).then_some(value)
         };
@@ -262,6 +267,11 @@ impl Builder {
             set.map_err(|error| Error::new(ErrorCode::InvalidArgument, error.to_string()))?;
         }
         options.check()?;
+        options.identity = options.identity.resolve(&options.namespace, variable)?;
+        if let Some(text) = variable("QUORATE_IGNORE_POLICIES") {
+            options.ignore_policies |=
+                input::named("QUORATE_IGNORE_POLICIES", &text, input::boolean)?;
+        }
         Ok(options)
     }
 }

@@ -14,6 +14,7 @@
 //!
 //! Its parts, from the outside in:
 //! - [`Client`] and [`Builder`]: what a program holds, and its options;
+//! - [`Client::admit`]: a provider's caller lists and limits;
 //! - [`kv`]: records, ranges, transactions;
 //! - [`lease`]: times to live, renewed in the background;
 //! - [`watch`]: changes of keys as a stream;
@@ -27,6 +28,7 @@
 
 #[cfg(any(feature = "reqwest", feature = "tonic", feature = "tower"))]
 pub mod adapters;
+mod admission;
 mod backup;
 mod builder;
 mod client;
@@ -37,6 +39,7 @@ mod engine;
 mod error;
 mod health;
 mod holding;
+mod identity;
 pub mod kv;
 pub mod lease;
 pub mod lock;
@@ -44,6 +47,7 @@ mod metrics;
 mod registration;
 mod security;
 mod status;
+mod traffic;
 pub mod watch;
 
 /// Authenticated gRPC channels for the `quorate` command line. Not a stable API.
@@ -54,6 +58,7 @@ pub mod raw {
     pub use crate::error::denial;
 }
 
+pub use admission::{Admission, Refusal, ServicePolicy};
 pub use builder::Builder;
 pub use client::Client;
 pub use discovery::{
@@ -64,11 +69,13 @@ pub use engine::session::registrations::InstanceUpdate;
 pub use engine::view::CacheState;
 pub use error::{Error, ErrorCode};
 pub use health::Check;
+pub use identity::caller_of_certificate_der;
 pub use metrics::{BackupMetrics, Metrics, ServiceCounts};
 pub use quorate_balance::{
     Algorithm, BalancerConfig, BreakerConfig, MAX_REPICKS, Outcome, OutlierConfig,
     RetryBudgetConfig, Setting, SettingError, SlowStartConfig, UnknownAlgorithm, Why,
 };
+pub use quorate_policy::{CALLER_HEADER, caller_of_certificate};
 pub use quorate_types::{Instance, InstanceStatus, RemovalReason, Selector, ServiceKey};
 pub use registration::{Registered, Registration};
 pub use status::{ServerInfo, ServerStatus};

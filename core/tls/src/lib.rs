@@ -23,7 +23,7 @@ pub use self::explain::{TLS_REQUIRED, certificate_defect, explain};
 pub use self::files::{Usage, read_certificates, read_key, read_roots};
 pub use self::reloading::Reloading;
 pub use self::stream::Stream;
-pub use self::verifier::has_uri_prefix;
+pub use self::verifier::{has_uri_prefix, uri_names};
 
 /// The cryptography of every connection.
 #[must_use]

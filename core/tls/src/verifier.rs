@@ -13,10 +13,16 @@ use webpki::EndEntityCert;
 /// Whether a certificate has exactly one URI among its names, as SPIFFE requires, and that begins with `prefix`.
 #[must_use]
 pub fn has_uri_prefix(certificate: &CertificateDer<'_>, prefix: &str) -> bool {
-    EndEntityCert::try_from(certificate).is_ok_and(|certificate| {
-        let uris: Vec<&str> = certificate.valid_uri_names().collect();
-        matches!(uris[..], [uri] if uri.starts_with(prefix))
-    })
+    matches!(&uri_names(certificate)[..], [uri] if uri.starts_with(prefix))
+}
+
+/// The URIs among the names of a certificate in DER; none if it cannot be read.
+#[must_use]
+pub fn uri_names(certificate: &[u8]) -> Vec<String> {
+    match EndEntityCert::try_from(&CertificateDer::from(certificate)) {
+        Ok(certificate) => certificate.valid_uri_names().map(str::to_owned).collect(),
+        Err(_) => Vec::new(),
+    }
 }
 
 #[derive(Debug)]

@@ -37,7 +37,7 @@ pub(crate) struct Kept {
     pub(crate) snapshot: v1::ServiceSnapshot,
 }
 
-/// Why bytes are not a view of this service.
+/// Why bytes are not a cache file of this service.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Unusable {
     /// Not ours, or of another format.
@@ -50,38 +50,71 @@ pub(crate) enum Unusable {
     Payload,
 }
 
+/// What a file says about its payload.
+pub(super) struct Header {
+    pub(super) cluster: u64,
+    pub(super) epoch: u64,
+    pub(super) revision: u64,
+    pub(super) written_at: SystemTime,
+}
+
 /// The file's content.
 pub(crate) fn encode(service: &ServiceKey, kept: Kept) -> Vec<u8> {
     let mut snapshot = kept.snapshot;
     snapshot.service = Some(service.into());
     let version = snapshot.version.unwrap_or_default();
-    let written_at = kept
-        .written_at
-        .duration_since(UNIX_EPOCH)
-        .unwrap_or_default()
-        .as_millis();
-    let length = snapshot.encoded_len();
-    let mut bytes = Vec::with_capacity(HEADER + length);
-    bytes.extend_from_slice(MAGIC);
+    let header = Header {
+        cluster: kept.cluster,
+        epoch: version.epoch,
+        revision: version.revision,
+        written_at: kept.written_at,
+    };
+    seal(MAGIC, &header, &snapshot.encode_to_vec())
+}
+
+/// Reads what [`encode`] gave for the same service.
+pub(crate) fn decode(service: &ServiceKey, bytes: &[u8]) -> Result<Kept, Unusable> {
+    let (header, payload) = unseal(MAGIC, bytes)?;
+    let snapshot = v1::ServiceSnapshot::decode(payload).map_err(|_| Unusable::Payload)?;
+    if snapshot.service.as_ref() != Some(&service.into()) {
+        return Err(Unusable::Payload);
+    }
+    Ok(Kept {
+        cluster: header.cluster,
+        written_at: header.written_at,
+        snapshot,
+    })
+}
+
+/// A payload behind its header and checksum.
+pub(super) fn seal(magic: &[u8; 8], header: &Header, payload: &[u8]) -> Vec<u8> {
+    let written_at = header.written_at.duration_since(UNIX_EPOCH);
+    let written_at = written_at.unwrap_or_default().as_millis();
+    let mut bytes = Vec::with_capacity(HEADER + payload.len());
+    bytes.extend_from_slice(magic);
     bytes.extend_from_slice(&FORMAT.to_le_bytes());
     bytes.extend_from_slice(&[0; 4]);
-    bytes.extend_from_slice(&kept.cluster.to_le_bytes());
-    bytes.extend_from_slice(&version.epoch.to_le_bytes());
-    bytes.extend_from_slice(&version.revision.to_le_bytes());
+    bytes.extend_from_slice(&header.cluster.to_le_bytes());
+    bytes.extend_from_slice(&header.epoch.to_le_bytes());
+    bytes.extend_from_slice(&header.revision.to_le_bytes());
     bytes.extend_from_slice(&u64::try_from(written_at).unwrap_or(u64::MAX).to_le_bytes());
-    bytes.extend_from_slice(&u32::try_from(length).unwrap_or(u32::MAX).to_le_bytes());
-    bytes.extend_from_slice(&snapshot.encode_to_vec());
+    bytes.extend_from_slice(
+        &u32::try_from(payload.len())
+            .unwrap_or(u32::MAX)
+            .to_le_bytes(),
+    );
+    bytes.extend_from_slice(payload);
     let checksum = crc32c::crc32c(&bytes[COVERED..]);
     bytes[12..COVERED].copy_from_slice(&checksum.to_le_bytes());
     bytes
 }
 
-/// Reads what [`encode`] gave for the same service.
-pub(crate) fn decode(service: &ServiceKey, bytes: &[u8]) -> Result<Kept, Unusable> {
-    let (Some(magic), Some(format)) = (bytes.get(..8), u32_at(bytes, 8)) else {
+/// Reads what [`seal`] gave for the same magic.
+pub(super) fn unseal<'a>(magic: &[u8; 8], bytes: &'a [u8]) -> Result<(Header, &'a [u8]), Unusable> {
+    let (Some(found), Some(format)) = (bytes.get(..8), u32_at(bytes, 8)) else {
         return Err(Unusable::Length);
     };
-    if magic != MAGIC || format != FORMAT {
+    if found != magic || format != FORMAT {
         return Err(Unusable::Foreign);
     }
     let (Some(checksum), Some(length), Some(payload)) =
@@ -95,25 +128,24 @@ pub(crate) fn decode(service: &ServiceKey, bytes: &[u8]) -> Result<Kept, Unusabl
     if checksum != crc32c::crc32c(&bytes[COVERED..]) {
         return Err(Unusable::Checksum);
     }
-    let snapshot = v1::ServiceSnapshot::decode(payload).map_err(|_| Unusable::Payload)?;
-    if snapshot.service.as_ref() != Some(&service.into()) {
-        return Err(Unusable::Payload);
-    }
     let number = |at| u64_at(bytes, at).ok_or(Unusable::Length);
-    let (cluster, millis) = (number(16)?, number(40)?);
-    let written_at = UNIX_EPOCH
-        .checked_add(Duration::from_millis(millis))
-        .ok_or(Unusable::Payload)?;
-    Ok(Kept {
-        cluster,
-        written_at,
-        snapshot,
-    })
+    let written_at = UNIX_EPOCH.checked_add(Duration::from_millis(number(40)?));
+    let header = Header {
+        cluster: number(16)?,
+        epoch: number(24)?,
+        revision: number(32)?,
+        written_at: written_at.ok_or(Unusable::Payload)?,
+    };
+    Ok((header, payload))
+}
+
+pub(crate) fn file_name(service: &ServiceKey) -> String {
+    file_stem(service) + EXTENSION
 }
 
 /// A name that no service name can turn into a path: what people can read of it, then a hash of
 /// all of it.
-pub(crate) fn file_name(service: &ServiceKey) -> String {
+pub(super) fn file_stem(service: &ServiceKey) -> String {
     let full = format!("{}\0{}", service.namespace(), service.name());
     let readable: String = format!("{}.{}", service.namespace(), service.name())
         .chars()
@@ -124,7 +156,7 @@ pub(crate) fn file_name(service: &ServiceKey) -> String {
         .take(80)
         .collect();
     let hash = xxhash_rust::xxh3::xxh3_128(full.as_bytes());
-    format!("{readable}-{hash:032x}{EXTENSION}")
+    format!("{readable}-{hash:032x}")
 }
 
 fn u32_at(bytes: &[u8], at: usize) -> Option<u32> {

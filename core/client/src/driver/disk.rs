@@ -1,4 +1,4 @@
-//! The cache directory: one file per service, replaced as a whole or not at all.
+//! The cache directory: a file for each service's view and one for its policy, each replaced as a whole or not at all.
 //!
 //! A file is written under a name of its own, synced, renamed over the old one, and the directory
 //! synced: whoever reads, at whatever moment and after whatever crash, finds the old view or the
@@ -12,10 +12,12 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, SystemTime};
 
+use quorate_proto::v1;
 use quorate_types::ServiceKey;
 
 pub(crate) use super::cache_file::Kept;
-use super::cache_file::{self, EXTENSION, LARGEST};
+use super::cache_file::{self, LARGEST, Unusable};
+use super::policy_file;
 
 /// A temporary file this old was left by a process that died.
 const ABANDONED: Duration = Duration::from_secs(600);
@@ -51,7 +53,25 @@ impl Disk {
 
     /// What an earlier run left of a service.
     pub(crate) fn load(&self, service: &ServiceKey) -> Option<Kept> {
-        let path = self.directory.join(cache_file::file_name(service));
+        self.read(service, &cache_file::file_name(service), cache_file::decode)
+    }
+
+    /// The policy that an earlier run left, and its cluster.
+    pub(crate) fn load_policy(&self, service: &ServiceKey) -> Option<(u64, v1::ServicePolicy)> {
+        self.read(
+            service,
+            &policy_file::file_name(service),
+            policy_file::decode,
+        )
+    }
+
+    fn read<T>(
+        &self,
+        service: &ServiceKey,
+        name: &str,
+        decode: fn(&ServiceKey, &[u8]) -> Result<T, Unusable>,
+    ) -> Option<T> {
+        let path = self.directory.join(name);
         let bytes = match read_bounded(&path) {
             Ok(bytes) => bytes,
             Err(error) if error.kind() == io::ErrorKind::NotFound => return None,
@@ -61,7 +81,7 @@ impl Disk {
                 return None;
             }
         };
-        match cache_file::decode(service, &bytes) {
+        match decode(service, &bytes) {
             Ok(kept) => Some(kept),
             Err(unusable) => {
                 self.counts.bad.fetch_add(1, Ordering::Relaxed);
@@ -77,14 +97,28 @@ impl Disk {
     /// Writes a service's view, in place of what is there.
     pub(crate) fn save(&self, service: &ServiceKey, kept: Kept) {
         let bytes = cache_file::encode(service, kept);
-        let name = cache_file::file_name(service);
+        self.write(service, &cache_file::file_name(service), &bytes);
+    }
+
+    /// The same for its policy.
+    pub(crate) fn save_policy(
+        &self,
+        service: &ServiceKey,
+        cluster: u64,
+        policy: v1::ServicePolicy,
+    ) {
+        let bytes = policy_file::encode(service, cluster, policy);
+        self.write(service, &policy_file::file_name(service), &bytes);
+    }
+
+    fn write(&self, service: &ServiceKey, name: &str, bytes: &[u8]) {
         let result = if bytes.len() as u64 > LARGEST {
             Err(io::Error::new(
                 io::ErrorKind::FileTooLarge,
                 format!("{} bytes exceeds the limit of {LARGEST}", bytes.len()),
             ))
         } else {
-            self.replace(&name, &bytes)
+            self.replace(name, bytes)
         };
         match result {
             Ok(()) => {
@@ -140,11 +174,12 @@ impl Disk {
         let Ok(entries) = fs::read_dir(&self.directory) else {
             return;
         };
-        let marker = format!("{EXTENSION}.");
+        let markers = [cache_file::EXTENSION, policy_file::EXTENSION].map(|end| format!("{end}."));
         for entry in entries.flatten() {
             let name = entry.file_name();
             let name = name.to_string_lossy();
-            let ours = name.ends_with(UNFINISHED) && name.contains(&marker);
+            let ours =
+                name.ends_with(UNFINISHED) && markers.iter().any(|marker| name.contains(marker));
             let modified = entry.metadata().and_then(|meta| meta.modified());
             let old = modified.is_ok_and(|modified| {
                 SystemTime::now()
@@ -201,7 +236,6 @@ fn sync_directory(_directory: &Path) -> io::Result<()> {
 
 #[cfg(test)]
 mod tests {
-    use quorate_proto::v1;
     use quorate_types::Instance;
 
     use super::*;

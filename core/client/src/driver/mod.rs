@@ -13,6 +13,7 @@ pub(crate) mod leader_check;
 pub(crate) mod leases;
 mod login;
 mod multiplex;
+mod policy_file;
 pub(crate) mod promotion;
 pub(crate) mod servers;
 pub(crate) mod session;

@@ -5,6 +5,7 @@ pub(crate) mod backoff;
 pub(crate) mod cluster;
 pub(crate) mod denied_lease;
 pub(crate) mod leases;
+pub(crate) mod policies;
 pub(crate) mod promotion;
 pub(crate) mod servers;
 pub(crate) mod session;

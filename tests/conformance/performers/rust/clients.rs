@@ -35,7 +35,10 @@ pub(crate) fn open(arguments: &mut Arguments) -> Done {
     if let Some(client_name) = arguments.text("client_name")? {
         builder = builder.client_name(client_name);
     }
-    let security: [(&str, Setter); 10] = [
+    builder = builder.ignore_policies(arguments.flag("ignore_policies")?);
+    let setters: [(&str, Setter); 12] = [
+        ("caller", Builder::caller),
+        ("zone", Builder::zone),
         ("tls_ca", Builder::tls_ca),
         ("tls_cert", Builder::tls_cert),
         ("tls_key", Builder::tls_key),
@@ -47,7 +50,7 @@ pub(crate) fn open(arguments: &mut Arguments) -> Done {
         ("token", Builder::token),
         ("backup_credentials", Builder::backup_credentials),
     ];
-    for (key, set) in security {
+    for (key, set) in setters {
         if let Some(value) = arguments.text(key)? {
             builder = set(builder, value);
         }

@@ -16,6 +16,8 @@ mod discovery;
 mod holdings;
 mod keys;
 mod names;
+mod picks;
+mod policies;
 mod values;
 mod watches;
 
@@ -89,10 +91,14 @@ async fn dispatch(op: &str, arguments: &mut Arguments) -> Done {
         "discover" => discovery::discover(arguments).await,
         "view" => discovery::view(arguments),
         "list_services" => discovery::list_services(arguments).await,
-        "pick" => discovery::pick(arguments),
-        "report" => discovery::report(arguments),
-        "may_retry" => discovery::may_retry(arguments),
-        "pick_many" => discovery::pick_many(arguments),
+        "pick" => picks::pick(arguments),
+        "report" => picks::report(arguments),
+        "may_retry" => picks::may_retry(arguments),
+        "pick_many" => picks::pick_many(arguments),
+        "policy" => policies::policy(arguments),
+        "admit" => policies::admit(arguments).await,
+        "admit_many" => policies::admit_many(arguments).await,
+        "release" => policies::release(arguments),
         "watch_service" => watches::watch_service(arguments),
         "watch" => watches::watch(arguments),
         "observe" => watches::observe(arguments),

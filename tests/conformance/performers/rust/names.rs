@@ -7,7 +7,7 @@ use futures::future::AbortHandle;
 use quorate::election::Leadership;
 use quorate::lease::Lease;
 use quorate::lock::LockGuard;
-use quorate::{Client, Pick, Registered};
+use quorate::{Admission, Client, Pick, Registered};
 use quorate_tests::conformance::line::{Answer, Fields};
 
 use crate::arguments::Arguments;
@@ -20,6 +20,7 @@ pub(crate) enum Thing {
     Registration(Arc<Registered>),
     Watch(Arc<tokio::sync::Mutex<Items>>, AbortHandle),
     Pick(Pick),
+    Admission(Admission),
     Holding(Arc<Holding>),
 }
 

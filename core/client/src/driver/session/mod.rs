@@ -5,7 +5,7 @@
 //! answers come back through one-shot channels. No lock is held while anything waits.
 
 use std::collections::HashMap;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
@@ -16,6 +16,7 @@ use quorate_types::{Error, ErrorCode, Instance, RemovalReason, ServiceKey};
 use tokio::sync::{Notify, oneshot};
 use tokio_util::sync::CancellationToken;
 
+use self::provider::Provider;
 use self::task::Task;
 use super::disk::{Disk, DiskCounts};
 use super::now;
@@ -25,19 +26,24 @@ use crate::builder::Options;
 use crate::discovery::service::{Clock, Service};
 use crate::engine::promotion::Site;
 use crate::engine::session::pair::Sessions;
-use crate::engine::session::registrations::{InstanceUpdate, Name, Notice, Owner};
+use crate::engine::session::registrations::{Notice, Owner};
 use crate::engine::session::{Output, Settings, Ticket};
 use crate::engine::view::CacheState;
+use crate::identity::Identity;
 use crate::metrics::Metrics;
 use crate::registration::Standing;
 
+mod governing;
 mod link;
+pub(crate) mod provider;
+mod registering;
+mod reporter;
 mod site;
 pub(crate) mod task;
 #[cfg(test)]
 mod tests;
 
-/// Most services one client follows at a time.
+/// Most services one client follows at a time, and most whose policy it receives for `admit`.
 const MOST_SERVICES: usize = 10_000;
 /// A service nobody used for this long is no longer followed.
 const IDLE_MINUTES: u64 = 15;
@@ -46,7 +52,7 @@ const IDLE_MINUTES: u64 = 15;
 const ROTATE_AFTER: Duration = Duration::from_secs(600);
 
 /// The followed services by name: all are of the client's namespace.
-type Index = HashMap<Box<str>, Arc<Service>>;
+type Index<T = Service> = HashMap<Box<str>, Arc<T>>;
 
 /// What the session needs of the client's options.
 #[derive(Clone, Debug)]
@@ -56,6 +62,14 @@ pub(crate) struct DiscoveryOptions {
     pub(crate) balancer: BalancerConfig,
     /// Whether there is a cache on disk to be asked first.
     pub(crate) loads: bool,
+    pub(crate) obeys_policies: bool,
+}
+
+/// Which of a service's cache files are to be read.
+pub(crate) struct Load {
+    service: ServiceKey,
+    view: bool,
+    policy: bool,
 }
 
 /// The callers' side of the session; cheap to clone.
@@ -70,6 +84,11 @@ pub(crate) struct Shared {
     pub(crate) wake: Notify,
     /// The followed services, to be looked up without a lock.
     index: ArcSwap<Index>,
+    /// The same for `admit`. They are never forgotten.
+    pub(crate) providers: ArcSwap<Index<Provider>>,
+    pub(crate) identity: ArcSwap<Identity>,
+    /// Whether the demand for fleet limits is to be reported before its next turn.
+    demand_requested: AtomicBool,
     pub(crate) clock: Arc<Clock>,
     options: DiscoveryOptions,
     disk_counts: Arc<DiskCounts>,
@@ -82,8 +101,8 @@ pub(crate) struct Core {
     standings: HashMap<Owner, Weak<Standing>>,
     /// For the task.
     pub(crate) outputs: Vec<(Site, Output)>,
-    /// Services whose file is to be read.
-    pub(crate) loads: Vec<ServiceKey>,
+    pub(crate) loads: Vec<Load>,
+    has_registered: bool,
     last_number: u64,
     random: fastrand::Rng,
     closed: bool,
@@ -105,6 +124,7 @@ impl SessionDriver {
             rotate_after: (servers.len() > 1).then_some(ROTATE_AFTER),
             majority: options.majority,
             selectors: options.selectors.clone(),
+            obeys_policies: !options.ignore_policies,
         };
         let configured = options
             .static_instances
@@ -118,18 +138,21 @@ impl SessionDriver {
             configured,
             balancer: options.balancer.clone(),
             loads: options.cache_dir.is_some(),
+            obeys_policies: !options.ignore_policies,
         };
         let counts = Arc::new(DiskCounts::default());
         let disk = options
             .cache_dir
             .clone()
             .map(|directory| Disk::new(directory, Arc::clone(&counts)));
-        let engine = Sessions::new(
+        let mut engine = Sessions::new(
             settings(sites.primary()),
             sites.backup().map(settings),
             &mut random,
         );
-        let driver = Self::new(engine, discovery, counts, random.fork());
+        engine.identify(&options.identity.to_wire());
+        let identity = options.identity.clone();
+        let driver = Self::new(engine, discovery, identity, counts, random.fork());
         let task = Task::new(
             Arc::clone(&driver.shared),
             sites,
@@ -144,6 +167,7 @@ impl SessionDriver {
     fn new(
         engine: Sessions,
         options: DiscoveryOptions,
+        identity: Identity,
         disk_counts: Arc<DiskCounts>,
         random: fastrand::Rng,
     ) -> Self {
@@ -155,12 +179,18 @@ impl SessionDriver {
                     standings: HashMap::new(),
                     outputs: Vec::new(),
                     loads: Vec::new(),
+
+                    has_registered: false,
+
                     last_number: 0,
                     random,
                     closed: false,
                 }),
                 wake: Notify::new(),
                 index: ArcSwap::default(),
+                providers: ArcSwap::default(),
+                identity: ArcSwap::from_pointee(identity),
+                demand_requested: AtomicBool::new(false),
                 clock: Arc::new(Clock::new()),
                 options,
                 disk_counts,
@@ -168,105 +198,12 @@ impl SessionDriver {
         }
     }
 
-    /// Registers an instance and waits until a server has it. If this future is dropped, nothing
-    /// stays registered.
-    pub(crate) async fn register(
-        &self,
-        service: ServiceKey,
-        instance: Instance,
-    ) -> Result<(Arc<Standing>, u64), Error> {
-        let name = Name::new((service, instance.id.clone()));
-        let (standing, waiting) = {
-            let mut core = self.shared.core.lock();
-            let (ticket, answer) = core.ticket()?;
-            core.last_number += 1;
-            let owner = core.last_number;
-            let standing = Arc::new(Standing::new(Arc::clone(&name), owner));
-            core.standings.insert(owner, Arc::downgrade(&standing));
-            core.engine.register(now(), &name, instance, owner, ticket);
-            core.settle();
-            let waiting = Waiting {
-                driver: self.clone(),
-                ticket,
-                answer: Some(answer),
-                withdraw: Some((name, owner)),
-            };
-            (standing, waiting)
-        };
-        self.shared.wake.notify_one();
-        let answer = waiting.wait().await;
-        if answer.is_err() {
-            self.shared.core.lock().standings.remove(&standing.owner);
-        }
-        let revision = answer?;
-        standing.set_revision(revision);
-        Ok((standing, revision))
-    }
-
-    /// Changes a registration and waits until a server has it.
-    pub(crate) async fn update(
-        &self,
-        standing: &Standing,
-        update: InstanceUpdate,
-    ) -> Result<u64, Error> {
-        self.ask(|core, ticket| {
-            core.engine
-                .update(now(), &standing.name, standing.owner, update, ticket);
-        })?
-        .wait()
-        .await
-    }
-
-    /// Ends a registration and waits until a server knows.
-    pub(crate) async fn deregister(&self, standing: &Standing) -> Result<(), Error> {
-        self.ask(|core, ticket| {
-            core.standings.remove(&standing.owner);
-            core.engine
-                .deregister(now(), &standing.name, standing.owner, ticket);
-        })?
-        .wait()
-        .await?;
-        Ok(())
-    }
-
-    /// What a check has found.
-    pub(crate) fn set_health(&self, name: &Name, owner: Owner, healthy: bool) {
-        self.shared
-            .core
-            .lock()
-            .engine
-            .primary
-            .set_health(name, owner, healthy);
-        self.shared.wake.notify_one();
-    }
-
-    /// Ends a registration without waiting.
-    pub(crate) fn deregister_in_background(&self, name: &Name, owner: Owner) {
-        let mut core = self.shared.core.lock();
-        core.standings.remove(&owner);
-        if !core.closed {
-            core.engine.primary.deregister(now(), name, owner, None);
-            core.settle();
-        }
-        drop(core);
-        self.shared.wake.notify_one();
-    }
-
     /// The service, followed from now on if it was not.
     pub(crate) fn follow(&self, key: ServiceKey) -> Result<Arc<Service>, Error> {
         let mut core = self.shared.core.lock();
-        if core.closed {
-            return Err(closed());
-        }
         let index = self.shared.index.load_full();
-        if let Some(service) = index.get(key.name()) {
-            return Ok(Arc::clone(service));
-        }
-        if index.len() >= MOST_SERVICES {
-            return Err(Error::new(
-                ErrorCode::ResourceExhausted,
-                format!("subscription limit reached ({MOST_SERVICES} services per client)"),
-            ));
+        if let Some(service) = core.existing(&index, &key)? {
+            return Ok(service);
         }
         let mut balancer = self.shared.options.balancer.clone();
         balancer.seed = core.random.u64(..);
@@ -275,6 +212,7 @@ impl SessionDriver {
             Arc::clone(&self.shared.clock),
             balancer,
         ));
+        self.shared.route(&core, &service);
         let mut index = HashMap::clone(&index);
         index.insert(key.name().into(), Arc::clone(&service));
         self.shared.index.store(Arc::new(index));
@@ -282,7 +220,12 @@ impl SessionDriver {
         let configured = options.configured.get(&key).cloned().unwrap_or_default();
         core.engine.follow(now(), &key, configured, options.loads);
         if options.loads {
-            core.loads.push(key);
+            let policy = self.shared.starts_loading_policy(&mut core, &key);
+            core.loads.push(Load {
+                service: key,
+                view: true,
+                policy,
+            });
         }
         core.settle();
         drop(core);
@@ -336,27 +279,17 @@ impl SessionDriver {
         metrics.cache_files_written = disk.written.load(Ordering::Relaxed);
         metrics.cache_files_failed = disk.failed.load(Ordering::Relaxed);
     }
-
-    fn ask(&self, question: impl FnOnce(&mut Core, Ticket)) -> Result<Waiting, Error> {
-        let mut core = self.shared.core.lock();
-        let (ticket, answer) = core.ticket()?;
-        question(&mut core, ticket);
-        core.settle();
-        drop(core);
-        self.shared.wake.notify_one();
-        Ok(Waiting {
-            driver: self.clone(),
-            ticket,
-            answer: Some(answer),
-            withdraw: None,
-        })
-    }
 }
 
 impl Shared {
     /// All followed services.
     pub(crate) fn services(&self) -> Arc<Index> {
         self.index.load_full()
+    }
+
+    /// Whether the task has periodic work.
+    fn is_busy(&self) -> bool {
+        !self.index.load().is_empty() || !self.providers.load().is_empty()
     }
 
     /// No longer follows services that nobody holds and nobody used for a while.
@@ -398,6 +331,21 @@ impl Shared {
 }
 
 impl Core {
+    /// The service's entry in an index; `None` if one is to be added.
+    fn existing<T>(&self, index: &Index<T>, key: &ServiceKey) -> Result<Option<Arc<T>>, Error> {
+        if self.closed {
+            return Err(closed());
+        }
+        let found = index.get(key.name()).cloned();
+        if found.is_none() && index.len() >= MOST_SERVICES {
+            return Err(Error::new(
+                ErrorCode::ResourceExhausted,
+                format!("subscription limit reached ({MOST_SERVICES} services per client)"),
+            ));
+        }
+        Ok(found)
+    }
+
     fn ticket(&mut self) -> Result<(Ticket, oneshot::Receiver<Result<u64, Error>>), Error> {
         if self.closed {
             return Err(closed());
@@ -440,47 +388,6 @@ impl Core {
                 self.standings.remove(&owner);
             }
             None => {}
-        }
-    }
-}
-
-/// A caller that waits for its answer, and what happens if it stops waiting.
-struct Waiting {
-    driver: SessionDriver,
-    ticket: Ticket,
-    answer: Option<oneshot::Receiver<Result<u64, Error>>>,
-    /// A registration nobody would know how to end.
-    withdraw: Option<(Name, Owner)>,
-}
-
-impl Waiting {
-    async fn wait(mut self) -> Result<u64, Error> {
-        let Some(answer) = self.answer.as_mut() else {
-            return Err(closed());
-        };
-        // The sender only goes away unanswered with the task.
-        let answer = answer.await.unwrap_or_else(|_| Err(closed()));
-        self.answer = None;
-        answer
-    }
-}
-
-impl Drop for Waiting {
-    fn drop(&mut self) {
-        if self.answer.is_none() {
-            return;
-        }
-        {
-            let mut core = self.driver.shared.core.lock();
-            // The answer may be there already, unread.
-            if core.answers.remove(&self.ticket).is_some() {
-                core.engine.abandon(self.ticket);
-                core.settle();
-            }
-        }
-        match &self.withdraw {
-            Some((name, owner)) => self.driver.deregister_in_background(name, *owner),
-            None => self.driver.shared.wake.notify_one(),
         }
     }
 }

@@ -77,6 +77,7 @@ impl SiteStream {
             }
             Output::Opened => {
                 self.certificate_rejected_at = None;
+                shared.request_demand();
                 if let Some(server) = self.link.server() {
                     self.servers.succeeded(server);
                 }

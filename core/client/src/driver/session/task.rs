@@ -5,13 +5,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
+use quorate_proto::v1;
 use quorate_types::ServiceKey;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep_until};
 use tokio_util::sync::CancellationToken;
 
+use super::reporter::Reporter;
 use super::site::SiteStream;
-use super::{Core, Shared, patience};
+use super::{Core, Load, Shared, patience};
 use crate::discovery::service::{Confirmed, Published, Service};
 use crate::driver::disk::{Disk, Kept};
 use crate::driver::now;
@@ -25,6 +27,13 @@ const TICK: Duration = Duration::from_secs(1);
 /// Files read at a time.
 const LOADS_AT_ONCE: usize = 8;
 
+/// What a [`Load`] has found.
+struct Loaded {
+    load: Load,
+    view: Option<Kept>,
+    policy: Option<(u64, v1::ServicePolicy)>,
+}
+
 /// The task's own things.
 pub(crate) struct Task {
     shared: Arc<Shared>,
@@ -34,8 +43,9 @@ pub(crate) struct Task {
     close_within: Duration,
     primary: SiteStream,
     backup: Option<Box<SiteStream>>,
+    reporter: Reporter,
     /// Files being read.
-    loads: JoinSet<(ServiceKey, Option<Kept>)>,
+    loads: JoinSet<Loaded>,
     /// Those not read yet at the last tick.
     slow_loads: BTreeSet<ServiceKey>,
     /// When what was read from disk was written.
@@ -65,6 +75,7 @@ impl Task {
             close_within,
             primary: stream(Site::Primary),
             backup: sites.backup().map(|_| Box::new(stream(Site::Backup))),
+            reporter: Reporter::new(now(), random),
             loads: JoinSet::new(),
             slow_loads: BTreeSet::new(),
             written: BTreeMap::new(),
@@ -90,21 +101,22 @@ impl Task {
             if self.closed {
                 break;
             }
-            let busy = !self.shared.services().is_empty();
+            let busy = self.shared.is_busy();
             tokio::select! {
                 biased;
                 () = advance(&mut self.primary, self.backup.as_deref_mut(), &self.shared) => {}
                 () = closing.cancelled(), if !told_to_close => {
                     told_to_close = true;
                     let mut core = self.shared.core.lock();
+                    self.reporter.report(&self.shared, core.engine.reporting());
                     core.engine.close(now(), patience(self.close_within));
                     core.settle();
                 }
                 () = self.shared.wake.notified() => {}
                 () = sleep_until(timer.unwrap_or_else(Instant::now)), if timer.is_some() => {}
                 Some(loaded) = self.loads.join_next() => {
-                    if let Ok((service, found)) = loaded {
-                        self.loaded(&service, found);
+                    if let Ok(loaded) = loaded {
+                        self.loaded(loaded);
                     }
                 }
                 Some(_) = self.saving.join_next() => {}
@@ -126,6 +138,8 @@ impl Task {
             core.engine.timer(now);
             // A health check's result reaches the backup's session here.
             core.settle();
+            shared.govern(&mut core, now);
+            self.reporter.advance(&shared, now, core.engine.reporting());
             self.primary.send(&mut core.engine, now);
             if let Some(backup) = &mut self.backup {
                 backup.send(&mut core.engine, now);
@@ -133,12 +147,14 @@ impl Task {
             core.settle();
             let outputs = std::mem::take(&mut core.outputs);
             while self.loads.len() < LOADS_AT_ONCE
-                && let Some(service) = core.loads.pop()
+                && let Some(load) = core.loads.pop()
             {
-                self.load(service);
+                self.load(load);
             }
             if outputs.is_empty() {
-                return core.engine.next_timer().map(Instant::from);
+                let report = shared.is_busy().then(|| self.reporter.next_timer());
+                let timers = core.engine.next_timer().into_iter().chain(report);
+                return timers.min().map(Instant::from);
             }
             let changed = self.publications(&core, &outputs);
             drop(core);
@@ -232,21 +248,30 @@ impl Task {
         service.publish(published);
     }
 
-    fn load(&mut self, service: ServiceKey) {
+    fn load(&mut self, load: Load) {
         let disk = self.disk.clone();
         self.loads.spawn_blocking(move || {
-            let found = disk.and_then(|disk| disk.load(&service));
-            (service, found)
+            let disk = |wanted: bool| disk.as_ref().filter(|_| wanted);
+            Loaded {
+                view: disk(load.view).and_then(|disk| disk.load(&load.service)),
+                policy: disk(load.policy).and_then(|disk| disk.load_policy(&load.service)),
+                load,
+            }
         });
     }
 
-    fn loaded(&mut self, service: &ServiceKey, found: Option<Kept>) {
-        if let Some(found) = &found {
-            self.written.insert(service.clone(), found.written_at);
+    fn loaded(&mut self, Loaded { load, view, policy }: Loaded) {
+        if let Some(view) = &view {
+            self.written.insert(load.service.clone(), view.written_at);
         }
-        let found = found.map(|found| (found.cluster, found.snapshot));
         let mut core = self.shared.core.lock();
-        core.engine.primary.loaded(service, found);
+        if load.policy {
+            core.engine.policies.loaded(&load.service, policy);
+        }
+        if load.view {
+            let view = view.map(|view| (view.cluster, view.snapshot));
+            core.engine.primary.loaded(&load.service, view);
+        }
         core.settle();
     }
 
@@ -273,10 +298,14 @@ impl Task {
         let Some(disk) = self.disk.clone() else {
             return;
         };
-        if !self.saving.is_empty() || self.unsaved.is_empty() {
+        if !self.saving.is_empty() {
             return;
         }
-        let core = self.shared.core.lock();
+        let mut core = self.shared.core.lock();
+        let policies = core.engine.policies.take_unsaved();
+        if policies.is_empty() && self.unsaved.is_empty() {
+            return;
+        }
         let written_at = SystemTime::now();
         let views: Vec<(ServiceKey, Kept)> = std::mem::take(&mut self.unsaved)
             .into_iter()
@@ -292,6 +321,10 @@ impl Task {
             .collect();
         drop(core);
         self.saving.spawn_blocking(move || {
+            // Policies first: a crash must not leave a view without its policy.
+            for (service, cluster, policy) in policies {
+                disk.save_policy(&service, cluster, policy);
+            }
             for (service, view) in views {
                 disk.save(&service, view);
             }
@@ -310,6 +343,7 @@ impl Task {
         self.save();
         if self.ticks.is_multiple_of(60) {
             self.shared.forget_idle(moment);
+            self.shared.core.lock().engine.forget_policies();
             let services = self.shared.services();
             self.written
                 .retain(|key, _| services.contains_key(key.name()));
@@ -338,6 +372,9 @@ impl Drop for Task {
         let unanswered = std::mem::take(&mut core.answers);
         drop(core);
         drop(unanswered);
+        for provider in self.shared.providers.load().values() {
+            provider.close();
+        }
         for service in self.shared.services().values() {
             let published = service.published();
             if !published.closed {

@@ -29,6 +29,8 @@ pub(super) fn options() -> Options {
         connect_timeout: Duration::from_secs(2),
         balancer: BalancerConfig::default(),
         client_name: "test".to_owned(),
+        identity: Default::default(),
+        ignore_policies: false,
         tls: None,
         authentication: Default::default(),
     }

@@ -8,6 +8,7 @@ use quorate_proto::v1::{self, session_event};
 use quorate_types::{Error, ErrorCode, ServiceKey};
 
 use super::connection::{Live, Phase};
+use super::governance::News;
 use super::registrations::Name;
 use super::{Output, Parting, Request, Session};
 
@@ -61,7 +62,15 @@ impl Session {
                 let why = format!("the server is shutting down: {}", drain.reason);
                 self.part(now, Parting::Drained(after), &why);
             }
-            _ => {}
+            session_event::Body::Policy(policy) => {
+                if let Some(service) = read_service(policy.service.as_ref()) {
+                    self.governance.received(service, policy);
+                }
+            }
+            session_event::Body::Ejections(ejections) => {
+                self.governance.inbox.push(News::Ejections(ejections));
+            }
+            session_event::Body::Quotas(quotas) => self.governance.inbox.push(News::Quotas(quotas)),
         }
     }
 
@@ -75,6 +84,7 @@ impl Session {
             self.settings.rotate_after,
             &mut self.random,
         ));
+        self.governance.session_opened(&opened);
         self.counts.opened += 1;
         self.counts.resumed += u64::from(opened.resumed);
         self.resume_token = opened.resume_token;
@@ -113,8 +123,15 @@ impl Session {
                     .acknowledged(now, &name, version, answer, &mut self.random);
             }
             Request::Subscription(service) => {
+                self.governance.assume_no_policy(&service);
                 self.subscriptions
                     .acknowledged(now, &service, answer, &mut self.random);
+            }
+            Request::PolicyWatch(service) => {
+                if let Err(error) = answer {
+                    self.governance
+                        .refused(now, service, error, &mut self.random);
+                }
             }
             Request::Close => self.finish(),
         }

@@ -8,6 +8,7 @@
 //!              ended, timer          │  connection       └─► next_message: what to say now,
 //!                                    │  registrations            everything queued in one message
 //!                                    │  subscriptions ─► views
+//!                                    │  governance
 //! ```
 //!
 //! Messages are pulled, not pushed: the driver asks for the next one when the stream has room.
@@ -18,20 +19,22 @@ use std::collections::{BTreeMap, HashMap};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use prost::Message;
-use quorate_proto::v1::{self, session_command::Body};
+use quorate_proto::v1;
 use quorate_types::{Error, ErrorCode, Selector, ServiceKey};
 
 use self::connection::{Phase, Verdict};
 use self::deadlines::Deadlines;
+use self::governance::Governance;
 use self::registrations::{Name, Notice, Registrations};
 use self::subscriptions::{ResyncCounts, Subscription, Subscriptions};
 use crate::engine::backoff::Backoff;
 
 mod calls;
 mod connection;
-mod deadlines;
+pub(crate) mod deadlines;
 mod events;
+pub(crate) mod governance;
+mod outgoing;
 pub(crate) mod pair;
 pub(crate) mod registrations;
 mod subscriptions;
@@ -40,10 +43,6 @@ mod tests;
 
 /// Names a caller that waits for an answer.
 pub(crate) type Ticket = u64;
-
-/// Most commands in one message, and about how many bytes: well below a proxy's limit for the whole stream.
-const BATCH: usize = 512;
-const BATCH_BYTES: usize = 256 * 1024;
 
 /// What the engine is told once.
 #[derive(Clone, Debug)]
@@ -60,6 +59,7 @@ pub(crate) struct Settings {
     pub(crate) majority: bool,
     /// By the service's name; all are valid.
     pub(crate) selectors: HashMap<String, String>,
+    pub(crate) obeys_policies: bool,
 }
 
 impl Settings {
@@ -127,6 +127,7 @@ pub(crate) enum Output {
 enum Request {
     Registration(Name, u64),
     Subscription(ServiceKey),
+    PolicyWatch(ServiceKey),
     Close,
 }
 
@@ -168,6 +169,7 @@ pub(crate) struct Session {
     callers_due: Deadlines<Ticket>,
     registrations: Registrations,
     subscriptions: Subscriptions,
+    governance: Governance,
     closing: Option<Closing>,
     last_failure: Option<String>,
     /// Whether the last stream was rejected, and no caller has come since.
@@ -193,6 +195,7 @@ impl Session {
             callers_due: Deadlines::default(),
             registrations: Registrations::default(),
             subscriptions: Subscriptions::default(),
+            governance: Governance::default(),
             closing: None,
             last_failure: None,
             is_rejected: false,
@@ -243,6 +246,7 @@ impl Session {
                 self.fail(ticket, error.clone());
             }
             self.subscriptions.rejected(error, ends != Ends::Calls);
+            self.governance.rejected(error);
             if ends == Ends::Registrations {
                 self.registrations.revoke_all(error);
             }
@@ -301,6 +305,7 @@ impl Session {
                     self.registrations.unanswered(&name, version);
                 }
                 Some(Request::Subscription(service)) => self.subscriptions.unanswered(&service),
+                Some(Request::PolicyWatch(service)) => self.governance.watch(&service),
                 Some(Request::Close) | None => {}
             }
         }
@@ -309,6 +314,7 @@ impl Session {
         }
         self.registrations.retry_due(now);
         self.subscriptions.fetch_due(now);
+        self.governance.retry_due(now);
         if self.closing.is_some_and(|closing| closing.deadline <= now) {
             self.finish();
         }
@@ -331,51 +337,12 @@ impl Session {
             self.callers_due.next(),
             self.registrations.next_retry().filter(|_| live),
             self.subscriptions.next_fetch().filter(|_| live),
+            self.governance.next_retry().filter(|_| live),
             self.closing.map(|closing| closing.deadline),
         ]
         .into_iter()
         .flatten()
         .min()
-    }
-
-    /// What to say now, if anything. To be called when the stream has room.
-    pub(crate) fn next_message(&mut self, now: Instant) -> Option<v1::SessionRequest> {
-        if std::mem::take(&mut self.open_unsent) {
-            return Some(one(
-                0,
-                Body::Open(v1::SessionOpen {
-                    client_id: self.settings.client_id.clone(),
-                    resume_token: self.resume_token.clone(),
-                    client_name: self.settings.client_name.clone(),
-                    ..Default::default()
-                }),
-            ));
-        }
-        let Phase::Live(live) = &mut self.phase else {
-            return None;
-        };
-        live.observe(now);
-        let heartbeat_wanted = live.heartbeat_wanted();
-        let mut commands = Vec::new();
-        if let Some(closing) = &mut self.closing {
-            if !std::mem::replace(&mut closing.said, true) {
-                let id = self.request(now, Request::Close);
-                commands.push(command(id, Body::Close(v1::SessionClose {})));
-            }
-        } else {
-            self.collect(now, &mut commands);
-        }
-        if commands.is_empty() && heartbeat_wanted {
-            self.counts.heartbeats += 1;
-            commands.push(command(0, Body::Heartbeat(v1::SessionHeartbeat {})));
-        }
-        if commands.is_empty() {
-            return None;
-        }
-        if let Phase::Live(live) = &mut self.phase {
-            live.sent(now, &mut self.random);
-        }
-        Some(v1::SessionRequest { commands })
     }
 
     /// Takes out what the driver must do.
@@ -422,37 +389,6 @@ impl Session {
     }
 
     // === Inside ===
-
-    fn collect(&mut self, now: Instant, commands: &mut Vec<v1::SessionCommand>) {
-        let mut bytes = 0;
-        while commands.len() < BATCH && bytes < BATCH_BYTES {
-            let next = if let Some((name, version, body)) =
-                self.registrations.next_to_send(self.settings.majority)
-            {
-                let id = self.request(now, Request::Registration(name, version));
-                command(id, body)
-            } else if let Some(service) = self.subscriptions.next_ended() {
-                let service = Some((&service).into());
-                command(0, Body::Unsubscribe(v1::SessionUnsubscribe { service }))
-            } else if let Some((service, mut body)) = self.subscriptions.next_to_send(now) {
-                body.selector = self.settings.selector(&service).1;
-                let id = self.request(now, Request::Subscription(service));
-                command(id, Body::Subscribe(body))
-            } else {
-                break;
-            };
-            bytes += next.encoded_len();
-            commands.push(next);
-        }
-    }
-
-    fn request(&mut self, now: Instant, request: Request) -> u64 {
-        self.last_request += 1;
-        self.requests.insert(self.last_request, request);
-        self.answers_due
-            .set(self.last_request, now + self.settings.request_timeout);
-        self.last_request
-    }
 
     fn await_answer(&mut self, now: Instant, ticket: Ticket) {
         self.callers_due
@@ -507,6 +443,7 @@ impl Session {
         self.answers_due.clear_all();
         self.registrations.session_broken();
         self.subscriptions.session_broken();
+        self.governance.session_broken();
         self.outputs.push(Output::Disconnect(parting));
         self.phase = Phase::Broken { until: now + wait };
         if wait.is_zero() {
@@ -542,18 +479,5 @@ impl Session {
         for service in self.subscriptions.take_changed() {
             self.outputs.push(Output::Changed(service));
         }
-    }
-}
-
-fn command(request_id: u64, body: Body) -> v1::SessionCommand {
-    v1::SessionCommand {
-        request_id,
-        body: Some(body),
-    }
-}
-
-fn one(request_id: u64, body: Body) -> v1::SessionRequest {
-    v1::SessionRequest {
-        commands: vec![command(request_id, body)],
     }
 }

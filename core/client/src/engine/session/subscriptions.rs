@@ -356,6 +356,11 @@ impl Subscriptions {
         self.services.get(service)
     }
 
+    /// Whether the service is followed, or the server may still think so.
+    pub(crate) fn involves(&self, service: &ServiceKey) -> bool {
+        self.services.contains_key(service) || self.ended.contains(service)
+    }
+
     /// All followed services.
     pub(crate) fn services(&self) -> impl Iterator<Item = &ServiceKey> {
         self.services.keys()

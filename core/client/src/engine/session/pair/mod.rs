@@ -13,13 +13,15 @@ use quorate_types::{Error, Instance, ServiceKey};
 
 use self::backup::Backup;
 use super::connection::Phase;
-use super::registrations::{InstanceUpdate, Name, Owner, Registrations};
+use super::registrations::{Name, Registrations};
 use super::{Ends, Output, Session, Settings, Ticket};
+use crate::engine::policies::Policies;
 use crate::engine::promotion::Site;
 use crate::engine::view::{CacheState, Departed, Version};
 use crate::metrics::BackupMetrics;
 
 mod backup;
+mod governing;
 mod merge;
 #[cfg(test)]
 mod tests;
@@ -45,6 +47,7 @@ pub(crate) struct Shown<'a> {
 pub(crate) struct Sessions {
     pub(crate) primary: Session,
     backup: Option<Box<Backup>>,
+    pub(crate) policies: Policies,
 }
 
 impl Sessions {
@@ -54,12 +57,18 @@ impl Sessions {
         backup: Option<Settings>,
         random: &mut fastrand::Rng,
     ) -> Self {
+        // Shorter than the request timeout, so that the first `admit` gets a decision within that.
+        let policies = Policies::new(settings.request_timeout.mul_f64(0.8));
         let mut primary = Session::new(settings, random.fork());
         let backup = backup.map(|settings| {
             primary.registrations = Registrations::journaled(false);
             Box::new(Backup::new(settings, random.fork()))
         });
-        Self { primary, backup }
+        Self {
+            primary,
+            backup,
+            policies,
+        }
     }
 
     /// The session for the events of a stream. Its end goes through [`ended`](Self::ended) or
@@ -108,7 +117,12 @@ impl Sessions {
     /// When to call [`timer`](Self::timer), and [`take_outputs`](Self::take_outputs) after it.
     pub(crate) fn next_timer(&self) -> Option<Instant> {
         let backup = self.backup.as_ref().and_then(|backup| backup.next_timer());
-        self.primary.next_timer().into_iter().chain(backup).min()
+        let timers = [
+            self.primary.next_timer(),
+            backup,
+            self.policies.next_timer(),
+        ];
+        timers.into_iter().flatten().min()
     }
 
     /// Takes out what the driver must do, each with the site whose stream it concerns.
@@ -122,33 +136,18 @@ impl Sessions {
         }
     }
 
-    pub(crate) fn register(
+    /// Has `change` register, update or deregister `name` in the primary's session. Either cluster may acknowledge it.
+    pub(crate) fn change(
         &mut self,
         now: Instant,
         name: &Name,
-        instance: Instance,
-        owner: Owner,
         ticket: Ticket,
+        change: impl FnOnce(&mut Session),
     ) {
-        self.primary.register(now, &name.0, instance, owner, ticket);
-        self.await_backup(now, name, ticket);
-    }
-
-    pub(crate) fn update(
-        &mut self,
-        now: Instant,
-        name: &Name,
-        owner: Owner,
-        update: InstanceUpdate,
-        ticket: Ticket,
-    ) {
-        self.primary.update(now, name, owner, update, ticket);
-        self.await_backup(now, name, ticket);
-    }
-
-    pub(crate) fn deregister(&mut self, now: Instant, name: &Name, owner: Owner, ticket: Ticket) {
-        self.primary.deregister(now, name, owner, Some(ticket));
-        self.await_backup(now, name, ticket);
+        change(&mut self.primary);
+        if let Some(backup) = &mut self.backup {
+            backup.await_change(now, &mut self.primary, name, ticket);
+        }
     }
 
     pub(crate) fn abandon(&mut self, ticket: Ticket) {
@@ -251,12 +250,6 @@ impl Sessions {
             if metrics.connected {
                 metrics.registrations = backup.session.registrations.accepted() as u64;
             }
-        }
-    }
-
-    fn await_backup(&mut self, now: Instant, name: &Name, ticket: Ticket) {
-        if let Some(backup) = &mut self.backup {
-            backup.await_change(now, &mut self.primary, name, ticket);
         }
     }
 

@@ -53,6 +53,7 @@ impl Bench {
             rotate_after: None,
             majority: false,
             selectors: Default::default(),
+            obeys_policies: true,
         };
         let random = &mut fastrand::Rng::with_seed(7);
         let mut bench = Self {
@@ -166,8 +167,10 @@ impl Bench {
 
     /// Registers with the owner and ticket 1.
     fn register(&mut self) {
-        self.sessions
-            .register(self.now, &name("a"), instance("a"), 1, 1);
+        let now = self.now;
+        self.sessions.change(now, &name("a"), 1, |primary| {
+            primary.register(now, &web(), instance("a"), 1, 1)
+        });
     }
 
     fn result(&self, ticket: Ticket) -> Option<Result<u64, ErrorCode>> {
@@ -338,7 +341,10 @@ fn a_deregistration_in_an_outage_waits_for_the_backup() {
     bench.register();
     bench.respond(Backup, 0);
     assert_eq!(bench.result(1), Some(Ok(9)));
-    bench.sessions.deregister(bench.now, &name("a"), 1, 2);
+    let now = bench.now;
+    bench.sessions.change(now, &name("a"), 2, |primary| {
+        primary.deregister(now, &name("a"), 1, Some(2))
+    });
     bench.pass(SECOND);
     assert_eq!(bench.result(2), None);
     assert_eq!(bench.respond(Backup, 0), "-a");

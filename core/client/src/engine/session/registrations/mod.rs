@@ -145,6 +145,13 @@ impl Registrations {
         self.enqueue(&name);
     }
 
+    /// Whether an instance of the service is registered, or the server may still think so.
+    pub(crate) fn involves(&self, service: &ServiceKey) -> bool {
+        let first = Name::new((service.clone(), String::new()));
+        let mut entries = self.entries.range(first..);
+        entries.next().is_some_and(|(name, _)| name.0 == *service)
+    }
+
     /// Changes what `owner` registered.
     pub(crate) fn update(
         &mut self,

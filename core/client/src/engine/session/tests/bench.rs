@@ -33,6 +33,7 @@ impl Bench {
             rotate_after: None,
             majority: false,
             selectors: Default::default(),
+            obeys_policies: true,
         };
         change(&mut settings);
         Self {

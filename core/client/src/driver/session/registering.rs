@@ -1,0 +1,160 @@
+//! The callers that register, update and deregister instances, and how they wait for a server.
+
+use std::sync::Arc;
+use std::time::Instant;
+
+use quorate_types::{Error, Instance, ServiceKey};
+use tokio::sync::oneshot;
+
+use super::{Core, SessionDriver, closed, now};
+use crate::engine::session::Ticket;
+use crate::engine::session::registrations::{InstanceUpdate, Name, Owner};
+use crate::registration::Standing;
+
+impl SessionDriver {
+    /// Registers an instance and waits until a server has it. If this future is dropped, nothing
+    /// stays registered.
+    pub(crate) async fn register(
+        &self,
+        service: ServiceKey,
+        instance: Instance,
+    ) -> Result<(Arc<Standing>, u64), Error> {
+        let name = Name::new((service, instance.id.clone()));
+        let (standing, waiting) = {
+            let mut core = self.shared.core.lock();
+            let (ticket, answer) = core.ticket()?;
+            core.last_number += 1;
+            let owner = core.last_number;
+            let standing = Arc::new(Standing::new(Arc::clone(&name), owner));
+            core.standings.insert(owner, Arc::downgrade(&standing));
+            self.shared.identify(&mut core, &name.0, &instance);
+            let now = now();
+            core.engine.change(now, &name, ticket, |primary| {
+                primary.register(now, &name.0, instance, owner, ticket);
+            });
+            core.settle();
+            let waiting = Waiting {
+                driver: self.clone(),
+                ticket,
+                answer: Some(answer),
+                withdraw: Some((name, owner)),
+            };
+            (standing, waiting)
+        };
+        self.shared.wake.notify_one();
+        let answer = waiting.wait().await;
+        if answer.is_err() {
+            self.shared.core.lock().standings.remove(&standing.owner);
+        }
+        let revision = answer?;
+        standing.set_revision(revision);
+        Ok((standing, revision))
+    }
+
+    /// Changes a registration and waits until a server has it.
+    pub(crate) async fn update(
+        &self,
+        standing: &Standing,
+        update: InstanceUpdate,
+    ) -> Result<u64, Error> {
+        self.ask(|core, now, ticket| {
+            core.engine.change(now, &standing.name, ticket, |primary| {
+                primary.update(now, &standing.name, standing.owner, update, ticket);
+            });
+        })?
+        .wait()
+        .await
+    }
+
+    /// Ends a registration and waits until a server knows.
+    pub(crate) async fn deregister(&self, standing: &Standing) -> Result<(), Error> {
+        self.ask(|core, now, ticket| {
+            core.standings.remove(&standing.owner);
+            core.engine.change(now, &standing.name, ticket, |primary| {
+                primary.deregister(now, &standing.name, standing.owner, Some(ticket));
+            });
+        })?
+        .wait()
+        .await?;
+        Ok(())
+    }
+
+    /// What a check has found.
+    pub(crate) fn set_health(&self, name: &Name, owner: Owner, healthy: bool) {
+        self.shared
+            .core
+            .lock()
+            .engine
+            .primary
+            .set_health(name, owner, healthy);
+        self.shared.wake.notify_one();
+    }
+
+    /// Ends a registration without waiting.
+    pub(crate) fn deregister_in_background(&self, name: &Name, owner: Owner) {
+        let mut core = self.shared.core.lock();
+        core.standings.remove(&owner);
+        if !core.closed {
+            core.engine.primary.deregister(now(), name, owner, None);
+            core.settle();
+        }
+        drop(core);
+        self.shared.wake.notify_one();
+    }
+
+    fn ask(&self, question: impl FnOnce(&mut Core, Instant, Ticket)) -> Result<Waiting, Error> {
+        let mut core = self.shared.core.lock();
+        let (ticket, answer) = core.ticket()?;
+        question(&mut core, now(), ticket);
+        core.settle();
+        drop(core);
+        self.shared.wake.notify_one();
+        Ok(Waiting {
+            driver: self.clone(),
+            ticket,
+            answer: Some(answer),
+            withdraw: None,
+        })
+    }
+}
+
+/// A caller that waits for its answer, and what happens if it stops waiting.
+struct Waiting {
+    driver: SessionDriver,
+    ticket: Ticket,
+    answer: Option<oneshot::Receiver<Result<u64, Error>>>,
+    /// A registration nobody would know how to end.
+    withdraw: Option<(Name, Owner)>,
+}
+
+impl Waiting {
+    async fn wait(mut self) -> Result<u64, Error> {
+        let Some(answer) = self.answer.as_mut() else {
+            return Err(closed());
+        };
+        // The sender only goes away unanswered with the task.
+        let answer = answer.await.unwrap_or_else(|_| Err(closed()));
+        self.answer = None;
+        answer
+    }
+}
+
+impl Drop for Waiting {
+    fn drop(&mut self) {
+        if self.answer.is_none() {
+            return;
+        }
+        {
+            let mut core = self.driver.shared.core.lock();
+            // The answer may be there already, unread.
+            if core.answers.remove(&self.ticket).is_some() {
+                core.engine.abandon(self.ticket);
+                core.settle();
+            }
+        }
+        match &self.withdraw {
+            Some((name, owner)) => self.driver.deregister_in_background(name, *owner),
+            None => self.driver.shared.wake.notify_one(),
+        }
+    }
+}

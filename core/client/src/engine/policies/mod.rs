@@ -1,0 +1,314 @@
+//! Decides which policy is in force for each service, and whether `admit` knows enough to decide.
+//!
+//! Each cluster has one candidate per service, and the later of the two is in force. A candidate is replaced by a later
+//! policy, or by any policy of another cluster id. So a lagging or empty member never rolls a policy back, while a
+//! cluster that was restored under a new id is obeyed. The disk cache stands for the primary cluster.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use quorate_policy::Policy;
+use quorate_proto::v1;
+use quorate_types::{Error, ErrorCode, ServiceKey};
+
+use super::promotion::Site;
+use super::session::deadlines::Deadlines;
+
+#[cfg(test)]
+mod tests;
+
+/// One revision of a service's policy, or of its absence.
+#[derive(Debug)]
+pub(crate) struct Revision {
+    pub(crate) wire: v1::ServicePolicy,
+    pub(crate) policy: Option<Arc<Policy>>,
+}
+
+impl Revision {
+    fn read(service: &ServiceKey, wire: v1::ServicePolicy) -> Result<Self, String> {
+        if wire.document.is_empty() {
+            return Ok(Self { wire, policy: None });
+        }
+        let json = std::str::from_utf8(&wire.document).map_err(|error| error.to_string())?;
+        let policy = Policy::from_json(json).map_err(|problems| {
+            let problems = problems.to_string();
+            problems.lines().next().unwrap_or_default().to_owned()
+        })?;
+        if !policy.skipped.is_empty() {
+            tracing::warn!(%service, rules = ?policy.skipped, "skipping policy rules that need a newer SDK");
+        }
+        let policy = Some(Arc::new(policy));
+        Ok(Self { wire, policy })
+    }
+}
+
+/// Whether `admit` can decide.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Readiness {
+    /// A server or the disk may still provide the policy.
+    Pending,
+    /// The policy is known, or no server is reachable.
+    Ready,
+    /// A server is reachable but gives no usable policy, and none is cached.
+    Withheld(Error),
+}
+
+/// How the primary cluster's session stands.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Contact {
+    Connecting,
+    Live,
+    Failed,
+}
+
+#[derive(Debug)]
+struct Candidate {
+    /// 0: unknown.
+    cluster: u64,
+    revision: Arc<Revision>,
+}
+
+impl Candidate {
+    fn is_of_other(&self, cluster: u64) -> bool {
+        self.cluster != 0 && cluster != 0 && self.cluster != cluster
+    }
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+enum Cache {
+    /// There is no cache directory, or the service is only registered.
+    #[default]
+    Unused,
+    Loading,
+    /// The file's cluster and `changed_at_ms`, if there is a file.
+    Holds(Option<(u64, u64)>),
+}
+
+#[derive(Debug, Default)]
+struct Entry {
+    /// By site.
+    candidates: [Option<Candidate>; 2],
+    cache: Cache,
+    is_watched: bool,
+    /// Whether the primary has sent a policy, or the lack of one.
+    has_response: bool,
+    /// Whether an attempt to reach the primary has failed.
+    has_failed: bool,
+    /// Whether `admit` has waited long enough.
+    has_timed_out: bool,
+    refusal: Option<Error>,
+}
+
+impl Entry {
+    fn in_force(&self) -> Option<&Arc<Revision>> {
+        // In reverse, so that the primary wins a tie.
+        let revisions = self.candidates.iter().rev().flatten();
+        let revisions = revisions.map(|candidate| &candidate.revision);
+        revisions.max_by_key(|revision| revision.wire.changed_at_ms)
+    }
+
+    fn readiness(&self) -> Readiness {
+        let is_known = self.in_force().is_some();
+        let is_settled = self.cache != Cache::Loading
+            && (self.has_response || self.refusal.is_some() || (is_known && self.has_failed));
+        match &self.refusal {
+            _ if !is_settled && !self.has_timed_out => Readiness::Pending,
+            Some(refusal) if !is_known => Readiness::Withheld(refusal.clone()),
+            _ => Readiness::Ready,
+        }
+    }
+
+    fn offer(
+        &mut self,
+        service: &ServiceKey,
+        site: Site,
+        cluster: u64,
+        wire: v1::ServicePolicy,
+    ) -> Result<(), String> {
+        let held = &mut self.candidates[site as usize];
+        match held {
+            Some(held)
+                if !held.is_of_other(cluster)
+                    && wire.changed_at_ms <= held.revision.wire.changed_at_ms =>
+            {
+                held.cluster = held.cluster.max(cluster);
+            }
+            _ => {
+                let revision = Arc::new(Revision::read(service, wire)?);
+                *held = Some(Candidate { cluster, revision });
+            }
+        }
+        Ok(())
+    }
+}
+
+/// See the module.
+#[derive(Debug)]
+pub(crate) struct Policies {
+    entries: BTreeMap<ServiceKey, Entry>,
+    /// How long `admit` waits for an unreachable server.
+    timeout: Duration,
+    waiting: Deadlines<ServiceKey>,
+    contact: Contact,
+    changed: BTreeSet<ServiceKey>,
+    unsaved: BTreeSet<ServiceKey>,
+}
+
+impl Policies {
+    pub(crate) fn new(timeout: Duration) -> Self {
+        Self {
+            entries: BTreeMap::new(),
+            timeout,
+            waiting: Deadlines::default(),
+            contact: Contact::Connecting,
+            changed: BTreeSet::new(),
+            unsaved: BTreeSet::new(),
+        }
+    }
+
+    /// `admit` needs the service's policy from now on.
+    pub(crate) fn watch(&mut self, now: Instant, service: &ServiceKey) {
+        let has_failed = self.contact == Contact::Failed;
+        let entry = self.touch(service);
+        entry.is_watched = true;
+        entry.has_failed |= has_failed;
+        self.waiting.set(service.clone(), now + self.timeout);
+    }
+
+    /// Whether the service's file is still to be read. If so, [`loaded`](Self::loaded) must follow.
+    pub(crate) fn start_loading(&mut self, service: &ServiceKey) -> bool {
+        let entry = self.touch(service);
+        let is_unread = entry.cache == Cache::Unused;
+        if is_unread {
+            entry.cache = Cache::Loading;
+        }
+        is_unread
+    }
+
+    /// The service's file was read: its cluster and its policy.
+    pub(crate) fn loaded(&mut self, service: &ServiceKey, found: Option<(u64, v1::ServicePolicy)>) {
+        let entry = self.touch(service);
+        let version = found.as_ref();
+        entry.cache = Cache::Holds(version.map(|(cluster, wire)| (*cluster, wire.changed_at_ms)));
+        let primary = entry.candidates[Site::Primary as usize].as_ref();
+        if let Some((cluster, wire)) = found
+            && !primary.is_some_and(|held| held.is_of_other(cluster))
+            && let Err(error) = entry.offer(service, Site::Primary, cluster, wire)
+        {
+            tracing::warn!(%service, error, "ignoring a cached policy that this SDK cannot read");
+        }
+    }
+
+    /// Takes a server's policy in. Returns its confirmation, to be sent once the change is in force.
+    pub(crate) fn received(
+        &mut self,
+        service: &ServiceKey,
+        site: Site,
+        cluster: u64,
+        wire: v1::ServicePolicy,
+    ) -> Option<v1::SessionConfirmPolicy> {
+        let (revision, is_change) = (wire.revision, wire.changed_at_ms > 0);
+        let entry = self.touch(service);
+        let error = entry.offer(service, site, cluster, wire).err();
+        entry.has_response |= site == Site::Primary;
+        if let Some(error) = &error {
+            tracing::warn!(%service, revision, error, "rejecting a policy that this SDK cannot read; keeping the last one");
+            let message = format!("this SDK cannot read revision {revision}; upgrade it: {error}");
+            entry.refusal = Some(Error::new(ErrorCode::FailedPrecondition, message));
+        }
+        let in_force = entry.in_force().map(|revision| &revision.wire);
+        is_change.then(|| v1::SessionConfirmPolicy {
+            service: Some(service.into()),
+            revision: in_force.map_or(0, |wire| wire.revision),
+            changed_at_ms: in_force.map_or(0, |wire| wire.changed_at_ms),
+            error: error.unwrap_or_default(),
+        })
+    }
+
+    /// The primary cluster refuses to send the policy.
+    pub(crate) fn refused(&mut self, service: &ServiceKey, error: Error) {
+        let entry = self.touch(service);
+        if entry.refusal.as_ref() != Some(&error) {
+            tracing::warn!(%service, %error, "the server does not send the policy; retrying");
+        }
+        entry.refusal = Some(error);
+    }
+
+    /// Ends the waits that are over.
+    pub(crate) fn advance(&mut self, now: Instant, contact: Contact) {
+        if std::mem::replace(&mut self.contact, contact) != contact && contact == Contact::Failed {
+            for (service, entry) in &mut self.entries {
+                if entry.is_watched && !std::mem::replace(&mut entry.has_failed, true) {
+                    self.changed.insert(service.clone());
+                }
+            }
+        }
+        while let Some(service) = self.waiting.pop_due(now) {
+            let entry = self.touch(&service);
+            let is_blind = entry.in_force().is_none() && entry.refusal.is_none();
+            if is_blind && contact == Contact::Live {
+                self.waiting.set(service, now + self.timeout);
+                continue;
+            }
+            entry.has_timed_out = true;
+            if is_blind {
+                tracing::warn!(%service, "no server is reachable and no policy is cached; admitting all calls meanwhile");
+            }
+        }
+    }
+
+    pub(crate) fn next_timer(&self) -> Option<Instant> {
+        self.waiting.next()
+    }
+
+    pub(crate) fn in_force(&self, service: &ServiceKey) -> Option<&Arc<Revision>> {
+        self.entries.get(service)?.in_force()
+    }
+
+    pub(crate) fn readiness(&self, service: &ServiceKey) -> Readiness {
+        let entry = self.entries.get(service);
+        entry.map_or(Readiness::Pending, Entry::readiness)
+    }
+
+    /// Services whose policy or readiness may have changed since the last call.
+    pub(crate) fn take_changed(&mut self) -> BTreeSet<ServiceKey> {
+        std::mem::take(&mut self.changed)
+    }
+
+    /// The policies to write to the disk, each with its cluster. That a service never had one is written only for
+    /// `admit`, which then need not wait for a server.
+    pub(crate) fn take_unsaved(&mut self) -> Vec<(ServiceKey, u64, v1::ServicePolicy)> {
+        let services = std::mem::take(&mut self.unsaved).into_iter();
+        let unsaved = services.filter_map(|service| {
+            let entry = self.entries.get_mut(&service)?;
+            let Cache::Holds(stored) = entry.cache else {
+                return None;
+            };
+            let wire = entry.in_force()?.wire.clone();
+            let primary = entry.candidates[Site::Primary as usize].as_ref();
+            let cluster = primary.map_or(0, |candidate| candidate.cluster);
+            let version = Some((cluster, wire.changed_at_ms));
+            let matters = wire.changed_at_ms > 0 || entry.is_watched || stored.is_some();
+            (matters && stored != version).then(|| {
+                entry.cache = Cache::Holds(version);
+                (service, cluster, wire)
+            })
+        });
+        unsaved.collect()
+    }
+
+    /// Forgets the services that are neither watched nor `in_use`.
+    pub(crate) fn retain(&mut self, in_use: impl Fn(&ServiceKey) -> bool) {
+        self.entries
+            .retain(|service, entry| entry.is_watched || in_use(service));
+        self.unsaved
+            .retain(|service| self.entries.contains_key(service));
+    }
+
+    fn touch(&mut self, service: &ServiceKey) -> &mut Entry {
+        self.changed.insert(service.clone());
+        self.unsaved.insert(service.clone());
+        self.entries.entry(service.clone()).or_default()
+    }
+}
