@@ -404,3 +404,38 @@ fn closing_ends_both_sessions_and_waits_little_for_an_absent_cluster() {
     bench.pass(CLOSE_TIMEOUT_OF_ABSENT);
     assert!(bench.outputs.contains(&Output::Closed));
 }
+
+#[test]
+fn ejections_count_from_the_backup_only_while_the_primary_is_down() {
+    let mut bench = Bench::with_views("a", "a");
+    let heeded = |bench: &mut Bench| {
+        bench.hear(Backup, Event::Ejections(Default::default()));
+        bench.sessions.take_news(bench.now).ejections.len()
+    };
+    assert_eq!(heeded(&mut bench), 0);
+    bench.lose(Primary);
+    assert_eq!(heeded(&mut bench), 1);
+}
+
+#[test]
+fn a_policy_is_kept_while_a_server_would_not_send_it_again() {
+    let mut bench = Bench::with_views("a", "a");
+    let policy = v1::ServicePolicy {
+        service: Some((&web()).into()),
+        changed_at_ms: 1,
+        ..Default::default()
+    };
+    bench.hear(Primary, Event::Policy(policy));
+    bench.sessions.take_news(bench.now);
+    let is_kept = |bench: &mut Bench| {
+        bench.sessions.forget_policies();
+        bench.sessions.policies.in_force(&web()).is_some()
+    };
+    bench.sessions.primary.next_message(bench.now);
+    bench.sessions.leave(&web());
+    assert!(is_kept(&mut bench), "the server has yet to hear that");
+    for site in [Primary, Backup] {
+        bench.sessions.session(site).next_message(bench.now);
+    }
+    assert!(!is_kept(&mut bench));
+}

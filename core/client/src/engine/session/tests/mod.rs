@@ -3,6 +3,7 @@
 mod bench;
 mod closing;
 mod following;
+mod governing;
 mod living;
 mod model;
 mod registering;
