@@ -75,7 +75,8 @@ pub use quorate_balance::{
     Algorithm, BalancerConfig, BreakerConfig, MAX_REPICKS, Outcome, OutlierConfig,
     RetryBudgetConfig, Setting, SettingError, SlowStartConfig, UnknownAlgorithm, Why,
 };
-pub use quorate_policy::{CALLER_HEADER, caller_of_certificate};
+pub use quorate_policy::router::{CallRules, Fallback, RouteFacts};
+pub use quorate_policy::{CALLER_HEADER, Call, Labels, RetryOn, baggage, caller_of_certificate};
 pub use quorate_types::{Instance, InstanceStatus, RemovalReason, Selector, ServiceKey};
 pub use registration::{Registered, Registration};
 pub use status::{ServerInfo, ServerStatus};
