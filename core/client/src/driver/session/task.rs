@@ -343,7 +343,6 @@ impl Task {
         self.save();
         if self.ticks.is_multiple_of(60) {
             self.shared.forget_idle(moment);
-            self.shared.core.lock().engine.forget_policies();
             let services = self.shared.services();
             self.written
                 .retain(|key, _| services.contains_key(key.name()));

@@ -1,8 +1,8 @@
 //! Decides which policy is in force for each service, and whether `admit` knows enough to decide.
 //!
 //! Each cluster has one candidate per service, and the later of the two is in force. A candidate is replaced by a later
-//! policy, or by any policy of another cluster id. So a lagging or empty member never rolls a policy back, while a
-//! cluster that was restored under a new id is obeyed. The disk cache stands for the primary cluster.
+//! policy, or by any policy or deletion of another cluster id. So a lagging or empty member never rolls a policy back,
+//! while a cluster that was restored under a new id is obeyed. The disk cache stands for the primary cluster.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -153,6 +153,8 @@ pub(crate) struct Policies {
     contact: Contact,
     changed: BTreeSet<ServiceKey>,
     unsaved: BTreeSet<ServiceKey>,
+    /// The number of entries that [`retain`](Self::retain) last left.
+    retained: usize,
 }
 
 impl Policies {
@@ -164,6 +166,7 @@ impl Policies {
             contact: Contact::Connecting,
             changed: BTreeSet::new(),
             unsaved: BTreeSet::new(),
+            retained: 0,
         }
     }
 
@@ -176,10 +179,10 @@ impl Policies {
         self.waiting.set(service.clone(), now + self.timeout);
     }
 
-    /// Whether the service's file is still to be read. If so, [`loaded`](Self::loaded) must follow.
+    /// Whether the service's file is still unread. If so, [`loaded`](Self::loaded) must follow.
     pub(crate) fn start_loading(&mut self, service: &ServiceKey) -> bool {
         let entry = self.touch(service);
-        let is_unread = entry.cache == Cache::Unused;
+        let is_unread = !matches!(entry.cache, Cache::Holds(_));
         if is_unread {
             entry.cache = Cache::Loading;
         }
@@ -210,6 +213,11 @@ impl Policies {
     ) -> Option<v1::SessionConfirmPolicy> {
         let (revision, is_change) = (wire.revision, wire.changed_at_ms > 0);
         let entry = self.touch(service);
+        if !is_change && entry.in_force().is_some_and(|held| held.policy.is_some()) {
+            tracing::warn!(%service, "the server knows of no policy for this service; keeping the last one");
+        }
+        // A server that has lost its data may have a new id, which must not count against a policy.
+        let cluster = if is_change { cluster } else { 0 };
         let error = entry.offer(service, site, cluster, wire).err();
         entry.has_response |= site == Site::Primary;
         if let Some(error) = &error {
@@ -298,12 +306,18 @@ impl Policies {
         unsaved.collect()
     }
 
+    /// Whether enough entries were added to make [`retain`](Self::retain) worth its time.
+    pub(crate) fn has_grown(&self) -> bool {
+        self.entries.len() > 2 * self.retained + 64
+    }
+
     /// Forgets the services that are neither watched nor `in_use`.
     pub(crate) fn retain(&mut self, in_use: impl Fn(&ServiceKey) -> bool) {
         self.entries
             .retain(|service, entry| entry.is_watched || in_use(service));
         self.unsaved
             .retain(|service| self.entries.contains_key(service));
+        self.retained = self.entries.len();
     }
 
     fn touch(&mut self, service: &ServiceKey) -> &mut Entry {

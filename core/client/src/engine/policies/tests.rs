@@ -38,7 +38,7 @@ fn a_lagging_or_empty_member_changes_nothing_but_a_deletion_does() {
     let confirmation = policies.received(&shop(), Primary, 7, wire(4, VALID));
     assert_eq!(confirmation.unwrap().revision, 5);
     assert_eq!(policies.received(&shop(), Primary, 7, wire(0, "")), None);
-    policies.received(&shop(), Primary, 0, wire(0, ""));
+    policies.received(&shop(), Primary, 8, wire(0, ""));
     assert_eq!(revision(&policies), Some(5));
     policies.received(&shop(), Primary, 7, wire(6, ""));
     policies.received(&shop(), Primary, 7, wire(5, VALID));
@@ -132,5 +132,5 @@ fn the_lack_of_a_policy_is_saved_only_for_admit() {
     policies.received(&shop(), Primary, 7, wire(0, ""));
     assert_eq!(policies.take_unsaved(), []);
     policies.watch(Instant::now(), &shop());
-    assert_eq!(policies.take_unsaved(), [(shop(), 7, wire(0, ""))]);
+    assert_eq!(policies.take_unsaved(), [(shop(), 0, wire(0, ""))]);
 }

@@ -66,6 +66,9 @@ impl Sessions {
             None => Contact::Connecting,
         };
         self.policies.advance(now, contact);
+        if self.policies.has_grown() {
+            self.forget_policies();
+        }
         decisions
     }
 
@@ -75,7 +78,7 @@ impl Sessions {
     }
 
     /// Forgets the policies that no server sends any more. A server sends each once, so all others must stay.
-    pub(crate) fn forget_policies(&mut self) {
+    pub(super) fn forget_policies(&mut self) {
         let backup = self.backup.as_ref().map(|backup| &backup.session);
         let sessions = [Some(&self.primary), backup];
         self.policies.retain(|service| {
