@@ -90,6 +90,7 @@ idle-work:
 
 docs: python node ## Rewrite the generated pages in docs/reference
 	UPDATE_EXPECT=1 $(CARGO_TEST) -q $(RUST) --tests reference_page
+	node_modules/.bin/biome format --write core/policy/policy.schema.json
 	$(VENV_PYTHON) tests/parity/parity.py
 
 # Lints. ruff.toml, biome.jsonc and .clang-format-ignore list the files that predate each check.
@@ -235,7 +236,7 @@ simulation: ## Inject faults in simulated time; a seed always gives the same tra
 	SIMULATION_SEEDS=$(SIMULATION_SEEDS) $(CARGO_TEST) $(RUST) --lib -- --nocapture divided::simulation
 
 # FUZZ selects the parsers, and FUZZ_SECONDS is the time for each. `make -j2 fuzz` runs two at a time.
-FUZZ ?= wal log snapshot etcd-snapshot cache config selector gateway
+FUZZ ?= wal log snapshot etcd-snapshot cache config selector gateway policy
 FUZZ_SECONDS ?= 600
 .PHONY: fuzz fuzzer
 fuzz: $(FUZZ:%=fuzz-%) ## Fuzz each parser with libFuzzer for ten minutes (needs a C++ compiler)

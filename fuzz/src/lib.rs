@@ -10,6 +10,7 @@ mod gateway;
 mod input;
 mod log;
 mod mutate;
+mod policy;
 mod selector;
 mod snapshot;
 mod wal;
@@ -49,6 +50,7 @@ pub fn target(name: &str) -> &'static Target {
         &config::TARGET,
         &selector::TARGET,
         &gateway::TARGET,
+        &policy::TARGET,
     ];
     let found = targets.into_iter().find(|target| target.name == name);
     found.unwrap_or_else(|| {

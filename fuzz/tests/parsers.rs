@@ -108,6 +108,11 @@ fn selectors() {
 }
 
 #[test]
+fn policies() {
+    survives_mutations("policy", 1000);
+}
+
+#[test]
 fn every_notation_reads_back_the_same_settings() {
     let mut random = random();
     let file = tempfile::NamedTempFile::new().unwrap();

@@ -33,12 +33,12 @@ impl Field {
     }
 }
 
-fn field(name: &'static str, shape: impl Into<Shape>, help: &str) -> Field {
+fn field(name: &'static str, shape: impl Into<Shape>, help: &'static str) -> Field {
     Field {
         name,
         shape: shape.into(),
         role: Role::Optional,
-        help: help.to_owned(),
+        help,
     }
 }
 
@@ -115,11 +115,7 @@ fn settings(section: &str) -> Vec<Field> {
             _ if is_whole() => Scalar::Count(least as u64, most as u64),
             _ => Scalar::Number(least, most),
         };
-        let mut help = setting.meaning.to_owned();
-        for (_, name, other) in balancer_settings() {
-            help = help.replace(&format!("`{}`", other.name), &format!("`{name}`"));
-        }
-        field(name, scalar, &help)
+        field(name, scalar, setting.meaning)
     });
     fields.collect()
 }

@@ -43,13 +43,22 @@ fn scalar_schema(scalar: &Scalar) -> Value {
     }
 }
 
+/// Balancer settings mention each other by their names in code.
+fn help(field: &Field) -> String {
+    let mut help = field.help.to_owned();
+    for (_, name, setting) in fields::balancer_settings() {
+        help = help.replace(&format!("`{}`", setting.name), &format!("`{name}`"));
+    }
+    help
+}
+
 fn schema(shape: &Shape) -> Value {
     match shape {
         Shape::Scalar(scalar) => scalar_schema(scalar),
         Shape::Object(fields, one_of) => {
             let property = |field: &Field| {
                 let mut schema = schema(&field.shape);
-                schema["description"] = field.help.as_str().into();
+                schema["description"] = help(field).into();
                 (field.name.to_owned(), schema)
             };
             let properties: Map<_, _> = fields.iter().map(property).collect();
@@ -101,7 +110,7 @@ fn share(schema: &mut Value, name: &str, definitions: &mut Map<String, Value>) {
 }
 
 #[test]
-fn the_published_schema_has_the_readers_fields() {
+fn the_schema_of_the_reference_page_has_the_readers_fields() {
     let mut schema = schema(&fields::document());
     let mut definitions = Map::new();
     share(&mut schema, "", &mut definitions);
@@ -109,7 +118,10 @@ fn the_published_schema_has_the_readers_fields() {
     schema["$schema"] = "https://json-schema.org/draft/2020-12/schema".into();
     schema["title"] = "Quorate traffic policy".into();
     let path = concat!(env!("CARGO_MANIFEST_DIR"), "/policy.schema.json");
-    expect_test::expect_file![path].assert_eq(&format!("{schema:#}\n"));
+    // Biome formats the file, so only its content counts.
+    if serde_json::from_str::<Value>(super::SCHEMA).ok().as_ref() != Some(&schema) {
+        expect_test::expect_file![path].assert_eq(&format!("{schema:#}\n"));
+    }
 }
 
 fn values(shape: &Shape) -> String {
@@ -131,7 +143,7 @@ fn rows(shape: &Shape, path: &str, table: &mut String) {
                 let path = crate::problem::child(path, field.name);
                 let is_required = field.role == Role::Required;
                 let required = if is_required { " (required)" } else { "" };
-                let (values, help) = (values(&field.shape), &field.help);
+                let (values, help) = (values(&field.shape), help(field));
                 *table += &format!("| `{path}`{required} | {values} | {help} |\n");
                 rows(&field.shape, &path, table);
             }

@@ -106,12 +106,13 @@ impl Scalar {
             Self::Name => text_if(is_text(MAX_NAME) && is_made_of("._-")),
             // Compared byte by byte with a call's label, so it is not trimmed.
             Self::Text => (1..=MAX_TEXT).contains(&given.len()).then(|| given.into()),
-            Self::Key => text_if(is_text(MAX_LABEL)),
+            // A comma would be a list without its brackets.
+            Self::Key => text_if(is_text(MAX_LABEL) && !text.contains(',')),
             Self::LabelKey => match text.strip_prefix("labels.") {
                 Some(key) if !input::trim(key).starts_with("labels.") => {
                     return Self::Key.parse(key, namespace);
                 }
-                _ => text_if(is_text(MAX_LABEL)),
+                _ => return Self::Key.parse(text, namespace),
             },
             Self::LimitKey => match text.strip_prefix("labels.") {
                 Some(key) => (Self::Key.parse(key, namespace)?.as_str())
@@ -148,7 +149,7 @@ impl Scalar {
             }
             Self::Selector => given.parse::<Selector>().ok().and_then(|selector| {
                 let is_filter = selector.subset.is_none() && selector.consumer.is_none();
-                (is_filter && !given.contains(char::is_control)).then(|| given.trim().into())
+                (is_filter && !is_misread(given)).then(|| given.trim().into())
             }),
         };
         value.ok_or_else(Fault::default)
@@ -180,7 +181,9 @@ impl Scalar {
             }
             Self::Name => format!("a name of 1 to {MAX_NAME} letters, digits, '.', '_' and '-'"),
             Self::Text => format!("a text of 1 to {MAX_TEXT} bytes"),
-            Self::Key | Self::LabelKey => format!("a text of 1 to {MAX_LABEL} bytes"),
+            Self::Key | Self::LabelKey => {
+                format!("a text of 1 to {MAX_LABEL} bytes without a comma")
+            }
             Self::LimitKey => "caller, method, path or labels.KEY".to_owned(),
             Self::AlertLabel => format!(
                 "a letter followed by letters, digits and '_', other than {}",
@@ -204,6 +207,23 @@ fn explained(error: Error) -> Fault {
         Some((cause, fix)) => (cause.to_owned(), fix.to_owned()),
         None => Fault::default(),
     }
+}
+
+/// Whether a selector would take quotes, or a filter after a missing comma, for part of a value.
+fn is_misread(selector: &str) -> bool {
+    let starts_filter = |word: &str| {
+        ["zone=", "version=", "metadata."]
+            .iter()
+            .any(|s| word.starts_with(s))
+    };
+    let has_two = |term: &str| {
+        term.trim()
+            .split([' ', ';', '&'])
+            .skip(1)
+            .any(starts_filter)
+    };
+    selector.contains(|c: char| c.is_control() || c == '"' || c == '\'')
+        || selector.split(',').any(has_two)
 }
 
 fn count(text: &str, min: u64, max: u64) -> Result<Option<Value>, Fault> {

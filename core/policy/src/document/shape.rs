@@ -24,7 +24,7 @@ pub(super) struct Field {
     pub(super) role: Role,
     /// For the schema and the reference page.
     #[cfg_attr(not(test), expect(dead_code))]
-    pub(super) help: String,
+    pub(super) help: &'static str,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]

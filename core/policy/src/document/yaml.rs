@@ -3,7 +3,6 @@
 //! Every scalar but null becomes a string, and the field decides its type: the version `1.10` and the zone `no` stay
 //! text. `yaml_rust2`'s own loader guesses types and keeps no lines.
 
-use std::borrow::Cow;
 use std::collections::HashMap;
 
 use serde_json::{Map, Value};
@@ -79,8 +78,8 @@ fn at(line: u32, message: impl Into<String>, fix: &str) -> Problem {
     }
 }
 
-/// Rejects what the parser would misread, and rewrites the JSON that it would reject.
-fn prepare(text: &str) -> Result<Cow<'_, str>, Problem> {
+/// Rejects what the parser would misread, and rewrites the valid tabs and escapes that it would reject.
+fn prepare(text: &str) -> Result<String, Problem> {
     if text.len() > MAX_DOCUMENT_BYTES {
         let message = format!("the document has {} bytes", text.len());
         let fix =
@@ -96,9 +95,9 @@ fn prepare(text: &str) -> Result<Cow<'_, str>, Problem> {
         return Err(at(line, "the text has a control character", fix));
     }
     if serde_json::from_str::<Value>(text).is_err() {
-        return Ok(text.into());
+        return Ok(text.replace(":\t", ": "));
     }
-    Ok(join_surrogates(&text.replace('\t', " ")).into())
+    Ok(join_surrogates(&text.replace('\t', " ")))
 }
 
 /// Replaces the escaped surrogate pairs of valid JSON, which YAML does not have, with their characters.
