@@ -6,6 +6,7 @@ import type {
   KeyValue,
   Leader,
   LeaseInfo,
+  Policy,
   PutResult,
   RangeResult,
   ServerStatus,
@@ -15,6 +16,9 @@ import type {
   TxnResult,
   WatchBatch,
 } from '../native/index.js';
+import { admit } from './admission.js';
+import type { Admission, AdmitOptions } from './admission.js';
+import { describe } from './call.js';
 import { fromNative } from './errors.js';
 import { closed, opened } from './exit.js';
 import { Leadership, Lease, LockGuard } from './held.js';
@@ -87,6 +91,14 @@ export interface ClientOptions {
   /** A `credentials` file for the standby cluster, if it has a CA of its own.
    * Default: `QUORATE_BACKUP_CREDENTIALS`. */
   backupCredentials?: string | undefined;
+  /** The service that this program calls as, for routes, caller lists and the call graph: `web` or `shop/web`.
+   * Default: `QUORATE_CALLER`, or else the first service that this client registers. */
+  caller?: string | undefined;
+  /** The zone that this program runs in, for a policy's zone preference.
+   * Default: `QUORATE_ZONE`, or else the zone of the first instance that this client registers. */
+  zone?: string | undefined;
+  /** Picks and `admit` behave as if no service had a policy. `QUORATE_IGNORE_POLICIES` also turns this on. */
+  ignorePolicies?: boolean | string | undefined;
 }
 
 const SECURITY = [
@@ -114,6 +126,9 @@ const OPTIONS = [
   'selectors',
   'majority',
   'backupEndpoints',
+  'caller',
+  'zone',
+  'ignorePolicies',
   ...SECURITY,
 ] as const;
 
@@ -262,8 +277,11 @@ export class Client implements AsyncDisposable {
    * `NoEndpointsError`; also for a service that was not followed before: it is from now on. To wait
    * until it is known, `discover` it first. */
   pick(service: string, options?: PickOptions): Pick {
-    const { hash, exclude } = wishes(options);
+    const given = wishes(options);
+    const { hash, exclude } = given;
+    const described = describe(given);
     try {
+      if (described) return this.#picks.read(this.#core.pickCall(service, described, hash, exclude));
       return this.#picks.read(this.#core.pick(service, hash, exclude));
     } catch (error) {
       throw fromNative(error);
@@ -279,6 +297,31 @@ export class Client implements AsyncDisposable {
   async listServices(options?: { namespace?: string | undefined } & Waiting): Promise<ServiceSummary[]> {
     const { namespace, signal } = known(options, ['namespace', 'signal']);
     return run((cancel) => this.#core.listServices(namespace, cancel), signal);
+  }
+
+  // Traffic policies
+
+  /** The service that this program calls as, `namespace/name`; `null` while it has no name. */
+  get caller(): string | null {
+    return this.#core.caller();
+  }
+
+  /** The zone that this program runs in; `null` while it has none. */
+  get zone(): string | null {
+    return this.#core.zone();
+  }
+
+  /** The service's policy that is in force in this client, from memory; `null` if it has none, or if it
+   * is not known yet. The client receives it from now on. */
+  policy(service: string): Policy | null {
+    return call(() => this.#core.policy(service));
+  }
+
+  /** Checks an incoming call against the caller lists and limits of the service's policy. It decides from
+   * memory, and waits only until the policy is first known. Rejects with `PermissionDeniedError`, or with
+   * `ResourceExhaustedError`, which has `retryAfterMs`. Release the admission when the call ends. */
+  admit(service: string, options?: AdmitOptions): Promise<Admission> {
+    return admit(this.#core, service, options);
   }
 
   // Locks, elections, leases

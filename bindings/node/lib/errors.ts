@@ -40,7 +40,10 @@ export class ForkedClientError extends QuorateError {}
  * of other calls in Node which a signal ended. */
 export class CancelledError extends QuorateError {}
 /** A limit was reached. */
-export class ResourceExhaustedError extends QuorateError {}
+export class ResourceExhaustedError extends QuorateError {
+  /** After `admit`: milliseconds until the limit admits another call. */
+  declare readonly retryAfterMs?: number;
+}
 /** The revision asked for is compacted away or in the future. */
 export class OutOfRangeError extends QuorateError {}
 /** There are no instances to choose from. */

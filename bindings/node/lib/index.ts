@@ -6,6 +6,9 @@
  * leases, members and clusters are 64 random bits and therefore `bigint`.
  */
 
+export { Admission } from './admission.js';
+export type { AdmitOptions } from './admission.js';
+export type { CallOptions, Labels } from './call.js';
 export { Client, Election } from './client.js';
 export type {
   ClientOptions,
@@ -15,6 +18,8 @@ export type {
   Ttl,
   WatchOptions,
 } from './client.js';
+export { callContext, currentBaggage, currentLane, laneOf, withLane } from './context.js';
+export type { CallContext } from './context.js';
 export {
   CancelledError,
   ClosedError,
@@ -54,6 +59,7 @@ export type { Bytes, ComparisonSymbol, LeaseLike, PutOptions, RangeOptions, Txn 
 export type {
   Algorithm,
   CacheState,
+  Fallback,
   Freshness,
   Instance,
   InstanceDescription,
@@ -65,6 +71,7 @@ export type {
   LogLevel,
   LogRecord,
   Outcome,
+  Policy,
   PutResult,
   RangeResult,
   RemovalReason,

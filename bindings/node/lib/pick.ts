@@ -1,16 +1,20 @@
 /** Choosing an instance for one call. */
 
-import type { CacheState, Instance, Outcome, ServiceView, Why } from '../native/index.js';
+import type { CacheState, Fallback, Instance, Outcome, ServiceView, Why } from '../native/index.js';
+import { describe } from './call.js';
+import type { CallOptions } from './call.js';
 import { fromNative } from './errors.js';
 import { call, native, run } from './native.js';
 import { known } from './options.js';
 
 /** What one call wants of its instance. */
-export interface PickOptions {
+export interface PickOptions extends CallOptions {
   /** What must stick to one instance, under every algorithm: text or bytes to be hashed, or a hash. */
   hash?: string | Uint8Array | bigint | number | undefined;
   /** Ids of instances this call was at already. */
   exclude?: readonly string[] | undefined;
+  /** The call's W3C `baggage` header, whose member `lane` chooses a lane. */
+  baggage?: string | undefined;
 }
 
 /** How a call went, beside its outcome. */
@@ -23,11 +27,26 @@ export interface ReportOptions {
 
 const { states, whys } = native.pickNames();
 const FRESH = 1 << 5;
+const ROUTED = 1 << 6;
+
+/** The routing of a service without a policy. */
+export const UNROUTED: native.Routing = {
+  route: null,
+  subset: null,
+  lane: null,
+  fallback: null,
+  timeoutMs: null,
+  tryTimeoutMs: null,
+  attempts: null,
+  retryOn: null,
+  rules: new native.RetryRules(),
+};
 
 /** An instance chosen for one call: say how the call went with `report`, or let `run` do so. */
 export class Pick implements Disposable {
   readonly #picker: native.Picker;
   readonly #ticket: number;
+  readonly #routing: native.Routing;
   /** Everything known of the instance; shared by its picks, and frozen. */
   readonly instance: Readonly<Instance>;
   /** Where the knowledge comes from. */
@@ -36,9 +55,10 @@ export class Pick implements Disposable {
   readonly why: Why;
 
   /** @internal */
-  constructor(picker: native.Picker, ticket: number, instance: Instance, state: CacheState, why: Why) {
+  constructor(picker: native.Picker, ticket: number, instance: Instance, state: CacheState, why: Why, routing: native.Routing) {
     this.#picker = picker;
     this.#ticket = ticket;
+    this.#routing = routing;
     this.instance = instance;
     this.state = state;
     this.why = why;
@@ -52,6 +72,51 @@ export class Pick implements Disposable {
   /** The instance's id. */
   get id(): string {
     return this.instance.id;
+  }
+
+  /** The policy's route that matched. Like the properties below, it is `null` if there is none. */
+  get route(): string | null {
+    return this.#routing.route;
+  }
+
+  /** The subset that takes the call. */
+  get subset(): string | null {
+    return this.#routing.subset;
+  }
+
+  /** The lane that takes the call. */
+  get lane(): string | null {
+    return this.#routing.lane;
+  }
+
+  /** Why the call left the target that the policy gave it. */
+  get fallback(): Fallback | null {
+    return this.#routing.fallback;
+  }
+
+  /** The policy's time limit for all attempts together. The adapters enforce it; `run` does not. */
+  get timeoutMs(): number | null {
+    return this.#routing.timeoutMs;
+  }
+
+  /** The policy's time limit for one attempt. */
+  get tryTimeoutMs(): number | null {
+    return this.#routing.tryTimeoutMs;
+  }
+
+  /** The policy's maximum number of attempts, the first included. */
+  get attempts(): number | null {
+    return this.#routing.attempts;
+  }
+
+  /** The outcomes that the policy retries. */
+  get retryOn(): readonly Outcome[] | null {
+    return this.#routing.retryOn;
+  }
+
+  /** @internal */
+  get routing(): native.Routing {
+    return this.#routing;
   }
 
   /** Says how the call went; only the first report counts. */
@@ -117,18 +182,32 @@ export function outcomeOfAbort(reason: unknown): Outcome {
 export class Picks {
   readonly #picker: native.Picker;
   #instances: Instance[] = [];
+  readonly #routings: native.Routing[] = [];
 
   constructor(core: native.Core) {
     this.#picker = core.picker();
   }
 
   read(number: number): Pick {
-    const ticket = Math.floor(number / 0x10_0000);
-    const low = number - ticket * 0x10_0000;
+    const ticket = Math.floor(number / 0x20_0000);
+    const low = number - ticket * 0x20_0000;
     if ((low & FRESH) !== 0) this.#instances = [];
-    const instance = this.#instances[low >>> 6] ?? this.#learn(low >>> 6);
+    const instance = this.#instances[low >>> 7] ?? this.#learn(low >>> 7);
     const state = states[low & 3] as CacheState;
-    return new Pick(this.#picker, ticket, instance, state, whys[(low >>> 2) & 7] as Why);
+    const routing = (low & ROUTED) === 0 ? UNROUTED : this.#routing();
+    return new Pick(this.#picker, ticket, instance, state, whys[(low >>> 2) & 7] as Why, routing);
+  }
+
+  /** The routing of the latest pick. */
+  #routing(): native.Routing {
+    const place = this.#picker.routingPlace() ?? 0;
+    const routing = place < 0 ? this.#picker.routing() : this.#routings[place];
+    if (!routing) throw new Error('the pick has no routing');
+    if (place < 0) {
+      Object.freeze(routing.retryOn);
+      this.#routings[~place] = routing;
+    }
+    return routing;
   }
 
   #learn(place: number): Instance {
@@ -164,8 +243,10 @@ export class Service {
   pick(options?: PickOptions): Pick {
     try {
       if (options === undefined) return this.#picks.read(this.#native.pick());
-      const { hash, exclude } = wishes(options);
-      return this.#picks.read(this.#native.pick(hash, exclude));
+      const given = wishes(options);
+      const { hash, exclude } = given;
+      const described = describe(given);
+      return this.#picks.read(described ? this.#native.pickCall(described, hash, exclude) : this.#native.pick(hash, exclude));
     } catch (error) {
       throw fromNative(error);
     }
@@ -187,7 +268,9 @@ export class Service {
   }
 }
 
+const PICK = ['hash', 'exclude', 'method', 'path', 'labels', 'baggage'] as const;
+
 /** What the native addon wants to know. */
-export function wishes(options: PickOptions | undefined): { hash?: string | Uint8Array | bigint; exclude?: string[] } {
-  return known(options, ['hash', 'exclude']) as { exclude?: string[] };
+export function wishes(options: PickOptions | undefined): PickOptions & { hash?: string | Uint8Array | bigint; exclude?: string[] } {
+  return known(options, PICK) as { exclude?: string[] };
 }

@@ -22,8 +22,18 @@ export type SortBy = 'key' | 'version' | 'create_revision' | 'mod_revision' | 'v
 export type Outcome = 'ok' | 'fail' | 'timeout' | 'connect_fail' | 'overloaded' | 'cancelled';
 /** How a pick came to be this one. */
 export type Why = 'normal' | 'slow_start' | 'excluded_fallback' | 'panic' | 'probe';
+/** Why a call left the target that its policy gave it. */
+export type Fallback = 'zone' | 'empty_lane' | 'empty_subset' | 'else';
 /** How serious a log record is. */
 export type LogLevel = 'trace' | 'debug' | 'info' | 'warn' | 'error';
+
+/** An admitted call. */
+export declare class Admission {
+  /** Whether caller lists in audit mode would have denied the call. */
+  get audited(): boolean
+  /** Ends the call; does nothing the second time. */
+  release(): void
+}
 
 /** Withdraws one call: hand it to the call, then `cancel()` it. */
 export declare class Cancel {
@@ -55,6 +65,8 @@ export declare class Core {
   picker(): Picker
   /** Chooses an instance for one call, from memory. */
   pick(service: string, hash?: string | Uint8Array | bigint | undefined, exclude?: string[] | undefined): number
+  /** Chooses an instance for a call that a policy can match. */
+  pickCall(service: string, call: CallDescription, hash?: string | Uint8Array | bigint | undefined, exclude?: string[] | undefined): number
   /** Whether the service can afford one more retry. */
   mayRetry(service: string): boolean
   /** The services of a namespace. */
@@ -87,6 +99,16 @@ export declare class Core {
   compact(revision: number, cancel?: Cancel | undefined | null): Promise<undefined>
   /** Every change of a key, or of all keys that begin with it. */
   watch(key: string | Uint8Array, prefix?: boolean | undefined | null, startRevision?: number | undefined | null, previous?: boolean | undefined | null): Stream
+  /** The service that this program calls as, `namespace/name`. */
+  caller(): string | null
+  /** The zone that this program runs in. */
+  zone(): string | null
+  /** The policy in force, from memory. */
+  policy(service: string): Policy | null
+  /** Decides about an incoming call from memory; `null` while the policy is not known. */
+  tryAdmit(service: string, call: CallDescription): Admission | Refusal | null
+  /** Waits until `tryAdmit` can decide. */
+  policyKnown(service: string, cancel?: Cancel | undefined | null): Promise<undefined>
   /** Does not connect yet. */
   constructor(options: CoreOptions)
   /** Waits until a server answers. */
@@ -152,6 +174,13 @@ export declare class Picker {
   /** The instance at this place. */
   instance(place: number): Instance | null
   /**
+   * Where JavaScript keeps the routing of the latest pick. A negative result is the complement of
+   * a place that it has to fill from `routing` first.
+   */
+  routingPlace(): number | null
+  /** The routing of the latest pick. */
+  routing(): Routing | null
+  /**
    * Says how a call went; does nothing the second time. Without `latency_ms`, the time since the
    * pick.
    */
@@ -186,12 +215,22 @@ export declare class Registration {
   update(change: InstanceChange, cancel?: Cancel | undefined | null): Promise<undefined>
 }
 
+/** The retry decision that the adapters of all languages share. */
+export declare class RetryRules {
+  /** The rules of a service without a policy. */
+  constructor()
+  /** Whether to retry after `attempts` attempts. `retries` applies if the policy sets no limit. */
+  shouldRetry(last: Outcome, attempts: number, elapsedMs: number, idempotent: boolean, retries: number): boolean
+}
+
 /** A followed service: picks without looking it up by name. */
 export declare class Service {
   /** The view of this moment, from memory; `null` while nothing is known. */
   view(): ServiceView | null
   /** Chooses an instance for one call, from memory. */
   pick(hash?: string | Uint8Array | bigint | undefined, exclude?: string[] | undefined): number
+  /** Chooses an instance for a call that a policy can match. */
+  pickCall(call: CallDescription, hash?: string | Uint8Array | bigint | undefined, exclude?: string[] | undefined): number
   /** Whether the service can afford one more retry; takes it out of the budget if so. */
   mayRetry(): boolean
   /** The service that this name means as a URL host, from memory; `null` if it must be searched. */
@@ -207,6 +246,23 @@ export declare class Stream {
   /** Ends it; who waits for its next item is told that there is none. */
   close(): void
 }
+
+/** The parts of a call that a policy can match. */
+export interface CallDescription {
+  /** The HTTP method. */
+  method?: string
+  /** The request's path. */
+  path?: string
+  /** The call's labels. */
+  labels?: Record<string, string>
+  /** The `baggage` header, for a pick. */
+  baggage?: string
+  /** The calling service, for an admission. */
+  caller?: string
+}
+
+/** The service that a verified certificate, in DER, names. */
+export declare function callerOfCertificate(der: Uint8Array): string | null
 
 /** One of the stable codes. */
 export interface CodeInfo {
@@ -284,6 +340,12 @@ export interface CoreOptions {
   backupEndpoints?: Array<string>
   /** A credentials file for the standby cluster, if it has a CA of its own. */
   backupCredentials?: string
+  /** The service that this program calls as. */
+  caller?: string
+  /** The zone that this program runs in. */
+  zone?: string
+  /** Picks and admission behave as if no service had a policy. */
+  ignorePolicies?: boolean
 }
 
 /** Deletes a key. */
@@ -313,6 +375,9 @@ export interface Freshness {
   /** False while the server has started too recently to know everybody. */
   complete: boolean
 }
+
+/** The same for a gRPC status and its trailer `grpc-retry-pushback-ms`. */
+export declare function grpcOutcome(code: number, pushback?: string | undefined | null): HttpOutcome
 
 /**
  * What an HTTP status and `Retry-After` say of an instance: the same for the adapters of all
@@ -406,6 +471,9 @@ export interface KeyValue {
   lease: bigint
 }
 
+/** The lane in a `baggage` header. */
+export declare function laneOf(header: string): string | null
+
 /** Who leads an election. */
 export interface Leader {
   /** What the leader says of itself. */
@@ -440,6 +508,9 @@ export interface LogRecord {
   message: string
 }
 
+/** The members of two `baggage` headers; those of `own` win. */
+export declare function mergeBaggage(own: string, inherited: string): string
+
 /** One operation of a transaction: exactly one of its fields. */
 export interface Operation {
   /** Writes a key. */
@@ -467,14 +538,23 @@ export declare function parseMilliseconds(name: string, text: string): number
 export declare function pickNames(): PickNames
 
 /**
- * What JavaScript needs to read a pick's number: `ticket · 2^20 + instance · 2^6 + fresh · 2^5 +
- * why · 2^2 + state`. `fresh` is 1 if the instances before this one are forgotten.
+ * What JavaScript needs to read a pick's number: `ticket · 2^21 + instance · 2^7 + routed · 2^6 +
+ * fresh · 2^5 + why · 2^2 + state`. `fresh` is 1 if the instances before this one are forgotten, and
+ * `routed` if the service has a policy.
  */
 export interface PickNames {
   /** By number. */
   states: CacheState[]
   /** By number. */
   whys: Why[]
+}
+
+/** The policy of a service that is in force in a client. */
+export interface Policy {
+  /** Rises with every change. */
+  revision: number
+  /** The document, merged with the namespace's defaults, as JSON text. */
+  json: string
 }
 
 /** How to write a key. */
@@ -541,6 +621,16 @@ export interface RangeResult {
   revision: number
 }
 
+/** Why a call was not admitted. It is returned, because a thrown error carries no retry-after. */
+export interface Refusal {
+  /** The error code. */
+  code: string
+  /** The error message. */
+  message: string
+  /** Milliseconds until a limit admits another call. */
+  retryAfterMs?: number
+}
+
 /** An instance that went. */
 export interface Removed {
   /** As it was last seen. */
@@ -551,6 +641,28 @@ export interface Removed {
 
 /** Hands records to nobody any more, if they went here. */
 export declare function removeLogger(): void
+
+/** What a policy decided for a pick. */
+export interface Routing {
+  /** The route that matched. */
+  route: string | null
+  /** The subset that takes the call. */
+  subset: string | null
+  /** The lane that takes the call. */
+  lane: string | null
+  /** Why the call left its target. */
+  fallback: Fallback | null
+  /** The time limit of all attempts together. */
+  timeoutMs: number | null
+  /** The time limit of one attempt. */
+  tryTimeoutMs: number | null
+  /** The maximum number of attempts, the first included. */
+  attempts: number | null
+  /** The outcomes that are retried. */
+  retryOn: readonly Outcome[] | null
+  /** Decides about retries. */
+  rules: RetryRules
+}
 
 /** A server, as it sees itself. */
 export interface ServerInfo {
@@ -668,3 +780,6 @@ export interface WatchBatch {
   /** The changes, in order. */
   events: Array<KeyEvent>
 }
+
+/** A `baggage` header with this lane, or without a lane. */
+export declare function withLane(header: string, lane?: string | null): string

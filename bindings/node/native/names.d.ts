@@ -22,6 +22,8 @@ export type SortBy = 'key' | 'version' | 'create_revision' | 'mod_revision' | 'v
 export type Outcome = 'ok' | 'fail' | 'timeout' | 'connect_fail' | 'overloaded' | 'cancelled';
 /** How a pick came to be this one. */
 export type Why = 'normal' | 'slow_start' | 'excluded_fallback' | 'panic' | 'probe';
+/** Why a call left the target that its policy gave it. */
+export type Fallback = 'zone' | 'empty_lane' | 'empty_subset' | 'else';
 /** How serious a log record is. */
 export type LogLevel = 'trace' | 'debug' | 'info' | 'warn' | 'error';
 

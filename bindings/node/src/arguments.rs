@@ -5,7 +5,7 @@ use std::time::Duration;
 use napi::bindgen_prelude::{BigInt, FromNapiValue, Uint8ArraySlice, Utf16String};
 use napi::{Status, ValueType, sys};
 use napi_derive::napi;
-use quorate::PickOptions;
+use quorate::{Outcome, PickOptions};
 use quorate_types::input;
 
 use crate::errors::{Result, invalid, raise};
@@ -102,6 +102,14 @@ pub(crate) fn milliseconds(milliseconds: f64) -> Result<Duration> {
     Duration::try_from_secs_f64(milliseconds / 1000.0).map_err(|_| {
         invalid(format!(
             "expected a non-negative number of milliseconds, got {milliseconds}"
+        ))
+    })
+}
+
+pub(crate) fn outcome(name: &str, retry_after: Option<Duration>) -> Result<Outcome> {
+    Outcome::from_name(name, retry_after).ok_or_else(|| {
+        invalid(format!(
+            "unknown outcome {name:?}: use ok, fail, timeout, connect_fail, overloaded or cancelled"
         ))
     })
 }

@@ -6,6 +6,7 @@
 //! - [`delivery`]: how their results reach the event loop, as promises;
 //! - [`stream`], [`locks`], [`registration`], [`held`]: handles of what is read from or held;
 //! - [`pick`]: the hot path;
+//! - [`policy`]: routing decisions, admission and baggage;
 //! - [`arguments`], [`options`], [`txn`], [`values`], [`errors`]: translation in both directions;
 //! - [`runtime`], [`logs`]: the client's threads, their end, and what they have to say.
 //!
@@ -27,6 +28,7 @@ mod locks;
 mod logs;
 mod options;
 mod pick;
+mod policy;
 mod registration;
 mod runtime;
 mod stream;

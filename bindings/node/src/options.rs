@@ -58,6 +58,12 @@ pub struct CoreOptions {
     pub backup_endpoints: Option<Vec<String>>,
     /// A credentials file for the standby cluster, if it has a CA of its own.
     pub backup_credentials: Option<String>,
+    /// The service that this program calls as.
+    pub caller: Option<String>,
+    /// The zone that this program runs in.
+    pub zone: Option<String>,
+    /// Picks and admission behave as if no service had a policy.
+    pub ignore_policies: Option<bool>,
 }
 
 impl CoreOptions {
@@ -65,7 +71,14 @@ impl CoreOptions {
         let mut builder = Client::builder()
             .endpoints(self.endpoints)
             .backup_endpoints(self.backup_endpoints.unwrap_or_default())
+            .ignore_policies(self.ignore_policies.unwrap_or_default())
             .majority(self.majority.unwrap_or_default());
+        if let Some(value) = self.caller {
+            builder = builder.caller(value);
+        }
+        if let Some(value) = self.zone {
+            builder = builder.zone(value);
+        }
         if let Some(value) = self.tls_ca {
             builder = builder.tls_ca(value);
         }

@@ -2,21 +2,24 @@
 //!
 //! A pick crosses the border as one number. JavaScript keeps the instances it has seen in an array,
 //! and asks for one only at its first pick; so a pick makes neither a string nor a wrapped object,
-//! and the report of it goes back with the ticket that is in the number.
+//! and the report of it goes back with the ticket that is in the number. What a policy decided is
+//! kept in the same way, and costs a second call, which a pick without a policy does not make.
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, HashMap};
 use std::rc::Rc;
 use std::sync::Arc;
+use std::time::Duration;
 
 use napi::bindgen_prelude::PromiseRaw;
 use napi::{Env, sys};
 use napi_derive::napi;
-use quorate::{CacheState, Error, Outcome, Pick, PickOptions, ServiceHandle, Why};
+use quorate::{CacheState, Error, Outcome, Pick, PickOptions, RouteFacts, ServiceHandle, Why};
 
-use crate::arguments::{Hash, Text, milliseconds};
+use crate::arguments::{self, Hash, Text, milliseconds};
 use crate::delivery::{Cancel, Deliveries, IntoJs, Pending, give};
-use crate::errors::{Result, invalid, raise};
+use crate::errors::{Result, raise};
+use crate::policy::{CallDescription, Routing};
 use crate::values::{self, Instance, ServiceView};
 
 /// Picks under way at most; with more, the oldest counts as cancelled. The balancer has a bound of
@@ -24,11 +27,14 @@ use crate::values::{self, Instance, ServiceView};
 const MOST_UNDER_WAY: usize = 1 << 16;
 /// Instances remembered at most; then all are forgotten, and asked for again.
 const MOST_INSTANCES: usize = 1 << 14;
+/// Routing decisions remembered at most; then all are forgotten.
+const MAX_ROUTINGS: usize = 1 << 12;
 /// Tickets count up to this and start again.
 const TICKETS: u64 = 1 << 32;
 
-/// What JavaScript needs to read a pick's number: `ticket · 2^20 + instance · 2^6 + fresh · 2^5 +
-/// why · 2^2 + state`. `fresh` is 1 if the instances before this one are forgotten.
+/// What JavaScript needs to read a pick's number: `ticket · 2^21 + instance · 2^7 + routed · 2^6 +
+/// fresh · 2^5 + why · 2^2 + state`. `fresh` is 1 if the instances before this one are forgotten, and
+/// `routed` if the service has a policy.
 #[napi(object, object_from_js = false)]
 pub struct PickNames {
     /// By number.
@@ -77,10 +83,22 @@ pub struct HttpOutcome {
 #[napi]
 pub fn http_outcome(status: u32, retry_after: Option<String>) -> HttpOutcome {
     let status = u16::try_from(status).unwrap_or(u16::MAX);
-    let outcome = Outcome::of_http(status, retry_after.as_deref());
-    HttpOutcome {
-        outcome: outcome.name(),
-        retry_after_ms: outcome.retry_after().map(values::milliseconds),
+    Outcome::of_http(status, retry_after.as_deref()).into()
+}
+
+/// The same for a gRPC status and its trailer `grpc-retry-pushback-ms`.
+#[napi]
+pub fn grpc_outcome(code: i32, pushback: Option<String>) -> HttpOutcome {
+    let pushback = pushback.and_then(|text| text.parse().ok());
+    Outcome::of_grpc(code, pushback.map(Duration::from_millis)).into()
+}
+
+impl From<Outcome> for HttpOutcome {
+    fn from(outcome: Outcome) -> Self {
+        Self {
+            outcome: outcome.name(),
+            retry_after_ms: outcome.retry_after().map(values::milliseconds),
+        }
     }
 }
 
@@ -94,6 +112,9 @@ pub(crate) struct Picks {
     instances: Vec<Arc<quorate::Instance>>,
     /// Where in `instances` each is, by its address in memory, which it keeps while it is there.
     places: HashMap<*const quorate::Instance, usize>,
+    /// The routing decisions that JavaScript knows, by the address of their facts and their fallback:
+    /// the place in its array, and the facts, so that their address is not reused.
+    routings: HashMap<(*const RouteFacts, u8), (i32, Arc<RouteFacts>)>,
 }
 
 impl Picks {
@@ -101,6 +122,7 @@ impl Picks {
     fn note(&mut self, pick: Pick) -> f64 {
         let state = STATES.iter().position(|state| *state == pick.state());
         let why = WHYS.iter().position(|why| *why == pick.why());
+        let routed = usize::from(pick.facts().is_some());
         let (place, fresh) = self.place(pick.instance());
         if self.under_way.len() == MOST_UNDER_WAY {
             self.under_way.pop_first();
@@ -108,9 +130,10 @@ impl Picks {
         let ticket = self.next % TICKETS;
         self.under_way.insert(self.next, pick);
         self.next += 1;
-        let bits = usize::from(fresh) << 5 | why.unwrap_or(0) << 2 | state.unwrap_or(0);
-        // Exact: 32 bits, 14 and 6 are less than 53.
-        (ticket << 20 | (place << 6 | bits) as u64) as f64
+        let flags = routed << 6 | usize::from(fresh) << 5;
+        let bits = flags | why.unwrap_or(0) << 2 | state.unwrap_or(0);
+        // Exact: 32 bits, 14 and 7 are 53.
+        (ticket << 21 | (place << 7 | bits) as u64) as f64
     }
 
     /// Where JavaScript finds the instance, and whether it has to forget all others.
@@ -184,6 +207,34 @@ impl Picker {
         Some(Instance::from(&**instance))
     }
 
+    /// Where JavaScript keeps the routing of the latest pick. A negative result is the complement of
+    /// a place that it has to fill from `routing` first.
+    #[napi]
+    pub fn routing_place(&self) -> Option<i32> {
+        let picks = &mut *self.picks.borrow_mut();
+        let (_, pick) = picks.under_way.last_key_value()?;
+        let facts = pick.facts()?;
+        let fallback = pick.fallback().map_or(0, |fallback| fallback.number());
+        let key = (Arc::as_ptr(facts), fallback);
+        if let Some((place, _)) = picks.routings.get(&key) {
+            return Some(*place);
+        }
+        if picks.routings.len() == MAX_ROUTINGS {
+            picks.routings.clear();
+        }
+        let place = picks.routings.len() as i32;
+        picks.routings.insert(key, (place, Arc::clone(facts)));
+        Some(!place)
+    }
+
+    /// The routing of the latest pick.
+    #[napi]
+    pub fn routing(&self) -> Option<Routing> {
+        let picks = self.picks.borrow();
+        let (_, pick) = picks.under_way.last_key_value()?;
+        Some(pick.into())
+    }
+
     /// Says how a call went; does nothing the second time. Without `latency_ms`, the time since the
     /// pick.
     #[napi]
@@ -196,12 +247,7 @@ impl Picker {
     ) -> Result<()> {
         let latency = latency_ms.map(milliseconds).transpose()?;
         let retry_after = retry_after_ms.map(milliseconds).transpose()?;
-        let outcome = Outcome::from_name(&outcome, retry_after).ok_or_else(|| {
-            invalid(format!(
-                "unknown outcome {outcome:?}: use ok, fail, timeout, connect_fail, overloaded or \
-                 cancelled"
-            ))
-        })?;
+        let outcome = arguments::outcome(&outcome, retry_after)?;
         let taken = self.picks.borrow_mut().take(ticket);
         if let Some(pick) = taken {
             pick.report(outcome, latency);
@@ -240,6 +286,19 @@ impl Service {
     ) -> Result<f64> {
         self.picker
             .pick(hash, exclude, |options| self.handle.pick(options))
+    }
+
+    /// Chooses an instance for a call that a policy can match.
+    #[napi]
+    pub fn pick_call(
+        &self,
+        call: CallDescription,
+        #[napi(ts_arg_type = "string | Uint8Array | bigint | undefined")] hash: Option<Hash>,
+        #[napi(ts_arg_type = "string[] | undefined")] exclude: Option<Vec<Text>>,
+    ) -> Result<f64> {
+        self.picker.pick(hash, exclude, |options| {
+            self.handle.pick_call(options, &call.call())
+        })
     }
 
     /// Whether the service can afford one more retry; takes it out of the budget if so.

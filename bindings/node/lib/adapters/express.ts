@@ -7,6 +7,8 @@ import { known } from '../options.js';
 import { Registering } from './registering.js';
 import type { ServeOptions } from './registering.js';
 
+export { middleware } from './middleware.js';
+export type { MiddlewareOptions } from './middleware.js';
 export { Registering } from './registering.js';
 export type { ServeOptions } from './registering.js';
 

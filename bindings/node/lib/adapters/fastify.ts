@@ -1,11 +1,14 @@
-/** Fastify applications that register themselves. */
+/** Fastify applications that register themselves and admit requests. */
 
-import type { FastifyInstance } from 'fastify';
+import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
 import type { Client } from '../client.js';
 import { InvalidArgumentError } from '../errors.js';
+import { receiver } from './middleware.js';
+import type { MiddlewareOptions } from './provider.js';
 import { Registering } from './registering.js';
 import type { ServeOptions } from './registering.js';
 
+export type { MiddlewareOptions } from './provider.js';
 export type { ServeOptions } from './registering.js';
 
 /** How an application is registered. */
@@ -43,6 +46,21 @@ export async function quorate(app: FastifyInstance, options: FastifyOptions): Pr
     for (const signal of signals) process.off(signal, close);
     await registering?.end();
   });
+}
+
+/**
+ * A hook, `app.addHook('onRequest', middleware(client, 'shop'))`, that does what the middleware of
+ * `quorate/http` does: it admits each request, and keeps its baggage and trace context for outgoing calls.
+ */
+export function middleware(
+  client: Client,
+  service: string,
+  options?: MiddlewareOptions<FastifyRequest>,
+): (request: FastifyRequest, reply: FastifyReply, done: () => void) => void {
+  const receive = receiver(client, service, options);
+  return (request, reply, done) => {
+    receive(request, request.raw, reply.raw, done, (status, headers, body) => reply.code(status).headers(headers).send(body));
+  };
 }
 
 export default quorate;

@@ -1,13 +1,18 @@
 /** `fetch` with service names for hosts. */
 
+import { finished } from 'node:stream';
 import type { Client } from '../client.js';
 import { outcomeOf, outcomeOfAbort } from '../pick.js';
 import type { Pick } from '../pick.js';
 import { known } from '../options.js';
-import { hostAndPort, Rules, verdict } from './http.js';
+import { hostAndPort } from './attempts.js';
+import type { Attempt, Attempts } from './attempts.js';
+import { endWithError, endWithStatus, Rules, verdict } from './http.js';
 import type { HttpOptions } from './http.js';
 import { follow, isRedirect } from './redirect.js';
+import { Timeouts } from './timeouts.js';
 
+export type { OutgoingRequest } from './attempts.js';
 export type { HttpOptions } from './http.js';
 
 /** How to fetch. */
@@ -20,7 +25,8 @@ export interface FetchOptions extends HttpOptions {
  * A `fetch` that sends `http://shop/items` to an instance of the service `shop`, and reports how it
  * went when the head of the answer is there. Idempotent requests that fail go to another instance, as
  * often as `retries` says and the service's retry budget allows; so does any request that could not
- * even connect. A body that is a stream is sent once, and a timeout ends the request.
+ * even connect. A body that is a stream is sent once, and the caller's timeout ends the
+ * request. The service's policy routes the request, and its timeouts and retries take precedence.
  *
  * A URL with a port, or whose host is `localhost`, an IP address or has a dot, goes where it says.
  * Redirects are followed by their URL. `fetch` allows no other `Host` header, nor another name in a
@@ -28,18 +34,19 @@ export interface FetchOptions extends HttpOptions {
  * interceptor for undici.
  */
 export function createFetch(client: Client, options?: FetchOptions): typeof globalThis.fetch {
-  const { fetch = globalThis.fetch, ...http } = known(options, ['fetch', 'retries', 'isService']);
+  const { fetch = globalThis.fetch, ...http } = known(options, ['fetch', 'retries', 'labels', 'isService']);
   const rules = new Rules(client, http);
   return async (input, init) => {
     const request = input instanceof Request ? input : undefined;
     const url = parse(request?.url ?? String(input));
-    const service = url && rules.service(url);
-    if (!url || service === null || service === undefined) return fetch(input, init);
+    if (!url || !rules.namesService(url)) return fetch(input, init);
 
-    const method = init?.method ?? request?.method ?? 'GET';
+    const method = (init?.method ?? request?.method ?? 'GET').toUpperCase();
+    const headers = new Headers(init?.headers ?? request?.headers);
+    const header = (name: string): string | undefined => headers.get(name) ?? undefined;
     const body = init?.body ?? request?.body;
     const repeatable = !(body instanceof ReadableStream) && !(body && Symbol.asyncIterator in Object(body));
-    const attempts = rules.attempts(service, method, repeatable);
+    const attempts = rules.attempts(url, { method, path: url.pathname + url.search, header }, repeatable);
     const signal = init?.signal ?? request?.signal;
     // `fetch` fails alike whether the instance or the target of its redirect is unreachable, and only
     // the former allows such a request to be repeated. So its first redirect is followed here.
@@ -50,29 +57,61 @@ export function createFetch(client: Client, options?: FetchOptions): typeof glob
       pick = attempts.first();
     }
     for (;;) {
+      const attempt = attempts.send(pick);
       const [target, sent] = directed(url, pick, request, init);
-      const began = performance.now();
+      sent.headers = withHeaders(headers, attempt.headers);
+      const timeouts = limit(attempts, sent, signal);
       let response: Response;
       try {
-        response = await fetch(target, follows ? { ...sent, redirect: 'manual' } : sent);
+        response = await attempt.run(() => fetch(target, follows ? { ...sent, redirect: 'manual' } : sent));
       } catch (error) {
-        const outcome = signal?.aborted ? outcomeOfAbort(signal.reason) : outcomeOf(error);
+        timeouts.stop();
+        const failure = timeouts.expired ? 'timeout' : outcomeOf(error);
+        const outcome = signal?.aborted ? outcomeOfAbort(signal.reason) : failure;
+        endWithError(attempt, outcome, error);
         // Whoever gave up has no use for another answer.
-        const another = signal?.aborted ? null : attempts.afterError(outcome);
-        pick.report(outcome);
-        if (another === null) throw error;
-        pick = another;
+        pick = signal?.aborted || !timeouts.allowRetry(outcome) ? null : attempts.retry(outcome, pick);
+        if (pick === null) throw error;
         continue;
       }
-      const { outcome, retryAfterMs } = verdict(response.status, response.headers.get('retry-after'));
-      const another = attempts.another(outcome);
-      pick.report(outcome, { latencyMs: performance.now() - began, retryAfterMs });
-      if (another === null) return follows && isRedirect(response) ? follow(fetch, target, sent, response) : response;
+      timeouts.responded();
+      const judged = verdict(response.status, response.headers.get('retry-after'));
+      endWithStatus(attempt, response.status, judged);
+      pick = attempts.retry(judged.outcome, pick);
+      if (pick === null) {
+        if (follows && isRedirect(response)) response = await follow(fetch, target, sent, response);
+        if (timeouts.running && response.body) finished(response.body as never, () => timeouts.stop());
+        else timeouts.stop();
+        return response;
+      }
+      timeouts.stop();
       // Its connection is given up: an instance in trouble may take long to say more.
       response.body?.cancel().catch(() => {});
-      pick = another;
     }
   };
+}
+
+/** Keeps the caller's signal alive: `AbortSignal.any` lets a timeout signal be collected before it fires. */
+const sources = new WeakMap<AbortSignal, AbortSignal>();
+
+/** Starts the policy's timeouts, which abort the request as the caller's own signal does. */
+function limit(attempts: Attempts, sent: RequestInit, signal: AbortSignal | null | undefined): Timeouts {
+  const controller = new AbortController();
+  const timeouts = new Timeouts(attempts, (error) => controller.abort(error));
+  if (timeouts.running) {
+    sent.signal = signal ? AbortSignal.any([signal, controller.signal]) : controller.signal;
+    if (signal) sources.set(sent.signal, signal);
+  }
+  return timeouts;
+}
+
+function withHeaders(own: Headers, changes: Attempt['headers']): Headers {
+  const headers = new Headers(own);
+  for (const [name, value] of Object.entries(changes)) {
+    if (value) headers.set(name, value);
+    else headers.delete(name);
+  }
+  return headers;
 }
 
 /** `null` is for what `fetch` itself has to refuse. */

@@ -1,37 +1,46 @@
-/** gRPC channels with service names for targets. */
+/** gRPC channels with service names for targets, and the interceptors of both sides. */
 
 import type { ChannelOptions, experimental } from '@grpc/grpc-js';
 import type { Client } from '../client.js';
 import { QuorateError } from '../errors.js';
 import type { Stream } from '../stream.js';
 import type { ServiceEvent, ServiceView } from '../../native/index.js';
-import { hostAndPort } from './http.js';
+import { hostAndPort } from './attempts.js';
+import { registerBalancer } from './grpc/balancer.js';
+import { configSelector } from './grpc/call.js';
+import type { Grpc } from './grpc/call.js';
 
-type Grpc = typeof import('@grpc/grpc-js');
+export type { OutgoingRequest } from './attempts.js';
+export { clientInterceptor } from './grpc/client.js';
+export type { GrpcOptions } from './grpc/client.js';
+export { serverInterceptor } from './grpc/server.js';
+export type { IncomingCall } from './grpc/server.js';
+export type { MiddlewareOptions } from './provider.js';
 
 /** Milliseconds before a watch that failed is made again. */
 const PAUSE = 1_000;
 
-const ROUND_ROBIN = { loadBalancingConfig: [{ round_robin: {} }], methodConfig: [] };
-
 /**
- * Makes `quorate:///shop` a target for clients of `grpc`, the module `@grpc/grpc-js`: their calls go in
- * turn to the instances of the service `shop` that are up with a weight above 0. `scheme`: another
- * name than `quorate`, for a second client.
+ * Makes `quorate:///shop` a target for clients of `grpc`, the module `@grpc/grpc-js`. Each call goes to
+ * an instance of the service `shop` that `client` picks for it, within the policy's `timeout`, and its
+ * status is reported. `scheme`: another name than `quorate`, for a second client.
  *
- * grpc-js chooses the connection of each call itself, so other weights and what other calls met do not
- * count. Whoever wants that makes a channel to `client.pick(…).address`, and reports.
+ * Retries, `try_timeout`, labels, spans and the context of the current request need `clientInterceptor`.
  */
 export function registerResolver(client: Client, grpc: Grpc, scheme = 'quorate'): void {
+  const serviceConfig = registerBalancer(grpc);
+
   class Resolver implements experimental.Resolver {
     readonly #listener: experimental.ResolverListener;
     readonly #service: string;
+    readonly #selector: experimental.ConfigSelector;
     #events: Stream<ServiceEvent> | undefined;
     #again: NodeJS.Timeout | undefined;
 
     constructor(target: experimental.GrpcUri, listener: experimental.ResolverListener, _options: ChannelOptions) {
       this.#listener = listener;
       this.#service = target.path;
+      this.#selector = configSelector(client, grpc, target.path);
     }
 
     /** Follows the service, if it does not already: what changes is told without asking. */
@@ -58,8 +67,9 @@ export function registerResolver(client: Client, grpc: Grpc, scheme = 'quorate')
     #tell(view: ServiceView): void {
       const up = view.instances.filter(({ status, weight }) => status === 'up' && weight > 0);
       const endpoints = up.map(({ address }) => ({ addresses: [hostAndPort(address)] }));
-      const { statusOrFromValue } = grpc.experimental;
-      this.#listener(statusOrFromValue(endpoints), {}, statusOrFromValue(ROUND_ROBIN), `quorate: ${this.#service}`);
+      const { statusOrFromValue, CHANNEL_ARGS_CONFIG_SELECTOR_KEY } = grpc.experimental;
+      const attributes = { [CHANNEL_ARGS_CONFIG_SELECTOR_KEY]: this.#selector };
+      this.#listener(statusOrFromValue(endpoints), attributes, statusOrFromValue(serviceConfig), `quorate: ${this.#service}`);
     }
 
     #failed(error: unknown): void {

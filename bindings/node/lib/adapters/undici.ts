@@ -4,11 +4,17 @@ import type { Dispatcher } from 'undici';
 import type { Client } from '../client.js';
 import { outcomeOf, outcomeOfAbort } from '../pick.js';
 import type { Pick } from '../pick.js';
-import { hostAndPort, Rules, verdict } from './http.js';
-import type { Attempts, HttpOptions, Verdict } from './http.js';
+import type { Outcome } from '../../native/index.js';
+import { hostAndPort } from './attempts.js';
+import type { Attempt } from './attempts.js';
+import { endWithError, endWithStatus, Rules, verdict } from './http.js';
+import type { HttpAttempts, HttpOptions, Verdict } from './http.js';
+import { Timeouts } from './timeouts.js';
 
+export type { OutgoingRequest } from './attempts.js';
 export type { HttpOptions } from './http.js';
 
+type Entry = [string, string | string[] | undefined];
 type Dispatch = Dispatcher['dispatch'];
 type Controller = Dispatcher.DispatchController;
 type Headers = Parameters<NonNullable<Dispatcher.DispatchHandler['onResponseStart']>>[2];
@@ -18,7 +24,8 @@ type Headers = Parameters<NonNullable<Dispatcher.DispatchHandler['onResponseStar
  * instances of the service `shop`, and reports how they went when their answers have been read.
  * Idempotent requests that fail go to another instance, as often as `retries` says and the service's
  * retry budget allows; so does any request that could not even connect. A body that is a stream is
- * sent once, and a timeout ends the request.
+ * sent once, and the caller's timeout ends the request. The service's policy routes the request, and
+ * its timeouts and retries take precedence.
  *
  * An origin with a port, or whose host is `localhost`, an IP address or has a dot, is left as it is.
  * The `Host` header, and the name a certificate is checked for, stay the service's.
@@ -27,146 +34,168 @@ export function interceptor(client: Client, options?: HttpOptions): Dispatcher.D
   const rules = new Rules(client, options);
   return (dispatch) => (request, handler) => {
     const origin = request.origin === undefined ? null : new URL(request.origin);
-    const service = origin && rules.service(origin);
-    if (!origin || service === null || service === undefined || request.method === 'CONNECT') {
-      return dispatch(request, handler);
-    }
-    const attempts = rules.attempts(service, request.method, isRepeatable(request.body));
-    new Call(dispatch, request, handler, origin, attempts).begin();
+    if (!origin || !rules.namesService(origin) || request.method === 'CONNECT') return dispatch(request, handler);
+    const headers = entriesOf(request.headers);
+    const header = (name: string): string | undefined =>
+      headers.flatMap(([key, value]) => (key.toLowerCase() === name ? (value ?? []) : [])).join(',') || undefined;
+    const outgoing = { method: request.method.toUpperCase(), path: request.path, header };
+    const attempts = rules.attempts(origin, outgoing, isRepeatable(request.body));
+    begin({ dispatch, request, headers, handler, origin, attempts });
     return true;
   };
 }
 
 /** One request, on its way from instance to instance. */
-class Call implements Dispatcher.DispatchHandler {
-  #pick!: Pick;
-  #began = 0;
-  /** Whether the request reached this instance. An inner interceptor may then redirect it. */
-  #sent = false;
-  #verdict: Verdict | undefined;
-  /** The instance to try next, once the answer of this one is out of the way. */
-  #next: Pick | null = null;
+interface Call {
+  dispatch: Dispatch;
+  request: Dispatcher.DispatchOptions;
+  headers: Entry[];
+  handler: Dispatcher.DispatchHandler;
+  origin: URL;
+  attempts: HttpAttempts;
+}
 
-  constructor(
-    private readonly dispatch: Dispatch,
-    private readonly request: Dispatcher.DispatchOptions,
-    private readonly handler: Dispatcher.DispatchHandler,
-    private readonly origin: URL,
-    private readonly attempts: Attempts,
-  ) {}
-
-  begin(): void {
-    let pick: Pick | null;
-    try {
-      pick = this.attempts.first();
-    } catch (error) {
-      this.#fail(error as Error);
-      return;
-    }
-    if (pick !== null) {
-      this.#send(pick);
-      return;
-    }
-    const { signal } = this.request as { signal?: unknown };
-    this.attempts.find(signal instanceof AbortSignal ? signal : undefined).then(
-      () => this.begin(),
-      (error: Error) => this.#fail(error),
-    );
+function begin(call: Call): void {
+  let pick: Pick | null;
+  try {
+    pick = call.attempts.first();
+  } catch (error) {
+    fail(call, error as Error);
+    return;
   }
+  if (pick !== null) {
+    new Exchange(call, pick).send();
+    return;
+  }
+  const { signal } = call.request as { signal?: unknown };
+  call.attempts.find(signal instanceof AbortSignal ? signal : undefined).then(
+    () => begin(call),
+    (error: Error) => fail(call, error),
+  );
+}
 
-  #send(pick: Pick): void {
+/** There is no controller before there is a connection. */
+function fail(call: Call, error: Error, controller?: Controller | null): void {
+  const nobody = { aborted: true, paused: false, reason: error, abort() {}, pause() {}, resume() {} };
+  call.handler.onResponseError?.(controller ?? nobody, error);
+}
+
+/** One attempt of a request. */
+class Exchange implements Dispatcher.DispatchHandler {
+  readonly #call: Call;
+  readonly #pick: Pick;
+  readonly #attempt: Attempt;
+  readonly #timeouts: Timeouts;
+  /** Set once the request has reached this instance. An inner interceptor may then redirect it. */
+  #controller: Controller | undefined;
+  #response: { status: number; judged: Verdict } | undefined;
+  /** Why the attempt was abandoned. Its later events do not reach the caller. */
+  #abandoned: Error | undefined;
+
+  constructor(call: Call, pick: Pick) {
+    this.#call = call;
     this.#pick = pick;
-    this.#next = null;
-    this.#sent = false;
-    this.#verdict = undefined;
-    this.#began = performance.now();
-    const { host, port } = hostAndPort(pick.address);
-    const address = host.includes(':') ? `[${host}]` : host;
-    try {
-      const directed = {
-        ...this.request,
-        origin: `${this.origin.protocol}//${address}:${port}`,
-        headers: withHost(this.request.headers, this.origin.host),
-        // A certificate is the service's, not the instance's.
-        servername: this.origin.hostname,
-      };
-      this.dispatch(directed, this);
-    } catch (error) {
-      pick.report('cancelled');
-      this.#fail(error as Error);
-    }
+    this.#attempt = call.attempts.send(pick);
+    this.#timeouts = new Timeouts(call.attempts, (error) => {
+      this.#abandon(error);
+      this.#failed('timeout', error);
+    });
   }
 
-  /** Before there was anything to control. */
-  #fail(error: Error): void {
-    const nobody = { aborted: true, paused: false, reason: error, abort() {}, pause() {}, resume() {} };
-    this.handler.onResponseError?.(nobody, error);
+  send(): void {
+    const { dispatch, request, headers, origin, attempts } = this.#call;
+    const { host, port } = hostAndPort(this.#pick.address);
+    const address = host.includes(':') ? `[${host}]` : host;
+    const changes = { host: attempts.request.header('host') ?? origin.host, ...this.#attempt.headers };
+    const entries = [
+      ...headers.filter(([name]) => !Object.hasOwn(changes, name.toLowerCase())),
+      ...Object.entries(changes).filter(([, value]) => value),
+    ];
+    const directed = {
+      ...request,
+      origin: `${origin.protocol}//${address}:${port}`,
+      headers: Array.isArray(request.headers) ? (entries.flat(1) as string[]) : Object.fromEntries(entries),
+      // A certificate is the service's, not the instance's.
+      servername: origin.hostname,
+    };
+    try {
+      this.#attempt.run(() => dispatch(directed, this));
+    } catch (error) {
+      this.#failed('cancelled', error as Error);
+    }
   }
 
   onRequestStart(controller: Controller, context: unknown): void {
-    this.#sent = true;
-    this.handler.onRequestStart?.(controller, context);
+    this.#controller = controller;
+    if (this.#abandoned) controller.abort(this.#abandoned);
+    else this.#call.handler.onRequestStart?.(controller, context);
   }
 
   onRequestUpgrade(...upgrade: Parameters<NonNullable<Dispatcher.DispatchHandler['onRequestUpgrade']>>): void {
-    this.#pick.report('ok', { latencyMs: performance.now() - this.#began });
-    this.handler.onRequestUpgrade?.(...upgrade);
+    this.#end(upgrade[1], { outcome: 'ok' });
+    this.#call.handler.onRequestUpgrade?.(...upgrade);
   }
 
   onResponseStart(controller: Controller, status: number, headers: Headers, message?: string): void {
-    if (status < 200) {
-      this.handler.onResponseStart?.(controller, status, headers, message);
-      return;
+    if (this.#abandoned) return;
+    if (status >= 200) {
+      this.#attempt.responded();
+      this.#timeouts.responded();
+      const retryAfter = headers['retry-after'];
+      const judged = verdict(status, Array.isArray(retryAfter) ? retryAfter[0] : retryAfter);
+      const next = this.#call.attempts.retry(judged.outcome, this.#pick);
+      if (next !== null) {
+        this.#end(status, judged);
+        // Its connection is given up: an instance in trouble may take long to say more.
+        this.#abandon(new Error('retrying the request on another instance'));
+        queueMicrotask(() => new Exchange(this.#call, next).send());
+        return;
+      }
+      this.#response = { status, judged };
     }
-    const retryAfter = headers['retry-after'];
-    this.#verdict = verdict(status, Array.isArray(retryAfter) ? retryAfter[0] : retryAfter);
-    this.#next = this.attempts.another(this.#verdict.outcome);
-    if (this.#next === null) {
-      this.#began = performance.now() - this.#began;
-      this.handler.onResponseStart?.(controller, status, headers, message);
-      return;
-    }
-    const { outcome, retryAfterMs } = this.#verdict;
-    this.#pick.report(outcome, { latencyMs: performance.now() - this.#began, retryAfterMs });
-    // Its connection is given up: an instance in trouble may take long to say more.
-    controller.abort(new Error('retrying the request on another instance'));
+    this.#call.handler.onResponseStart?.(controller, status, headers, message);
   }
 
   onResponseData(controller: Controller, chunk: Buffer): void {
-    if (this.#next === null) this.handler.onResponseData?.(controller, chunk);
+    if (!this.#abandoned) this.#call.handler.onResponseData?.(controller, chunk);
   }
 
-  onResponseEnd(controller: Controller, trailers: Parameters<NonNullable<Dispatcher.DispatchHandler['onResponseEnd']>>[1]): void {
-    if (this.#next !== null) {
-      this.#send(this.#next);
-      return;
-    }
-    if (this.#verdict !== undefined) {
-      const { outcome, retryAfterMs } = this.#verdict;
-      // Until the answer's head was there.
-      this.#pick.report(outcome, { latencyMs: this.#began, retryAfterMs });
-    }
-    this.handler.onResponseEnd?.(controller, trailers);
+  onResponseEnd(controller: Controller, trailers: Headers): void {
+    if (this.#abandoned) return;
+    if (this.#response !== undefined) this.#end(this.#response.status, this.#response.judged);
+    this.#call.handler.onResponseEnd?.(controller, trailers);
   }
 
-  /** Without a controller before there is a connection. */
   onResponseError(controller: Controller | null, error: Error): void {
-    if (this.#next !== null) {
-      this.#send(this.#next);
-      return;
-    }
-    // Only the caller aborts: `next` is set when this does.
+    if (this.#abandoned) return;
     const aborted = controller?.aborted === true;
     const reason = aborted ? outcomeOfAbort(error) : outcomeOf(error);
-    const outcome = reason === 'connect_fail' && this.#sent ? 'fail' : reason;
+    this.#failed(reason === 'connect_fail' && this.#controller ? 'fail' : reason, error, controller);
+  }
+
+  #abandon(reason: Error): void {
+    this.#abandoned = reason;
+    this.#controller?.abort(reason);
+  }
+
+  #end(status: number, judged: Verdict): void {
+    this.#timeouts.stop();
+    endWithStatus(this.#attempt, status, judged);
+  }
+
+  #failed(outcome: Outcome, error: Error, controller: Controller | null | undefined = this.#controller): void {
+    this.#timeouts.stop();
+    endWithError(this.#attempt, outcome, error, this.#response?.status);
     // After its head an answer has been passed on, and cannot be asked for again.
-    const another = aborted || this.#verdict !== undefined ? null : this.attempts.afterError(outcome);
-    this.#pick.report(outcome);
-    if (another !== null) {
-      this.#send(another);
-      return;
-    }
-    this.handler.onResponseError?.(controller as Controller, error);
+    const retries = this.#response === undefined && this.#timeouts.allowRetry(outcome) && !this.#callerGaveUp();
+    const next = retries ? this.#call.attempts.retry(outcome, this.#pick) : null;
+    if (next === null) fail(this.#call, error, controller);
+    else new Exchange(this.#call, next).send();
+  }
+
+  /** Before a connection, undici does not pass the caller's abort on. */
+  #callerGaveUp(): boolean {
+    return (this.#call.request as { signal?: { aborted?: boolean } }).signal?.aborted === true;
   }
 }
 
@@ -174,13 +203,12 @@ function isRepeatable(body: unknown): boolean {
   return body === null || body === undefined || typeof body === 'string' || body instanceof Uint8Array;
 }
 
-function withHost(headers: Dispatcher.DispatchOptions['headers'], host: string): Dispatcher.DispatchOptions['headers'] {
-  if (headers === null || headers === undefined) return { host };
+/** undici takes headers as a flat array, an iterable of pairs, or an object. */
+function entriesOf(headers: Dispatcher.DispatchOptions['headers']): Entry[] {
+  if (headers === null || headers === undefined) return [];
   if (Array.isArray(headers)) {
     const flat = headers as string[];
-    return flat.some((name, at) => at % 2 === 0 && name.toLowerCase() === 'host') ? flat : [...flat, 'host', host];
+    return flat.flatMap((name, at): Entry[] => (at % 2 === 0 ? [[name, flat[at + 1]]] : []));
   }
-  const entries = Symbol.iterator in headers ? Array.from(headers as Iterable<[string, string | string[] | undefined]>) : Object.entries(headers);
-  const named = Object.fromEntries(entries) as Record<string, string | string[]>;
-  return Object.keys(named).some((name) => name.toLowerCase() === 'host') ? named : { ...named, host };
+  return Symbol.iterator in headers ? Array.from(headers as Iterable<Entry>) : Object.entries(headers);
 }

@@ -10,6 +10,7 @@ use crate::delivery::Cancel;
 use crate::errors::{Result, raise};
 use crate::options::InstanceDescription;
 use crate::pick::{Picker, Service};
+use crate::policy::CallDescription;
 use crate::registration::Registration;
 use crate::runtime;
 use crate::stream::Stream;
@@ -87,6 +88,20 @@ impl Core {
     ) -> Result<f64> {
         self.picker.pick(hash, exclude, |options| {
             self.client.pick(&service.0, options)
+        })
+    }
+
+    /// Chooses an instance for a call that a policy can match.
+    #[napi]
+    pub fn pick_call(
+        &self,
+        #[napi(ts_arg_type = "string")] service: Text,
+        call: CallDescription,
+        #[napi(ts_arg_type = "string | Uint8Array | bigint | undefined")] hash: Option<Hash>,
+        #[napi(ts_arg_type = "string[] | undefined")] exclude: Option<Vec<Text>>,
+    ) -> Result<f64> {
+        self.picker.pick(hash, exclude, |options| {
+            self.client.pick_call(&service.0, options, &call.call())
         })
     }
 

@@ -5,6 +5,7 @@
 mod discovery;
 mod holdings;
 mod keys;
+mod policy;
 
 use std::collections::HashMap;
 use std::future::Future;

@@ -1,14 +1,18 @@
 // Uses everything there is; it need only compile.
 import { createServer } from 'node:http';
 import * as grpc from '@grpc/grpc-js';
+import express from 'express';
 import fastify from 'fastify';
-import { serve } from 'quorate/express';
+import { middleware, serve } from 'quorate/express';
 import type { Registering } from 'quorate/express';
-import { quorate } from 'quorate/fastify';
+import { middleware as hook, quorate } from 'quorate/fastify';
 import { createFetch } from 'quorate/fetch';
-import { registerResolver } from 'quorate/grpc';
+import { clientInterceptor, registerResolver, serverInterceptor } from 'quorate/grpc';
+import { middleware as plain } from 'quorate/http';
 import { interceptor } from 'quorate/undici';
 import { Agent } from 'undici';
+import { callContext, currentBaggage, currentLane, laneOf, ResourceExhaustedError, withLane } from 'quorate';
+import type { Admission, Fallback, Labels, Policy } from 'quorate';
 import {
   Client,
   Compare,
@@ -181,4 +185,28 @@ export async function adapters(client: Client): Promise<void> {
   const registering: Registering = await serve(createServer(), client, 'shop', { address: 'here', signals: [] });
   await fastify().register(quorate, { client, service: 'shop', ttlMs: 1000 });
   console.log(fetching, agent, registering);
+}
+
+export async function policies(): Promise<void> {
+  const client = new Client('a:1', { caller: 'web', zone: 'eu-1', ignorePolicies: false });
+  const labels: Labels = { user: 7, beta: true, absent: undefined };
+  const pick = client.pick('shop', { method: 'GET', path: '/', labels, baggage: withLane('', laneOf('lane=blue')) });
+  const fallback: Fallback | null = pick.fallback;
+  const policy: Policy | null = client.policy('shop');
+  console.log(pick.route, pick.subset, pick.lane, pick.timeoutMs, pick.tryTimeoutMs, pick.attempts, pick.retryOn, fallback);
+  try {
+    using admission: Admission = await client.admit('shop', { caller: client.caller, method: 'GET', path: '/', labels, signal });
+    console.log(admission.audited, policy?.revision, policy?.json, client.zone);
+  } catch (error) {
+    if (error instanceof ResourceExhaustedError) console.log(error.retryAfterMs);
+  }
+  const lane: string | null = callContext({ lane: 'blue', labels, baggage: currentBaggage() }, currentLane);
+  createFetch(client, { labels: (request) => ({ user: request.header('x-user'), lane }) });
+  express().use(middleware<express.Request>(client, 'shop', { entry: true, lane: (request) => request.get('x-lane') }));
+  express().use(middleware(client, 'shop', { labels: (request) => ({ user: request.headers['x-user'] }) }));
+  fastify().addHook('onRequest', hook(client, 'shop', { labels: (request) => ({ ip: request.ip }), exempt: ['/healthz'] }));
+  const admit = plain(client, 'shop', { trustCallerHeader: false });
+  createServer((request, response) => admit(request, response, () => response.end()));
+  new grpc.Server({ interceptors: [serverInterceptor(client, grpc, 'shop', { labels: ({ path }) => ({ path }) })] });
+  new grpc.Client('quorate:///shop', grpc.credentials.createInsecure(), { interceptors: [clientInterceptor(client, grpc, { idempotent: true })] });
 }

@@ -1,5 +1,6 @@
 // The operations, as a user of the package calls them. Each takes the command's arguments and the
 // signal that withdraws it.
+import { setTimeout } from 'node:timers/promises';
 import * as quorate from '../../../../bindings/node/dist/index.mjs';
 import { Fields, given, Refused } from './lines.mjs';
 import * as values from './values.mjs';
@@ -52,6 +53,9 @@ export async function open(args) {
     token: args.text('token'),
     backupEndpoints: args.texts('backup_endpoints'),
     backupCredentials: args.text('backup_credentials'),
+    caller: args.text('caller'),
+    zone: args.text('zone'),
+    ignorePolicies: args.flag('ignore_policies'),
     staticInstances: Object.keys(staticInstances).length > 0 ? staticInstances : undefined,
   });
   args.end();
@@ -168,17 +172,36 @@ export async function list_services(args, signal) {
   return fields;
 }
 
+/** The keys that describe a call to a policy. */
+function callOf(args) {
+  return { method: args.text('method'), path: args.text('path'), labels: args.chosen('labels.') };
+}
+
+/** The options of call `number` of many, with the labels of `label_prefix`. */
+function numbered(options, prefixes, number) {
+  if (prefixes === undefined) return options;
+  const labels = Object.entries(prefixes).map(([key, prefix]) => [key, prefix + number]);
+  return { ...options, labels: { ...options.labels, ...Object.fromEntries(labels) } };
+}
+
+const ROUTING = ['route', 'subset', 'lane', 'fallback'];
+
 export async function pick(args) {
   const client = named(args, 'client');
   const service = args.neededText('service');
   const name = args.text('as');
-  const options = given({ hash: args.bytes('sticky'), exclude: args.texts('excluding') });
+  const options = given({ hash: args.bytes('sticky'), exclude: args.texts('excluding'), baggage: args.text('baggage'), ...callOf(args) });
   args.end();
   const pick = client.pick(service, options);
   if (name === undefined) pick[Symbol.dispose]();
   else things.set(name, pick);
   const { address, id, state, why } = pick;
-  return new Fields({ address, id, state, why });
+  const fields = new Fields({ address, id, state, why });
+  const limits = [['timeout_ms', pick.timeoutMs], ['try_timeout_ms', pick.tryTimeoutMs], ['attempts', pick.attempts]];
+  for (const key of ROUTING) if (pick[key] !== null) fields.set(key, pick[key]);
+  for (const [key, value] of limits) if (value !== null) fields.set(key, Math.round(value));
+  if (pick.retryOn !== null) fields.setList('retry_on', [...pick.retryOn].sort());
+  return fields;
 }
 
 export async function report(args) {
@@ -205,33 +228,89 @@ export async function pick_many(args) {
   const service = args.neededText('service');
   const count = args.number('count') ?? 0;
   const prefix = args.bytes('sticky_prefix');
-  const options = given({ exclude: args.texts('excluding') });
+  const options = given({ exclude: args.texts('excluding'), baggage: args.text('baggage'), ...callOf(args) });
+  const prefixes = args.chosen('label_prefix.');
   const outcomes = args.chosen('outcome.') ?? {};
   const latencies = args.chosen('latency_ms.') ?? {};
   args.end();
   const counts = new Map();
-  const whys = new Map();
   let failed = 0;
-  const add = (to, key) => to.set(key, (to.get(key) ?? 0) + 1);
+  const add = (key) => counts.set(key, (counts.get(key) ?? 0) + 1);
   for (let number = 0; number < count; number += 1) {
     if (prefix) options.hash = Buffer.concat([prefix, Buffer.from(String(number))]);
     let pick;
     try {
-      pick = client.pick(service, options);
+      pick = client.pick(service, numbered(options, prefixes, number));
     } catch (error) {
       if (!(error instanceof quorate.NoEndpointsError)) throw error;
       failed += 1;
       continue;
     }
-    add(counts, pick.address);
-    add(whys, pick.why);
+    add(`count.${pick.address}`);
+    for (const key of ['why', ...ROUTING]) if (pick[key] !== null) add(`${key}.${pick[key]}`);
     const latencyMs = Number(latencies[pick.address] ?? 1);
     pick.report(outcomes[pick.address] ?? 'ok', { latencyMs });
   }
   const fields = new Fields({ failed });
-  for (const [address, number] of counts) fields.set(`count.${address}`, number);
-  for (const [why, number] of whys) fields.set(`why.${why}`, number);
+  for (const [key, number] of counts) fields.set(key, number);
   return fields;
+}
+
+// Policies and admission
+
+export async function policy(args) {
+  const client = named(args, 'client');
+  const service = args.neededText('service');
+  args.end();
+  return new Fields(client.policy(service) ?? { none: true });
+}
+
+export async function admit(args, signal) {
+  const client = named(args, 'client');
+  const service = args.neededText('service');
+  const name = args.text('as');
+  const options = given({ caller: args.text('caller'), ...callOf(args), signal });
+  args.end();
+  const admission = await client.admit(service, options);
+  if (name === undefined) admission.release();
+  else things.set(name, admission);
+  return nothing;
+}
+
+export async function admit_many(args, signal) {
+  const client = named(args, 'client');
+  const service = args.neededText('service');
+  const count = args.number('count') ?? 0;
+  const pauseMs = args.number('pause_ms');
+  const options = given({ caller: args.text('caller'), ...callOf(args), signal });
+  const prefixes = args.chosen('label_prefix.');
+  args.end();
+  const counts = { admitted: 0, denied: 0, limited: 0 };
+  for (let number = 0; number < count; number += 1) {
+    try {
+      (await client.admit(service, numbered(options, prefixes, number))).release();
+      counts.admitted += 1;
+    } catch (error) {
+      if (error instanceof quorate.PermissionDeniedError) {
+        counts.denied += 1;
+      } else if (error instanceof quorate.ResourceExhaustedError) {
+        counts.limited += 1;
+        counts.retry_after_ms = Math.ceil(error.retryAfterMs);
+      } else {
+        throw error;
+      }
+    }
+    if (pauseMs) await setTimeout(pauseMs);
+  }
+  return new Fields(counts);
+}
+
+export async function release(args) {
+  const name = args.neededText('admission');
+  args.end();
+  thing(name).release();
+  things.delete(name);
+  return nothing;
 }
 
 // Watches and observers

@@ -1,0 +1,207 @@
+/** The attempts of one outgoing request, for every adapter: picks, retries, headers and spans. */
+
+import type { HttpOutcome, Outcome, Routing } from '../../native/index.js';
+import { type Labels, labelTexts } from '../call.js';
+import type { Client } from '../client.js';
+import { current, EMPTY, mergeBaggage, type Propagated } from '../context.js';
+import { InvalidArgumentError, QuorateError } from '../errors.js';
+import { type Pick, UNROUTED } from '../pick.js';
+import { type Attributes, type ClientSpan, currentParent, type Parent } from '../tracing.js';
+
+/** The header that names the calling service. */
+export const CALLER_HEADER = 'quorate-caller';
+
+/** An outgoing request, as a `labels` function sees it. */
+export interface OutgoingRequest {
+  /** In upper case; `POST` for gRPC. */
+  readonly method: string;
+  /** With its query; `/package.Service/Method` for gRPC. */
+  readonly path: string;
+  /** The value of a header or of gRPC metadata, by its name in lower case. */
+  header(name: string): string | undefined;
+}
+
+/** The options that all adapters have. */
+export interface AdapterOptions {
+  /** How many other instances a request may be sent to, unless the policy sets `attempts`; 5 by default. */
+  retries?: number | undefined;
+  /** Labels of each request, for the policy's routes. They override those of `callContext`. */
+  labels?: Labels | ((request: OutgoingRequest) => Labels | undefined) | undefined;
+}
+
+/** What an adapter knows about a request. */
+export interface Traits {
+  /** It may run twice. */
+  idempotent: boolean;
+  /** Its body can be sent again. */
+  repeatable: boolean;
+  /** The adapter runs in the caller's context, so the request inherits its baggage, labels and trace. */
+  inherits: boolean;
+}
+
+/** Throws unless `retries` is a count. */
+export function checkRetries(retries: number | undefined): void {
+  if (retries !== undefined && (!Number.isInteger(retries) || retries < 0)) {
+    throw new InvalidArgumentError(`retries must be a non-negative integer, got ${String(retries)}`);
+  }
+}
+
+/** Host and port of `host:port`; the host of an IPv6 address without its brackets. */
+export function hostAndPort(address: string): { host: string; port: number } {
+  const colon = address.lastIndexOf(':');
+  return { host: address.slice(0, colon).replace(/^\[|\]$/g, ''), port: Number(address.slice(colon + 1)) };
+}
+
+/** The instances that one request is sent to: each a different one, by the rules of its first pick. */
+export class Attempts {
+  readonly client: Client;
+  readonly request: OutgoingRequest;
+  readonly idempotent: boolean;
+  readonly #repeatable: boolean;
+  readonly #retries: number;
+  readonly #labels: Labels | undefined;
+  readonly #propagated: Propagated;
+  readonly #parent: Parent | undefined;
+  readonly #began = performance.now();
+  readonly #tried: string[] = [];
+  #service = '';
+  #routing: Routing | undefined;
+  #retried = 0;
+
+  constructor(client: Client, request: OutgoingRequest, options: AdapterOptions, traits: Traits) {
+    this.client = client;
+    this.request = request;
+    this.idempotent = traits.idempotent;
+    this.#repeatable = traits.repeatable;
+    // The addon takes 32 bits.
+    this.#retries = Math.min(options.retries ?? 5, 2 ** 31);
+    const context = traits.inherits ? current() : EMPTY;
+    const labels = typeof options.labels === 'function' ? options.labels(request) : options.labels;
+    this.#labels = labels ? { ...context.labels, ...labelTexts(labels) } : context.labels;
+    const own = { traceparent: request.header('traceparent'), tracestate: request.header('tracestate') };
+    const { traceparent, tracestate } = own.traceparent === undefined ? context.headers : own;
+    this.#parent = traits.inherits ? currentParent({ traceparent, tracestate }) : undefined;
+    const inherited = mergeBaggage(context.headers.baggage, this.#parent?.baggage);
+    this.#propagated = { traceparent, tracestate, baggage: mergeBaggage(request.header('baggage'), inherited) };
+  }
+
+  /** The number of retries so far. */
+  get retried(): number {
+    return this.#retried;
+  }
+
+  /** What the policy decided at the first pick. */
+  get routing(): Routing {
+    return this.#routing ?? UNROUTED;
+  }
+
+  /** What is left of the policy's `timeout`. */
+  get remainingMs(): number | null {
+    const { timeoutMs } = this.routing;
+    return timeoutMs === null ? null : Math.max(0, timeoutMs - (performance.now() - this.#began));
+  }
+
+  /**
+   * An instance that is neither tried nor `skipped`, or `null` if there is no other one. Only a pick that
+   * excludes nothing throws.
+   */
+  pick(service: string, skipped: readonly string[] = []): Pick | null {
+    this.#service = service;
+    const { method, path } = this.request;
+    const exclude = [...this.#tried, ...skipped];
+    const { baggage } = this.#propagated;
+    let pick: Pick;
+    try {
+      pick = this.client.pick(service, { method, path, labels: this.#labels, baggage, exclude });
+    } catch (error) {
+      if (exclude.length > 0 && error instanceof QuorateError) return null;
+      throw error;
+    }
+    this.#routing ??= pick.routing;
+    if (!exclude.includes(pick.id)) return pick;
+    pick.report('cancelled');
+    return null;
+  }
+
+  /** Another instance after `failed` had this outcome, if the rules and the retry budget allow it. */
+  retry(outcome: Outcome, failed: Pick): Pick | null {
+    if (outcome === 'ok' || !this.#repeatable) return null;
+    const elapsed = performance.now() - this.#began;
+    if (!this.routing.rules.shouldRetry(outcome, this.#retried + 1, elapsed, this.idempotent, this.#retries)) {
+      return null;
+    }
+    this.#tried.push(failed.id);
+    const pick = this.pick(this.#service);
+    // The budget comes last, because the check spends it.
+    if (pick === null || !this.client.mayRetry(this.#service)) {
+      pick?.report('cancelled');
+      return null;
+    }
+    this.#retried += 1;
+    return pick;
+  }
+
+  /** Begins an attempt. Its span has this name, the protocol's attributes, and those of the pick. */
+  begin(pick: Pick, name: string, attributes: Attributes): Attempt {
+    const { host, port } = hostAndPort(pick.address);
+    const span = this.#parent?.startSpan(name, {
+      ...attributes,
+      'server.address': this.#service,
+      'service.peer.name': this.#service,
+      'network.peer.address': host,
+      'network.peer.port': port,
+      'quorate.instance.id': pick.id,
+      'quorate.route': pick.route ?? undefined,
+      'quorate.subset': pick.subset ?? undefined,
+      'quorate.lane': pick.lane ?? undefined,
+      'quorate.fallback': pick.fallback ?? undefined,
+    });
+    return new Attempt(pick, this.headers(span), span);
+  }
+
+  /** The headers of an attempt. An empty value removes the request's own header. */
+  headers(span?: ClientSpan): Attempt['headers'] {
+    const { baggage, ...trace } = this.#propagated;
+    return {
+      ...(span?.headers.traceparent === undefined ? trace : { tracestate: '' }),
+      ...span?.headers,
+      baggage,
+      // A proxy that copies its incoming headers must not call under its own caller's name.
+      [CALLER_HEADER]: this.client.caller ?? '',
+    };
+  }
+}
+
+/** One attempt: it reports its pick and ends its span. */
+export class Attempt {
+  /** The headers to set; an empty value removes one. */
+  readonly headers: Record<string, string | undefined>;
+  readonly #pick: Pick;
+  readonly #began = performance.now();
+  #span: ClientSpan | undefined;
+  #latencyMs: number | undefined;
+
+  constructor(pick: Pick, headers: Attempt['headers'], span: ClientSpan | undefined) {
+    this.#pick = pick;
+    this.headers = headers;
+    this.#span = span;
+  }
+
+  /** Calls the HTTP library inside the attempt's span. */
+  run<T>(send: () => T): T {
+    return this.#span === undefined ? send() : this.#span.run(send);
+  }
+
+  /** The head of the response has arrived, which fixes the latency. */
+  responded(): void {
+    this.#latencyMs ??= performance.now() - this.#began;
+  }
+
+  /** Only the first end counts. A cancelled attempt is not an error. */
+  end({ outcome, retryAfterMs }: HttpOutcome, errorType?: string, attributes: Attributes = {}): void {
+    this.responded();
+    this.#pick.report(outcome, { latencyMs: this.#latencyMs, retryAfterMs });
+    this.#span?.end(outcome === 'cancelled' ? undefined : errorType, attributes);
+    this.#span = undefined;
+  }
+}

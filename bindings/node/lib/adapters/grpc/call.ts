@@ -1,0 +1,197 @@
+/** One call on a gRPC channel: its pick, the policy's deadline, and the report of its status. */
+
+import type { experimental, Metadata, StatusObject } from '@grpc/grpc-js';
+import type { Outcome } from '../../../native/index.js';
+import type { Client } from '../../client.js';
+import { native } from '../../native.js';
+import { type Pick, UNROUTED } from '../../pick.js';
+import { type Attempt, Attempts, type OutgoingRequest } from '../attempts.js';
+
+/** The module `@grpc/grpc-js`. The host passes it in, because it must be the copy that the host uses. */
+export type Grpc = typeof import('@grpc/grpc-js');
+
+/** The state of the connection to an instance; `unknown` if the resolver has not listed it. */
+export type Connection = 'ready' | 'connecting' | 'failed' | 'unknown';
+
+/** The trailer in which a rejected call learns when to retry. */
+export const PUSHBACK = 'grpc-retry-pushback-ms';
+
+/** How many instances without a connection a call passes over before it waits or fails. */
+const MAX_SKIPPED = 8;
+
+/** The key of the metadata option in which the interceptor hands a call to the channel. */
+export const CALL = Symbol('quorate.call');
+
+/** The calls by their pick information, which is all that a picker learns about them. */
+export const calls = new WeakMap<object, ChannelCall>();
+
+/** The text of a metadata key, with several values joined as in HTTP. */
+export function textOf(metadata: Metadata, name: string): string | undefined {
+  return metadata.get(name).join(',') || undefined;
+}
+
+/** Sets metadata; an empty value removes the key. */
+export function setText(metadata: Metadata, name: string, value: string | undefined): void {
+  // Metadata rejects what an HTTP header allows, such as a tab in a forwarded `tracestate`.
+  if (value && /^[ -~]*$/.test(value)) metadata.set(name, value);
+  else metadata.remove(name);
+}
+
+/** A gRPC call as an HTTP request. */
+export function outgoing(path: string, metadata: Metadata): OutgoingRequest {
+  return { method: 'POST', path, header: (name) => textOf(metadata, name) };
+}
+
+/** Starts a `ChannelCall` for each call on a channel to `service`. */
+export function configSelector(client: Client, grpc: Grpc, service: string): experimental.ConfigSelector {
+  // A call that waited for the resolver arrives here in the context of another one.
+  const traits = { idempotent: false, repeatable: false, inherits: false };
+  return {
+    invoke(path, metadata) {
+      const intercepted = (metadata.getOptions() as { [CALL]?: ChannelCall })[CALL];
+      const call = intercepted ?? new ChannelCall(grpc, new Attempts(client, outgoing(path, metadata), {}, traits));
+      const remainingMs = call.start(service);
+      const timeout =
+        remainingMs === null ? undefined : grpc.experimental.parseDuration(`${(remainingMs / 1000).toFixed(3)}s`);
+      const pickInformation = {};
+      calls.set(pickInformation, call);
+      return {
+        methodConfig: { name: [], timeout: timeout ?? undefined },
+        pickInformation,
+        status: grpc.status.OK,
+        dynamicFilterFactories: [{ createFilter: () => filter(call) }],
+      };
+    },
+    unref() {},
+  };
+}
+
+/** Unlike a picker's callbacks, a filter sees the end of every call, also of one that was never sent. */
+function filter(call: ChannelCall): experimental.Filter {
+  return {
+    sendMetadata: (metadata) => metadata,
+    sendMessage: (message) => message,
+    receiveMessage: (message) => message,
+    receiveMetadata(metadata) {
+      call.responded();
+      return metadata;
+    },
+    receiveTrailers(status) {
+      call.end(status);
+      return status;
+    },
+  };
+}
+
+/** One attempt of a gRPC call. */
+export class ChannelCall {
+  /** The pick and its outcome, once the call has ended on an instance. */
+  result: { pick: Pick; outcome: Outcome } | undefined;
+  readonly #grpc: Grpc;
+  readonly #attempts: Attempts;
+  readonly #onStart: (() => void) | undefined;
+  #service = '';
+  #pick: Pick | null;
+  #attempt: Attempt | undefined;
+  #ended = false;
+
+  /** A retry brings its `pick`. `onStart` is called when the policy's rules are known. */
+  constructor(grpc: Grpc, attempts: Attempts, pick: Pick | null = null, onStart?: () => void) {
+    this.#grpc = grpc;
+    this.#attempts = attempts;
+    this.#pick = pick;
+    this.#onStart = onStart;
+  }
+
+  /** Whether any instance may take the call, because the service has no policy. */
+  get unrouted(): boolean {
+    return !this.#ended && this.#attempts.routing === UNROUTED && this.#attempts.retried === 0;
+  }
+
+  /** Picks, and returns what is left of the policy's `timeout`. */
+  start(service: string): number | null {
+    this.#service = service;
+    try {
+      this.#pick ??= this.#attempts.pick(service);
+    } catch {
+      // `choose` picks again, and its error reaches the caller.
+    }
+    this.#onStart?.();
+    return this.#attempts.remainingMs;
+  }
+
+  /**
+   * The address that takes the call, or that it waits for; `null` if none can be reached. Instances
+   * without a connection are passed over, which is not a retry because nothing was sent.
+   */
+  choose(connection: (address: string) => Connection): string | null {
+    // grpc-js also picks for a call that was cancelled right after its start.
+    if (this.#ended) return null;
+    if (this.#attempt !== undefined || (this.#pick !== null && connection(this.#pick.address) === 'unknown')) {
+      // The connection closed before the instance took the call, or the instance is gone.
+      this.#attempt?.end({ outcome: 'cancelled' });
+      this.#attempt = undefined;
+      this.#hold(null);
+    }
+    const skipped: string[] = [];
+    let pick = this.#pick ?? this.#attempts.pick(this.#service);
+    this.#pick = null;
+    while (pick !== null) {
+      const state = connection(pick.address);
+      if (state === 'ready') {
+        this.#hold(pick);
+        break;
+      }
+      if (state === 'failed') pick.report('connect_fail');
+      else if (this.#pick === null) this.#pick = pick;
+      else pick.report('cancelled');
+      skipped.push(pick.id);
+      pick = skipped.length < MAX_SKIPPED ? this.#attempts.pick(this.#service, skipped) : null;
+    }
+    return this.#pick?.address ?? null;
+  }
+
+  /** The call goes to the chosen instance with this metadata. */
+  send(metadata: Metadata): void {
+    this.#attempt = this.#begin();
+    this.#setHeaders(metadata);
+  }
+
+  /** The call goes to an instance that the channel chose instead. */
+  sendElsewhere(metadata: Metadata): void {
+    this.#hold(null);
+    this.#setHeaders(metadata);
+  }
+
+  responded(): void {
+    this.#attempt?.responded();
+  }
+
+  end({ code, metadata }: StatusObject): void {
+    this.#ended = true;
+    if (this.#pick === null) return;
+    const judged = native.grpcOutcome(code, textOf(metadata, PUSHBACK));
+    const status = this.#grpc.status[code] ?? String(code);
+    const errorType = code === this.#grpc.status.OK ? undefined : status;
+    // Without an attempt, the call ended while it waited for the connection.
+    (this.#attempt ?? this.#begin())?.end(judged, errorType, { 'rpc.status_code': status });
+    this.result = { pick: this.#pick, outcome: judged.outcome };
+    this.#pick = null;
+  }
+
+  #begin(): Attempt | undefined {
+    if (this.#pick === null) return undefined;
+    const method = this.#attempts.request.path.replace(/^\//, '');
+    return this.#attempts.begin(this.#pick, method, { 'rpc.system.name': 'grpc', 'rpc.method': method });
+  }
+
+  #hold(pick: Pick | null): void {
+    this.#pick?.report('cancelled');
+    this.#pick = pick;
+  }
+
+  #setHeaders(metadata: Metadata): void {
+    const headers = this.#attempt?.headers ?? this.#attempts.headers();
+    for (const [name, value] of Object.entries(headers)) setText(metadata, name, value);
+  }
+}

@@ -1,0 +1,80 @@
+/** The gRPC server interceptor: admission, and the context for outgoing calls. */
+
+import type { Metadata, ServerInterceptor } from '@grpc/grpc-js';
+import type { Client } from '../../client.js';
+import type { ResourceExhaustedError } from '../../errors.js';
+import { type Admitted, callerOf, type MiddlewareOptions, provider } from '../provider.js';
+import { type Grpc, PUSHBACK, setText, textOf } from './call.js';
+
+/** An incoming call, as the `labels` and `lane` functions see it. */
+export interface IncomingCall {
+  /** `/package.Service/Method` */
+  path: string;
+  metadata: Metadata;
+}
+
+/**
+ * Admits each call by the policy of `service`, or ends it with `PERMISSION_DENIED` or `RESOURCE_EXHAUSTED`.
+ * Handlers run in the call's context, so the adapters pass its baggage and trace on.
+ *
+ *     new grpc.Server({ interceptors: [serverInterceptor(client, grpc, 'shop')] });
+ */
+export function serverInterceptor(
+  client: Client,
+  grpc: Grpc,
+  service: string,
+  options?: MiddlewareOptions<IncomingCall>,
+): ServerInterceptor {
+  const admit = provider(client, service, options);
+  const statuses: Record<string, number> = {
+    permission_denied: grpc.status.PERMISSION_DENIED,
+    resource_exhausted: grpc.status.RESOURCE_EXHAUSTED,
+  };
+  return ({ path }, call) => {
+    let admitted: Admitted | undefined;
+    let ended = false;
+    const inScope = (work: () => void): void => admitted?.scope.runInAsyncScope(work);
+
+    const reject = ({ code, message, retryAfterMs }: ResourceExhaustedError): void => {
+      const metadata = new grpc.Metadata();
+      if (retryAfterMs !== undefined) metadata.set(PUSHBACK, String(Math.ceil(retryAfterMs)));
+      call.sendStatus({ code: statuses[code] ?? grpc.status.UNAVAILABLE, details: message, metadata });
+    };
+
+    const onReceiveMetadata = (metadata: Metadata, next: (metadata: Metadata) => void): void => {
+      const certificate = call.getAuthContext().sslPeerCertificate;
+      const incoming = {
+        method: 'POST',
+        path,
+        peer: certificate && callerOf(certificate),
+        header: (name: string) => textOf(metadata, name),
+        setHeader: (name: string, value: string) => setText(metadata, name, value),
+      };
+      try {
+        admit({ path, metadata }, incoming).then((result) => {
+          admitted = result;
+          if (ended) result.admission?.release();
+          else inScope(() => next(metadata));
+        }, reject);
+      } catch (error) {
+        // grpc-js would let the error end the process.
+        process.emitWarning(`the labels or lane function failed: ${String(error)}`, { type: 'QuorateWarning' });
+        call.sendStatus({ code: grpc.status.INTERNAL, details: 'the server could not read the labels of the call' });
+      }
+    };
+
+    return new grpc.ServerInterceptingCall(call, {
+      start: (listen) =>
+        listen({
+          onReceiveMetadata,
+          onReceiveMessage: (message, next) => inScope(() => next(message)),
+          onReceiveHalfClose: inScope,
+          // grpc-js calls this at the end of every call, not only of a cancelled one.
+          onCancel() {
+            ended = true;
+            admitted?.admission?.release();
+          },
+        }),
+    });
+  };
+}

@@ -1,0 +1,119 @@
+/** Provider middleware for `node:http`, `node:https`, `node:http2` and the frameworks on top of them. */
+
+import type { IncomingMessage, ServerResponse } from 'node:http';
+import type { Http2ServerRequest, Http2ServerResponse } from 'node:http2';
+import type { Socket } from 'node:net';
+import type { TLSSocket } from 'node:tls';
+import type { Admission } from '../admission.js';
+import type { Client } from '../client.js';
+import type { ResourceExhaustedError } from '../errors.js';
+import { callerOf, type Incoming, type MiddlewareOptions, provider } from './provider.js';
+
+export type { MiddlewareOptions } from './provider.js';
+
+type RawRequest = IncomingMessage | Http2ServerRequest;
+type RawResponse = ServerResponse | Http2ServerResponse;
+type Reject = (status: number, headers: Record<string, string>, body: string) => void;
+
+const STATUSES: Record<string, number> = { permission_denied: 403, resource_exhausted: 429 };
+
+/**
+ * Admits each request by the policy of `service`, or responds with 403 or 429. The request counts against
+ * concurrency limits until its response ends or its client disconnects. `next` runs in the request's
+ * context, so the adapters pass its baggage and trace on.
+ *
+ *     app.use(middleware(client, 'shop'));
+ *
+ *     const admit = middleware(client, 'shop');
+ *     createServer((request, response) => admit(request, response, () => response.end()));
+ */
+export function middleware<Request extends RawRequest = IncomingMessage>(
+  client: Client,
+  service: string,
+  options?: MiddlewareOptions<Request>,
+): (request: Request, response: RawResponse, next: () => void) => void {
+  const receive = receiver(client, service, options);
+  return (request, response, next) => {
+    receive(request, request, response, next, (status, headers, body) => {
+      // Earlier middleware may have responded meanwhile.
+      if (!response.headersSent) (response as ServerResponse).writeHead(status, headers).end(body);
+    });
+  };
+}
+
+/** @internal The middleware, for a framework that wraps requests and writes responses itself. */
+export function receiver<Request>(
+  client: Client,
+  service: string,
+  options: MiddlewareOptions<Request> | undefined,
+): (request: Request, raw: RawRequest, response: RawResponse, next: () => void, reject: Reject) => void {
+  const admit = provider(client, service, options);
+  return (request, raw, response, next, reject) => {
+    const { socket } = raw;
+    admit(request, incoming(raw)).then(
+      ({ admission, scope }) => {
+        // Nobody is left to respond to, and the request would not count against a limit.
+        if (socket.destroyed) return admission?.release();
+        if (admission !== null) releaseAtEnd(admission, socket, response);
+        // The connection emits a body's events, outside the request's context.
+        raw.emit = scope.bind(raw.emit);
+        scope.runInAsyncScope(next);
+      },
+      ({ code, message, retryAfterMs }: ResourceExhaustedError) => {
+        const headers: Record<string, string> = { 'content-type': 'application/json' };
+        if (retryAfterMs !== undefined) headers['retry-after'] = String(Math.max(1, Math.ceil(retryAfterMs / 1000)));
+        reject(STATUSES[code] ?? 503, headers, JSON.stringify({ code, message }));
+      },
+    );
+  };
+}
+
+function incoming(request: RawRequest): Incoming {
+  const { headers, method } = request;
+  // Express removes the mount path from `url`.
+  const target = (request as { originalUrl?: string }).originalUrl ?? request.url;
+  return {
+    method,
+    // Routers also accept a request target with a scheme and a host.
+    path: target?.replace(/^[a-z][a-z\d+.-]*:\/\/[^/?#]*\/?/i, '/'),
+    peer: peerOf(request.socket as TLSSocket),
+    header: (name) => headers[name]?.toString(),
+    setHeader(name, value) {
+      if (value === '') delete headers[name];
+      else headers[name] = value;
+    },
+  };
+}
+
+/** The callers of connections, because reading a certificate is slow. */
+const peers = new WeakMap<TLSSocket, string | null>();
+
+function peerOf(socket: TLSSocket): string | null | undefined {
+  // A server that asks for certificates but does not require them must not trust the header either.
+  if (!socket.authorized) return socket.authorizationError ? null : undefined;
+  if (!peers.has(socket)) peers.set(socket, callerOf(socket.getPeerCertificate() ?? {}));
+  return peers.get(socket);
+}
+
+/** The admitted requests of each connection. */
+const inFlight = new WeakMap<Socket, Set<Admission>>();
+
+/** A pipelined response that waits for its turn gets no event when the connection closes, so both are watched. */
+function releaseAtEnd(admission: Admission, socket: Socket, response: RawResponse): void {
+  if (response.writableEnded) {
+    admission.release();
+    return;
+  }
+  const admissions = inFlight.get(socket) ?? new Set();
+  if (!inFlight.has(socket)) {
+    inFlight.set(socket, admissions);
+    socket.once('close', () => {
+      for (const pending of admissions) pending.release();
+    });
+  }
+  admissions.add(admission);
+  response.once('close', () => {
+    admissions.delete(admission);
+    admission.release();
+  });
+}

@@ -1,0 +1,81 @@
+/** What the provider middleware of all frameworks shares: the caller's identity, the lane, and admission. */
+
+import { AsyncResource } from 'node:async_hooks';
+import type { Admission } from '../admission.js';
+import { type Labels, labelTexts } from '../call.js';
+import type { Client } from '../client.js';
+import { mergeBaggage, requestContext, withLane } from '../context.js';
+import { InvalidArgumentError } from '../errors.js';
+import { native } from '../native.js';
+import { known } from '../options.js';
+import { CALLER_HEADER } from './attempts.js';
+
+/** The options of provider middleware. `Request` is the framework's type. */
+export interface MiddlewareOptions<Request> {
+  /** The labels of a request, for the policy's limits. */
+  labels?: ((request: Request) => Labels | undefined) | undefined;
+  /** Requests come from outsiders, so their lane and their `quorate-caller` header are removed. */
+  entry?: boolean | undefined;
+  /** Sets the lane of a request. Without a result, the request keeps its own, unless this is an `entry`. */
+  lane?: string | ((request: Request) => string | null | undefined) | undefined;
+  /** Exact paths that are always admitted, such as those of health checks. */
+  exempt?: readonly string[] | undefined;
+  /** With `false`, only a verified client certificate names the caller; `true` by default. */
+  trustCallerHeader?: boolean | undefined;
+}
+
+const OPTIONS = ['labels', 'entry', 'lane', 'exempt', 'trustCallerHeader'] as const;
+
+/** An incoming request in any framework. */
+export interface Incoming {
+  method: string | undefined;
+  path: string | undefined;
+  /** The caller by mutual TLS: `null` if that names none, `undefined` on a connection without it. */
+  peer: string | null | undefined;
+  header(name: string): string | undefined;
+  /** An empty value removes the header. */
+  setHeader(name: string, value: string): void;
+}
+
+/** An admitted request. */
+export interface Admitted {
+  /** `null` on an exempt path. */
+  admission: Admission | null;
+  /** Runs code in the request's context, which outgoing calls inherit. */
+  scope: AsyncResource;
+}
+
+/** The service that a verified certificate names. */
+export function callerOf(certificate: { raw?: Buffer }): string | null {
+  return certificate.raw === undefined ? null : native.callerOfCertificate(certificate.raw);
+}
+
+/** A function that admits the requests of a service. It throws what the options' functions throw. */
+export function provider<Request>(
+  client: Client,
+  service: string,
+  options: MiddlewareOptions<Request> | undefined,
+): (request: Request, incoming: Incoming) => Promise<Admitted> {
+  const { labels, entry, lane, exempt = [], trustCallerHeader } = known(options, OPTIONS);
+  // A string also has `includes`, which would exempt all its prefixes.
+  if (!Array.isArray(exempt)) throw new InvalidArgumentError("exempt must be an array, such as ['/healthz']");
+  // Checks the name, and subscribes to the policy before the first request.
+  client.policy(service);
+  return (request, incoming) => {
+    if (entry) incoming.setHeader(CALLER_HEADER, '');
+    let baggage = mergeBaggage(incoming.header('baggage'), undefined);
+    const chosen = (typeof lane === 'function' ? lane(request) : lane) ?? null;
+    if (entry || chosen !== null) {
+      baggage = withLane(baggage, chosen);
+      // For handlers that pass the request's headers on.
+      incoming.setHeader('baggage', baggage);
+    }
+    const { method, path, peer } = incoming;
+    const caller = peer === undefined && trustCallerHeader !== false ? incoming.header(CALLER_HEADER) : peer;
+    const headers = { baggage, traceparent: incoming.header('traceparent'), tracestate: incoming.header('tracestate') };
+    const scope = requestContext(headers, () => new AsyncResource('QuorateRequest'));
+    if (exempt.includes(path?.split('?')[0])) return Promise.resolve({ admission: null, scope });
+    const call = { caller, method, path, labels: labelTexts(labels?.(request)) };
+    return client.admit(service, call).then((admission) => ({ admission, scope }));
+  };
+}

@@ -1,0 +1,163 @@
+// Traffic policies on gRPC channels and servers.
+import assert from 'node:assert/strict';
+import { once } from 'node:events';
+import { test } from 'node:test';
+import * as grpc from '@grpc/grpc-js';
+import { callContext, currentLane } from 'quorate';
+import { serverInterceptor } from 'quorate/grpc';
+import { apply, certificate, client, grpcInstance, stub, unary, until, versions } from './governance.mjs';
+import { name } from './server.mjs';
+
+const { CANCELLED, DEADLINE_EXCEEDED, INTERNAL, PERMISSION_DENIED, RESOURCE_EXHAUSTED, UNAVAILABLE } = grpc.status;
+const replying = (text) => (_, reply) => reply(null, text);
+
+/** Calls until every instance has responded, so that the channel has all its connections. */
+async function warm(shop, instances) {
+  const seen = new Set();
+  let key = 0;
+  await until(async () => seen.add(await unary(shop, 'report', { 'x-key': String(key++) })).size === instances);
+}
+
+test('the resolver alone obeys routes, lanes and the timeout, and names the caller', async () => {
+  const service = name();
+  for (const version of ['1', '2']) await grpcInstance(service, replying(version), { version });
+  const blue = ({ metadata }, reply) => reply(null, `blue for ${metadata.get('quorate-caller')}`);
+  await grpcInstance(service, { get: blue, report() {} }, { version: '1', metadata: { lane: 'blue' } });
+  const reports = { name: 'reports', match: { path: { exact: '/test.Shop/Report' } }, to: [{ subset: 'canary' }] };
+  await apply(service, { ...versions(reports), lanes: { label: 'lane' } });
+  const shop = stub(service, null);
+  for (let round = 0; round < 5; round++) {
+    assert.deepEqual([await unary(shop), await unary(shop, 'report')], ['1', '2']);
+    assert.equal(await unary(shop, 'get', { baggage: 'lane=blue' }), 'blue for default/web');
+  }
+  await apply(service, { lanes: { label: 'lane' }, call: { timeout: '100ms' } });
+  await assert.rejects(unary(shop, 'report', { baggage: 'lane=blue' }), { code: DEADLINE_EXCEEDED });
+});
+
+test('an instance without a connection is passed over, but only within the subset', async () => {
+  const service = name();
+  await grpcInstance(service, replying('stable'), { version: '1' });
+  for (const version of ['1', '2']) (await grpcInstance(service, replying('dead'), { version })).served.forceShutdown();
+  const beta = { name: 'beta', match: { labels: { group: ['beta'] } }, to: [{ subset: 'canary' }] };
+  await apply(service, { ...versions(beta), call: { attempts: 1 } });
+  const shop = stub(service);
+  for (let round = 0; round < 10; round++) assert.equal(await unary(shop), 'stable');
+  const calling = callContext({ labels: { group: 'beta' } }, () => unary(shop));
+  await assert.rejects(calling, { code: UNAVAILABLE, details: /no instance can be reached/ });
+});
+
+test('a call that waits for readiness proceeds when the policy is corrected', async () => {
+  const service = name();
+  await grpcInstance(service, replying('canary'), { version: '2' });
+  await apply(service, versions());
+  const shop = stub(service);
+  await assert.rejects(unary(shop), { code: UNAVAILABLE, details: /stable/ });
+  const waiting = new Promise((resolve) => {
+    shop.get('request', new grpc.Metadata({ waitForReady: true }), (error, reply) => resolve(error ?? reply));
+  });
+  await apply(service, { call: { attempts: 1 } });
+  assert.equal(await waiting, 'canary');
+});
+
+test('idempotent calls are retried with their request, unless they stream it or a response has begun', async () => {
+  const service = name();
+  let requests = [];
+  const failure = { code: UNAVAILABLE };
+  for (const id of ['a', 'b']) {
+    await grpcInstance(service, {
+      report: replying(id),
+      get: ({ request }, reply) => (requests.push(request) === 1 ? reply(failure) : reply(null, 'second')),
+      upload: (call, reply) => call.on('data', (request) => requests.push(request)).on('end', () => reply(failure)),
+      list(call) {
+        if (requests.push(call.request) === 1) call.emit('error', failure);
+        else call.write('item', () => call.emit('error', failure));
+      },
+    });
+  }
+  const [plain, shop] = [stub(service), stub(service, { idempotent: true })];
+  for (const one of [plain, shop]) await warm(one, 2);
+  await assert.rejects(unary(plain), failure);
+  requests = [];
+  assert.equal(await unary(shop), 'second');
+  assert.deepEqual(requests.splice(0), ['request', 'request']);
+
+  const [{ code }] = await new Promise((resolve) => shop.upload((...result) => resolve(result)).end('part'));
+  assert.deepEqual([code, requests.splice(0)], [UNAVAILABLE, ['part']]);
+
+  const list = async () => {
+    const items = [];
+    const stream = shop.list('all').on('data', (item) => items.push(item));
+    await once(stream, 'error');
+    return items;
+  };
+  assert.deepEqual([await list(), requests.length], [['item'], 2]);
+  assert.deepEqual([await list(), requests.length], [['item'], 3]);
+});
+
+test("try_timeout is retried, and the caller's deadline is not", async () => {
+  const service = name();
+  let calls = 0;
+  for (const id of ['a', 'b']) await grpcInstance(service, { report: replying(id), get: () => calls++ });
+  const shop = stub(service, { idempotent: true });
+  await warm(shop, 2);
+  await apply(service, { call: { try_timeout: '100ms', attempts: 2 } });
+  await assert.rejects(unary(shop), { code: DEADLINE_EXCEEDED, details: /try_timeout/ });
+  await until(() => calls === 2);
+  await apply(service, { call: { try_timeout: '10m', attempts: 2 } });
+  const { picks } = client.metrics();
+  await assert.rejects(unary(shop, 'get', {}, { deadline: Date.now() + 100 }), { code: DEADLINE_EXCEEDED });
+  assert.ok(client.metrics().picks <= picks + 1);
+});
+
+test('a callback runs in the context of its own call, not of the call that opened the connection', async () => {
+  const service = name();
+  await grpcInstance(service, replying(''));
+  const shop = stub(service);
+  for (const lane of ['blue', 'red', null]) {
+    const inCallback = () => new Promise((resolve) => shop.get('request', () => resolve(currentLane())));
+    assert.equal(await callContext({ lane }, inCallback), lane);
+  }
+});
+
+test('the server interceptor denies, limits, and releases a cancelled call', async () => {
+  const service = name();
+  const arrivals = new EventTarget();
+  const labels = ({ metadata }) => JSON.parse(metadata.get('x-labels')[0] ?? '{}');
+  const handlers = { get: replying('fine'), report: () => arrivals.dispatchEvent(new Event('call')) };
+  await grpcInstance(service, handlers, { interceptors: [serverInterceptor(client, grpc, service, { labels })] });
+  const shop = stub(service);
+  await apply(service, { callers: { deny: ['web'] } });
+  await assert.rejects(unary(shop), { code: PERMISSION_DENIED });
+
+  const hourly = { name: 'hourly', rate: '1/h', burst: 1, match: { labels: { user: ['7'] } } };
+  await apply(service, { limits: [{ name: 'busy', concurrency: 1 }, hourly] });
+  const user = { 'x-labels': '{"user": 7}' };
+  assert.equal(await unary(shop, 'get', user), 'fine');
+  const limited = await unary(shop, 'get', user).catch((error) => error);
+  assert.equal(limited.code, RESOURCE_EXHAUSTED);
+  assert.ok(Number(limited.metadata.get('grpc-retry-pushback-ms')) > 3_000_000);
+  await assert.rejects(unary(shop, 'get', { 'x-labels': 'not JSON' }), { code: INTERNAL });
+
+  const arrived = once(arrivals, 'call');
+  const hanging = shop.report('request', (error) => assert.equal(error.code, CANCELLED));
+  await arrived;
+  await assert.rejects(unary(shop), { code: RESOURCE_EXHAUSTED });
+  hanging.cancel();
+  await until(() => unary(shop).catch(() => false));
+});
+
+test('under mutual TLS, the certificate names the caller', async () => {
+  const service = name();
+  const own = certificate(`DNS:${service}`);
+  const [web, crawler] = ['web', 'crawler'].map((one) => certificate(`URI:spiffe://quorate/ns/default/service/${one}`));
+  const pairs = [{ private_key: own.key, cert_chain: own.cert }];
+  const credentials = grpc.ServerCredentials.createSsl(Buffer.concat([web.cert, crawler.cert]), pairs, true);
+  await grpcInstance(service, replying('fine'), {
+    credentials,
+    interceptors: [serverInterceptor(client, grpc, service)],
+  });
+  await apply(service, { callers: { allow: ['web'] } });
+  const as = ({ key, cert }) => unary(stub(service, {}, grpc.credentials.createSsl(own.cert, key, cert)));
+  assert.equal(await as(web), 'fine');
+  await assert.rejects(as(crawler), { code: PERMISSION_DENIED, details: /crawler/ });
+});

@@ -1,0 +1,186 @@
+// Provider middleware for node:http, Express and Fastify.
+import assert from 'node:assert/strict';
+import { EventEmitter, once } from 'node:events';
+import { createServer } from 'node:http';
+import { connect as connectHttp2, createServer as createHttp2Server } from 'node:http2';
+import { createServer as createHttpsServer, get } from 'node:https';
+import { connect } from 'node:net';
+import { test } from 'node:test';
+import express from 'express';
+import fastify from 'fastify';
+import { currentLane } from 'quorate';
+import { middleware as expressMiddleware } from 'quorate/express';
+import { middleware as fastifyMiddleware } from 'quorate/fastify';
+import { middleware } from 'quorate/http';
+import { adapters, apply, certificate, client, httpInstance, listen, open, until } from './governance.mjs';
+import { name } from './server.mjs';
+
+/** For each framework, a server whose handler reads the body and then responds with what `handle` returns. */
+const frameworks = {
+  http(service, options, handle) {
+    const admit = middleware(client, service, options);
+    return createServer((request, response) => {
+      admit(request, response, () => request.resume().on('end', async () => response.end(await handle(request))));
+    });
+  },
+  express(service, options, handle) {
+    const app = express().use('/api', expressMiddleware(client, service, options), express.text());
+    return createServer(app.use(async (request, response) => response.send(await handle(request))));
+  },
+  async fastify(service, options, handle) {
+    const app = fastify().addHook('onRequest', fastifyMiddleware(client, service, options));
+    await app.all('*', async (request) => handle(request)).ready();
+    return app.server;
+  },
+};
+
+const free = (service) =>
+  client.admit(service).then(
+    (admission) => admission.release() ?? true,
+    () => false,
+  );
+
+for (const [framework, make] of Object.entries(frameworks)) {
+  const start = async (policy, options, handle = () => 'fine') => {
+    const service = name();
+    const port = await listen(await make(service, options, handle));
+    await apply(service, policy);
+    return { service, port, url: `http://127.0.0.1:${port}/api` };
+  };
+
+  test(`${framework}: a denied caller gets 403, except on an exempt path`, async () => {
+    const { url } = await start({ callers: { allow: ['web'] } }, { exempt: ['/api/health'] });
+    const as = (caller, path = '') => fetch(url + path, { headers: { 'quorate-caller': caller } });
+    assert.equal(await (await as('default/web')).text(), 'fine');
+    for (const caller of ['crawler', '', '//']) {
+      const denied = await as(caller);
+      assert.deepEqual([denied.status, (await denied.json()).code], [403, 'permission_denied']);
+    }
+    assert.equal((await as('crawler', '/health?verbose')).status, 200);
+    assert.equal((await as('crawler', '/health/more')).status, 403);
+  });
+
+  test(`${framework}: a limit by path and label gives 429 with Retry-After`, async () => {
+    const limit = {
+      name: 'fair',
+      rate: '1/h',
+      burst: 1,
+      per: 'labels.user',
+      match: { path: { prefix: '/api/reports' } },
+    };
+    const { url, port } = await start({ limits: [limit] }, { labels: ({ headers }) => ({ user: headers['x-user'] }) });
+    const as = (user, path = '/reports') => fetch(url + path, { headers: { 'x-user': user } });
+    for (const args of [['1'], ['2'], ['1', '/items']]) assert.equal((await as(...args)).status, 200);
+    const limited = await as('1');
+    assert.equal(limited.status, 429);
+    assert.match(limited.headers.get('retry-after'), /^3\d\d\d$/);
+    const socket = connect(port, '127.0.0.1');
+    socket.write('GET http://shop/api/reports HTTP/1.1\r\nhost: shop\r\nx-user: 1\r\n\r\n');
+    assert.match(String(await once(socket, 'data')), /^HTTP\/1.1 429/);
+    socket.destroy();
+  });
+
+  test(`${framework}: a request is released when its response ends or its client leaves`, async () => {
+    const arrivals = new EventEmitter();
+    const handle = () => new Promise((respond) => arrivals.emit('request', respond));
+    const { service, url, port } = await start({ limits: [{ name: 'busy', concurrency: 2 }] }, {}, handle);
+    const waiting = [];
+    arrivals.on('request', (respond) => waiting.push(respond));
+    // The second of two pipelined requests has no response on the connection yet.
+    const socket = connect(port, '127.0.0.1');
+    socket.write('GET /api HTTP/1.1\r\nhost: shop\r\n\r\n'.repeat(2));
+    await until(() => waiting.length === 2);
+    assert.equal((await fetch(url)).status, 429);
+    socket.destroy();
+    await until(() => free(service));
+    const responses = [fetch(url), fetch(url)];
+    await until(() => waiting.length === 4);
+    assert.equal(await free(service), false);
+    waiting[3]('done');
+    await until(() => free(service));
+    waiting[2]('done');
+    for (const response of responses) assert.equal(await (await response).text(), 'done');
+  });
+
+  test(`${framework}: an entry point removes an outsider's lane and name, and sets its own lane`, async () => {
+    const handle = ({ headers }) => `${currentLane()} ${laneAndRest(headers.baggage)} ${headers['quorate-caller']}`;
+    const laneAndRest = (baggage) => baggage.split(',').sort();
+    const policy = { callers: { deny: ['crawler'] } };
+    const inner = await start(policy, {}, handle);
+    const entry = await start(policy, { entry: true, lane: ({ headers }) => headers['x-test'] }, handle);
+    const post = async ({ url }, more) => {
+      const headers = { baggage: 'k=v,lane=red', 'quorate-caller': 'web', ...more };
+      // A body of many packets ends long after the middleware has run.
+      return (await fetch(url, { method: 'POST', headers, body: 'x'.repeat(90_000) })).text();
+    };
+    assert.equal(await post(inner), 'red k=v,lane=red web');
+    assert.equal(await post(entry, { 'x-test': 'blue' }), 'blue k=v,lane=blue undefined');
+    assert.equal(await post(entry), 'null k=v undefined');
+  });
+}
+
+test('node:http2: a cancelled stream is released while its connection stays', async () => {
+  const service = name();
+  const admit = middleware(client, service);
+  const port = await listen(
+    createHttp2Server((request, response) => admit(request, response, () => response.write('x'))),
+  );
+  await apply(service, { limits: [{ name: 'busy', concurrency: 1 }] });
+  const session = connectHttp2(`http://127.0.0.1:${port}`).unref();
+  const stream = session.request();
+  await once(stream, 'data');
+  assert.equal(await free(service), false);
+  stream.destroy();
+  await until(() => free(service));
+  session.destroy();
+});
+
+test('under mutual TLS, only a verified certificate names the caller', async () => {
+  const service = name();
+  const own = certificate('IP:127.0.0.1');
+  const names = ['web', 'crawler', 'web'].map((one) => `URI:spiffe://quorate/ns/default/service/${one}`);
+  const [web, crawler, unverified, nameless] = [...names, 'DNS:web'].map(certificate);
+  await apply(service, { callers: { allow: ['web'] } });
+  const start = (tls, options) => {
+    const admit = middleware(client, service, options);
+    return listen(
+      createHttpsServer({ ...own, ...tls }, (request, response) => admit(request, response, () => response.end())),
+    );
+  };
+  const status = async (port, identity, caller = 'web') => {
+    const headers = { 'quorate-caller': caller };
+    const [response] = await once(
+      get({ host: '127.0.0.1', port, ca: own.cert, agent: false, headers, ...identity }),
+      'response',
+    );
+    return response.resume().statusCode;
+  };
+  const mutual = await start({
+    requestCert: true,
+    rejectUnauthorized: false,
+    ca: [web.cert, crawler.cert, nameless.cert],
+  });
+  assert.equal(await status(mutual, web, 'crawler'), 200);
+  for (const identity of [crawler, unverified, nameless, {}]) assert.equal(await status(mutual, identity), 403);
+  assert.equal(await status(await start({}), {}), 200);
+  assert.equal(await status(await start({}, { trustCallerHeader: false }), {}), 403);
+});
+
+test('a closed client gives 503', async () => {
+  const closed = open();
+  const admit = middleware(closed, name());
+  const port = await listen(createServer((request, response) => admit(request, response, () => response.end())));
+  await closed.close();
+  assert.equal((await fetch(`http://127.0.0.1:${port}/`)).status, 503);
+});
+
+test('without a tracer, the trace context is passed on unchanged', async () => {
+  const [front, back] = [name(), name()];
+  await httpInstance(back, ({ headers }, response) => response.end(`${headers.traceparent} ${headers.tracestate}`));
+  const headers = { traceparent: `00-${'a'.repeat(32)}-${'b'.repeat(16)}-01`, tracestate: 'vendor=1' };
+  for (const adapter of Object.values(adapters)) {
+    const port = await listen(frameworks.http(front, {}, async () => (await adapter()(`http://${back}/`)).text));
+    const response = await fetch(`http://127.0.0.1:${port}/`, { headers });
+    assert.equal(await response.text(), `${headers.traceparent} vendor=1`);
+  }
+});
