@@ -32,8 +32,8 @@ export function textOf(metadata: Metadata, name: string): string | undefined {
 
 /** Sets metadata; an empty value removes the key. */
 export function setText(metadata: Metadata, name: string, value: string | undefined): void {
-  // Metadata rejects what an HTTP header allows, such as a tab in a forwarded `tracestate`.
-  if (value && /^[ -~]*$/.test(value)) metadata.set(name, value);
+  // Metadata rejects what a forwarded HTTP header may have: tabs, and bytes beyond ASCII.
+  if (value && /^[\t -~]*$/.test(value)) metadata.set(name, value.replaceAll('\t', ' '));
   else metadata.remove(name);
 }
 
