@@ -5,7 +5,7 @@ use std::time::Duration;
 use pyo3::exceptions::PyTypeError;
 use pyo3::prelude::*;
 use pyo3::pybacked::PyBackedStr;
-use pyo3::types::{PyByteArray, PyBytes, PyString};
+use pyo3::types::{PyByteArray, PyBytes, PyString, PyTuple};
 use quorate::{Algorithm, ErrorCode, InstanceStatus, PickOptions};
 use quorate_types::input;
 
@@ -71,6 +71,10 @@ pub(crate) fn ids(object: Option<&Bound<'_, PyAny>>) -> PyResult<Vec<PyBackedStr
     let Some(object) = object else {
         return Ok(Vec::new());
     };
+    // The default of every plain pick: an iterator would cost more than the pick itself.
+    if object.is_exact_instance_of::<PyTuple>() && object.is_empty()? {
+        return Ok(Vec::new());
+    }
     if object.is_instance_of::<PyString>() {
         return Err(PyTypeError::new_err(
             "exclude must be a collection of instance ids, not a single id",

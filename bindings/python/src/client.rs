@@ -14,7 +14,9 @@ use quorate::{Client, Error, Instance};
 use quorate_bridge::Inherited;
 use quorate_types::Ttl;
 
+use crate::admission::Admission;
 use crate::arguments::{self, Bytes, Hash, LeaseId, Seconds, duration, invalid};
+use crate::call::{self, Labels};
 use crate::errors::raise;
 use crate::locks::{Guard, Leadership, Lease};
 use crate::operation::Operation;
@@ -72,12 +74,16 @@ impl Core {
         majority: &Bound<'_, PyAny>,
         security: Security<'_>,
         backup_endpoints: Vec<String>,
+        caller: Option<String>,
+        zone: Option<String>,
+        ignore_policies: &Bound<'_, PyAny>,
     ) -> PyResult<Self> {
         let mut builder = security
             .apply(Client::builder())?
             .endpoints(endpoints)
             .backup_endpoints(backup_endpoints)
             .majority(arguments::boolean("majority", majority)?)
+            .ignore_policies(arguments::boolean("ignore_policies", ignore_policies)?)
             .request_timeout(duration(request_timeout)?)
             .connect_timeout(duration(connect_timeout)?)
             .algorithm(arguments::algorithm(algorithm)?);
@@ -89,6 +95,12 @@ impl Core {
         }
         if let Some(name) = client_name {
             builder = builder.client_name(name);
+        }
+        if let Some(caller) = caller {
+            builder = builder.caller(caller);
+        }
+        if let Some(zone) = zone {
+            builder = builder.zone(zone);
         }
         for (service, selector) in selectors {
             builder = builder.selector(service, selector);
@@ -212,9 +224,16 @@ impl Core {
         service: &str,
         hash: Option<Hash>,
         exclude: Option<&Bound<'_, PyAny>>,
+        method: Option<&str>,
+        path: Option<&str>,
+        labels: Option<Labels>,
+        baggage: Option<&str>,
     ) -> PyResult<Pick> {
         let client = self.client()?;
-        Pick::new(hash, exclude, |options| client.pick(service, options))
+        let call = call::describe(method, path, labels.as_ref(), baggage);
+        Pick::new(hash, exclude, |options| {
+            client.pick_call(service, options, &call)
+        })
     }
 
     fn may_retry(&self, service: &str) -> PyResult<bool> {
@@ -226,6 +245,47 @@ impl Core {
             |client| async move { client.list_services(namespace.as_deref()).await },
             values::service_summaries,
         )
+    }
+
+    // Policies
+
+    fn caller(&self) -> PyResult<Option<String>> {
+        Ok(self.client()?.caller().as_deref().map(str::to_owned))
+    }
+
+    fn zone(&self) -> PyResult<Option<String>> {
+        Ok(self.client()?.zone().as_deref().map(str::to_owned))
+    }
+
+    fn policy(&self, py: Python<'_>, service: &str) -> PyResult<Option<Py<PyAny>>> {
+        let policy = self.client()?.policy(service);
+        let policy = policy.map_err(|error| raise(&error))?;
+        policy.map(|policy| values::policy(py, &policy)).transpose()
+    }
+
+    /// `None` while the policy is not known: wait for `policy_known`, and call it again.
+    fn try_admit(
+        &self,
+        py: Python<'_>,
+        service: &str,
+        caller: Option<&str>,
+        method: Option<&str>,
+        path: Option<&str>,
+        labels: Option<Labels>,
+    ) -> PyResult<Option<Admission>> {
+        let call = call::describe(method, path, labels.as_ref(), None);
+        let call = call.caller(caller.unwrap_or_default());
+        let decision = self.client()?.try_admit(service, &call);
+        decision
+            .map(|decision| Admission::new(py, decision))
+            .transpose()
+    }
+
+    fn policy_known(&self, service: String) -> PyResult<Operation> {
+        let client = self.client()?.clone();
+        Ok(Operation::unit(async move {
+            client.policy_known(&service).await
+        }))
     }
 
     // Locks, elections, leases

@@ -5,7 +5,7 @@
 //! - [`operation`], [`completions`], [`stream`], [`wakeup`]: how they are waited for, without the
 //!   interpreter's lock ever being taken on one of the client's threads;
 //! - [`locks`], [`registration`], on [`holding`]: handles of what is held until given up;
-//! - [`pick`]: the hot path;
+//! - [`pick`], [`admission`], on [`call`]: the hot paths of callers and providers;
 //! - [`arguments`], [`txn`], [`values`], [`errors`]: translation in both directions;
 //! - [`runtime`], [`logs`]: the client's threads and what they have to say.
 //!
@@ -14,7 +14,9 @@
 
 use pyo3::prelude::*;
 
+mod admission;
 mod arguments;
+mod call;
 mod client;
 mod completions;
 mod errors;
@@ -33,6 +35,10 @@ mod wakeup;
 
 #[pymodule]
 mod _quorate {
+    #[pymodule_export]
+    use crate::admission::Admission;
+    #[pymodule_export]
+    use crate::call::{caller_of_certificate, lane_of, merge_baggage, with_lane};
     #[pymodule_export]
     use crate::client::Core;
     #[pymodule_export]

@@ -8,10 +8,14 @@ use pyo3::exceptions::{PyConnectionError, PyException, PyTimeoutError};
 use pyo3::prelude::*;
 use pyo3::pybacked::PyBackedStr;
 use pyo3::types::PyType;
-use quorate::{CacheState, Error, Instance, Outcome, PickOptions, ServiceHandle, Why};
+use quorate::{
+    CacheState, CallRules, Error, Fallback, Instance, Outcome, PickOptions, RouteFacts,
+    ServiceHandle, Why,
+};
 use quorate_bridge::Inherited;
 
 use crate::arguments::{Hash, duration, ids, invalid};
+use crate::call::{self, Labels};
 use crate::errors::raise;
 use crate::operation::Operation;
 use crate::values;
@@ -23,6 +27,11 @@ pub(crate) fn http_outcome(status: u16, retry_after: Option<&str>) -> (u8, Optio
     let outcome = Outcome::of_http(status, retry_after);
     let retry_after = outcome.retry_after();
     (outcome.number(), retry_after.map(|time| time.as_secs_f64()))
+}
+
+fn outcome_of(number: u8, retry_after: Option<Duration>) -> PyResult<Outcome> {
+    Outcome::from_number(number, retry_after)
+        .ok_or_else(|| invalid(format!("{number} is not a valid Outcome")))
 }
 
 /// A followed service: picks without looking it up by name.
@@ -59,10 +68,21 @@ impl Service {
     }
 
     /// Chooses an instance for one call, from memory.
-    #[pyo3(signature = (*, hash = None, exclude = None))]
-    fn pick(&self, hash: Option<Hash>, exclude: Option<&Bound<'_, PyAny>>) -> PyResult<Pick> {
+    #[pyo3(signature = (
+        *, hash = None, exclude = None, method = None, path = None, labels = None, baggage = None
+    ))]
+    fn pick(
+        &self,
+        hash: Option<Hash>,
+        exclude: Option<&Bound<'_, PyAny>>,
+        method: Option<&str>,
+        path: Option<&str>,
+        labels: Option<Labels>,
+        baggage: Option<&str>,
+    ) -> PyResult<Pick> {
         let handle = self.handle()?;
-        Pick::new(hash, exclude, |options| handle.pick(options))
+        let call = call::describe(method, path, labels.as_ref(), baggage);
+        Pick::new(hash, exclude, |options| handle.pick_call(options, &call))
     }
 
     /// Whether the service can afford one more retry; takes it out of the budget if so.
@@ -95,6 +115,9 @@ pub(crate) struct Pick {
     instance: Arc<Instance>,
     state: CacheState,
     why: Why,
+    /// `None` without a policy.
+    facts: Option<Arc<RouteFacts>>,
+    fallback: Option<Fallback>,
     /// Taken by the report.
     pick: Option<Inherited<quorate::Pick>>,
 }
@@ -124,8 +147,17 @@ impl Pick {
             instance: Arc::clone(pick.instance()),
             state: pick.state(),
             why: pick.why(),
+            facts: pick.facts().cloned(),
+            fallback: pick.fallback(),
             pick: Some(Inherited::new(pick)),
         })
+    }
+
+    fn rules(&self) -> CallRules {
+        self.facts
+            .as_ref()
+            .map(|facts| facts.rules())
+            .unwrap_or_default()
     }
 
     fn settle(&mut self, outcome: Outcome, latency: Option<Duration>) -> PyResult<()> {
@@ -169,6 +201,77 @@ impl Pick {
         self.why.name()
     }
 
+    /// The policy's route that matched the call.
+    #[getter]
+    fn route(&self) -> Option<&str> {
+        self.facts.as_ref()?.route()
+    }
+
+    /// The subset that the instance was picked from.
+    #[getter]
+    fn subset(&self) -> Option<&str> {
+        self.facts.as_ref()?.subset()
+    }
+
+    /// The lane that the instance is in.
+    #[getter]
+    fn lane(&self) -> Option<&str> {
+        self.facts.as_ref()?.lane()
+    }
+
+    /// Why the pick left its target.
+    #[getter]
+    fn fallback(&self) -> Option<&'static str> {
+        self.fallback.map(Fallback::name)
+    }
+
+    /// The policy's limit for the call with all its attempts, in seconds.
+    #[getter]
+    fn timeout(&self) -> Option<f64> {
+        Some(self.rules().timeout()?.as_secs_f64())
+    }
+
+    /// The policy's limit for one attempt, in seconds.
+    #[getter]
+    fn try_timeout(&self) -> Option<f64> {
+        Some(self.rules().try_timeout()?.as_secs_f64())
+    }
+
+    /// The policy's maximum number of attempts, including the first.
+    #[getter]
+    fn attempts(&self) -> Option<u32> {
+        self.rules().attempts()
+    }
+
+    /// The outcomes after which the policy allows a retry.
+    #[getter]
+    fn retry_on(&self, py: Python<'_>) -> PyResult<Option<Py<PyAny>>> {
+        let set = self.rules().retry_on();
+        set.map(|set| values::outcomes(py, set)).transpose()
+    }
+
+    /// The limit of an attempt that starts `elapsed` seconds into the call.
+    #[pyo3(name = "_attempt_timeout")]
+    fn attempt_timeout(&self, elapsed: f64) -> PyResult<Option<f64>> {
+        let limit = self.rules().attempt_timeout(duration(elapsed)?);
+        Ok(limit.map(|limit| limit.as_secs_f64()))
+    }
+
+    /// The core's retry decision. `retries` applies if the policy has no `attempts`.
+    #[pyo3(name = "_should_retry")]
+    fn should_retry(
+        &self,
+        outcome: u8,
+        attempts_made: u32,
+        elapsed: f64,
+        idempotent: bool,
+        retries: u32,
+    ) -> PyResult<bool> {
+        let (outcome, elapsed) = (outcome_of(outcome, None)?, duration(elapsed)?);
+        let rules = self.rules().or_retries(retries);
+        Ok(rules.should_retry(outcome, attempts_made, elapsed, idempotent))
+    }
+
     /// Says how the call went; only the first report counts. `latency` is how long the call
     /// took, in seconds; without it, the time since the pick.
     #[pyo3(signature = (outcome, *, latency = None, retry_after = None))]
@@ -180,9 +283,7 @@ impl Pick {
     ) -> PyResult<()> {
         let latency = latency.map(duration).transpose()?;
         let retry_after = retry_after.map(duration).transpose()?;
-        let outcome = Outcome::from_number(outcome, retry_after)
-            .ok_or_else(|| invalid(format!("{outcome} is not a valid Outcome")))?;
-        self.settle(outcome, latency)
+        self.settle(outcome_of(outcome, retry_after)?, latency)
     }
 
     fn __enter__(this: PyRef<'_, Self>) -> PyRef<'_, Self> {

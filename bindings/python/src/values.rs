@@ -8,7 +8,8 @@ use quorate::kv::{KeyValue, OpResult, PutResult, RangeResult, TxnResult};
 use quorate::lease::LeaseInfo;
 use quorate::watch::{EventKind, WatchBatch};
 use quorate::{
-    Freshness, Instance, Metrics, Removed, ServerStatus, ServiceEvent, ServiceSummary, ServiceView,
+    Freshness, Instance, Metrics, Outcome, Removed, RetryOn, ServerStatus, ServiceEvent,
+    ServicePolicy, ServiceSummary, ServiceView,
 };
 
 type Object = PyResult<Py<PyAny>>;
@@ -30,6 +31,8 @@ struct Classes {
     leader: Py<PyAny>,
     lease_info: Py<PyAny>,
     server_status: Py<PyAny>,
+    policy: Py<PyAny>,
+    outcome: Py<PyAny>,
 }
 
 fn classes(py: Python<'_>) -> PyResult<&'static Classes> {
@@ -53,6 +56,8 @@ fn classes(py: Python<'_>) -> PyResult<&'static Classes> {
             leader: class("Leader")?,
             lease_info: class("LeaseInfo")?,
             server_status: class("ServerStatus")?,
+            policy: class("Policy")?,
+            outcome: class("Outcome")?,
         })
     })
 }
@@ -80,6 +85,21 @@ pub(crate) fn instance(py: Python<'_>, instance: &Instance) -> Object {
             instance.ttl.as_duration().as_secs_f64(),
             instance.revision,
         ),
+    )
+}
+
+pub(crate) fn policy(py: Python<'_>, policy: &ServicePolicy) -> Object {
+    let fields = (policy.revision(), policy.json());
+    classes(py)?.policy.call1(py, fields)
+}
+
+pub(crate) fn outcomes(py: Python<'_>, set: RetryOn) -> Object {
+    let class = &classes(py)?.outcome;
+    let all = (0..).map_while(|number| Outcome::from_number(number, None));
+    let members = all.filter(|outcome| set.contains(*outcome));
+    tuple(
+        py,
+        members.map(|outcome| class.call1(py, (outcome.number(),))),
     )
 }
 

@@ -53,7 +53,7 @@ def test_both_faces_have_the_same_members(sync: type, async_: type) -> None:
 
 
 def test_whatever_waits_is_awaited() -> None:
-    never_wait = {"service", "pick", "may_retry", "metrics"}
+    never_wait = {"service", "pick", "may_retry", "metrics", "policy", "caller", "zone"}
     return_something_to_enter_or_iterate = {
         "lock",
         "try_lock",
@@ -100,7 +100,7 @@ def test_everything_named_is_there() -> None:
 def test_adapters_are_loaded_only_when_they_are_asked_for() -> None:
     code = (
         "import sys, quorate\n"
-        "print(*{'flask', 'httpx', 'requests', 'starlette', 'urllib3'} & set(sys.modules))"
+        "print(*{'flask', 'httpx', 'opentelemetry', 'requests', 'starlette', 'urllib3'} & set(sys.modules))"
     )
     ran = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, timeout=50)
     assert (ran.returncode, ran.stdout) == (0, "\n"), ran.stderr
@@ -127,6 +127,7 @@ def samples() -> list[object]:
         quorate.Leader(b"anna", b"k", 2),
         quorate.LeaseInfo(1, 5.0, 4.0, (b"k",)),
         quorate.ServerStatus("127.0.0.1:1"),
+        quorate.Policy(1, "{}"),
     ]
 
 

@@ -19,6 +19,7 @@ from quorate._async_handles import (
     AsyncStream,
     Entering,
 )
+from quorate._context import call_context, current_baggage, current_lane
 from quorate._errors import (
     CancelledError,
     ClosedError,
@@ -44,7 +45,7 @@ from quorate._errors import (
 )
 from quorate._exit import close_on_sigterm
 from quorate._ownership import DroppedHandleWarning
-from quorate._quorate import Compare, Op, Pick, Service
+from quorate._quorate import Admission, Compare, Op, Pick, Service, lane_of, with_lane
 from quorate._sync import Client
 from quorate._sync_handles import (
     Election,
@@ -64,9 +65,11 @@ from quorate._values import (
     InstanceStatus,
     KeyEvent,
     KeyValue,
+    Labels,
     Leader,
     LeaseInfo,
     Outcome,
+    Policy,
     PutResult,
     RangeResult,
     RemovalReason,
@@ -80,6 +83,7 @@ from quorate._values import (
 )
 
 __all__ = [
+    "Admission",
     "AsyncClient",
     "AsyncElection",
     "AsyncLeadership",
@@ -109,6 +113,7 @@ __all__ = [
     "InvalidArgumentError",
     "KeyEvent",
     "KeyValue",
+    "Labels",
     "Leader",
     "Leadership",
     "Lease",
@@ -125,6 +130,7 @@ __all__ = [
     "Outcome",
     "PermissionDeniedError",
     "Pick",
+    "Policy",
     "PutResult",
     "QuorateError",
     "QuorateTimeoutError",
@@ -145,5 +151,10 @@ __all__ = [
     "UnavailableError",
     "UnimplementedError",
     "WatchBatch",
+    "call_context",
     "close_on_sigterm",
+    "current_baggage",
+    "current_lane",
+    "lane_of",
+    "with_lane",
 ]

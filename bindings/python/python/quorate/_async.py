@@ -15,13 +15,14 @@ from quorate._async_handles import (
     AsyncStream,
     Entering,
 )
-from quorate._base import BaseClient, SortBy
+from quorate._base import BaseClient, SortBy, decided
 from quorate._ownership import call_site, hand_over
 from quorate._values import (
     Duration,
     HasId,
     InstanceStatus,
     KeyValue,
+    Labels,
     LeaseInfo,
     PutResult,
     RangeResult,
@@ -112,6 +113,33 @@ class AsyncClient(BaseClient):
     async def list_services(self, namespace: str | None = None) -> tuple[ServiceSummary, ...]:
         """The services of a namespace, by name; of the client's own by default, ``"*"``: of all."""
         return await _loop.run(self._core.list_services(namespace))
+
+    # Policies
+
+    async def admit(
+        self,
+        service: str,
+        *,
+        caller: str | None = None,
+        method: str | None = None,
+        path: str | None = None,
+        labels: Labels | None = None,
+    ) -> _quorate.Admission:
+        """Checks an incoming call against the caller lists and limits of ``service``. Use
+        ``with await client.admit(...)``, or ``release()`` the result when the call ends.
+
+        ``caller``: the calling service, as ``namespace/name``.
+
+        Decides from memory; only the first call may wait for the policy, at most
+        ``request_timeout``. Raises ``PermissionDeniedError``, or ``ResourceExhaustedError`` with
+        ``retry_after``.
+        """
+        call = service, caller, method, path, labels
+        admission = self._core.try_admit(*call)
+        if admission is None:
+            await _loop.run(self._core.policy_known(service))
+            admission = self._core.try_admit(*call)
+        return decided(admission, service)
 
     # Locks, elections, leases
 

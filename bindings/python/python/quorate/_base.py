@@ -8,7 +8,8 @@ from datetime import timedelta
 from typing import Literal
 
 from quorate import _logging, _quorate
-from quorate._values import Duration, Instance
+from quorate._errors import UnavailableError
+from quorate._values import Duration, Instance, Labels, Policy
 
 Algorithm = Literal["p2c", "weighted_random", "weighted_round_robin", "maglev"]
 SortBy = Literal["key", "version", "create_revision", "mod_revision", "value"]
@@ -16,6 +17,13 @@ SortBy = Literal["key", "version", "create_revision", "mod_revision", "value"]
 
 def _addresses(given: str | Iterable[str] | None) -> list[str]:
     return [given] if isinstance(given, str) else list(given or ())
+
+
+def decided(admission: _quorate.Admission | None, service: str) -> _quorate.Admission:
+    """The result of ``try_admit`` after the wait for the policy."""
+    if admission is None:
+        raise UnavailableError(f"the policy of service {service} has not arrived")
+    return admission
 
 
 class BaseClient:
@@ -46,6 +54,9 @@ class BaseClient:
         token: str | None = None,
         backup_endpoints: str | Iterable[str] | None = None,
         backup_credentials: str | os.PathLike[str] | None = None,
+        caller: str | None = None,
+        zone: str | None = None,
+        ignore_policies: bool | str = False,
     ) -> None:
         """Does not connect yet: see ``connected``.
 
@@ -83,6 +94,12 @@ class BaseClient:
         and locks once it is promoted. Default: ``QUORATE_BACKUP_ENDPOINTS`` if no ``servers`` are
         given.
         ``backup_credentials``: a ``credentials`` file for the standby, if it has a CA of its own.
+
+        ``caller``, ``zone``: this program's service name (``web`` or ``shop/web``) and zone, for
+        traffic policies and the call graph. Default: ``QUORATE_CALLER`` and ``QUORATE_ZONE``, or
+        else those of the first instance that this client registers.
+        ``ignore_policies``: pick and admit as if no service had a policy; also
+        ``QUORATE_IGNORE_POLICIES``.
         """
         static = static_instances or {}
         self._core = _quorate.Core(
@@ -113,8 +130,21 @@ class BaseClient:
                 "backup_credentials": backup_credentials,
             },
             _addresses(backup_endpoints),
+            caller,
+            zone,
+            ignore_policies,
         )
         _logging.start()
+
+    @property
+    def caller(self) -> str | None:
+        """This program's ``namespace/name``, as in the header ``quorate-caller``."""
+        return self._core.caller()
+
+    @property
+    def zone(self) -> str | None:
+        """The zone that this program prefers under a policy with ``zones``."""
+        return self._core.zone()
 
     def service(self, name: str) -> _quorate.Service:
         """A handle for those who pick often from one service, which is followed from now on."""
@@ -126,16 +156,27 @@ class BaseClient:
         *,
         hash: int | str | bytes | None = None,
         exclude: Iterable[str] = (),
+        method: str | None = None,
+        path: str | None = None,
+        labels: Labels | None = None,
+        baggage: str | None = None,
     ) -> _quorate.Pick:
         """Chooses an instance for one call, from memory: no network, no waiting.
 
         ``hash``: a key that maps to the same instance on every client, under every algorithm.
         ``exclude``: ids of instances this call was at already.
+        ``method``, ``path``, ``labels``: what the routes of the service's policy match on.
+        ``baggage``: the call's W3C baggage, which carries its lane; see ``current_baggage``.
 
         Raises ``NoEndpointsError``; also for a service that was not followed before: it is from
         now on. To wait until it is known, ``discover`` it first.
         """
-        return self._core.pick(service, hash, exclude)
+        return self._core.pick(service, hash, exclude, method, path, labels, baggage)
+
+    def policy(self, service: str) -> Policy | None:
+        """The policy in force for a service, from memory; ``None`` if it has none, or if it has
+        not arrived yet. The first call subscribes to it."""
+        return self._core.policy(service)
 
     def may_retry(self, service: str) -> bool:
         """Whether the service can afford one more retry; takes it out of the budget if so."""

@@ -82,6 +82,9 @@ class CancelledError(QuorateError, number=12):
 class ResourceExhaustedError(QuorateError, number=13):
     """A limit was reached."""
 
+    #: From ``admit``: the seconds after which the call may be admitted.
+    retry_after: float | None = None
+
 
 class OutOfRangeError(QuorateError, number=14):
     """The revision asked for is compacted away or in the future."""

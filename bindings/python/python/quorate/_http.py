@@ -2,19 +2,22 @@
 
 from __future__ import annotations
 
+import time
 from collections.abc import Callable
 from dataclasses import dataclass
 from ipaddress import ip_address
+from typing import Any
 
 from quorate import _quorate
 from quorate._base import BaseClient
+from quorate._deadline import Deadline
 from quorate._errors import NoEndpointsError, QuorateError
 from quorate._values import Outcome
 
 #: A second time does no more than the first (RFC 9110, 9.2.2).
 IDEMPOTENT = frozenset({"GET", "HEAD", "OPTIONS", "TRACE", "PUT", "DELETE"})
 
-#: Re-picks after the first attempt.
+#: Re-picks after the first attempt, unless the service's policy has ``attempts``.
 RETRIES = 5
 
 IsService = Callable[[str], bool]
@@ -56,13 +59,20 @@ class Attempts:
     """The instances one request is sent to: each another one, within the retry budget."""
 
     def __init__(
-        self, client: BaseClient, service: str, retries: int, idempotent: bool, repeatable: bool
+        self,
+        client: BaseClient,
+        service: str,
+        retries: int,
+        idempotent: bool,
+        repeatable: bool,
+        **call: Any,
     ) -> None:
         """``idempotent``: a second time does no harm. ``repeatable``: its body can be sent
-        again."""
+        again. ``call``: the arguments of each pick."""
         self._client = client
         self._service = service
-        self._left = retries
+        self._retries = min(max(retries, 0), 0xFFFF)
+        self._call = call
         self._idempotent = idempotent
         self._repeatable = repeatable
         self._tried: list[str] = []
@@ -72,34 +82,47 @@ class Attempts:
         """The first of them; once ``None`` if there is none: ``discover`` the service, which may
         have been followed only now, and ask again. Raises ``NoEndpointsError``."""
         try:
-            pick = self._client.pick(self._service)
+            pick = self._client.pick(self._service, **self._call)
         except NoEndpointsError:
             # Not only if nothing is known: that may have come since.
             if self._asked:
                 raise
             self._asked = True
             return None
+        # Its timeouts and retry rules hold for the whole request, even if the policy changes.
+        self._first = pick
+        self._began = time.monotonic()
         self._tried.append(pick.id)
         return pick
 
+    def deadlines(self) -> tuple[Deadline, Deadline]:
+        """Of an attempt that starts now, and of the whole request."""
+        now = time.monotonic()
+        attempt, total = self._first._attempt_timeout(now - self._began), self._first.timeout
+        return (
+            Deadline(None if attempt is None else now + attempt),
+            Deadline(None if total is None else self._began + total),
+        )
+
     def another(self, outcome: Outcome) -> _quorate.Pick | None:
         """Another instance to try, if that is worth it, harmless, and can be afforded."""
-        if self._left <= 0 or not self._repeats(outcome):
+        if not self._repeats(outcome):
             return None
         try:
-            pick = self._client.pick(self._service, exclude=self._tried)
+            pick = self._client.pick(self._service, exclude=self._tried, **self._call)
         except QuorateError:
             return None
         # The budget is looked at last, because that takes from it.
         if pick.id in self._tried or not self._client.may_retry(self._service):
             pick.report(Outcome.CANCELLED)
             return None
-        self._left -= 1
         self._tried.append(pick.id)
         return pick
 
     def _repeats(self, outcome: Outcome) -> bool:
-        if outcome in (Outcome.OK, Outcome.CANCELLED) or not self._repeatable:
+        if not self._repeatable or self.deadlines()[1].expired():
             return False
-        # What found no connection was not sent.
-        return self._idempotent or outcome == Outcome.CONNECT_FAIL
+        elapsed = time.monotonic() - self._began
+        return self._first._should_retry(
+            outcome, len(self._tried), elapsed, self._idempotent, self._retries
+        )

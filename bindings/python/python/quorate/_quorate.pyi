@@ -12,9 +12,11 @@ from quorate._values import (
     HasId,
     Instance,
     KeyValue,
+    Labels,
     Leader,
     LeaseInfo,
     Outcome,
+    Policy,
     PutResult,
     RangeResult,
     RemovalReason,
@@ -27,6 +29,11 @@ from quorate._values import (
 )
 
 __all__ = [
+    "Admission",
+    "caller_of_certificate",
+    "lane_of",
+    "merge_baggage",
+    "with_lane",
     "Core",
     "Check",
     "Completions",
@@ -53,7 +60,17 @@ _T_co = TypeVar("_T_co", covariant=True)
 _Comparison = Literal["==", "!=", ">", "<"]
 _SortBy = Literal["key", "version", "create_revision", "mod_revision", "value"]
 _Why = Literal["normal", "slow_start", "excluded_fallback", "panic", "probe"]
+_Fallback = Literal["zone", "empty_lane", "empty_subset", "else"]
 
+def lane_of(baggage: str) -> str | None:
+    """The lane in the text of a ``baggage`` header."""
+
+def with_lane(baggage: str, lane: str | None) -> str:
+    """The text of a ``baggage`` header with its lane replaced, or removed if ``lane`` is ``None``
+    or empty."""
+
+def merge_baggage(own: str, incoming: str) -> str: ...
+def caller_of_certificate(der: bytes) -> str | None: ...
 def error_codes() -> list[tuple[int, str, bool, str]]: ...
 def http_outcome(status: int, retry_after: str | None) -> tuple[int, float | None]: ...
 def next_logs(block: bool) -> tuple[int, list[tuple[int, str, str, float]]] | None: ...
@@ -162,7 +179,14 @@ class Service:
         """The view of this moment, from memory; ``None`` while nothing is known."""
 
     def pick(
-        self, *, hash: int | str | bytes | None = None, exclude: Iterable[str] | None = None
+        self,
+        *,
+        hash: int | str | bytes | None = None,
+        exclude: Iterable[str] | None = None,
+        method: str | None = None,
+        path: str | None = None,
+        labels: Labels | None = None,
+        baggage: str | None = None,
     ) -> Pick:
         """Chooses an instance for one call, from memory."""
 
@@ -188,6 +212,42 @@ class Pick:
     def why(self) -> _Why:
         """How it came to be this one."""
 
+    @property
+    def route(self) -> str | None:
+        """The policy's route that matched the call."""
+
+    @property
+    def subset(self) -> str | None:
+        """The subset that the instance was picked from."""
+
+    @property
+    def lane(self) -> str | None:
+        """The lane that the instance is in."""
+
+    @property
+    def fallback(self) -> _Fallback | None:
+        """Why the pick left its target."""
+
+    @property
+    def timeout(self) -> float | None:
+        """The policy's limit for the call with all its attempts, in seconds."""
+
+    @property
+    def try_timeout(self) -> float | None:
+        """The policy's limit for one attempt, in seconds."""
+
+    @property
+    def attempts(self) -> int | None:
+        """The policy's maximum number of attempts, including the first."""
+
+    @property
+    def retry_on(self) -> tuple[Outcome, ...] | None:
+        """The outcomes after which the policy allows a retry."""
+
+    def _attempt_timeout(self, elapsed: float) -> float | None: ...
+    def _should_retry(
+        self, outcome: Outcome, attempts_made: int, elapsed: float, idempotent: bool, retries: int
+    ) -> bool: ...
     def report(
         self,
         outcome: Outcome,
@@ -206,6 +266,20 @@ class Pick:
         _exception: BaseException | None,
         _traceback: TracebackType | None,
     ) -> None: ...
+
+@final
+class Admission:
+    """An admitted call. It counts against concurrency limits until it is released or dropped."""
+
+    @property
+    def audited(self) -> bool:
+        """Whether a caller list in audit mode would have denied the call."""
+
+    def release(self) -> None:
+        """Ends the call. Has no effect the second time, or in a forked child."""
+
+    def __enter__(self) -> Admission: ...
+    def __exit__(self, *_exception: object) -> None: ...
 
 @final
 class Compare:
@@ -284,6 +358,9 @@ class Core:
         majority: bool | str,
         security: dict[str, str | os.PathLike[str] | None],
         backup_endpoints: list[str],
+        caller: str | None,
+        zone: str | None,
+        ignore_policies: bool | str,
     ) -> Core: ...
     def is_forked(self) -> bool: ...
     def connected(self) -> Operation[None]: ...
@@ -306,8 +383,27 @@ class Core:
     def watch_service(self, service: str) -> Stream[ServiceEvent]: ...
     def service(self, service: str) -> Service: ...
     def pick(
-        self, service: str, hash: int | str | bytes | None, exclude: Iterable[str] | None
+        self,
+        service: str,
+        hash: int | str | bytes | None,
+        exclude: Iterable[str] | None,
+        method: str | None,
+        path: str | None,
+        labels: Labels | None,
+        baggage: str | None,
     ) -> Pick: ...
+    def caller(self) -> str | None: ...
+    def zone(self) -> str | None: ...
+    def policy(self, service: str) -> Policy | None: ...
+    def try_admit(
+        self,
+        service: str,
+        caller: str | None,
+        method: str | None,
+        path: str | None,
+        labels: Labels | None,
+    ) -> Admission | None: ...
+    def policy_known(self, service: str) -> Operation[None]: ...
     def may_retry(self, service: str) -> bool: ...
     def list_services(
         self, namespace: str | None

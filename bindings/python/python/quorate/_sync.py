@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 
 from quorate import _quorate
-from quorate._base import BaseClient, SortBy
+from quorate._base import BaseClient, SortBy, decided
 from quorate._ownership import call_site, hand_over
 from quorate._sync_handles import Election, Lease, Lock, LockGuard, Registration, Stream
 from quorate._values import (
@@ -13,6 +13,7 @@ from quorate._values import (
     HasId,
     InstanceStatus,
     KeyValue,
+    Labels,
     LeaseInfo,
     PutResult,
     RangeResult,
@@ -97,6 +98,33 @@ class Client(BaseClient):
     def list_services(self, namespace: str | None = None) -> tuple[ServiceSummary, ...]:
         """The services of a namespace, by name; of the client's own by default, ``"*"``: of all."""
         return self._core.list_services(namespace).wait()
+
+    # Policies
+
+    def admit(
+        self,
+        service: str,
+        *,
+        caller: str | None = None,
+        method: str | None = None,
+        path: str | None = None,
+        labels: Labels | None = None,
+    ) -> _quorate.Admission:
+        """Checks an incoming call against the caller lists and limits of ``service``. Use the
+        result in a ``with`` block, or ``release()`` it when the call ends.
+
+        ``caller``: the calling service, as ``namespace/name``.
+
+        Decides from memory; only the first call may wait for the policy, at most
+        ``request_timeout``. Raises ``PermissionDeniedError``, or ``ResourceExhaustedError`` with
+        ``retry_after``.
+        """
+        call = service, caller, method, path, labels
+        admission = self._core.try_admit(*call)
+        if admission is None:
+            self._core.policy_known(service).wait()
+            admission = self._core.try_admit(*call)
+        return decided(admission, service)
 
     # Locks, elections, leases
 

@@ -1,15 +1,18 @@
 """What the client hands out: values that never change, compare by content, and can be pickled."""
 
+import json
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from datetime import timedelta
 from enum import IntEnum
-from typing import Literal, Protocol
+from typing import Any, Literal, Protocol
 
 CacheState = Literal["live", "stale", "snapshot", "static"]
 #: A time that a program passes: seconds, text such as ``"1m30s"``, or a ``timedelta``.
 Duration = float | str | timedelta
 InstanceStatus = Literal["up", "starting", "draining", "down"]
+#: The labels of a call. A number counts as its decimal text, and ``None`` as an absent label.
+Labels = Mapping[str, str | int | None]
 RemovalReason = Literal[
     "deregistered", "lease_expired", "session_lost", "operator", "moved", "replaced", "unselected"
 ]
@@ -215,3 +218,17 @@ class ServerStatus:
     backup: bool = False
     #: Whether the client uses its cluster for keys, leases and locks.
     active: bool = True
+
+
+@dataclass(frozen=True, slots=True)
+class Policy:
+    """The traffic policy that a client applies to a service."""
+
+    revision: int
+    #: The effective document: the service's own, merged over its namespace's defaults.
+    json: str
+
+    @property
+    def document(self) -> dict[str, Any]:
+        """``json``, parsed."""
+        return dict(json.loads(self.json))

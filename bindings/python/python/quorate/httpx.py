@@ -8,6 +8,10 @@ answer has been read. Idempotent ones that fail go to another instance, as often
 and the service's retry budget allows; so does any request that could not even connect. A read or
 write timeout ends the request.
 
+The service's policy routes each request by its method, path, labels and baggage, and its timeouts
+and retry rules replace those above; the request's own timeouts can only shorten them. Requests carry
+the headers ``quorate-caller``, ``baggage`` and those of the current trace.
+
 A host without a port is a service, unless it is ``localhost``, an IP address or has a dot; other
 requests go where they say. The ``Host`` header stays the service's name. The host matches a
 service's name in any letter case; it is an error if several services match.
@@ -15,20 +19,28 @@ service's name in any letter case; it is an error if several services match.
 
 from __future__ import annotations
 
-import time
-from collections.abc import AsyncIterator, Iterator
-from typing import Any
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Iterator, Mapping
+from typing import Any, TypeVar
 
+import anyio
 import httpx
 
-from quorate import _http, _loop, _quorate
+from quorate import _http, _loop
 from quorate._async import AsyncClient
+from quorate._deadline import EXPIRED, read_until, send_until
 from quorate._errors import QuorateError, QuorateTimeoutError
-from quorate._http import Attempts, IsService, Verdict
+from quorate._exchange import Attempt, Exchange
+from quorate._http import IsService
 from quorate._sync import Client
-from quorate._values import Outcome
+from quorate._values import Labels, Outcome
 
 __all__ = ["AsyncTransport", "Transport"]
+
+T = TypeVar("T")
+LabelsOption = Labels | Callable[[httpx.Request], Labels] | None
+
+#: Seconds that the transport's own timeouts get to fire first: they know whether it had connected.
+_GRACE = 0.05
 
 
 class Transport(httpx.BaseTransport):
@@ -42,14 +54,17 @@ class Transport(httpx.BaseTransport):
         retries: int = _http.RETRIES,
         is_service: IsService = _http.is_service,
         trust_env: bool = True,
+        labels: LabelsOption = None,
     ) -> None:
         """``wrapped``: what sends the requests, closed with this; by default a
         ``httpx.HTTPTransport``. ``is_service``: which hosts are services. ``trust_env``: whether
-        the default transport uses the proxy and certificate variables, as in ``httpx.Client``."""
+        the default transport uses the proxy and certificate variables, as in ``httpx.Client``.
+        ``labels``: the labels for the policy's routes, or a function that returns a request's."""
         self._client = client
         self._http = httpx.Client(transport=wrapped, trust_env=trust_env)
         self._retries = retries
         self._is_service = is_service
+        self._labels = labels
 
     def handle_request(self, request: httpx.Request) -> httpx.Response:
         host = _service(request, self._is_service)
@@ -59,37 +74,33 @@ class Transport(httpx.BaseTransport):
         try:
             handle = self._client.service(host)
             service = handle._match_host() or handle._find_host(timeout).wait()
-            attempts = _attempts(self._client, service, self._retries, request)
-            pick = attempts.first()
-            while pick is None:
+            exchange = _exchange(self._client, service, self._retries, self._labels, request)
+            attempt = exchange.first()
+            while attempt is None:
                 self._client.discover(service, timeout=timeout)
-                pick = attempts.first()
+                attempt = exchange.first()
         except QuorateError as error:
             raise _not_connected(error, request) from error
         while True:
-            began = time.monotonic()
+            timeouts = _Timeouts(request, attempt)
             try:
-                directed = _directed(request, host, pick)
+                directed = _directed(request, host, attempt, timeouts)
+                _limit_upload(directed, attempt)
                 transport: httpx.BaseTransport = _route(self._http, request, directed)
-                response = transport.handle_request(directed)
+                with attempt.sending():
+                    response = transport.handle_request(directed)
             except BaseException as error:
-                outcome = _of_error(error)
-                another = None if outcome == Outcome.TIMEOUT else attempts.another(outcome)
-                pick.report(outcome)
-                if another is None:
+                attempt = exchange.after_error(attempt, error, _of_error(error))
+                if attempt is None:
                     raise
-                pick = another
                 continue
-            latency = time.monotonic() - began
-            verdict = _of_response(response)
-            another = attempts.another(verdict.outcome)
-            if another is None:
-                assert isinstance(response.stream, httpx.SyncByteStream)
-                response.stream = _Body(response.stream, _Report(pick, verdict, latency))
+            retry = _after_response(exchange, attempt, response)
+            if retry is None:
+                timeouts.deadline = attempt.deadline
+                response.stream = _Body(response, attempt)
                 return response
-            pick.report(verdict.outcome, latency=latency, retry_after=verdict.retry_after)
             response.close()
-            pick = another
+            attempt = retry
 
     def close(self) -> None:
         """Closes what it wraps; the Quorate client stays open."""
@@ -107,12 +118,14 @@ class AsyncTransport(httpx.AsyncBaseTransport):
         retries: int = _http.RETRIES,
         is_service: IsService = _http.is_service,
         trust_env: bool = True,
+        labels: LabelsOption = None,
     ) -> None:
         """As ``Transport``, with a ``httpx.AsyncHTTPTransport``."""
         self._client = client
         self._http = httpx.AsyncClient(transport=wrapped, trust_env=trust_env)
         self._retries = retries
         self._is_service = is_service
+        self._labels = labels
 
     async def handle_async_request(self, request: httpx.Request) -> httpx.Response:
         host = _service(request, self._is_service)
@@ -125,100 +138,139 @@ class AsyncTransport(httpx.AsyncBaseTransport):
             if service is None:
                 searching = _loop.run(handle._find_host(timeout))
                 service = await searching
-            attempts = _attempts(self._client, service, self._retries, request)
-            pick = attempts.first()
-            while pick is None:
+            exchange = _exchange(self._client, service, self._retries, self._labels, request)
+            attempt = exchange.first()
+            while attempt is None:
                 await self._client.discover(service, timeout=timeout)
-                pick = attempts.first()
+                attempt = exchange.first()
         except QuorateError as error:
             raise _not_connected(error, request) from error
         while True:
-            began = time.monotonic()
+            timeouts = _Timeouts(request, attempt)
             try:
-                directed = _directed(request, host, pick)
+                directed = _directed(request, host, attempt, timeouts)
                 transport: httpx.AsyncBaseTransport = _route(self._http, request, directed)
-                response = await transport.handle_async_request(directed)
+                limit = attempt.head_deadline.remaining()
+                with attempt.sending():
+                    sending = transport.handle_async_request(directed)
+                    response = await _within(limit and limit + _GRACE, sending)
             except BaseException as error:
-                outcome = _of_error(error)
-                another = None if outcome == Outcome.TIMEOUT else attempts.another(outcome)
-                pick.report(outcome)
-                if another is None:
+                attempt = exchange.after_error(attempt, error, _of_error(error))
+                if attempt is None:
                     raise
-                pick = another
                 continue
-            latency = time.monotonic() - began
-            verdict = _of_response(response)
-            another = attempts.another(verdict.outcome)
-            if another is None:
-                assert isinstance(response.stream, httpx.AsyncByteStream)
-                response.stream = _AsyncBody(response.stream, _Report(pick, verdict, latency))
+            retry = _after_response(exchange, attempt, response)
+            if retry is None:
+                timeouts.deadline = attempt.deadline
+                response.stream = _AsyncBody(response, attempt)
                 return response
-            pick.report(verdict.outcome, latency=latency, retry_after=verdict.retry_after)
             await response.aclose()
-            pick = another
+            attempt = retry
 
     async def aclose(self) -> None:
         """Closes what it wraps; the Quorate client stays open."""
         await self._http.aclose()
 
 
-class _Report:
-    """How a request went; told once, when its answer has been read or given up."""
+class _Timeouts(Mapping[str, float | None]):
+    """The request's timeouts, narrowed to the policy's deadline at the moment when each is read:
+    connecting, writing and reading thus share one limit."""
 
-    def __init__(self, pick: _quorate.Pick, verdict: Verdict, latency: float) -> None:
-        self._pick = pick
-        self._verdict = verdict
-        #: Until the answer's head was there.
-        self._latency = latency
+    def __init__(self, request: httpx.Request, attempt: Attempt) -> None:
+        self._own: dict[str, float | None] = {
+            **httpx.Timeout(None).as_dict(),
+            **request.extensions.get("timeout", {}),
+        }
+        self.deadline = attempt.head_deadline
 
-    def broken(self, error: Exception) -> None:
-        """The answer broke off."""
-        self._pick.report(_of_error(error))
+    def __getitem__(self, phase: str) -> float | None:
+        return self.deadline.narrow(self._own[phase])
 
-    def done(self) -> None:
-        verdict = self._verdict
-        self._pick.report(
-            verdict.outcome, latency=self._latency, retry_after=verdict.retry_after
-        )
+    def __iter__(self) -> Iterator[str]:
+        return iter(self._own)
+
+    def __len__(self) -> int:
+        return len(self._own)
+
+
+class _Upload(httpx.SyncByteStream):
+    def __init__(self, stream: httpx.SyncByteStream, attempt: Attempt) -> None:
+        self._stream = stream
+        self._deadline = attempt.head_deadline
+
+    def __iter__(self) -> Iterator[bytes]:
+        return send_until(self._deadline, self._stream, _timed_out)
+
+
+def _limit_upload(request: httpx.Request, attempt: Attempt) -> None:
+    """The write timeout applies to each write, so a slow upload never trips it."""
+    empty = isinstance(request.stream, httpx.ByteStream) and not any(request.stream)
+    if attempt.head_deadline.at is not None and not empty:
+        assert isinstance(request.stream, httpx.SyncByteStream)
+        request.stream = _Upload(request.stream, attempt)
 
 
 class _Body(httpx.SyncByteStream):
-    def __init__(self, stream: httpx.SyncByteStream, report: _Report) -> None:
-        self._stream = stream
-        self._report = report
+    def __init__(self, response: httpx.Response, attempt: Attempt) -> None:
+        assert isinstance(response.stream, httpx.SyncByteStream)
+        self._stream = response.stream
+        self._attempt = attempt
+        # Other requests share an HTTP/2 connection, which reads the timeouts anew each time anyway.
+        shared = response.http_version == "HTTP/2"
+        self._network = None if shared else response.extensions.get("network_stream")
 
     def __iter__(self) -> Iterator[bytes]:
+        parts: Iterable[bytes] = self._stream
+        if self._attempt.deadline.at is not None:
+            connection = self._network and self._network.get_extra_info("socket")
+            parts = read_until(self._attempt.deadline, parts, connection, _timed_out)
         try:
-            yield from self._stream
+            yield from parts
         except Exception as error:
-            self._report.broken(error)
+            self._attempt.fail(error, _of_error(error))
             raise
 
     def close(self) -> None:
         try:
             self._stream.close()
         finally:
-            self._report.done()
+            self._attempt.finish()
 
 
 class _AsyncBody(httpx.AsyncByteStream):
-    def __init__(self, stream: httpx.AsyncByteStream, report: _Report) -> None:
-        self._stream = stream
-        self._report = report
+    def __init__(self, response: httpx.Response, attempt: Attempt) -> None:
+        assert isinstance(response.stream, httpx.AsyncByteStream)
+        self._stream = response.stream
+        self._attempt = attempt
 
     async def __aiter__(self) -> AsyncIterator[bytes]:
+        parts, deadline = aiter(self._stream), self._attempt.deadline
         try:
-            async for part in self._stream:
+            while (part := await _within(deadline.remaining(), anext(parts, None))) is not None:
+                if deadline.expired():
+                    raise _timed_out()
                 yield part
         except Exception as error:
-            self._report.broken(error)
+            self._attempt.fail(error, _of_error(error))
             raise
 
     async def aclose(self) -> None:
         try:
             await self._stream.aclose()
         finally:
-            self._report.done()
+            self._attempt.finish()
+
+
+async def _within(seconds: float | None, work: Awaitable[T]) -> T:
+    if seconds is None:
+        return await work
+    with anyio.move_on_after(seconds):
+        return await work
+    raise _timed_out()
+
+
+def _timed_out() -> httpx.ReadTimeout:
+    return httpx.ReadTimeout(EXPIRED)
 
 
 def _service(request: httpx.Request, is_service: IsService) -> str | None:
@@ -226,12 +278,20 @@ def _service(request: httpx.Request, is_service: IsService) -> str | None:
     return url.host if url.port is None and is_service(url.host) else None
 
 
-def _attempts(
-    client: Client | AsyncClient, service: str, retries: int, request: httpx.Request
-) -> Attempts:
+def _exchange(
+    client: Client | AsyncClient,
+    service: str,
+    retries: int,
+    labels: LabelsOption,
+    request: httpx.Request,
+) -> Exchange:
     # What was given as bytes, text, form or JSON; a generator can be read only once.
     repeatable = isinstance(request.stream, httpx.ByteStream)
-    return Attempts(client, service, retries, request.method in _http.IDEMPOTENT, repeatable)
+    given = labels(request) if callable(labels) else labels
+    url = str(request.url)
+    return Exchange(
+        client, service, request.method, url, request.headers, given, retries, repeatable
+    )
 
 
 def _connect_timeout(request: httpx.Request) -> float | None:
@@ -257,9 +317,11 @@ def _route(
     return http._transport_for_url(directed.url)
 
 
-def _directed(request: httpx.Request, service: str, pick: _quorate.Pick) -> httpx.Request:
-    host, port = _http.host_and_port(pick.address)
-    return httpx.Request(
+def _directed(
+    request: httpx.Request, service: str, attempt: Attempt, timeouts: _Timeouts
+) -> httpx.Request:
+    host, port = _http.host_and_port(attempt.address)
+    directed = httpx.Request(
         request.method,
         request.url.copy_with(host=host, port=port),
         headers=request.headers,
@@ -267,10 +329,21 @@ def _directed(request: httpx.Request, service: str, pick: _quorate.Pick) -> http
         # A certificate is the service's, not the instance's.
         extensions={"sni_hostname": service, **request.extensions},
     )
+    directed.headers.update(attempt.headers)
+    if attempt.head_deadline.at is not None:
+        directed.extensions["timeout"] = timeouts
+    return directed
 
 
-def _of_response(response: httpx.Response) -> Verdict:
-    return _http.of_status(response.status_code, response.headers.get("retry-after"))
+def _after_response(
+    exchange: Exchange, attempt: Attempt, response: httpx.Response
+) -> Attempt | None:
+    retry_after = response.headers.get("retry-after")
+    retry = exchange.after_response(attempt, response.status_code, retry_after)
+    if response.is_closed:
+        # A transport that returns the whole body at once: nothing will close its stream.
+        attempt.finish()
+    return retry
 
 
 def _of_error(error: BaseException) -> Outcome:

@@ -9,6 +9,10 @@ of its answer is there. Idempotent ones that fail go to another instance, as oft
 says and the service's retry budget allows; so does any request that could not even connect. A read
 timeout ends the request.
 
+The service's policy routes each request by its method, path, labels and baggage, and its timeouts
+and retry rules replace those above; the request's own timeouts can only shorten them. Requests carry
+the headers ``quorate-caller``, ``baggage`` and those of the current trace.
+
 A host without a port is a service, unless it is ``localhost``, an IP address or has a dot; other
 requests go where they say. The ``Host`` header stays the service's name. The host matches a
 service's name in any letter case; it is an error if several services match.
@@ -16,21 +20,27 @@ service's name in any letter case; it is an error if several services match.
 
 from __future__ import annotations
 
-import time
-from typing import Any
+import socket
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from functools import partial
+from typing import Any, cast
 from urllib.parse import urlsplit
 
 import requests
 from requests.adapters import HTTPAdapter
+from requests.structures import CaseInsensitiveDict
 from requests.utils import get_environ_proxies, select_proxy, should_bypass_proxies
 from urllib3.exceptions import MaxRetryError, NewConnectionError
 from urllib3.util import Timeout
 
 from quorate import _http
+from quorate._deadline import EXPIRED, read_until, send_until
 from quorate._errors import QuorateError, QuorateTimeoutError
-from quorate._http import Attempts, IsService
+from quorate._exchange import Attempt, Exchange
+from quorate._http import IsService
 from quorate._sync import Client
-from quorate._values import Outcome
+from quorate._values import Labels, Outcome
 
 __all__ = ["Adapter"]
 
@@ -44,13 +54,16 @@ class Adapter(HTTPAdapter):
         *,
         retries: int = _http.RETRIES,
         is_service: IsService = _http.is_service,
+        labels: Labels | Callable[[requests.PreparedRequest], Labels] | None = None,
         **options: Any,
     ) -> None:
-        """``is_service``: which hosts are services. ``options``: those of ``HTTPAdapter``."""
+        """``is_service``: which hosts are services. ``labels``: the labels for the policy's routes,
+        or a function that returns a request's. ``options``: those of ``HTTPAdapter``."""
         super().__init__(**options)
         self._client = client
         self._retries = retries
         self._is_service = is_service
+        self._labels = labels
 
     def send(
         self,
@@ -71,52 +84,140 @@ class Adapter(HTTPAdapter):
                 "use quorate.httpx for https",
                 request=request,
             )
-        idempotent = request.method in _http.IDEMPOTENT
-        # A file or a generator can be read only once.
-        repeatable = request.body is None or isinstance(request.body, (bytes, str))
         connect_timeout = _connect_timeout(timeout)
         try:
             handle = self._client.service(host)
             service = handle._match_host() or handle._find_host(connect_timeout).wait()
-            attempts = Attempts(self._client, service, self._retries, idempotent, repeatable)
-            pick = attempts.first()
-            while pick is None:
+            exchange = self._exchange(service, request)
+            attempt = exchange.first()
+            while attempt is None:
                 self._client.discover(service, timeout=connect_timeout)
-                pick = attempts.first()
+                attempt = exchange.first()
         except QuorateTimeoutError as error:
             raise requests.ConnectTimeout(error, request=request) from error
         except QuorateError as error:
             raise requests.ConnectionError(error, request=request) from error
         while True:
             directed = request.copy()
-            directed.url = url._replace(netloc=pick.address).geturl()
+            directed.url = url._replace(netloc=attempt.address).geturl()
             directed.headers.setdefault("Host", host)
+            directed.headers.update(attempt.headers)
             direct = _bypasses_proxy(request.url or "", directed.url, proxies)
             if direct:
                 directed.headers.pop("Proxy-Authorization", None)
-            began = time.monotonic()
             try:
-                response = super().send(
-                    directed, stream, timeout, verify, cert, {} if direct else proxies
-                )
+                narrowed = _narrowed(timeout, attempt)
+                _limit_upload(directed, attempt)
+                with attempt.sending(), _write_timeouts(request, attempt):
+                    response = super().send(
+                        directed, stream, narrowed, verify, cert, {} if direct else proxies
+                    )
             except BaseException as error:
-                outcome = _of_error(error)
-                another = None if outcome == Outcome.TIMEOUT else attempts.another(outcome)
-                pick.report(outcome)
-                if another is None:
+                attempt = exchange.after_error(attempt, error, _of_error(error))
+                if attempt is None:
                     raise
-                pick = another
                 continue
-            latency = time.monotonic() - began
-            verdict = _http.of_status(response.status_code, response.headers.get("Retry-After"))
-            another = attempts.another(verdict.outcome)
-            pick.report(verdict.outcome, latency=latency, retry_after=verdict.retry_after)
-            if another is None:
+            retry_after = response.headers.get("Retry-After")
+            retry = exchange.after_response(attempt, response.status_code, retry_after)
+            if retry is None:
                 # A redirect to a path leads to the service, not to the instance.
                 response.url, response.request = request.url or "", request
+                _limit_body(response, timeout, attempt)
+                attempt.finish()
                 return response
             response.close()
-            pick = another
+            attempt = retry
+
+    def _exchange(self, service: str, request: requests.PreparedRequest) -> Exchange:
+        # A file or a generator can be read only once.
+        repeatable = request.body is None or isinstance(request.body, (bytes, str))
+        labels = self._labels(request) if callable(self._labels) else self._labels
+        headers = CaseInsensitiveDict(
+            (name, value.decode("latin-1") if isinstance(value, bytes) else value)
+            for name, value in request.headers.items()
+        )
+        method, url = request.method or "", request.url or ""
+        return Exchange(
+            self._client, service, method, url, headers, labels, self._retries, repeatable
+        )
+
+
+def _as_timeout(timeout: Any) -> Timeout:
+    """A copy, of a number, a pair, or urllib3's ``Timeout``."""
+    if isinstance(timeout, Timeout):
+        return timeout.clone()
+    connect, read = timeout if isinstance(timeout, tuple) else (timeout, timeout)
+    return Timeout(connect=connect, read=read)
+
+
+def _narrowed(timeout: Any, attempt: Attempt) -> Any:
+    """The caller's timeout, with the policy's as the total for connecting and waiting."""
+    if attempt.head_deadline.at is None:
+        return timeout
+    narrowed = _as_timeout(timeout)
+    narrowed.total = attempt.head_deadline.narrow(_seconds(narrowed.total))
+    return narrowed
+
+
+def _limit_upload(request: requests.PreparedRequest, attempt: Attempt) -> None:
+    """The timeout applies to each write, and a file or a generator takes many."""
+    body: Any = request.body
+    if attempt.head_deadline.at is None or not (hasattr(body, "read") or isinstance(body, Iterator)):
+        return
+    parts = iter(lambda: body.read(16384) or b"", b"") if hasattr(body, "read") else body
+    request.body = send_until(attempt.head_deadline, parts, partial(_timed_out, request))
+
+
+@contextmanager
+def _write_timeouts(request: requests.PreparedRequest, attempt: Attempt) -> Iterator[None]:
+    """requests reports a timeout during the upload as an aborted connection."""
+    try:
+        yield
+    except requests.ConnectionError as error:
+        if attempt.head_deadline.expired() and _of_error(error) == Outcome.FAIL:
+            raise _timed_out(request) from error
+        raise
+
+
+def _timed_out(request: requests.PreparedRequest) -> Exception:
+    return requests.ReadTimeout(EXPIRED, request=request)
+
+
+def _limit_body(response: requests.Response, timeout: Any, attempt: Attempt) -> None:
+    """The body is read under the policy's ``timeout``, and no longer under its ``try_timeout``."""
+    if attempt.head_deadline.at is None:
+        return
+    raw, connection = response.raw, _socket_of(response)
+    if connection is not None:
+        own = _as_timeout(timeout)
+        own.start_connect()
+        connection.settimeout(attempt.deadline.narrow(_seconds(own.read_timeout)))
+    if attempt.deadline.at is None:
+        return
+    read, timed_out = raw.stream, partial(_timed_out, response.request)
+
+    def stream(*arguments: Any, **options: Any) -> Iterator[bytes]:
+        parts = read(*arguments, **options)
+        try:
+            yield from read_until(attempt.deadline, parts, connection, timed_out)
+        except requests.ReadTimeout:
+            raw.close()
+            raw.release_conn()
+            raise
+
+    raw.stream = stream
+
+
+def _socket_of(response: requests.Response) -> socket.socket | None:
+    """``raw.connection`` has lost it if the server is going to close the connection."""
+    holder: Any = response.raw
+    for name in ("_fp", "fp", "raw", "_sock"):
+        holder = getattr(holder, name, None)
+    return cast("socket.socket | None", holder)
+
+
+def _seconds(timeout: Any) -> float | None:
+    return timeout if isinstance(timeout, (int, float)) else None
 
 
 def _connect_timeout(timeout: Any) -> float | None:
@@ -125,7 +226,7 @@ def _connect_timeout(timeout: Any) -> float | None:
         timeout = timeout.connect_timeout
     elif isinstance(timeout, tuple) and timeout:
         timeout = timeout[0]
-    return timeout if isinstance(timeout, (int, float)) else None
+    return _seconds(timeout)
 
 
 def _bypasses_proxy(service_url: str, instance_url: str, proxies: Any) -> bool:

@@ -3,8 +3,11 @@ returns, a call for asyncio when it was awaited."""
 
 from __future__ import annotations
 
+import asyncio
 import gc
 import inspect
+import math
+import time
 from collections import Counter
 from collections.abc import Callable
 from typing import Any
@@ -79,6 +82,9 @@ class Operations:
             token=arguments.text("token"),
             backup_endpoints=arguments.texts("backup_endpoints"),
             backup_credentials=arguments.text("backup_credentials"),
+            caller=arguments.text("caller"),
+            zone=arguments.text("zone"),
+            ignore_policies=arguments.flag("ignore_policies"),
             static_instances=static or None,
             balancer=_settings(arguments.chosen("balancer.")) or None,
         )
@@ -205,11 +211,20 @@ class Operations:
         service = arguments.needed_text("service")
         name = arguments.text("as")
         options = given(hash=arguments.bytes("sticky"), exclude=arguments.texts("excluding"))
+        options |= _call(arguments, "baggage")
         arguments.end()
         pick = client.pick(service, **options)
         if name is not None:
             self._things[name] = pick
-        return Fields(address=pick.address, id=pick.id, state=pick.state, why=pick.why)
+        rules = given(
+            timeout_ms=_milliseconds(pick.timeout),
+            try_timeout_ms=_milliseconds(pick.try_timeout),
+            attempts=pick.attempts,
+        )
+        fields = Fields(address=pick.address, id=pick.id, state=pick.state, **_names(pick), **rules)
+        if pick.retry_on is not None:
+            fields.set_list("retry_on", sorted(outcome.name.lower() for outcome in pick.retry_on))
+        return fields
 
     async def report(self, arguments: Arguments) -> Fields:
         pick = self._named(arguments, "pick")
@@ -232,31 +247,77 @@ class Operations:
         service = arguments.needed_text("service")
         count = arguments.number("count") or 0
         prefix = arguments.bytes("sticky_prefix")
-        options = given(exclude=arguments.texts("excluding"))
+        options = given(exclude=arguments.texts("excluding")) | _call(arguments, "baggage")
+        prefixes = arguments.chosen("label_prefix.")
         outcomes = {k: _outcome(v) for k, v in arguments.chosen("outcome.").items()}
         latencies = {k: int(v) / 1000 for k, v in arguments.chosen("latency_ms.").items()}
         arguments.end()
         counts: Counter[str] = Counter()
-        whys: Counter[str] = Counter()
         failed = 0
         for number in range(count):
             if prefix is not None:
                 options["hash"] = prefix + str(number).encode()
             try:
-                pick = client.pick(service, **options)
+                pick = client.pick(service, **_numbered(options, prefixes, number))
             except quorate.NoEndpointsError:
                 failed += 1
                 continue
-            counts[pick.address] += 1
-            whys[pick.why] += 1
+            counts[f"count.{pick.address}"] += 1
+            counts.update(f"{fact}.{name}" for fact, name in _names(pick).items())
             outcome = outcomes.get(pick.address, quorate.Outcome.OK)
             pick.report(outcome, latency=latencies.get(pick.address, 0.001))
-        fields = Fields(failed=failed)
-        for address, number in counts.items():
-            fields.set(f"count.{address}", number)
-        for why, number in whys.items():
-            fields.set(f"why.{why}", number)
-        return fields
+        return Fields(failed=failed, **counts)
+
+    # Policies and admission
+
+    async def policy(self, arguments: Arguments) -> Fields:
+        client = self._named(arguments, "client")
+        service = arguments.needed_text("service")
+        arguments.end()
+        policy = client.policy(service)
+        if policy is None:
+            return Fields(none=True)
+        return Fields(revision=policy.revision, json=policy.json)
+
+    async def admit(self, arguments: Arguments) -> Fields:
+        client = self._named(arguments, "client")
+        service, name = arguments.needed_text("service"), arguments.text("as")
+        options = _call(arguments, "caller")
+        arguments.end()
+        admission = await done(client.admit(service, **options))
+        if name is None:
+            admission.release()
+        else:
+            self._things[name] = admission
+        return Fields()
+
+    async def admit_many(self, arguments: Arguments) -> Fields:
+        client = self._named(arguments, "client")
+        service = arguments.needed_text("service")
+        count, pause = arguments.number("count") or 0, (arguments.number("pause_ms") or 0) / 1000
+        options, prefixes = _call(arguments, "caller"), arguments.chosen("label_prefix.")
+        arguments.end()
+        sleep = asyncio.sleep if self._client_class is quorate.AsyncClient else time.sleep
+        counts = {"admitted": 0, "denied": 0, "limited": 0}
+        for number in range(count):
+            try:
+                with await done(client.admit(service, **_numbered(options, prefixes, number))):
+                    counts["admitted"] += 1
+            except quorate.PermissionDeniedError:
+                counts["denied"] += 1
+            except quorate.ResourceExhaustedError as error:
+                counts["limited"] += 1
+                if error.retry_after is not None:
+                    counts["retry_after_ms"] = math.ceil(error.retry_after * 1000)
+            if pause:
+                await done(sleep(pause))
+        return Fields(**counts)
+
+    async def release(self, arguments: Arguments) -> Fields:
+        admission = self._named(arguments, "admission")
+        arguments.end()
+        admission.release()
+        return Fields()
 
     # Watches and observers
 
@@ -513,6 +574,30 @@ class Operations:
 
 def _settings(texts: dict[str, str]) -> dict[str, float]:
     return {name: float(text) for name, text in texts.items()}
+
+
+def _call(arguments: Arguments, extra: str) -> dict[str, Any]:
+    """The description of a call; ``extra`` is the key that only ``pick`` or ``admit`` has."""
+    texts = {key: arguments.text(key) for key in ("method", "path", extra)}
+    return given(**texts, labels=arguments.chosen("labels.") or None)
+
+
+def _numbered(options: dict[str, Any], prefixes: dict[str, str], number: int) -> dict[str, Any]:
+    """The options of one call in a series."""
+    if not prefixes:
+        return options
+    labels = {key: f"{prefix}{number}" for key, prefix in prefixes.items()}
+    return options | {"labels": options.get("labels", {}) | labels}
+
+
+def _names(pick: quorate.Pick) -> dict[str, Any]:
+    return given(
+        why=pick.why, route=pick.route, subset=pick.subset, lane=pick.lane, fallback=pick.fallback
+    )
+
+
+def _milliseconds(seconds: float | None) -> int | None:
+    return None if seconds is None else round(seconds * 1000)
 
 
 def _outcome(name: str) -> quorate.Outcome:

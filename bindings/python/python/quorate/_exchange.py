@@ -1,0 +1,130 @@
+"""One HTTP request to a service, for every adapter: the headers, deadlines, span and report of each attempt."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Mapping
+from contextlib import AbstractContextManager, nullcontext
+from urllib.parse import urlsplit
+
+from quorate import _context, _http, _quorate
+from quorate._base import BaseClient
+from quorate._deadline import Deadline
+from quorate._values import Labels, Outcome
+
+try:
+    from quorate._tracing import ClientSpan
+except ImportError:
+    _CAN_TRACE = False
+else:
+    _CAN_TRACE = True
+
+
+class Exchange:
+    """Create it in the caller's thread or task, whose context it reads."""
+
+    def __init__(
+        self,
+        client: BaseClient,
+        service: str,
+        method: str,
+        url: str,
+        headers: Mapping[str, str],
+        labels: Labels | None,
+        retries: int,
+        repeatable: bool,
+    ) -> None:
+        """``headers``: the request's own, with case-insensitive names. ``repeatable``: its body can be sent again."""
+        self._service, self._method, self._url = service, method, url
+        context = _context.current()
+        baggage = _quorate.merge_baggage(headers.get(_context.BAGGAGE, ""), _context.current_baggage())
+        own_trace = {name: headers[name] for name in _context.TRACE_HEADERS if name in headers}
+        self._trace = own_trace or context.trace
+        identity = {_context.BAGGAGE: baggage, _context.CALLER: client.caller}
+        self._headers = {name: value for name, value in identity.items() if value}
+        self._attempts = _http.Attempts(
+            client,
+            service,
+            retries,
+            method in _http.IDEMPOTENT,
+            repeatable,
+            method=method,
+            path=urlsplit(url).path or "/",
+            labels={**context.labels, **(labels or {})},
+            baggage=baggage,
+        )
+        self._made = 0
+
+    def first(self) -> Attempt | None:
+        """As ``Attempts.first``."""
+        return self._attempt(self._attempts.first())
+
+    def after_error(self, attempt: Attempt, error: BaseException, outcome: Outcome) -> Attempt | None:
+        """Ends an attempt that got no response, and returns the retry, if there is one."""
+        attempt.fail(error, outcome)
+        if outcome == Outcome.TIMEOUT and not attempt.head_deadline.expired():
+            # The caller's own timeout is final.
+            return None
+        return self._attempt(self._attempts.another(outcome))
+
+    def after_response(self, attempt: Attempt, status: int, retry_after: str | None) -> Attempt | None:
+        """Returns the retry, if there is one. Otherwise the attempt goes on until its ``finish`` or ``fail``."""
+        pick = self._attempts.another(attempt.responded(status, retry_after))
+        if pick is not None:
+            attempt.finish()
+        return self._attempt(pick)
+
+    def _attempt(self, pick: _quorate.Pick | None) -> Attempt | None:
+        if pick is None:
+            return None
+        span = ClientSpan(self._service, self._method, self._url, pick, self._made, self._trace) if _CAN_TRACE else None
+        self._made += 1
+        trace = span.headers() if span else {}
+        if "traceparent" not in trace:
+            trace.update(self._trace)
+        return Attempt(pick, self._headers | trace, span, *self._attempts.deadlines())
+
+
+class Attempt:
+    """The request on its way to one instance. Only the first ``finish`` or ``fail`` counts."""
+
+    def __init__(
+        self,
+        pick: _quorate.Pick,
+        headers: Mapping[str, str],
+        span: ClientSpan | None,
+        head_deadline: Deadline,
+        deadline: Deadline,
+    ) -> None:
+        self.address = pick.address
+        #: To be set on the request.
+        self.headers = headers
+        #: For the response's head: the earlier of the policy's ``try_timeout`` and ``timeout``.
+        self.head_deadline = head_deadline
+        #: For the end of the body: the policy's ``timeout``.
+        self.deadline = deadline
+        self._pick = pick
+        self._span = span
+        self._began = time.monotonic()
+        self._status: int | None = None
+
+    def sending(self) -> AbstractContextManager[None]:
+        """The context in which to send the request."""
+        return self._span.current() if self._span else nullcontext()
+
+    def responded(self, status: int, retry_after: str | None) -> Outcome:
+        self._status = status
+        self._latency = time.monotonic() - self._began
+        self._verdict = _http.of_status(status, retry_after)
+        return self._verdict.outcome
+
+    def finish(self) -> None:
+        """Reports the response, with the latency of its head."""
+        self._pick.report(self._verdict.outcome, latency=self._latency, retry_after=self._verdict.retry_after)
+        if self._span:
+            self._span.end(self._status, None)
+
+    def fail(self, error: BaseException, outcome: Outcome) -> None:
+        self._pick.report(outcome)
+        if self._span:
+            self._span.end(self._status, error)

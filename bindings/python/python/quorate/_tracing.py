@@ -1,0 +1,147 @@
+"""The OpenTelemetry client span of one HTTP attempt, through the program's own tracer provider.
+
+Importing this module fails if ``opentelemetry-api`` is not installed. Each attempt gets one span, also beside the usual
+instrumentations: one that runs inside the adapter is suppressed, and one that runs around it gets the pick's
+attributes.
+"""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
+from urllib.parse import urlsplit
+
+from opentelemetry import context, metrics, propagate, trace
+
+# Private by name, but the only way in which instrumentations and exporters suppress each other.
+from opentelemetry.context import _SUPPRESS_HTTP_INSTRUMENTATION_KEY, _SUPPRESS_INSTRUMENTATION_KEY
+
+from quorate._context import BAGGAGE
+from quorate._http import host_and_port
+from quorate._quorate import Pick
+
+_KNOWN_METHODS = frozenset({"CONNECT", "DELETE", "GET", "HEAD", "OPTIONS", "PATCH", "POST", "PUT", "QUERY", "TRACE"})
+#: Query parameters whose values the semantic conventions keep out of ``url.full``.
+_SECRET_PARAMETERS = frozenset(
+    {
+        "AWSAccessKeyId",
+        "Signature",
+        "sig",
+        "X-Amz-Credential",
+        "X-Amz-Security-Token",
+        "X-Amz-Signature",
+        "X-Goog-Signature",
+    }
+)
+
+_tracer = trace.get_tracer("quorate")
+_duration = metrics.get_meter("quorate").create_histogram(
+    "http.client.request.duration", unit="s", description="Duration of HTTP client requests."
+)
+
+Attributes = dict[str, str | int]
+
+
+class ClientSpan:
+    """Does nothing but propagate while the program has no tracer provider."""
+
+    def __init__(
+        self, service: str, method: str, url: str, pick: Pick, resends: int, parent: Mapping[str, str]
+    ) -> None:
+        """``parent``: the trace headers to continue if no span is current."""
+        self._span: trace.Span | None = None
+        self._context = context.get_current()
+        outer = trace.get_current_span()
+        if parent and not outer.get_span_context().is_valid:
+            self._context = propagate.extract(parent, self._context)
+        if _is_http_client_span(outer):
+            outer.set_attributes(_pick_attributes(service, pick, resends))
+        elif _is_enabled():
+            self._start(service, method, url, _pick_attributes(service, pick, resends))
+
+    def _start(self, service: str, method: str, url: str, attributes: Attributes) -> None:
+        known = method in _KNOWN_METHODS
+        self._began = time.monotonic()
+        self._dimensions: Attributes = {
+            "http.request.method": method if known else "_OTHER",
+            "server.address": service,
+            "server.port": 443 if url.startswith("https:") else 80,
+        }
+        attributes |= self._dimensions | {"url.full": _redacted(url)}
+        if not known:
+            attributes["http.request.method_original"] = method
+        self._span = _tracer.start_span(method if known else "HTTP", self._context, trace.SpanKind.CLIENT, attributes)
+        within = trace.set_span_in_context(self._span, self._context)
+        self._context = context.set_value(_SUPPRESS_HTTP_INSTRUMENTATION_KEY, True, within)
+
+    def headers(self) -> dict[str, str]:
+        """The headers of the program's propagators. The adapter sends the baggage itself."""
+        headers: dict[str, str] = {}
+        propagate.inject(headers, self._context)
+        headers.pop(BAGGAGE, None)
+        return headers
+
+    @contextmanager
+    def current(self) -> Iterator[None]:
+        token = context.attach(self._context)
+        try:
+            yield
+        finally:
+            context.detach(token)
+
+    def end(self, status: int | None, error: BaseException | None) -> None:
+        """``error``: the exception that ended the attempt. A cancellation is not an error."""
+        span, self._span = self._span, None
+        if span is None:
+            return
+        result: Attributes = {}
+        if status is not None:
+            result["http.response.status_code"] = status
+        if isinstance(error, Exception):
+            result["error.type"] = f"{type(error).__module__}.{type(error).__qualname__}"
+        elif status is not None and status >= 400:
+            result["error.type"] = str(status)
+        if "error.type" in result:
+            span.set_status(trace.StatusCode.ERROR)
+        span.set_attributes(result)
+        span.end()
+        _duration.record(time.monotonic() - self._began, self._dimensions | result)
+
+
+def _is_enabled() -> bool:
+    if isinstance(trace.get_tracer_provider(), (trace.ProxyTracerProvider, trace.NoOpTracerProvider)):
+        return False
+    return not any(map(context.get_value, (_SUPPRESS_INSTRUMENTATION_KEY, _SUPPRESS_HTTP_INSTRUMENTATION_KEY)))
+
+
+def _is_http_client_span(span: trace.Span) -> bool:
+    # Only the SDK's spans can be read.
+    if getattr(span, "kind", None) != trace.SpanKind.CLIENT:
+        return False
+    attributes = getattr(span, "attributes", None) or {}
+    return "http.request.method" in attributes or "http.method" in attributes
+
+
+def _pick_attributes(service: str, pick: Pick, resends: int) -> Attributes:
+    host, port = host_and_port(pick.address)
+    attributes: dict[str, str | int | None] = {
+        "network.peer.address": host,
+        "network.peer.port": port,
+        "http.request.resend_count": resends or None,
+        "service.peer.name": service,
+        "quorate.instance.id": pick.id,
+        "quorate.route": pick.route,
+        "quorate.subset": pick.subset,
+        "quorate.lane": pick.lane,
+        "quorate.fallback": pick.fallback,
+    }
+    return {name: value for name, value in attributes.items() if value is not None}
+
+
+def _redacted(url: str) -> str:
+    parts = urlsplit(url)
+    _, credentials, host = parts.netloc.rpartition("@")
+    parameters = ((parameter.partition("=")[0], parameter) for parameter in parts.query.split("&"))
+    query = "&".join(f"{name}=REDACTED" if name in _SECRET_PARAMETERS else parameter for name, parameter in parameters)
+    return parts._replace(netloc=f"REDACTED:REDACTED@{host}" if credentials else host, query=query).geturl()

@@ -1,0 +1,118 @@
+"""Provider middleware for Flask and other WSGI applications.
+
+    app.wsgi_app = quorate.wsgi.Middleware(app.wsgi_app, lambda: registration.client, "shop")
+
+It enforces the caller lists and limits of the service's policy with 403 and 429, and keeps each request's baggage and
+trace context for the calls that the application makes through the HTTP adapters.
+"""
+
+from __future__ import annotations
+
+import contextvars
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import ExitStack, suppress
+from typing import Any
+
+from quorate import _context, _provider
+from quorate._errors import QuorateError
+from quorate._sync import Client
+from quorate._values import Labels
+
+__all__ = ["Middleware"]
+
+Environ = dict[str, Any]
+Application = Callable[[Environ, Any], Iterable[bytes]]
+
+_KEYS = {name: "HTTP_" + name.upper().replace("-", "_") for name in _provider.HEADERS}
+
+
+class Middleware:
+    """A request counts against concurrency limits until the server closes its response."""
+
+    def __init__(
+        self,
+        app: Application,
+        client: Client | Callable[[], Client],
+        service: str,
+        *,
+        labels: Callable[[Environ], Labels] | None = None,
+        lane: str | Callable[[Environ], str | None] | None = None,
+        entry: bool = False,
+        trust_caller_header: bool = True,
+        exempt: str | Iterable[str] = (),
+    ) -> None:
+        """``client``: the client, or a function that returns the current process's client, under a server that forks.
+        ``labels``: returns the labels of a request, for limits.
+        ``lane``: replaces the request's lane. ``None`` leaves it, and ``""`` removes it.
+        ``entry``: requests come from outsiders, so their lane and their ``quorate-caller`` header are dropped.
+        ``trust_caller_header``: without it, only a verified client certificate names a caller.
+        ``exempt``: paths that are always admitted, such as that of a health check.
+        """
+        self._app = app
+        self._client = client
+        self._service = service
+        self._provider = _provider.Provider(labels, lane, entry, trust_caller_header, exempt)
+
+    def __call__(self, environ: Environ, start_response: Any) -> Iterable[bytes]:
+        received = {name: environ[key] for name, key in _KEYS.items() if key in environ}
+        headers = self._provider.rewritten(environ, received, _certificate(environ))
+        for name in received:
+            del environ[_KEYS[name]]
+        environ.update({_KEYS[name]: value for name, value in headers.items()})
+        # The server iterates the body after this call has returned, so the request needs a context of its own.
+        context = contextvars.copy_context()
+        with ExitStack() as request:
+            try:
+                self._admit(environ, headers.get(_context.CALLER), request)
+            except QuorateError as error:
+                rejection = _provider.rejection(error)
+                start_response(f"{rejection.status.value} {rejection.status.phrase}", rejection.headers)
+                return [] if environ["REQUEST_METHOD"] == "HEAD" else [rejection.body]
+            context.run(_context.enter, _provider.context_of(headers))
+            body = context.run(self._app, environ, start_response)
+            if hasattr(body, "close"):
+                request.callback(context.run, body.close)
+            close = request.pop_all().close
+        # The server uses sendfile only if it gets its own file wrapper back.
+        if type(body) is environ.get("wsgi.file_wrapper"):
+            with suppress(AttributeError):
+                body.close = close  # type: ignore[attr-defined]
+                return body
+        return _Body(body, context, close)
+
+    def _admit(self, environ: Environ, caller: str | None, request: ExitStack) -> None:
+        path = environ.get("SCRIPT_NAME", "") + environ.get("PATH_INFO", "")
+        if path in self._provider.exempt:
+            return
+        client = self._client() if callable(self._client) else self._client
+        admission = client.admit(
+            self._service,
+            caller=caller,
+            method=environ["REQUEST_METHOD"],
+            path=_provider.encoded_path(path.encode("latin-1", "replace")),
+            labels=self._provider.labels(environ),
+        )
+        request.enter_context(admission)
+
+
+class _Body:
+    def __init__(self, body: Iterable[bytes], context: contextvars.Context, close: Callable[[], None]) -> None:
+        self._body = body
+        self._context = context
+        self.close = close
+
+    def __iter__(self) -> Iterator[bytes]:
+        parts = self._context.run(iter, self._body)
+        while (part := self._context.run(next, parts, None)) is not None:
+            yield part
+
+
+def _certificate(environ: Environ) -> bytes | None:
+    connection = environ.get("gunicorn.socket") or environ.get("werkzeug.socket")
+    if connection is not None and hasattr(connection, "getpeercert"):
+        return _provider.certificate_of(connection)
+    # The variables of mod_ssl, which nginx can also pass to uWSGI. A request header cannot set them.
+    if "SSL_CLIENT_CERT" in environ:
+        verified = environ.get("SSL_CLIENT_VERIFY") == "SUCCESS"
+        return _provider.certificate_from_pem(environ["SSL_CLIENT_CERT"]) if verified else b""
+    return None
