@@ -1,0 +1,320 @@
+"""The WSGI and ASGI middleware: rejections, release, identity under mutual TLS, and lanes and traces along a chain."""
+
+import asyncio
+import functools
+import json
+import socket
+import ssl
+import sys
+import threading
+
+import fastapi
+import flask
+import httpx
+import pytest
+import quorate
+import quorate.asgi
+import quorate.httpx
+import quorate.starlette
+import quorate.wsgi
+import websockets.exceptions
+import websockets.sync.client
+from opentelemetry import baggage
+from python_support import TRACE_ID, TRACEPARENT, server, site, spans
+from servers import TIMEOUT, fetch, run, until
+from starlette.applications import Starlette
+from starlette.background import BackgroundTask
+from starlette.responses import PlainTextResponse, StreamingResponse
+from starlette.routing import Route, WebSocketRoute
+
+__all__ = ["server", "site", "spans"]
+
+each_interface = pytest.mark.parametrize("interface", ["wsgi", "asgi"])
+ONE_AT_A_TIME = [{"name": "busy", "concurrency": 1}]
+
+
+def flask_app(client, ended, **options):
+    app = flask.Flask("shop")
+
+    @app.route("/<path:path>", methods=["GET", "POST"])
+    def view(path):
+        def endless():
+            while not ended.wait(0.01):
+                yield f"{quorate.current_lane()}\n"
+
+        if path == "raise":
+            raise RuntimeError("a bug")
+        return endless() if path == "endless" else flask.request.data or flask.request.headers.get("quorate-caller", "")
+
+    app.wsgi_app = quorate.wsgi.Middleware(app.wsgi_app, client, "shop", **options)
+    return app
+
+
+def starlette_app(client, ended, **options):
+    async def wait():
+        while not ended.is_set():
+            await asyncio.sleep(0.01)
+
+    async def endless():
+        while not ended.is_set():
+            yield f"{quorate.current_lane()}\n"
+            await asyncio.sleep(0.01)
+
+    async def view(request):
+        path = request.path_params["path"]
+        if path == "raise":
+            raise RuntimeError("a bug")
+        if path == "endless":
+            return StreamingResponse(endless())
+        if path == "silent":
+            await wait()
+        text = await request.body() or request.headers.get("quorate-caller", "")
+        return PlainTextResponse(text, background=BackgroundTask(wait) if path == "background" else None)
+
+    async def talk(websocket):
+        await websocket.accept()
+        await websocket.receive()
+
+    app = Starlette(routes=[WebSocketRoute("/talk", talk), Route("/{path:path}", view, methods=["GET", "POST"])])
+    app.add_middleware(quorate.asgi.Middleware, service="shop", client=client, **options)
+    return app
+
+
+def provider(site, interface, tls=None, **options):
+    """Serves `shop`, and returns its address. A response is the request's body, or else its caller."""
+    ended = threading.Event()
+    if interface == "wsgi":
+        address = site.wsgi(flask_app(site.client(), ended, **options))
+    else:
+        address = site.asgi(starlette_app(site.client(quorate.AsyncClient), ended, **options), **(tls or {}))
+    site.callback(ended.set)
+    return address
+
+
+def status(address, path="/a", **headers):
+    return fetch(f"http://{address}{path}", headers={name.replace("_", "-"): v for name, v in headers.items()})[0]
+
+
+def open_request(address, path):
+    host, port = address.split(":")
+    connection = socket.create_connection((host, port), TIMEOUT)
+    connection.sendall(f"GET {path} HTTP/1.1\r\nhost: shop\r\nbaggage: lane=blue\r\n\r\n".encode())
+    return connection
+
+
+@each_interface
+def test_caller_lists_and_limits_reject_with_403_and_429(site, interface):
+    def labels(request):
+        return {"user": request["QUERY_STRING"] if interface == "wsgi" else request["query_string"].decode()}
+
+    limit = {"name": "fair", "match": {"path": {"prefix": "/search"}}, "rate": "1/h", "burst": 1, "per": "labels.user"}
+    site.apply("shop", callers={"allow": ["shop/web"]}, limits=[limit])
+    address = provider(site, interface, labels=labels, exempt=["/healthz"])
+    with httpx.Client(base_url=f"http://{address}", headers={"quorate-caller": "shop/web"}, verify=False) as http:
+        http.timeout = TIMEOUT
+        denied = http.get("/a", headers={"quorate-caller": "shop/cart"})
+        assert (denied.status_code, denied.json()["code"]) == (403, "permission_denied")
+        assert (status(address), status(address, quorate_caller="é"), status(address, "/healthz")) == (403, 403, 200)
+        assert http.post("/a", content=b"x" * 1_000_000).content == b"x" * 1_000_000
+        assert [http.get(f"/search?{user}").status_code for user in ("anna", "ben")] == [200, 200]
+        limited = http.get("/%73earch?anna")
+        assert (limited.status_code, limited.json()["code"]) == (429, "resource_exhausted")
+        assert 3000 < int(limited.headers["retry-after"]) <= 3600
+
+
+@each_interface
+def test_a_request_counts_until_its_response_ends_or_its_client_leaves(site, interface):
+    site.apply("shop", limits=ONE_AT_A_TIME)
+    address = provider(site, interface)
+
+    def admitted(path, expected):
+        until(f"{path} is admitted", lambda: status(address, path) == expected)
+
+    with open_request(address, "/endless") as connection:
+        # The body is produced after the handler has returned, and still has the request's lane.
+        assert b"blue\n" in connection.makefile("rb")
+        assert status(address) == 429
+    admitted("/raise", 500)
+    admitted("/background", 200)
+    admitted("/a", 200)
+
+
+def test_an_asgi_handler_that_never_reads_is_released_when_its_client_leaves(site):
+    site.apply("shop", limits=[{"name": "busy", "match": {"path": {"exact": "/silent"}}, "concurrency": 1}])
+    entered = threading.Event()
+    address = provider(site, "asgi", labels=lambda scope: entered.set() or {})
+    client = site.clients[0]
+    asyncio.run(client.admit("shop")).release()
+    with open_request(address, "/silent"):
+        assert entered.wait(TIMEOUT)
+        assert status(address, "/silent") == 429
+
+    def is_free():
+        try:
+            return asyncio.run(client.admit("shop", path="/silent"))
+        except quorate.ResourceExhaustedError:
+            return False
+
+    until("the request is released", is_free)
+
+
+def test_a_websocket_counts_while_it_is_open(site):
+    site.apply("shop", limits=ONE_AT_A_TIME)
+    address = provider(site, "asgi")
+    connect = functools.partial(
+        websockets.sync.client.connect, f"ws://{address}/talk", open_timeout=TIMEOUT, proxy=None
+    )
+    with connect(), pytest.raises(websockets.exceptions.InvalidStatus, match="429"), connect():
+        pass
+    until("the WebSocket is released", lambda: status(address) == 200)
+
+
+def test_an_admission_is_released_once_and_not_by_a_forked_child(site):
+    site.apply("shop", limits=ONE_AT_A_TIME)
+    program = """
+import os, pickle, sys, quorate
+
+def is_limited():
+    try:
+        client.admit("shop").release()
+    except quorate.ResourceExhaustedError as error:
+        return pickle.loads(pickle.dumps(error)).retry_after == error.retry_after is not None
+    return False
+
+client = quorate.Client(sys.argv[1], namespace=sys.argv[2], request_timeout=60)
+with client.admit("shop") as first:
+    if os.fork() == 0:
+        first.release()
+        try:
+            client.admit("shop")
+        except quorate.ForkedClientError:
+            sys.exit(0)
+        os._exit(1)
+    assert os.wait()[1] == 0 and is_limited()
+second = client.admit("shop")
+first.release()
+assert is_limited()
+del second
+assert not is_limited()
+held_at_exit = client.admit("shop")
+"""
+    assert run(sys.executable, "-W", "ignore", "-c", program, site.server.url, site.namespace).stderr == ""
+
+
+def test_a_closed_client_gives_503(site):
+    address = provider(site, "wsgi")
+    site.clients[0].close()
+    assert status(address) == 503
+
+
+@pytest.fixture(scope="module")
+def certificates(tmp_path_factory):
+    """A directory with NAME.pem (certificate and key) for `ca` and for the holders of its certificates."""
+    directory = tmp_path_factory.mktemp("certificates")
+    new = "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 1 -keyout -"
+    names = {"ca": None, "server": "IP:127.0.0.1", "nameless": "DNS:web"}
+    names |= {name: f"URI:spiffe://quorate/ns/shop/service/{name}" for name in ("web", "cart")}
+    for name, alternative in names.items():
+        leaf = f"-CA ca.pem -addext subjectAltName={alternative} -addext basicConstraints=CA:FALSE"
+        command = f"{new} -subj /CN={name} {leaf if alternative else '-addext keyUsage=keyCertSign'}"
+        (directory / f"{name}.pem").write_text(run(*command.split(), cwd=directory).stdout)
+    return directory
+
+
+@pytest.mark.parametrize("web_server", ["gunicorn", "uvicorn"])
+def test_under_mutual_tls_only_the_certificate_names_the_caller(site, servers, certificates, web_server):
+    site.apply("shop", callers={"allow": ["shop/web"]})
+    own, ca = str(certificates / "server.pem"), str(certificates / "ca.pem")
+    if web_server == "uvicorn":
+        address = provider(site, "asgi", {"ssl_certfile": own, "ssl_ca_certs": ca, "ssl_cert_reqs": ssl.CERT_OPTIONAL})
+    else:
+        address = servers.address()
+        (servers.directory / "shop.py").write_text(f"""
+import flask, quorate, quorate.flask, quorate.wsgi
+
+app = flask.Flask("shop")
+app.get("/a")(lambda: flask.request.headers["quorate-caller"])
+connect = lambda: quorate.Client("{site.server.url}", namespace="{site.namespace}", request_timeout=60)
+registration = quorate.flask.Registration(app, connect, "shop", "{address}")
+app.wsgi_app = quorate.wsgi.Middleware(app.wsgi_app, lambda: registration.client, "shop")
+""")
+        flags = ["--preload", "--bind", address, "--certfile", own, "--ca-certs", ca, "--cert-reqs", "1"]
+        servers.spawn(
+            "gunicorn", sys.executable, "-m", "gunicorn", "shop:app", *flags, env={"HOME": str(servers.directory)}
+        )
+
+    def call(holder, claimed):
+        context = ssl.create_default_context(cafile=ca)
+        if holder:
+            context.load_cert_chain(certificates / f"{holder}.pem")
+        return fetch(f"https://{address}/a", headers={"quorate-caller": claimed}, context=context)
+
+    until("the server responds", lambda: call("web", "shop/web")[0])
+    assert call("web", "shop/cart") == (200, "shop/web")
+    assert [call(holder, "shop/web")[0] for holder in ("cart", "nameless", None)] == [403, 403, 403]
+
+
+@pytest.mark.parametrize("traced", [False, True])
+def test_a_chain_keeps_one_lane_and_one_trace(site, request, traced):
+    """front (Flask, requests) calls orders (FastAPI, httpx), which calls stock (Flask). Only stock has a lane."""
+    spans = request.getfixturevalue("spans") if traced else None
+    site.apply("*", lanes={"label": "lane"})
+    site.apply("stock", callers={"allow": ["orders"]})
+
+    def stock(name):
+        app = flask.Flask("stock")
+        app.get("/")(lambda: {"instance": name, **{key.lower(): value for key, value in flask.request.headers}})
+        return site.wsgi(quorate.wsgi.Middleware(app, site.client(), "stock"))
+
+    site.register("stock", stock("base"))
+    site.register("stock", stock("blue"), metadata={"lane": "blue"})
+
+    orders = fastapi.FastAPI()
+    orders_client = site.client(quorate.AsyncClient, caller="orders")
+    orders.add_middleware(quorate.asgi.Middleware, service="orders", client=orders_client)
+
+    @orders.get("/")
+    async def order():
+        transport = quorate.httpx.AsyncTransport(orders_client, httpx.AsyncHTTPTransport(verify=False))
+        async with httpx.AsyncClient(transport=transport, timeout=TIMEOUT) as http:
+            return (await http.get("http://stock/")).json()
+
+    site.register("orders", site.asgi(orders))
+
+    front, call = flask.Flask("front"), site.adapter("requests", "front")
+    front.get("/")(lambda: call("GET", "http://orders/").json())
+    entry = quorate.wsgi.Middleware(
+        front, site.client(), "front", entry=True, lane=lambda environ: environ.get("HTTP_X_STAFF") and "blue"
+    )
+    address = site.wsgi(entry)
+
+    def arrives(**headers):
+        headers = {"traceparent": TRACEPARENT, "tracestate": "a=b", "baggage": "lane=blue,tenant=t"} | headers
+        seen = json.loads(fetch(f"http://{address}/", headers=headers)[1])
+        assert TRACE_ID in seen["traceparent"] and seen["tracestate"] == "a=b"
+        assert seen["quorate-caller"] == f"{site.namespace}/orders"
+        return seen["instance"], sorted(seen["baggage"].split(","))
+
+    assert arrives(**{"x-staff": "yes"}) == ("blue", ["lane=blue", "tenant=t"])
+    assert arrives() == ("base", ["tenant=t"])
+    if traced:
+        until("the spans have ended", lambda: len(spans()) == 4)
+        assert {f"{span.context.trace_id:032x}" for span in spans()} == {TRACE_ID}
+        assert sorted(span.attributes["server.address"] for span in spans()) == ["orders", "orders", "stock", "stock"]
+
+
+def test_an_entry_drops_the_lane_that_an_instrumentation_has_already_read(site, spans):
+    """FastAPI extracts the baggage before any middleware runs. The client is that of the lifespan."""
+
+    def connect():
+        return quorate.AsyncClient(site.server.url, namespace=site.namespace, request_timeout=TIMEOUT)
+
+    app = fastapi.FastAPI(lifespan=quorate.starlette.lifespan(connect, "shop", "127.0.0.1:0"))
+    app.add_middleware(quorate.asgi.Middleware, service="shop", entry=True)
+
+    @app.get("/")
+    def view(request: fastapi.Request):
+        return [quorate.current_baggage(), dict(baggage.get_all()), request.headers.get("quorate-caller")]
+
+    headers = {"baggage": "lane=blue,tenant=t", "quorate-caller": "shop/web"}
+    assert json.loads(fetch(f"http://{site.asgi(app)}/", headers=headers)[1]) == ["tenant=t", {"tenant": "t"}, None]
