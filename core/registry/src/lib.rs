@@ -16,6 +16,7 @@
 //! - `warm_up`: how long absence means nothing after a start;
 //! - `sweep`, `lease_clock`: what time does, and what it must not do while this server stalls;
 //! - `preservation`: how much silence takes at a time; `overrides`: what operators have decided;
+//! - `policies`: the effective traffic policies; `audience`: who receives each, and who has confirmed it;
 //! - `persistent`: the writes that a persistent instance rejects, and its failed probes;
 //! - `placement`: which nodes keep which slot; `replication`: one registry on many nodes;
 //! - `limit`: a limit that an upgraded cluster only warns about;
@@ -36,6 +37,7 @@
 //! # Ok(()) }
 //! ```
 
+mod audience;
 mod clock;
 mod directory;
 mod explain;
@@ -51,6 +53,7 @@ mod pace;
 mod persistent;
 mod placement;
 mod plane;
+mod policies;
 mod preservation;
 mod push;
 mod record;
@@ -68,13 +71,15 @@ mod view;
 mod warm_up;
 mod watch;
 
+pub use audience::{MAX_LAGGARDS, Subscribers};
 pub use clock::{Clock, SystemClock};
 pub use limit::Limit;
 pub use metrics::Metrics;
 pub use options::{EvictionBudget, Limits, NodeOptions, RegistryOptions};
 pub use persistent::{Definitions, ProbeLog};
 pub use placement::{DEFAULT_CAPACITY, MAX_CAPACITY, Planner, change_slots};
+pub use policies::ServicePolicy;
 pub use registry::Registry;
 pub use replication::Replicator;
-pub use session::{Rights, Session, SessionEnd};
+pub use session::{Reporter, Rights, Session, SessionEnd, TrafficSink};
 pub use watch::ServiceWatch;

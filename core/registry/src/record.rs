@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use std::hash::{Hash, Hasher};
 use std::sync::Arc;
 
+use quorate_policy::{Policy, router};
 use quorate_proto::{convert, v1};
 use quorate_types::{ContentHash, Error, Instance, InstanceStatus, Selector, Ttl};
 
@@ -81,10 +82,18 @@ impl Record {
         let mut fields = Fields(&self.packed);
         let [_id, _address, zone, version] = [(); 4].map(|()| fields.text());
         selector.admits(zone, version, |key, value| {
-            let mut rest = Fields(fields.0);
-            let mut labels =
-                std::iter::from_fn(|| (!rest.0.is_empty()).then(|| (rest.text(), rest.text())));
+            let mut labels = Fields(fields.0).labels();
             labels.any(|label| label == (key.as_bytes(), value.as_bytes()))
+        })
+    }
+
+    /// The group that a policy's subsets, lanes and zones put it in.
+    pub(crate) fn stratum(&self, policy: &Policy) -> u64 {
+        let mut fields = Fields(&self.packed);
+        let [_id, _address, zone, version] = [(); 4].map(|()| fields.text());
+        router::stratum(policy, zone, version, |key| {
+            let mut labels = Fields(fields.0).labels();
+            labels.find_map(|(name, value)| (name == key.as_bytes()).then_some(value))
         })
     }
 
@@ -289,6 +298,11 @@ impl<'a> Fields<'a> {
         let (text, rest) = self.0.split_at(length.min(self.0.len()));
         self.0 = rest;
         text
+    }
+
+    /// The remaining fields, as keys with values.
+    fn labels(mut self) -> impl Iterator<Item = (&'a [u8], &'a [u8])> {
+        std::iter::from_fn(move || (!self.0.is_empty()).then(|| (self.text(), self.text())))
     }
 
     fn string(&mut self) -> String {

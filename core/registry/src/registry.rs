@@ -6,20 +6,23 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use quorate_histogram::Distribution;
+use quorate_policy::Scope;
 use quorate_proto::convert;
 use quorate_proto::v1;
 use quorate_types::{Error, ErrorCode, Instance, ServiceKey};
 use tokio::sync::oneshot;
 
+use crate::audience::Subscribers;
 use crate::clock::Clock;
 use crate::metrics::Metrics;
 use crate::options::RegistryOptions;
 use crate::owner::Owner;
 use crate::persistent::{Definitions, ProbeLog};
 use crate::plane::{Plane, Standing};
+use crate::policies::ServicePolicy;
 use crate::replication::Replicator;
 use crate::service::Reading;
-use crate::session::{Rights, Session, SessionEnd};
+use crate::session::{Rights, Session, SessionEnd, TrafficSink};
 use crate::view::Tombstone;
 use crate::watch::ServiceWatch;
 
@@ -316,6 +319,58 @@ impl Registry {
         self.plane.set_overrides(overrides);
     }
 
+    /// Replaces or removes some effective policies, and sends them to the sessions that call or provide their
+    /// services. `revision` is the newest of all policies. Call it where that may take a moment, and one at a time.
+    pub fn set_policies(&self, revision: u64, changes: Vec<(Scope, Option<ServicePolicy>)>) {
+        self.plane.set_policies(revision, changes);
+    }
+
+    /// A service's effective policy, if it has one.
+    #[must_use]
+    pub fn policy(&self, service: &ServiceKey) -> Option<Arc<ServicePolicy>> {
+        let policy = self.plane.policies.get(service);
+        policy.filter(|policy| !policy.document.is_empty())
+    }
+
+    /// Counts the connected sessions that have the policies of a scope in force. While this node lacks `revision`,
+    /// none counts as up to date.
+    #[must_use]
+    pub fn policy_census(&self, scope: &Scope, revision: u64) -> v1::PolicyStatusResponse {
+        let Plane {
+            audiences,
+            policies,
+            ..
+        } = &*self.plane;
+        audiences.census(scope, policies, revision)
+    }
+
+    /// Sets where sessions' traffic reports go. Only the first call counts.
+    pub fn set_traffic_sink(&self, sink: Arc<dyn TrafficSink>) {
+        drop(self.plane.traffic.set(sink));
+    }
+
+    /// Sends a service's ejections to its current subscribers, in the place of unsent ones.
+    pub fn send_ejections(&self, service: &ServiceKey, event: v1::session_event::Body) {
+        self.plane.audiences.send_ejections(service, event);
+    }
+
+    /// Sends a session its quotas for a service, in the place of unsent ones. Returns whether it is connected and
+    /// receives that service's policy.
+    pub fn send_quota(
+        &self,
+        service: &ServiceKey,
+        session: u64,
+        event: v1::session_event::Body,
+    ) -> bool {
+        self.plane.audiences.send_quota(service, session, event)
+    }
+
+    /// This node's subscribers, by service and caller. Looks at every subscription.
+    #[must_use]
+    pub fn subscribers(&self) -> Vec<Subscribers> {
+        self.plane.audiences.subscribers()
+    }
+
     /// Sets whether an earlier release created the cluster, in which case a default [`Limit`](crate::Limit) only warns.
     pub fn set_upgraded(&self, is_upgraded: bool) {
         let slots = &self.plane.slots;
@@ -411,6 +466,11 @@ impl Registry {
         let slot = self.plane.slots.lock(key);
         slot.get(key)
             .map_or(0, |service| service.subscriber_count())
+    }
+
+    #[cfg(test)]
+    pub(crate) fn has_audiences(&self) -> bool {
+        !self.plane.audiences.is_empty()
     }
 
     #[cfg(test)]

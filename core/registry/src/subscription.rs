@@ -4,11 +4,12 @@
 //! send is worked out when the receiver is ready to send it, from the version it was sent last.
 //! So a slow receiver costs one flag per service, and always gets the newest.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 
 use parking_lot::Mutex;
+use prost::bytes::Bytes;
 use quorate_proto::v1;
 use quorate_types::ServiceKey;
 use tokio::sync::Notify;
@@ -64,11 +65,25 @@ struct Waiting {
     events: VecDeque<v1::SessionEvent>,
     /// A heartbeat to be answered, with the interval to tell if it is news.
     heartbeat_ack: Option<u32>,
+    /// Whether `events` holds a service's first policy, which no view may overtake.
+    has_first_policy: bool,
+    notices: BTreeMap<Arc<ServiceKey>, Notices>,
     changed: VecDeque<Arc<Subscription>>,
     /// Subscriptions that ended while in `changed`, since it was last purged.
     inactive: usize,
     ended: Option<SessionEnd>,
 }
+
+/// A kind of event about a service that makes an earlier one of its kind obsolete.
+#[derive(Clone, Copy)]
+pub(crate) enum Notice {
+    Policy,
+    Ejections,
+    Quotas,
+}
+
+/// The newest unsent event of each kind of [`Notice`], encoded. Receivers share the bytes.
+pub(crate) type Notices = [Option<Bytes>; 3];
 
 /// What [`Mailbox::take`] found.
 pub(crate) enum Taken {
@@ -139,6 +154,39 @@ impl Mailbox {
         }
     }
 
+    /// Like [`add`](Self::add), and holds all views back until the event is taken.
+    pub(crate) fn add_first_policy(&self, event: v1::SessionEvent) {
+        let mut state = self.state.lock();
+        if state.ended.is_none() {
+            state.events.push_back(event);
+            state.has_first_policy = true;
+        }
+    }
+
+    /// Sends a notice, in the place of an unsent one of its kind.
+    pub(crate) fn notify(&self, key: &Arc<ServiceKey>, kind: Notice, encoded: &Bytes) {
+        let mut state = self.state.lock();
+        if state.ended.is_none() {
+            state.notices.entry(key.clone()).or_default()[kind as usize] = Some(encoded.clone());
+            drop(state);
+            self.wake.notify_one();
+        }
+    }
+
+    pub(crate) fn forget_notices(&self, key: &ServiceKey) {
+        self.state.lock().notices.remove(key);
+    }
+
+    pub(crate) fn take_notices(&self) -> Option<(Arc<ServiceKey>, Notices)> {
+        let mut state = self.state.lock();
+        let first = state.notices.pop_first();
+        if state.notices.is_empty() {
+            // An emptied map keeps its last node, which is large.
+            state.notices = BTreeMap::new();
+        }
+        first
+    }
+
     pub(crate) fn wake(&self) {
         self.wake.notify_one();
     }
@@ -188,6 +236,7 @@ impl Mailbox {
             state.ended = Some(why);
             // They point back here: without this neither would ever be freed.
             state.changed.clear();
+            state.notices.clear();
         }
         drop(state);
         self.wake.notify_one();
@@ -203,13 +252,23 @@ impl Mailbox {
         self.state.lock().events.len()
     }
 
-    /// Takes the events, at most `limit`; `None` if there are none and more may come.
-    pub(crate) fn take(&self, limit: usize) -> Option<Taken> {
+    /// Takes at most `limit` events, and no more once their policies have `policy_bytes`; `None` if there are none
+    /// and more may come.
+    pub(crate) fn take(&self, limit: usize, policy_bytes: usize) -> Option<Taken> {
         let mut state = self.state.lock();
-        let count = state.events.len().min(limit);
+        let mut bytes = 0;
+        let fitting = state.events.iter().take(limit).take_while(|event| {
+            let has_room = bytes < policy_bytes;
+            if let Some(v1::session_event::Body::Policy(policy)) = &event.body {
+                bytes += policy.document.len();
+            }
+            has_room
+        });
+        let count = fitting.count();
         let mut events: Vec<_> = state.events.drain(..count).collect();
         if state.events.is_empty() {
             state.events.shrink_to(64);
+            state.has_first_policy = false;
             if let Some(heartbeat_interval_ms) = state.heartbeat_ack.take() {
                 let ack = v1::SessionHeartbeatAck {
                     heartbeat_interval_ms,
@@ -220,7 +279,7 @@ impl Mailbox {
             }
         }
         let ended = state.ended.clone();
-        let has_changed = !state.changed.is_empty();
+        let has_changed = !state.changed.is_empty() || !state.notices.is_empty();
         drop(state);
         if !events.is_empty() {
             self.taken.notify_one();
@@ -234,7 +293,12 @@ impl Mailbox {
 
     /// Takes one subscription that may have news, in the order they were marked.
     pub(crate) fn take_changed(&self) -> Option<Arc<Subscription>> {
-        let subscription = self.state.lock().changed.pop_front()?;
+        let mut state = self.state.lock();
+        if state.has_first_policy {
+            return None;
+        }
+        let subscription = state.changed.pop_front()?;
+        drop(state);
         // Before the service is read: a change that still finds the flag set is seen by reading,
         // since both go through the slot's lock.
         subscription.queued.store(false, Ordering::Release);

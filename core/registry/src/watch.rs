@@ -113,7 +113,7 @@ impl ServiceWatch {
     }
 
     pub(crate) fn try_next(&self) -> Result<Option<v1::WatchServiceResponse>, Error> {
-        if let Some(Taken::Ended(why)) = self.mailbox.take(0) {
+        if let Some(Taken::Ended(why)) = self.mailbox.take(0, 0) {
             return Err(why
                 .error()
                 .unwrap_or_else(|| Error::new(ErrorCode::Closed, "the watch has ended")));

@@ -7,11 +7,12 @@
 mod instances;
 mod subscribers;
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use quorate_types::ServiceKey;
 use tokio::sync::Notify;
 
+use crate::audience::Audiences;
 use crate::clock::Clock;
 use crate::lease_clock::{LeaseClock, Moment};
 use crate::metrics::Counters;
@@ -19,12 +20,13 @@ use crate::options::RegistryOptions;
 use crate::owner::Lease;
 use crate::pace::Behind;
 use crate::persistent::Persistent;
+use crate::policies::Policies;
 use crate::preservation::Preservation;
 use crate::record::Record;
 use crate::replication::{Nodes, Receipts, Relay, Run, Runs};
 use crate::revisions::Revisions;
 use crate::service::{Context, Service};
-use crate::session::{Sessions, Spread};
+use crate::session::{Sessions, Spread, TrafficSink};
 use crate::slots::Slots;
 use crate::sweep::{Deadlines, Due};
 use crate::warm_up::WarmUp;
@@ -53,6 +55,9 @@ pub(crate) struct Plane {
     /// Whose subscribers are told in a moment.
     pub(crate) behind: Behind,
     pub(crate) persistent: Persistent,
+    pub(crate) policies: Policies,
+    pub(crate) audiences: Audiences,
+    pub(crate) traffic: OnceLock<Arc<dyn TrafficSink>>,
     pub(crate) preservation: Preservation,
     pub(crate) warm_up: WarmUp,
     pub(crate) counters: Counters,
@@ -82,6 +87,9 @@ impl Plane {
             deadlines: Deadlines::default(),
             behind: Behind::default(),
             persistent: Persistent::default(),
+            policies: Policies::default(),
+            audiences: Audiences::default(),
+            traffic: OnceLock::new(),
             preservation: Preservation::default(),
             warm_up: WarmUp::new(options.first_run && warm_up.is_some()),
             counters: Counters::default(),

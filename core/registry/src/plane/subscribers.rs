@@ -63,6 +63,7 @@ impl Plane {
 
     /// The revision at which a reader stands, if it has everything.
     pub(crate) fn newest(&self, key: &ServiceKey, reading: &mut Reading) -> Option<u64> {
+        reading.update_policy(|| self.policies.get(key));
         self.read(key, |service, conditions| {
             service.has_no_news(reading, conditions)
         })
@@ -83,6 +84,7 @@ impl Plane {
     /// What a subscriber has to be told, if anything; it counts as told.
     pub(crate) fn news(&self, subscription: &Subscription) -> Option<Arc<Push>> {
         let mut reading = subscription.reading.lock();
+        reading.update_policy(|| self.policies.get(&subscription.key));
         let changed_at = subscription.take_changed_at();
         let push = self.read(&subscription.key, |service, conditions| {
             let is_due = subscription.is_active() && !service.is_awaited();

@@ -4,7 +4,7 @@
 //! was sent last, a pointer for each instance, and its delta is the difference to the next. Subscribers with the same
 //! selector share their cuts, and the deltas between them.
 
-use std::collections::HashSet;
+use std::collections::{BTreeMap, HashSet};
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::ops::Bound::Unbounded;
 use std::sync::{Arc, Weak};
@@ -15,6 +15,7 @@ use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 use super::Service;
 use crate::lease_clock::Moment;
 use crate::overrides::Rules;
+use crate::policies::ServicePolicy;
 use crate::push::Push;
 use crate::record::{ById, Record};
 use crate::view::{Freshness, Position, Tombstone, View};
@@ -57,6 +58,9 @@ pub(crate) struct Reading {
     /// What it was sent last, or said it has.
     position: Option<Position>,
     cut: Option<Arc<Cut>>,
+    obeys_policy: bool,
+    /// The policy by whose subsets, lanes and zones its `subset=` is applied.
+    policy: Option<Arc<ServicePolicy>>,
 }
 
 /// What a reading needs from outside of the service.
@@ -83,8 +87,23 @@ impl Reading {
         Ok(Self {
             selector,
             position: known,
-            cut: None,
+            ..Self::default()
         })
+    }
+
+    /// The same for a client that routes by the service's policy. Any other would only get more instances.
+    pub(crate) fn obeying_policy(self, obeys_policy: bool) -> Self {
+        Self {
+            obeys_policy,
+            ..self
+        }
+    }
+
+    /// Looks the policy up, if it matters to this reading.
+    pub(crate) fn update_policy(&mut self, current: impl FnOnce() -> Option<Arc<ServicePolicy>>) {
+        if self.obeys_policy && has_subset(self) {
+            self.policy = current();
+        }
     }
 }
 
@@ -145,7 +164,8 @@ impl Service {
             let before = reading
                 .cut
                 .take()
-                .filter(|before| before.caveat == cut.caveat);
+                .filter(|before| before.caveat == cut.caveat)
+                .filter(|before| before.position.epoch == cut.position.epoch);
             reading.cut = (!is_plain).then(|| cut.clone());
             let from = reading.position.filter(|_| before.is_some());
             (
@@ -223,6 +243,7 @@ impl Service {
             return cut;
         }
         let selector = reading.selector.as_deref();
+        let policy = reading.policy.as_deref();
         let passed = self
             .by_order
             .values()
@@ -237,18 +258,14 @@ impl Service {
         }) = selector
             && records.len() > size.get()
         {
-            // Rendezvous hashing (Thaler and Ravishankar, 1998).
-            let seed = xxh3_64(consumer.as_bytes());
-            records.select_nth_unstable_by_key(size.get(), |record| {
-                (!record.takes_calls(), xxh3_64_with_seed(record.id(), seed))
-            });
-            records.truncate(size.get());
+            records = choose(records, size.get(), consumer, policy);
         }
         let mut hash = ContentHash::default();
         records.iter().for_each(|record| hash += record.hash());
-        // Versions under different selectors do not compare.
+        // Versions under different selectors do not compare. Nor do those of a subset under different policies.
         let mark = selector.map_or(0, |selector| {
-            BuildHasherDefault::<DefaultHasher>::new().hash_one(selector) >> 16
+            let policy = policy.map(|policy| policy.changed_at_ms);
+            BuildHasherDefault::<DefaultHasher>::new().hash_one((selector, policy)) >> 16
         });
         let cut = Arc::new(Cut {
             selector: reading.selector.clone(),
@@ -315,6 +332,29 @@ impl Service {
             removed,
         )
     }
+}
+
+/// At most `size` instances of each group that the policy routes to, by rendezvous hashing (Thaler and Ravishankar,
+/// 1998). So a small canary, lane or zone cannot drop out.
+fn choose(
+    records: Vec<Arc<Record>>,
+    size: usize,
+    consumer: &str,
+    policy: Option<&ServicePolicy>,
+) -> Vec<Arc<Record>> {
+    let seed = xxh3_64(consumer.as_bytes());
+    let mut groups: BTreeMap<u64, Vec<_>> = BTreeMap::new();
+    for record in records {
+        let group = policy.map_or(0, |policy| record.stratum(&policy.policy));
+        groups.entry(group).or_default().push(record);
+    }
+    for group in groups.values_mut().filter(|group| group.len() > size) {
+        group.select_nth_unstable_by_key(size, |record| {
+            (!record.takes_calls(), xxh3_64_with_seed(record.id(), seed))
+        });
+        group.truncate(size);
+    }
+    groups.into_values().flatten().collect()
 }
 
 fn has_subset(reading: &Reading) -> bool {

@@ -1,5 +1,7 @@
 //! What a client can say in a session.
 
+use std::sync::Arc;
+
 use parking_lot::MutexGuard;
 use quorate_proto::convert;
 use quorate_proto::v1;
@@ -9,7 +11,7 @@ use quorate_types::instance::check_metadata;
 use quorate_types::{Error, ErrorCode, RemovalReason, ServiceKey};
 
 use super::held::Held;
-use super::{Session, SessionEnd};
+use super::{Reporter, Session, SessionEnd};
 use crate::plane::{Changes, Standing};
 use crate::record::Record;
 use crate::service::Reading;
@@ -35,6 +37,7 @@ impl Session {
         }
         let mut held = self.lock_held();
         self.plane.tell_interval(&mut held);
+        self.update_vacated(&mut held);
         drop(held);
         self.mailbox.wake();
         Ok(())
@@ -83,8 +86,26 @@ impl Session {
                 Err(error) => Err(error),
             },
             Some(Command::Deregister(deregister)) => self.deregister(&mut held, &deregister),
-            Some(Command::Subscribe(subscribe)) => self.subscribe(&subscribe),
-            Some(Command::Unsubscribe(unsubscribe)) => self.unsubscribe(&unsubscribe),
+            Some(Command::Subscribe(subscribe)) => self.subscribe(&held, &subscribe),
+            Some(Command::Unsubscribe(unsubscribe)) => self.unsubscribe(&held, &unsubscribe),
+            Some(Command::Identify(identity)) => self.identify(&identity),
+            Some(Command::WatchPolicy(watch)) => self.watch_policy(&held, &watch),
+            Some(Command::UnwatchPolicy(unwatch)) => self.unwatch_policy(&held, &unwatch),
+            Some(Command::ConfirmPolicy(confirm)) => self.confirm_policy(&confirm),
+            Some(Command::Traffic(report)) => {
+                drop(held);
+                if let Some(sink) = self.plane.traffic.get() {
+                    sink.report(&Reporter(self), report);
+                }
+                Ok(v1::SessionAck::default())
+            }
+            Some(Command::Demand(demand)) => {
+                drop(held);
+                if let Some(sink) = self.plane.traffic.get() {
+                    sink.demand(&Reporter(self), demand);
+                }
+                Ok(v1::SessionAck::default())
+            }
             Some(Command::Heartbeat(_)) => {
                 self.mailbox.push_heartbeat_ack(None);
                 Ok(v1::SessionAck::default())
@@ -103,7 +124,7 @@ impl Session {
                 }
                 Err(error)
             }
-            _ => Err(Error::new(
+            None => Err(Error::new(
                 ErrorCode::Unimplemented,
                 "this server does not support the command",
             )),
@@ -176,6 +197,7 @@ impl Session {
             .plane
             .register(key, instance, register.resumes, Some(&self.state))?;
         held.put(standing.key.clone(), standing.record.clone());
+        self.update_roles(held, &standing.key);
         self.plane
             .schedule_session(&self.state, held, self.state.last_sign());
         Ok(standing)
@@ -219,38 +241,45 @@ impl Session {
         })
     }
 
-    fn subscribe(&self, subscribe: &v1::SessionSubscribe) -> Result<v1::SessionAck, Error> {
+    fn subscribe(
+        &self,
+        held: &Held,
+        subscribe: &v1::SessionSubscribe,
+    ) -> Result<v1::SessionAck, Error> {
         let key = convert::service_key(subscribe.service.as_ref())?;
         self.require(|rights| rights.check_discover(&key))?;
-        let mut reading = Reading::new(&subscribe.selector, subscribe.known.map(Position::from))?;
+        let mut reading = Reading::new(&subscribe.selector, subscribe.known.map(Position::from))?
+            .obeying_policy(self.connection.has_governance);
         // A change right after this is news like any other.
         let ack = v1::SessionAck {
             revision: self.plane.newest(&key, &mut reading).unwrap_or(0),
             ..Default::default()
         };
-        let mut subscriptions = self.subscriptions.lock();
-        if let Some(subscription) = subscriptions.get(&key) {
+        if let Some(subscription) = self.subscriptions.lock().get(&key) {
             *subscription.reading.lock() = reading;
             subscription.mark();
             return Ok(ack);
         }
-        let limit = self.plane.options.limits.subscriptions_per_session;
-        if subscriptions.len() >= limit {
-            return Err(Error::new(
-                ErrorCode::ResourceExhausted,
-                format!("subscription limit reached ({limit} per session)"),
-            ));
-        }
-        let subscription = self.plane.subscribe(key, &self.mailbox, reading)?;
+        self.check_subscription_room()?;
+        let shared = Arc::new(key.clone());
+        self.expect_calls(held, &shared);
+        let subscribed = self.plane.subscribe(key, &self.mailbox, reading);
+        let subscription = subscribed.inspect_err(|_| self.update_roles(held, &shared))?;
+        let mut subscriptions = self.subscriptions.lock();
         subscriptions.insert(subscription.key.clone(), subscription);
         Ok(ack)
     }
 
-    fn unsubscribe(&self, unsubscribe: &v1::SessionUnsubscribe) -> Result<v1::SessionAck, Error> {
+    fn unsubscribe(
+        &self,
+        held: &Held,
+        unsubscribe: &v1::SessionUnsubscribe,
+    ) -> Result<v1::SessionAck, Error> {
         let key: ServiceKey = convert::service_key(unsubscribe.service.as_ref())?;
         let subscription = self.subscriptions.lock().remove(&key);
         if let Some(subscription) = subscription {
             self.plane.unsubscribe(&subscription);
+            self.update_roles(held, &subscription.key);
         }
         Ok(v1::SessionAck::default())
     }

@@ -19,6 +19,10 @@ pub(crate) struct Held {
     /// Closed or expired: nothing is added any more.
     pub(super) ended: bool,
     registrations: HashSet<Registration>,
+    /// How many registrations each service has.
+    services: HashMap<Arc<ServiceKey>, u32>,
+    /// The services that have lost their last registration, until the connection has stopped sending their policies.
+    vacated: Vec<Arc<ServiceKey>>,
     /// How many registrations have each TTL.
     ttls: BTreeMap<Ttl, usize>,
     /// Registrations that others removed, until the client registers or deregisters them. Told
@@ -55,6 +59,8 @@ impl Held {
         Self {
             ended: false,
             registrations: HashSet::new(),
+            services: HashMap::new(),
+            vacated: Vec::new(),
             ttls: BTreeMap::new(),
             evicted: HashMap::new(),
             evictions_lost: false,
@@ -73,7 +79,24 @@ impl Held {
         self.registrations.contains(&(key, id) as &dyn Name)
     }
 
+    pub(super) fn registers(&self, key: &ServiceKey) -> bool {
+        self.services.contains_key(key)
+    }
+
+    pub(super) fn services(&self) -> impl Iterator<Item = &Arc<ServiceKey>> {
+        self.services.keys()
+    }
+
+    pub(super) fn vacated(&self) -> &[Arc<ServiceKey>] {
+        &self.vacated
+    }
+
+    pub(super) fn take_vacated(&mut self) -> Vec<Arc<ServiceKey>> {
+        std::mem::take(&mut self.vacated)
+    }
+
     pub(super) fn put(&mut self, key: Arc<ServiceKey>, record: Arc<Record>) {
+        *self.services.entry(key.clone()).or_default() += 1;
         self.forget_eviction(&key, record.id());
         *self.ttls.entry(record.ttl()).or_default() += 1;
         let replaced = self.registrations.replace(Registration { key, record });
@@ -90,6 +113,8 @@ impl Held {
     /// Takes out all registrations.
     pub(super) fn take_all(&mut self) -> HashSet<Registration> {
         self.ttls.clear();
+        self.vacated
+            .extend(self.services.drain().map(|(key, _)| key));
         std::mem::take(&mut self.registrations)
     }
 
@@ -173,6 +198,13 @@ impl Held {
 
     fn uncount(&mut self, removed: Option<&Registration>) {
         let Some(removed) = removed else { return };
+        if let Some(count) = self.services.get_mut(&removed.key) {
+            *count -= 1;
+            if *count == 0 {
+                self.services.remove(&removed.key);
+                self.vacated.push(removed.key.clone());
+            }
+        }
         let ttl = removed.record.ttl();
         if let Some(count) = self.ttls.get_mut(&ttl) {
             *count -= 1;

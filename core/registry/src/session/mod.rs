@@ -7,17 +7,20 @@
 //! - `commands`: what a client can say;
 //! - `open`: beginning, resuming, detaching, closing;
 //! - `loss`: how registrations go without its asking: by silence, or to others;
+//! - `governance`: its identity, and the policies that it receives; `traffic`: what it reports;
 //! - `rights`: what its user may do;
 //! - `spread`: which node a client is best at.
 
 mod commands;
+mod governance;
 mod held;
 mod loss;
 mod open;
 mod rights;
 mod spread;
+mod traffic;
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -26,12 +29,14 @@ use parking_lot::Mutex;
 use quorate_proto::v1;
 use quorate_types::{Error, ErrorCode, ServiceKey};
 
+use crate::audience::Connection;
 use crate::plane::Plane;
-use crate::subscription::{Mailbox, Subscription, Taken};
+use crate::subscription::{Mailbox, Notice, Subscription, Taken};
 use held::Held;
 pub(crate) use open::Sessions;
 pub use rights::Rights;
 pub(crate) use spread::Spread;
+pub use traffic::{Reporter, TrafficSink};
 
 /// Events in one message, beside views: enough for any batch, small enough to be sent at once.
 const EVENTS_PER_MESSAGE: usize = 4_096;
@@ -62,6 +67,9 @@ pub struct Session {
     state: Arc<SessionState>,
     mailbox: Arc<Mailbox>,
     subscriptions: Mutex<HashMap<Arc<ServiceKey>, Arc<Subscription>>>,
+    /// The services whose policies it has requested as their provider.
+    watched: Mutex<HashSet<Arc<ServiceKey>>>,
+    connection: Arc<Connection>,
     /// `None`: everything is allowed.
     rights: Option<Arc<dyn Rights>>,
     /// The [`Rights::revision`] at which the subscriptions were last checked.
@@ -188,15 +196,28 @@ impl Session {
 
     pub(crate) fn try_next(&self) -> Result<Option<v1::SessionResponse>, SessionEnd> {
         self.recheck_rights();
-        let events = match self.mailbox.take(EVENTS_PER_MESSAGE) {
+        let limits = &self.plane.options.limits;
+        let events = match self.mailbox.take(EVENTS_PER_MESSAGE, limits.message_bytes) {
             None => return Ok(None),
             Some(Taken::Ended(why)) => return Err(why),
             Some(Taken::Events(events)) => events,
         };
-        let limits = &self.plane.options.limits;
         let mut bytes = 0;
         let mut encoded = Vec::new();
         while bytes < limits.message_bytes && encoded.len() < limits.services_per_message {
+            if let Some((key, notices)) = self.mailbox.take_notices() {
+                // A selector with `subset=` depends on the policy.
+                if notices[Notice::Policy as usize].is_some()
+                    && let Some(subscription) = self.subscriptions.lock().get(&key)
+                {
+                    subscription.mark();
+                }
+                for notice in notices.into_iter().flatten() {
+                    bytes += notice.len();
+                    encoded.push(notice);
+                }
+                continue;
+            }
             let Some(subscription) = self.mailbox.take_changed() else {
                 break;
             };

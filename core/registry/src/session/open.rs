@@ -11,8 +11,10 @@ use quorate_proto::v1::session_command::Body as Command;
 use quorate_proto::v1::session_event::Body as Event;
 use quorate_types::{Error, ErrorCode, RemovalReason};
 
+use super::governance::caller_of;
 use super::held::Held;
 use super::{EVENTS_PER_MESSAGE, Rights, Session, SessionEnd, SessionState};
+use crate::audience::Connection;
 use crate::plane::Plane;
 use crate::subscription::Mailbox;
 use crate::sweep::{Deadlines, Due};
@@ -134,7 +136,10 @@ impl Session {
         }
         check_client_text("client id", &open.client_id, 1)?;
         check_client_text("client name", &open.client_name, 0)?;
+        let caller = open.identity.as_ref().map_or(Ok(None), caller_of)?;
         let session = Self::attach(plane, &open, request_id, rights)?;
+        *session.connection.caller.lock() = caller;
+        session.resume_roles();
         let rest = v1::SessionRequest {
             commands: commands.collect(),
         };
@@ -184,7 +189,7 @@ impl Session {
                 drop(held);
                 drop(known);
                 plane.counters.sessions_resumed.add(1);
-                return Ok(Self::new(plane, state, mailbox, rights));
+                return Ok(Self::new(plane, open, state, mailbox, rights));
             }
         }
         let limit = plane.options.limits.sessions;
@@ -218,11 +223,12 @@ impl Session {
         plane.counters.sessions.add(1);
         plane.counters.sessions_opened.add(1);
         tracing::debug!(session = state.id, client_id = %open.client_id, client_name = %open.client_name, "session opened");
-        Ok(Self::new(plane, state, mailbox, rights))
+        Ok(Self::new(plane, open, state, mailbox, rights))
     }
 
     fn new(
         plane: &Arc<Plane>,
+        open: &v1::SessionOpen,
         state: Arc<SessionState>,
         mailbox: Arc<Mailbox>,
         rights: Option<Arc<dyn Rights>>,
@@ -230,6 +236,14 @@ impl Session {
         plane.counters.sessions_connected.add(1);
         Self {
             plane: plane.clone(),
+            connection: Arc::new(Connection {
+                session: state.id,
+                client_name: open.client_name.as_str().into(),
+                has_governance: open.governance,
+                caller: Mutex::default(),
+                mailbox: mailbox.clone(),
+            }),
+            watched: Mutex::default(),
             state,
             mailbox,
             subscriptions: Mutex::default(),
@@ -282,9 +296,12 @@ impl Session {
     }
 
     fn unsubscribe_all(&self) {
+        self.stop_providing();
         let subscriptions = std::mem::take(&mut *self.subscriptions.lock());
         for subscription in subscriptions.values() {
             self.plane.unsubscribe(subscription);
+            let audiences = &self.plane.audiences;
+            audiences.leave(&subscription.key, &self.connection);
         }
     }
 }
@@ -331,7 +348,8 @@ impl Plane {
             member_id: self.options.member_id,
             epoch: self.options.epoch,
             nodes: Some(self.session_nodes()),
-            ..Default::default()
+            governance: true,
+            traffic_interval_ms: self.traffic.get().map_or(0, |sink| sink.interval_ms()),
         }))
     }
 }

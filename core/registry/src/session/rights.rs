@@ -6,6 +6,7 @@ use std::sync::atomic::Ordering;
 
 use quorate_types::{Error, ErrorCode, RemovalReason, ServiceKey};
 
+use super::governance::check_watch;
 use super::{Session, SessionEnd, SessionState};
 use crate::plane::Plane;
 
@@ -98,11 +99,15 @@ impl Session {
         }
         self.checked_revision.store(revision, Ordering::Relaxed);
         // A subscription that was checked against older rules is added under this lock.
-        let _held = self.lock_held();
+        let mut held = self.lock_held();
+        self.update_vacated(&mut held);
         let checked = rights.check_credentials().and_then(|()| {
             let subscriptions = self.subscriptions.lock();
             let mut services = subscriptions.keys();
-            services.try_for_each(|service| rights.check_discover(service))
+            services.try_for_each(|service| rights.check_discover(service))?;
+            let watched = self.watched.lock();
+            let mut services = watched.iter();
+            services.try_for_each(|service| check_watch(&**rights, service))
         });
         if let Err(error) = checked {
             self.mailbox.end(SessionEnd::Refused(error));

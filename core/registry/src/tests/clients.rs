@@ -128,12 +128,15 @@ impl World {
     }
 
     pub(crate) fn resume(&self, client_id: &str, token: &[u8]) -> Client {
-        let open = v1::SessionOpen {
+        self.connect(v1::SessionOpen {
             client_id: client_id.into(),
             resume_token: token.to_vec().into(),
             client_name: "test".into(),
             ..Default::default()
-        };
+        })
+    }
+
+    pub(crate) fn connect(&self, open: v1::SessionOpen) -> Client {
         let session = self
             .registry
             .open(request([(0, Command::Open(open))]))

@@ -13,6 +13,7 @@ mod merging;
 mod metrics;
 mod model;
 mod ownership;
+mod policies;
 mod preservation;
 mod protocol;
 mod push;

@@ -1,0 +1,324 @@
+//! The connections that call or provide each service: who receives its policy, ejections and quotas, and who has
+//! confirmed the policy.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+
+use parking_lot::{Mutex, MutexGuard};
+use prost::Message;
+use prost::bytes::Bytes;
+use quorate_policy::Scope;
+use quorate_proto::v1;
+use quorate_proto::v1::session_event::Body as Event;
+use quorate_types::ServiceKey;
+
+use crate::policies::{self, Policies};
+use crate::subscription::{Mailbox, Notice};
+
+const SHARDS: usize = 64;
+
+/// The most sessions that a census names.
+pub const MAX_LAGGARDS: usize = 100;
+
+/// The sessions of one caller that subscribe to one service on this node.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Subscribers {
+    /// The service that they subscribe to.
+    pub service: ServiceKey,
+    /// `None` for programs without a name.
+    pub caller: Option<ServiceKey>,
+    /// Their number.
+    pub sessions: u32,
+    /// Of these, the ones that do not obey policies.
+    pub unsupported: u32,
+}
+
+/// The client at the other end of one connection.
+#[derive(Debug)]
+pub(crate) struct Connection {
+    pub(crate) session: u64,
+    pub(crate) client_name: Box<str>,
+    /// Whether it obeys policies. If not, it is only counted.
+    pub(crate) has_governance: bool,
+    pub(crate) caller: Mutex<Option<ServiceKey>>,
+    pub(crate) mailbox: Arc<Mailbox>,
+}
+
+/// What a connection has to do with a service.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Roles {
+    pub(crate) calls: bool,
+    pub(crate) provides: bool,
+}
+
+/// Locked after a session's state, and before the policies and any mailbox.
+pub(crate) struct Audiences([Mutex<Shard>; SHARDS]);
+
+type Shard = HashMap<Arc<ServiceKey>, Audience>;
+
+struct Audience {
+    /// Of the last policy that went to all listeners.
+    announced_at_ms: u64,
+    /// By session.
+    listeners: HashMap<u64, Listener>,
+}
+
+struct Listener {
+    connection: Arc<Connection>,
+    roles: Roles,
+    /// Of the policy that it has confirmed.
+    revision: u64,
+    changed_at_ms: u64,
+    /// Why it has rejected the latest one.
+    error: Option<Box<str>>,
+}
+
+impl Default for Audiences {
+    fn default() -> Self {
+        Self(std::array::from_fn(|_| Mutex::default()))
+    }
+}
+
+impl Audiences {
+    fn shard(&self, key: &ServiceKey) -> MutexGuard<'_, Shard> {
+        self.0[usize::from(key.slot().number()) % SHARDS].lock()
+    }
+
+    fn each(&self, scope: &Scope, mut visit: impl FnMut(&Arc<ServiceKey>, &mut Audience)) {
+        match scope {
+            Scope::Service(key) => {
+                let mut shard = self.shard(key);
+                let shared = shard.get_key_value(key).map(|(key, _)| key.clone());
+                if let Some((key, audience)) = shared.zip(shard.get_mut(key)) {
+                    visit(&key, audience);
+                }
+            }
+            Scope::Namespace(name) => {
+                for shard in &self.0 {
+                    for (key, audience) in &mut *shard.lock() {
+                        if key.namespace() == name {
+                            visit(key, audience);
+                        }
+                    }
+                }
+            }
+        }
+    }
+
+    /// Sets a connection's roles. If it had none, the policy is queued ahead of whatever the connection is sent next.
+    pub(crate) fn join(
+        &self,
+        key: &Arc<ServiceKey>,
+        connection: &Arc<Connection>,
+        roles: Roles,
+        policies: &Policies,
+    ) {
+        let mut shard = self.shard(key);
+        let audience = shard.entry(key.clone()).or_insert_with(|| Audience {
+            announced_at_ms: policies.get(key).map_or(0, |policy| policy.changed_at_ms),
+            listeners: HashMap::new(),
+        });
+        if let Some(listener) = audience.listeners.get_mut(&connection.session)
+            && Arc::ptr_eq(&listener.connection, connection)
+        {
+            listener.roles = roles;
+            return;
+        }
+        let listener = Listener {
+            connection: connection.clone(),
+            roles,
+            revision: 0,
+            changed_at_ms: 0,
+            error: None,
+        };
+        audience.listeners.insert(connection.session, listener);
+        if connection.has_governance {
+            let event = policies::event(key, policies.get(key).as_deref());
+            connection
+                .mailbox
+                .add_first_policy(v1::SessionEvent { body: Some(event) });
+        }
+    }
+
+    /// Removes a connection, or an earlier one of its session. A later one stays.
+    pub(crate) fn leave(&self, key: &ServiceKey, connection: &Arc<Connection>) {
+        let mut shard = self.shard(key);
+        let Some(audience) = shard.get_mut(key) else {
+            return;
+        };
+        let is_over = |listener: &Listener| {
+            Arc::ptr_eq(&listener.connection, connection)
+                || listener.connection.mailbox.ended().is_some()
+        };
+        if audience
+            .listeners
+            .get(&connection.session)
+            .is_some_and(is_over)
+        {
+            audience.listeners.remove(&connection.session);
+            connection.mailbox.forget_notices(key);
+        }
+        if audience.listeners.is_empty() {
+            shard.remove(key);
+        }
+    }
+
+    pub(crate) fn confirm(
+        &self,
+        key: &ServiceKey,
+        connection: &Arc<Connection>,
+        (revision, changed_at_ms): (u64, u64),
+        error: Option<Box<str>>,
+    ) {
+        let mut shard = self.shard(key);
+        let audience = shard.get_mut(key);
+        if let Some(listener) = audience.and_then(|one| one.listeners.get_mut(&connection.session))
+            && Arc::ptr_eq(&listener.connection, connection)
+        {
+            listener.revision = revision;
+            listener.changed_at_ms = changed_at_ms;
+            listener.error = error;
+        }
+    }
+
+    /// Sends the policies of a scope that have changed, each encoded once.
+    pub(crate) fn announce(&self, scope: &Scope, policies: &Policies) {
+        self.each(scope, |key, audience| {
+            let Some(policy) = policies.get(key) else {
+                return;
+            };
+            if policy.changed_at_ms == audience.announced_at_ms {
+                return;
+            }
+            audience.announced_at_ms = policy.changed_at_ms;
+            let encoded = encode(policies::event(key, Some(&policy)));
+            for listener in audience.listeners.values_mut() {
+                listener.error = None;
+                listener.notify(key, Notice::Policy, &encoded);
+            }
+        });
+    }
+
+    pub(crate) fn send_ejections(&self, key: &ServiceKey, event: Event) {
+        if let Some((key, audience)) = self.shard(key).get_key_value(key) {
+            let encoded = encode(event);
+            for listener in audience.listeners.values().filter(|one| one.roles.calls) {
+                listener.notify(key, Notice::Ejections, &encoded);
+            }
+        }
+    }
+
+    pub(crate) fn send_quota(&self, key: &ServiceKey, session: u64, event: Event) -> bool {
+        let shard = self.shard(key);
+        if let Some((key, audience)) = shard.get_key_value(key)
+            && let Some(listener) = audience.listeners.get(&session)
+        {
+            listener.notify(key, Notice::Quotas, &encode(event));
+            return true;
+        }
+        false
+    }
+
+    pub(crate) fn subscribers(&self) -> Vec<Subscribers> {
+        let mut all = Vec::new();
+        for shard in &self.0 {
+            for (key, audience) in &*shard.lock() {
+                let mut by_caller: HashMap<_, (u32, u32)> = HashMap::new();
+                for listener in audience.listeners.values().filter(|one| one.roles.calls) {
+                    let caller = listener.connection.caller.lock().clone();
+                    let (sessions, unsupported) = by_caller.entry(caller).or_default();
+                    *sessions += 1;
+                    *unsupported += u32::from(!listener.connection.has_governance);
+                }
+                all.extend(
+                    by_caller
+                        .into_iter()
+                        .map(|(caller, (sessions, unsupported))| Subscribers {
+                            service: (**key).clone(),
+                            caller,
+                            sessions,
+                            unsupported,
+                        }),
+                );
+            }
+        }
+        all
+    }
+
+    /// Counts the connections that have the current policy in force. If this node's policies are older than
+    /// `revision`, none has.
+    pub(crate) fn census(
+        &self,
+        scope: &Scope,
+        policies: &Policies,
+        revision: u64,
+    ) -> v1::PolicyStatusResponse {
+        let is_behind = policies.revision() < revision;
+        let [mut callers, mut providers] = [v1::PolicyCount::default(); 2];
+        // Those that never will have it must not crowd out those that are awaited.
+        let (mut awaited, mut unsupported) = (Vec::new(), Vec::new());
+        self.each(scope, |key, audience| {
+            let current = policies.get(key).map_or(0, |policy| policy.changed_at_ms);
+            for listener in audience.listeners.values() {
+                let is_supported = listener.connection.has_governance;
+                let is_in_force = is_supported && !is_behind && listener.changed_at_ms == current;
+                let Roles { calls, provides } = listener.roles;
+                let counts = [(calls, &mut callers), (provides, &mut providers)];
+                for (_, count) in counts.into_iter().filter(|(has_role, _)| *has_role) {
+                    count.total += 1;
+                    count.in_force += u32::from(is_in_force);
+                    count.unsupported += u32::from(!is_supported);
+                    count.rejected += u32::from(!is_in_force && listener.error.is_some());
+                }
+                let list = if is_supported {
+                    &mut awaited
+                } else {
+                    &mut unsupported
+                };
+                if !is_in_force && list.len() < MAX_LAGGARDS {
+                    list.push(listener.laggard(key));
+                }
+            }
+        });
+        awaited.append(&mut unsupported);
+        awaited.truncate(MAX_LAGGARDS);
+        v1::PolicyStatusResponse {
+            callers: Some(callers),
+            providers: Some(providers),
+            laggards: awaited,
+            ..Default::default()
+        }
+    }
+
+    #[cfg(test)]
+    pub(crate) fn is_empty(&self) -> bool {
+        self.0.iter().all(|shard| shard.lock().is_empty())
+    }
+}
+
+fn encode(event: Event) -> Bytes {
+    v1::SessionEvent { body: Some(event) }
+        .encode_to_vec()
+        .into()
+}
+
+impl Listener {
+    fn notify(&self, key: &Arc<ServiceKey>, kind: Notice, encoded: &Bytes) {
+        if self.connection.has_governance {
+            self.connection.mailbox.notify(key, kind, encoded);
+        }
+    }
+
+    fn laggard(&self, key: &ServiceKey) -> v1::PolicyLaggard {
+        v1::PolicyLaggard {
+            service: Some(key.into()),
+            caller: self.connection.caller.lock().as_ref().map(Into::into),
+            client_name: self.connection.client_name.to_string(),
+            member: String::new(),
+            revision: self.revision,
+            unsupported: !self.connection.has_governance,
+            error: self.error.as_deref().unwrap_or_default().to_owned(),
+            is_provider: !self.roles.calls,
+        }
+    }
+}

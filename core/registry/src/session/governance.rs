@@ -1,0 +1,144 @@
+//! A session's part in traffic policies: its identity, the policies that it receives, and its confirmations.
+
+use std::sync::Arc;
+
+use quorate_proto::{convert, v1};
+use quorate_types::{Error, ErrorCode, ServiceKey};
+
+use super::held::Held;
+use super::{Rights, Session};
+use crate::audience::Roles;
+
+/// The characters that are kept of a client's reason to reject a policy.
+const MAX_ERROR: usize = 256;
+
+impl Session {
+    pub(super) fn roles(&self, held: &Held, key: &ServiceKey) -> Roles {
+        Roles {
+            calls: self.subscriptions.lock().contains_key(key),
+            provides: held.registers(key) || self.watched.lock().contains(key),
+        }
+    }
+
+    /// Starts or stops sending a service's policy, after the session's roles for it may have changed.
+    pub(super) fn update_roles(&self, held: &Held, key: &Arc<ServiceKey>) {
+        self.set_roles(key, self.roles(held, key));
+    }
+
+    /// As [`update_roles`](Self::update_roles), ahead of a subscription, whose snapshot must follow the policy.
+    pub(super) fn expect_calls(&self, held: &Held, key: &Arc<ServiceKey>) {
+        let roles = Roles {
+            calls: true,
+            ..self.roles(held, key)
+        };
+        self.set_roles(key, roles);
+    }
+
+    /// The caller holds the session's lock, under which a connection that has ended is taken out of its audiences.
+    fn set_roles(&self, key: &Arc<ServiceKey>, roles: Roles) {
+        let audiences = &self.plane.audiences;
+        if roles == Roles::default() || self.mailbox.ended().is_some() {
+            audiences.leave(key, &self.connection);
+        } else {
+            audiences.join(key, &self.connection, roles, &self.plane.policies);
+        }
+    }
+
+    /// Stops sending the policies of the services whose last registration has gone.
+    pub(super) fn update_vacated(&self, held: &mut Held) {
+        // The list now belongs to the connection that has replaced this one.
+        if self.mailbox.ended().is_none() {
+            for key in held.take_vacated() {
+                self.update_roles(held, &key);
+            }
+        }
+    }
+
+    /// Sends the policies of a resumed session's registrations.
+    pub(super) fn resume_roles(&self) {
+        let mut held = self.lock_held();
+        self.update_vacated(&mut held);
+        for key in held.services() {
+            self.update_roles(&held, key);
+        }
+    }
+
+    /// Leaves the audiences that the connection is in as a provider.
+    pub(super) fn stop_providing(&self) {
+        let held = self.lock_held();
+        let watched = std::mem::take(&mut *self.watched.lock());
+        for key in held.services().chain(held.vacated()).chain(&watched) {
+            self.plane.audiences.leave(key, &self.connection);
+        }
+    }
+
+    pub(super) fn identify(&self, identity: &v1::SessionIdentity) -> Result<v1::SessionAck, Error> {
+        *self.connection.caller.lock() = caller_of(identity)?;
+        Ok(v1::SessionAck::default())
+    }
+
+    pub(super) fn watch_policy(
+        &self,
+        held: &Held,
+        watch: &v1::SessionWatchPolicy,
+    ) -> Result<v1::SessionAck, Error> {
+        let key = Arc::new(convert::service_key(watch.service.as_ref())?);
+        self.require(|rights| check_watch(rights, &key))?;
+        if !self.watched.lock().contains(&key) {
+            self.check_subscription_room()?;
+            self.watched.lock().insert(key.clone());
+        }
+        self.update_roles(held, &key);
+        Ok(v1::SessionAck::default())
+    }
+
+    pub(super) fn unwatch_policy(
+        &self,
+        held: &Held,
+        unwatch: &v1::SessionUnwatchPolicy,
+    ) -> Result<v1::SessionAck, Error> {
+        let key = Arc::new(convert::service_key(unwatch.service.as_ref())?);
+        self.watched.lock().remove(&key);
+        self.update_roles(held, &key);
+        Ok(v1::SessionAck::default())
+    }
+
+    pub(super) fn confirm_policy(
+        &self,
+        confirm: &v1::SessionConfirmPolicy,
+    ) -> Result<v1::SessionAck, Error> {
+        let key = convert::service_key(confirm.service.as_ref())?;
+        let error: String = confirm.error.chars().take(MAX_ERROR).collect();
+        let error = (!error.is_empty()).then(|| error.into());
+        let version = (confirm.revision, confirm.changed_at_ms);
+        let audiences = &self.plane.audiences;
+        audiences.confirm(&key, &self.connection, version, error);
+        Ok(v1::SessionAck::default())
+    }
+
+    /// Subscriptions and watched policies share one limit.
+    pub(super) fn check_subscription_room(&self) -> Result<(), Error> {
+        let limit = self.plane.options.limits.subscriptions_per_session;
+        let subscriptions = self.subscriptions.lock().len();
+        if subscriptions + self.watched.lock().len() >= limit {
+            return Err(Error::new(
+                ErrorCode::ResourceExhausted,
+                format!("subscription limit reached ({limit} per session)"),
+            ));
+        }
+        Ok(())
+    }
+}
+
+pub(super) fn caller_of(identity: &v1::SessionIdentity) -> Result<Option<ServiceKey>, Error> {
+    let caller = identity.caller.as_ref();
+    caller
+        .map(|key| convert::service_key(Some(key)))
+        .transpose()
+}
+
+/// A provider needs its policy even if it may not discover its own service.
+pub(super) fn check_watch(rights: &dyn Rights, service: &ServiceKey) -> Result<(), Error> {
+    let registers = rights.check_register(service);
+    registers.or_else(|_| rights.check_discover(service))
+}
