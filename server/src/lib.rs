@@ -43,6 +43,7 @@ mod logging;
 mod member;
 mod monitoring;
 mod peers;
+mod policy_json;
 mod printable;
 mod probe;
 mod request_metrics;

@@ -6,12 +6,13 @@ use clap::Command;
 use clap::builder::StyledStr;
 
 /// Commands that are not named here are listed last, under "Other".
-const GROUPS: [(&str, &str); 7] = [
+const GROUPS: [(&str, &str); 8] = [
     ("Server", "serve etcd"),
     (
         "Service discovery",
         "services instances why register deregister persistent override audit",
     ),
+    ("Traffic", "policy rollout top graph alerts"),
     ("Keys and leases", "get put del watch lease"),
     ("Locks and elections", "lock elect locks"),
     (

@@ -171,9 +171,9 @@ pub(crate) fn decide(
     )
 }
 
-/// Whether there is an override or a persistent instance.
+/// Whether there is an override, a persistent instance or a policy.
 pub(crate) fn has_registry_data(catalog: &Catalog) -> bool {
-    catalog.usage(OVERRIDES).0 + catalog.usage(INSTANCES).0 > 0
+    catalog.usage(OVERRIDES).0 + catalog.usage(INSTANCES).0 > 0 || super::policies::has_any(catalog)
 }
 
 /// A mirror's changes of overrides and persistent instances. They keep their signatures, and their audit records stay
@@ -389,7 +389,7 @@ fn next_number(catalog: &Catalog, prefix: &str) -> u64 {
     last.unwrap_or(0u64) + 1
 }
 
-fn document(name: String, content: &impl Message) -> Document {
+pub(super) fn document(name: String, content: &impl Message) -> Document {
     Document {
         name,
         content: content.encode_to_vec(),
@@ -403,7 +403,7 @@ fn all<T: Message + Default>(catalog: &Catalog, prefix: &str) -> Vec<T> {
         .collect()
 }
 
-fn decode<T: Message + Default>(name: &str, content: &[u8]) -> Option<T> {
+pub(super) fn decode<T: Message + Default>(name: &str, content: &[u8]) -> Option<T> {
     T::decode(content)
         .inspect_err(|error| tracing::error!(name, %error, "cannot decode a catalog entry"))
         .ok()

@@ -7,6 +7,8 @@ mod downgrade;
 pub(crate) mod hash_check;
 mod leases;
 pub(crate) mod limits;
+pub(crate) mod policies;
+pub(crate) mod policy_census;
 pub(crate) mod quota;
 mod reconfig_check;
 mod report;

@@ -339,6 +339,9 @@ impl PeerDoor {
             Some(Body::Hash(request)) => self.member.answer_hash(request.revision).await,
             Some(Body::Version(_)) => peer_answer::Body::Version(self.member.version_support()),
             Some(Body::Report(_)) => self.member.answer_report().await,
+            Some(Body::PolicyCensus(request)) => {
+                crate::member::policy_census::answer(self.registry.clone(), request).await
+            }
             Some(Body::Registry(request)) => {
                 peer_answer::Body::Registry(self.registry.answer(from, request))
             }

@@ -32,8 +32,8 @@ use crate::peers::{self, Admission, Party, PeerLinks};
 use crate::service::{Service, V2Service};
 use crate::tasks::{
     auth_copy, cluster_version, compaction, corruption_check, credentials, lease_expiry,
-    peer_address, persistent_instances, quota_alarm, registry_expiry, registry_replication,
-    registry_rights, slot_placement, v2_upkeep, voter_warning,
+    peer_address, persistent_instances, policy_delivery, quota_alarm, registry_expiry,
+    registry_replication, registry_rights, slot_placement, v2_upkeep, voter_warning,
 };
 
 /// Over how long clients spread their return after a drain notice.
@@ -124,6 +124,7 @@ impl Server {
         // Before any client is answered.
         slot_placement::hand_over(&member.catalog(), &registry);
         keepers.spawn(slot_placement::follow(member.clone(), registry.clone()));
+        keepers.spawn(policy_delivery::follow(&member, registry.clone()));
         keepers.spawn(persistent_instances::keep(member.clone(), registry.clone()));
         let planner = Planner::new(config.slot_moves, config.data_node_patience);
         keepers.spawn(slot_placement::plan(

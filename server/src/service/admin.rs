@@ -49,6 +49,21 @@ impl Admin {
     ) -> Result<(), Status> {
         user.require_all(&scope, ServiceRight::Operate)
             .map_err(from_error)?;
+        let change = |catalog: Catalog| {
+            let amendment = change(&catalog).map_err(from_error);
+            std::future::ready(amendment.map(|amendment| (Some(amendment), ())))
+        };
+        self.amend_all(user, vec![scope], change).await
+    }
+
+    /// As [`amend`](Self::amend), for a change that may take long, turn out to be empty, or have a result. The user's
+    /// rights on `scopes` are checked only when the amendment is applied, so check them first.
+    pub(super) async fn amend_all<T, F: Future<Output = Result<(Option<Amendment>, T), Status>>>(
+        &self,
+        user: &User,
+        scopes: Vec<v1::ServiceScope>,
+        change: impl Fn(Catalog) -> F,
+    ) -> Result<T, Status> {
         let _turn = self.turn.lock().await;
         match self.member.read_barrier().await {
             // The barrier reports only that it timed out.
@@ -56,17 +71,20 @@ impl Admin {
             passed => passed?,
         }
         for _ in 0..ATTEMPTS {
-            let amendment = change(&self.member.catalog()).map_err(from_error)?;
+            let (amendment, result) = change(self.member.catalog()).await?;
+            let Some(amendment) = amendment else {
+                return Ok(result);
+            };
             let record = amendment
                 .put
                 .last()
                 .map(|last| v1::AuditRecord::decode(&*last.content));
-            let (by, scopes) = (user.identity().actor(), vec![scope.clone()]);
+            let (by, scopes) = (user.identity().actor(), scopes.clone());
             if self.member.amend_for(by, scopes, amendment).await? {
                 if let Some(Ok(record)) = record {
                     audit::log(&record.action, &record.signature.unwrap_or_default());
                 }
-                return Ok(());
+                return Ok(result);
             }
         }
         Err(from_error(Error::new(

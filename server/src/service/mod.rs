@@ -6,6 +6,7 @@
 //! - `kv`, `range_stream`, `watch`, `lease`, `lock`, `election`, `cluster`, `maintenance`, `auth`: etcd's operations;
 //! - `v2`: those of etcd's v2 API;
 //! - `registry`, `session`: registration and discovery; `admin`: operators' changes to the registry;
+//! - `policies`: traffic policies;
 //! - `access`: rights on services; `audit`: the record of who changed what; `standby`: mirrors and promotion;
 //! - `wait_queue`, `key_events`: the queue behind locks and elections.
 
@@ -23,6 +24,7 @@ mod kv;
 mod lease;
 mod lock;
 mod maintenance;
+mod policies;
 mod range_stream;
 mod registry;
 mod registry_admission;
@@ -38,6 +40,7 @@ use tonic::Status;
 
 pub(crate) use self::admission::Service;
 pub(crate) use self::caller::Caller;
+pub(crate) use self::policies::MAX_POLICY_FILE_BYTES;
 pub(crate) use self::registry::ServiceWatch;
 pub(crate) use self::registry_admission::{RegistryService, User};
 pub(crate) use self::v2::{V2Cluster, V2Failure, V2Position, V2Service};

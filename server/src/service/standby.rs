@@ -8,7 +8,7 @@ use tonic::Status;
 
 use super::{Caller, Service};
 use crate::member::blocking::away;
-use crate::member::catalog;
+use crate::member::{catalog, policies};
 use crate::status::{from_error, refused};
 
 /// How often a change of the registry is tried while other changes of the catalog come first.
@@ -88,7 +88,8 @@ impl Service {
             // The amendment is for this version of the catalog, so it fails after a promotion.
             let catalog = member.catalog();
             catalog.check_mirror(request.mirror).map_err(refused)?;
-            let amendment = catalog::mirror(&catalog, &request, max_instances);
+            let amendment = catalog::mirror(&catalog, &request, max_instances)
+                .and_then(|amendment| policies::mirror(&catalog, &request, amendment));
             let (by, amendment) = (identity.actor(), amendment.map_err(from_error)?);
             if member.amend_for(by, Vec::new(), amendment).await? {
                 return Ok(v1::MirrorWriteResponse {});

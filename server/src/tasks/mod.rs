@@ -8,6 +8,7 @@ pub(crate) mod credentials;
 pub(crate) mod lease_expiry;
 pub(crate) mod peer_address;
 pub(crate) mod persistent_instances;
+pub(crate) mod policy_delivery;
 pub(crate) mod quota_alarm;
 pub(crate) mod registry_expiry;
 pub(crate) mod registry_replication;

@@ -94,18 +94,30 @@ impl<T: DeserializeOwned, S: Send + Sync> FromRequest<S> for Given<T> {
     type Rejection = HttpError;
 
     async fn from_request(request: Request, state: &S) -> Result<Self, HttpError> {
+        let Text(text) = Text::<LARGEST_BODY>::from_request(request, state).await?;
+        serde_json::from_str(if text.trim().is_empty() { "{}" } else { &text })
+            .map(Self)
+            .map_err(|error| HttpError::invalid(format!("invalid request body: {error}")))
+    }
+}
+
+/// A body as text. `MAX` is the route's body limit, for the error message.
+pub(super) struct Text<const MAX: usize>(pub(super) String);
+
+impl<const MAX: usize, S: Send + Sync> FromRequest<S> for Text<MAX> {
+    type Rejection = HttpError;
+
+    async fn from_request(request: Request, state: &S) -> Result<Self, HttpError> {
         let body = tokio::time::timeout(BODY_WITHIN, Bytes::from_request(request, state)).await;
         let body = body.map_err(|_| HttpError::too_slow(BODY_WITHIN))?;
         let body = body.map_err(|error| match error {
             BytesRejection::FailedToBufferBody(FailedToBufferBody::LengthLimitError(_)) => {
-                HttpError::too_large(LARGEST_BODY)
+                HttpError::too_large(MAX)
             }
             other => HttpError::invalid(other.body_text()),
         })?;
         let text = crate::config::decode(&body)
             .map_err(|error| HttpError::invalid(format!("invalid request body: {error}")))?;
-        serde_json::from_str(if text.trim().is_empty() { "{}" } else { &text })
-            .map(Self)
-            .map_err(|error| HttpError::invalid(format!("invalid request body: {error}")))
+        Ok(Self(text))
     }
 }

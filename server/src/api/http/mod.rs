@@ -5,6 +5,7 @@
 //! - `extract`: what comes in, read strictly, so that a misspelt name is told and not ignored;
 //! - `fields`, `registration`: the values in a query or a body, in the spellings of every language;
 //! - `services`, `instances`, `events`, `websocket`: a module per subject, each a thin adapter over `RegistryService`;
+//! - `policies`: traffic policies, over `Service`;
 //! - `json`: the documents; `index`: where a reader stands; `error`: how refusals look.
 
 mod browsers;
@@ -17,6 +18,7 @@ mod index;
 mod instances;
 mod json;
 mod login;
+mod policies;
 mod registration;
 mod services;
 #[cfg(test)]
@@ -55,6 +57,7 @@ struct Api {
 pub(super) fn add(service: &Service, policy: &Arc<BrowserPolicy>, routes: Routes) -> Routes {
     let routes = routes
         .into_axum_router()
+        .merge(policies::routes(service, &policy.origins))
         .merge(login::routes(service, policy));
     add_registry(service.registry(), &policy.origins, routes.into())
 }

@@ -47,12 +47,7 @@ pub(super) async fn list(
     Known(caller): Known,
     Asked(listing): Asked<Listing>,
 ) -> Result<Json<Services>, HttpError> {
-    let after = listing
-        .after
-        .map(|after| match after.split_once(SEPARATOR) {
-            Some((namespace, name)) => key(namespace, name),
-            None => key(&listing.namespace, &after),
-        });
+    let after = listing.after.map(|text| after(&listing.namespace, &text));
     let request = v1::ListServicesRequest {
         namespace: listing.namespace,
         limit: listing.limit,
@@ -71,7 +66,13 @@ pub(super) async fn list(
 }
 
 /// Between a namespace and a name: in neither, and nothing that a URL would have to escape.
-const SEPARATOR: char = '~';
+pub(super) const SEPARATOR: char = '~';
+
+/// The name after which a page starts.
+pub(super) fn after(namespace: &str, text: &str) -> v1::ServiceKey {
+    let (namespace, name) = text.split_once(SEPARATOR).unwrap_or((namespace, text));
+    key(namespace, name)
+}
 
 /// Which service, and what its reader knows.
 #[derive(Default, Deserialize)]

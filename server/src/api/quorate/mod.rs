@@ -4,5 +4,6 @@ pub(super) mod access;
 pub(super) mod admin;
 pub(super) mod calls;
 pub(super) mod certificates;
+pub(super) mod policies;
 pub(super) mod registry;
 pub(super) mod standby;

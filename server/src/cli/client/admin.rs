@@ -144,6 +144,15 @@ pub(super) async fn reach(
     .await
 }
 
+/// A server that responds, for a call that must be sent only once.
+pub(super) async fn reach_channel(connection: &Connection) -> Result<Channel, Failure> {
+    query(connection, |channel| async move {
+        let mut admin = RegistryAdminClient::new(channel.clone());
+        Ok(admin.slots(SlotsRequest {}).await?.map(|_| channel))
+    })
+    .await
+}
+
 /// Makes a call that is safe to repeat, at the first server that can serve it.
 pub(super) async fn query<T, F: Future<Output = Result<Response<T>, Status>>>(
     connection: &Connection,
@@ -171,10 +180,7 @@ fn is_final(status: &Status) -> bool {
 
 /// The service that an argument names: `orders` in the command's namespace, or `shop/orders`.
 pub(super) fn service_key(connection: &Connection, name: &str) -> Result<ServiceKey, Failure> {
-    let (namespace, name) = name
-        .split_once('/')
-        .unwrap_or((&connection.namespace, name));
-    let key = quorate_types::ServiceKey::new(namespace, name);
+    let key = quorate_policy::parse_service(name, &connection.namespace);
     Ok((&key.map_err(|error| super::failure(&error))?).into())
 }
 

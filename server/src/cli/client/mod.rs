@@ -23,6 +23,7 @@ mod mirror;
 pub(super) mod output;
 mod overrides;
 mod persistent;
+mod policy;
 mod progress;
 mod reach;
 mod readable;
@@ -166,6 +167,9 @@ pub(crate) enum ClientCommand {
     /// List, set or clear operator overrides: out of service, weight, eviction budget
     #[command(after_help = overrides::EXAMPLES)]
     Override(overrides::OverrideArguments),
+    /// Apply, inspect or roll back traffic policies: routes, splits, retries, limits
+    #[command(after_help = policy::EXAMPLES)]
+    Policy(Box<policy::PolicyArguments>),
     /// Show the last 1000 administrative changes, and who made them
     Audit(Connection),
     /// Manage users, their passwords and their roles
@@ -276,6 +280,7 @@ async fn answer(command: ClientCommand) -> Ending {
         ClientCommand::Deregister(arguments) => deregister::run(arguments).await,
         ClientCommand::Persistent(arguments) => persistent::run(arguments).await,
         ClientCommand::Override(arguments) => overrides::run(arguments).await,
+        ClientCommand::Policy(arguments) => Box::pin(policy::run(*arguments)).await,
         ClientCommand::Audit(connection) => admin::audit(connection).await,
         ClientCommand::User(arguments) => user::run(arguments).await,
         ClientCommand::Role(arguments) => role::run(arguments).await,

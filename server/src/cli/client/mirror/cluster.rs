@@ -10,10 +10,12 @@ use quorate_proto::etcdserverpb::lease_client::LeaseClient;
 use quorate_proto::etcdserverpb::{
     AuthStatusRequest, LeaseLeasesRequest, LeaseTimeToLiveRequest, RangeRequest, RangeResponse,
 };
+use quorate_proto::v1::policies_client::PoliciesClient;
 use quorate_proto::v1::registry_admin_client::RegistryAdminClient;
 use quorate_proto::v1::standby_client::StandbyClient;
 use quorate_proto::v1::{
-    DecisionsRequest, DecisionsResponse, MirroredLease, StandbyStatusRequest, StandbyStatusResponse,
+    DecisionsRequest, DecisionsResponse, ListPoliciesRequest, MirroredLease, PolicyRevision,
+    StandbyStatusRequest, StandbyStatusResponse,
 };
 use quorate_store::EtcdError;
 use tonic::{Code, Response, Status};
@@ -209,6 +211,27 @@ impl Cluster {
             )));
         }
         Ok(registry)
+    }
+
+    /// The current revisions of all policies, deletions included; none for a server without policies.
+    pub(super) async fn policies(&self, contents: bool) -> Result<Vec<PolicyRevision>, Stop> {
+        let mut client = PoliciesClient::new(self.channel.clone());
+        let mut all: Vec<PolicyRevision> = Vec::new();
+        loop {
+            let request = ListPoliciesRequest {
+                namespace: "*".to_owned(),
+                limit: u32::MAX,
+                after: all.last().and_then(|last| last.service.clone()),
+                contents,
+                deleted: true,
+            };
+            let page = self.call_if_known(client.list_policies(request)).await?;
+            let page = page.unwrap_or_default();
+            all.extend(page.policies);
+            if !page.more {
+                return Ok(all);
+            }
+        }
     }
 
     /// `false` also if the server does not say.

@@ -4,7 +4,7 @@
 //! something fails. The position is stored in the destination, so the next session or process starts the same way.
 //!
 //! - `side`: the flags of each side, and connecting; `cluster`: its calls; `keys`: paged reads; `history`: its watch;
-//! - `to_standby`, `plan`, `registry`: writing to Quorate; `to_etcd`, `etcd_leases`: writing with etcd's calls;
+//! - `to_standby`, `plan`, `registry`, `policies`: writing to Quorate; `to_etcd`, `etcd_leases`: writing with etcd's calls;
 //! - `lag`: progress and metrics; `verify`: comparing the sides; `stop`: why a session ends.
 
 mod cluster;
@@ -13,6 +13,7 @@ mod history;
 mod keys;
 mod lag;
 mod plan;
+mod policies;
 mod registry;
 mod side;
 mod stop;

@@ -6,7 +6,7 @@ use prost::Message;
 use quorate_proto::v1::{DecisionsResponse, MirrorRegistryRequest, PersistentInstance};
 
 /// A request is closed when it has reached this size.
-const REQUEST_BYTES: usize = 256 << 10;
+pub(super) const REQUEST_BYTES: usize = 256 << 10;
 
 /// The persistent instances by `NAMESPACE/SERVICE/ID`.
 pub(super) fn instances(registry: &DecisionsResponse) -> BTreeMap<String, &PersistentInstance> {

@@ -16,7 +16,7 @@ use super::cluster::Cluster;
 use super::history::{History, revision_of};
 use super::plan::{Comparison, Origin, Plan};
 use super::stop::Stop;
-use super::{Mirror, announce_copy, keys, registry, repeat};
+use super::{Mirror, announce_copy, keys, policies, registry, repeat};
 use crate::cli::client::progress::share;
 
 /// A batch is closed at the first end of a revision after this size.
@@ -377,7 +377,11 @@ impl Session<'_> {
         if let Some(wanted) = self.source.registry().await?
             && let Some(present) = self.standby.registry().await?
         {
-            for mut request in registry::changes(&wanted, &present) {
+            let policies = policies::changes(self.source, self.standby).await?;
+            for mut request in registry::changes(&wanted, &present)
+                .into_iter()
+                .chain(policies)
+            {
                 request.mirror = self.mirror.id;
                 let mut client = self.standby.standby();
                 self.standby.call(client.mirror_registry(request)).await?;

@@ -15,7 +15,7 @@ use super::cluster::Cluster;
 use super::keys::Scan;
 use super::stop::Stop;
 use super::to_etcd::{POSITION_KEY, Position};
-use super::{counted, registry};
+use super::{counted, policies, registry};
 use crate::cli::client::output::{Format, Printer, bytes};
 use crate::cli::client::progress;
 use crate::cli::client::readable::lease_id;
@@ -243,7 +243,7 @@ fn fields(a: &KeyValue, b: &KeyValue, ignore_revisions: bool) -> Vec<(&'static s
     all
 }
 
-/// The number of the source's leases, and the differences in leases, overrides and persistent instances.
+/// The number of the source's leases, and the differences in leases, overrides, persistent instances and policies.
 async fn unversioned(
     source: &Cluster,
     destination: &Cluster,
@@ -265,6 +265,15 @@ async fn unversioned(
         );
         let [wanted, present] = [&wanted, &present].map(registry::instances);
         compare("instance", &wanted, &present, &mut all, |_, _| changed());
+        let sides = [
+            source.policies(true).await?,
+            destination.policies(true).await?,
+        ];
+        let [wanted, present] = sides.map(|mut all| {
+            all.retain(policies::is_live);
+            policies::by_name(all)
+        });
+        compare("policy", &wanted, &present, &mut all, |_, _| changed());
     }
     Ok((theirs.len(), all))
 }

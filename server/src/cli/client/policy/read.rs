@@ -1,0 +1,271 @@
+//! The commands that read policies and files.
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+
+use clap::Args;
+use quorate_proto::v1;
+use quorate_types::DEFAULT_NAMESPACE;
+use serde_json::{Value, json};
+
+use super::{client, file_name, name, print, print_problems, read_file};
+use crate::cli::client::admin::{print_signed, query, service_key};
+use crate::cli::client::auth::warn_if_filtered;
+use crate::cli::client::output::{Format, Printer};
+use crate::cli::client::{Connection, Ending};
+use crate::failure::{Exit, Failure, warn};
+use crate::member::policies::file;
+use crate::policy_json;
+
+#[derive(Args, Debug)]
+pub(super) struct ExplainArguments {
+    /// The called service
+    service: String,
+    /// The calling service [default: an unnamed caller]
+    #[arg(long, value_name = "SERVICE")]
+    caller: Option<String>,
+    /// The caller's zone
+    #[arg(long)]
+    zone: Option<String>,
+    /// The call's method, such as GET
+    #[arg(long)]
+    method: Option<String>,
+    /// The call's path, or /package.Service/Method for gRPC
+    #[arg(long)]
+    path: Option<String>,
+    /// A label of the call; can be repeated
+    #[arg(long = "label", value_name = "KEY=VALUE", value_parser = label)]
+    labels: Vec<(String, String)>,
+    /// The call's lane
+    #[arg(long)]
+    lane: Option<String>,
+    /// Use the document in this file instead of the stored one; - reads stdin
+    #[arg(long)]
+    file: Option<PathBuf>,
+}
+
+fn label(text: &str) -> Result<(String, String), &'static str> {
+    let (key, value) = text.split_once('=').ok_or("expected KEY=VALUE")?;
+    Ok((key.trim().to_owned(), value.trim().to_owned()))
+}
+
+/// A policy at a revision; 0 is the current one.
+pub(super) async fn fetch(
+    connection: &Connection,
+    service: &v1::ServiceKey,
+    revision: u64,
+) -> Result<v1::GetPolicyResponse, Failure> {
+    let request = &v1::GetPolicyRequest {
+        service: Some(service.clone()),
+        revision,
+    };
+    query(connection, |channel| async move {
+        client(channel).get_policy(request.clone()).await
+    })
+    .await
+}
+
+/// The newest first.
+pub(super) async fn revisions(
+    connection: &Connection,
+    service: &v1::ServiceKey,
+) -> Result<Vec<v1::PolicyRevision>, Failure> {
+    let request = &v1::PolicyHistoryRequest {
+        service: Some(service.clone()),
+    };
+    let send = |channel| async move { client(channel).policy_history(request.clone()).await };
+    Ok(query(connection, send).await?.revisions)
+}
+
+pub(super) async fn get(
+    connection: &Connection,
+    service: v1::ServiceKey,
+    revision: u64,
+    effective: bool,
+) -> Ending {
+    let (found, name) = (
+        fetch(connection, &service, revision).await?,
+        name(Some(&service)),
+    );
+    let printer = Printer::new(connection.output);
+    match &found.document {
+        _ if printer.format() == Format::Json => {
+            printer.json(&policy_json::policy(&service, &found))?
+        }
+        _ if effective => print(
+            connection,
+            &format!("{:#}", policy_json::parsed(&found.effective)),
+        )?,
+        Some(document) if !document.deleted => {
+            print(connection, &document.text)?;
+            if let Some(split) = &document.split {
+                warn(format!(
+                    "a rollout keeps {}; --effective shows the weights in force",
+                    split_text(split)
+                ));
+            }
+        }
+        Some(_) => {
+            return Err(Failure::new(
+                Exit::NotFound,
+                format!("revision {revision} is the deletion of {name}"),
+            ));
+        }
+        None => {
+            let why = format!(
+                "{name} has no document of its own; --effective shows the defaults that apply to it"
+            );
+            return Err(Failure::new(Exit::NotFound, why));
+        }
+    }
+    Ok(0.into())
+}
+
+pub(super) async fn list(connection: &Connection) -> Ending {
+    let namespace = Some(&*connection.namespace).filter(|name| *name != DEFAULT_NAMESPACE);
+    let mut all: Vec<v1::PolicyRevision> = Vec::new();
+    loop {
+        let request = &v1::ListPoliciesRequest {
+            namespace: namespace.unwrap_or("*").to_owned(),
+            after: all.last().and_then(|last| last.service.clone()),
+            ..Default::default()
+        };
+        let send = |channel| async move { client(channel).list_policies(request.clone()).await };
+        let page = query(connection, send).await?;
+        all.extend(page.policies);
+        if !page.more {
+            warn_if_filtered(page.filtered);
+            break;
+        }
+    }
+    print_revisions(connection, all, &["policy", "revision", "rollout"], |one| {
+        vec![
+            name(one.service.as_ref()).into(),
+            one.revision.into(),
+            one.split.as_ref().map(split_text).into(),
+        ]
+    })
+}
+
+pub(super) async fn history(connection: &Connection, service: v1::ServiceKey) -> Ending {
+    let all = revisions(connection, &service).await?;
+    print_revisions(connection, all, &["revision", "action"], |one| {
+        vec![one.revision.into(), one.action.clone().into()]
+    })
+}
+
+fn print_revisions(
+    connection: &Connection,
+    all: Vec<v1::PolicyRevision>,
+    columns: &[&str],
+    row: impl Fn(&v1::PolicyRevision) -> Vec<Value>,
+) -> Ending {
+    let printer = Printer::new(connection.output);
+    match printer.format() {
+        Format::Json => printer.json(&all.iter().map(policy_json::revision).collect())?,
+        Format::Table => print_signed(
+            connection,
+            columns,
+            all.into_iter().map(|one| (row(&one), one.signature)),
+        )?,
+    }
+    Ok(0.into())
+}
+
+fn split_text(split: &v1::RolloutSplit) -> String {
+    format!("{} at {}% of {}", split.subset, split.percent, split.route)
+}
+
+pub(super) async fn explain(connection: &Connection, arguments: ExplainArguments) -> Ending {
+    let caller = arguments
+        .caller
+        .map(|name| service_key(connection, &name))
+        .transpose()?;
+    let request = &v1::ExplainPolicyRequest {
+        service: Some(service_key(connection, &arguments.service)?),
+        caller: policy_json::caller_name(caller.as_ref()),
+        zone: arguments.zone.unwrap_or_default(),
+        method: arguments.method.unwrap_or_default(),
+        path: arguments.path.unwrap_or_default(),
+        labels: arguments.labels.into_iter().collect(),
+        baggage: quorate_policy::baggage::with_lane("", arguments.lane.as_deref()),
+        text: arguments
+            .file
+            .as_deref()
+            .map(read_file)
+            .transpose()?
+            .unwrap_or_default(),
+    };
+    let way = query(connection, |channel| async move {
+        client(channel).explain_policy(request.clone()).await
+    })
+    .await?;
+    let printer = Printer::new(connection.output);
+    if printer.format() == Format::Json {
+        printer.json(&policy_json::explanation(&way))?;
+        return Ok(0.into());
+    }
+    for step in &way.steps {
+        print(connection, &format!("{:<9} {}", step.stage, step.text))?;
+    }
+    if way.destinations.is_empty() {
+        print(connection, "\nThe call would fail with no_endpoints.")?;
+        return Ok(0.into());
+    }
+    let rows = way.destinations.iter().map(|one| {
+        let subset = Some(&*one.subset).filter(|name| !name.is_empty());
+        vec![
+            subset.into(),
+            format!("{:.1}%", 100.0 * one.share).into(),
+            one.instances.into(),
+            one.addresses.clone().into(),
+        ]
+    });
+    print(connection, "")?;
+    printer.rows(
+        &["subset", "share", "instances", "addresses"],
+        rows.collect(),
+    )?;
+    Ok(0.into())
+}
+
+pub(super) fn validate(connection: &Connection, paths: &[PathBuf]) -> Ending {
+    let texts: Vec<String> = paths
+        .iter()
+        .map(|path| read_file(path))
+        .collect::<Result<_, _>>()?;
+    let namespace = &connection.namespace;
+    let defaults: BTreeMap<_, _> = texts
+        .iter()
+        .flat_map(|text| file::defaults_in(text, namespace))
+        .collect();
+    let printer = Printer::new(connection.output);
+    let (mut results, mut is_valid) = (Vec::new(), true);
+    for (path, text) in paths.iter().map(|path| file_name(path)).zip(&texts) {
+        let (names, problems) =
+            match file::read(text, namespace, |name| defaults.get(name).cloned()) {
+                Ok(all) => (
+                    all.iter()
+                        .map(|one| one.document.scope().to_string())
+                        .collect(),
+                    String::new(),
+                ),
+                Err(error) => (Vec::<String>::new(), error.message().to_owned()),
+            };
+        is_valid &= problems.is_empty();
+        print_problems(&path, &problems);
+        if printer.format() == Format::Table && problems.is_empty() {
+            print(connection, &format!("{path}: valid ({})", names.join(", ")))?;
+        }
+        results.push(
+            json!({"file": path, "policies": names, "problems": Vec::from_iter(problems.lines())}),
+        );
+    }
+    if printer.format() == Format::Json {
+        printer.json(&results.into())?;
+    }
+    if is_valid {
+        return Ok(0.into());
+    }
+    Err(Failure::new(Exit::Usage, ""))
+}

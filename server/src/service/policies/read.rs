@@ -1,0 +1,147 @@
+//! Reads policies, their history, and which clients have them in force.
+
+use prost::Message;
+use quorate_policy::Scope;
+use quorate_proto::v1;
+use quorate_types::{DEFAULT_NAMESPACE, Error, ErrorCode};
+use tonic::Status;
+
+use super::require_discover;
+use crate::member::blocking::away;
+use crate::member::policies::{self, Draft};
+use crate::member::policy_census;
+use crate::service::registry_admission::ALL_NAMESPACES;
+use crate::service::{Caller, Service};
+use crate::status::from_error;
+
+const DEFAULT_PAGE: usize = 1_000;
+const MAX_PAGE_BYTES: usize = 2 << 20;
+
+impl Service {
+    pub(crate) async fn get_policy(
+        &self,
+        caller: &Caller,
+        request: v1::GetPolicyRequest,
+    ) -> Result<v1::GetPolicyResponse, Status> {
+        let key = request.service.as_ref();
+        let (admin, _, scope) = self.admit_policy_reader(caller, key).await?;
+        let catalog = admin.member.catalog();
+        if request.revision > 0 {
+            let document = policies::revision(&catalog, &scope, request.revision);
+            return Ok(v1::GetPolicyResponse {
+                document: Some(document.map_err(from_error)?),
+                ..Default::default()
+            });
+        }
+        let stored = Draft::new(&catalog);
+        let effective = stored
+            .effective(&scope)
+            .map_err(|problems| from_error(problems.into()))?;
+        let effective = effective.ok_or_else(|| no_policy(&scope))?;
+        let defaults = stored.current(&Scope::Namespace(scope.namespace().to_owned()));
+        Ok(v1::GetPolicyResponse {
+            document: stored.current(&scope).filter(|one| !one.deleted),
+            effective: effective.to_json(),
+            effective_revision: stored.version(&scope).0,
+            defaults_revision: defaults
+                .filter(|one| !one.deleted)
+                .map_or(0, |one| one.revision),
+        })
+    }
+
+    pub(crate) async fn list_policies(
+        &self,
+        caller: &Caller,
+        request: v1::ListPoliciesRequest,
+    ) -> Result<v1::ListPoliciesResponse, Status> {
+        let (admin, user) = self.admit_policies(caller).await?;
+        let mut page = v1::ListPoliciesResponse {
+            filtered: user.admit_listing(&request.namespace).map_err(from_error)?,
+            ..Default::default()
+        };
+        let catalog = admin.member.catalog();
+        away(move || {
+            let namespace = match &*request.namespace {
+                ALL_NAMESPACES => None,
+                "" => Some(DEFAULT_NAMESPACE),
+                namespace => Some(namespace),
+            };
+            let limit = Some(request.limit as usize).filter(|limit| *limit > 0);
+            let mut bytes = 0;
+            for mut one in
+                policies::list(&catalog, namespace, request.after.as_ref(), request.deleted)
+            {
+                let scope = policies::scope_of(one.service.as_ref());
+                if scope
+                    .and_then(|scope| require_discover(&user, &scope))
+                    .is_err()
+                {
+                    continue;
+                }
+                if page.policies.len() >= limit.unwrap_or(DEFAULT_PAGE) || bytes >= MAX_PAGE_BYTES {
+                    page.more = true;
+                    break;
+                }
+                if !request.contents {
+                    one = without_contents(one);
+                }
+                bytes += one.encoded_len();
+                page.policies.push(one);
+            }
+            Ok(page)
+        })
+        .await
+    }
+
+    pub(crate) async fn policy_history(
+        &self,
+        caller: &Caller,
+        request: v1::PolicyHistoryRequest,
+    ) -> Result<v1::PolicyHistoryResponse, Status> {
+        let key = request.service.as_ref();
+        let (admin, _, scope) = self.admit_policy_reader(caller, key).await?;
+        let all = policies::history(&admin.member.catalog(), &scope);
+        if all.is_empty() {
+            return Err(no_policy(&scope));
+        }
+        Ok(v1::PolicyHistoryResponse {
+            revisions: all.into_iter().map(without_contents).collect(),
+        })
+    }
+
+    pub(crate) async fn policy_status(
+        &self,
+        caller: &Caller,
+        request: v1::PolicyStatusRequest,
+    ) -> Result<v1::PolicyStatusResponse, Status> {
+        let key = request.service.as_ref();
+        let (admin, _, scope) = self.admit_policy_reader(caller, key).await?;
+        let catalog = admin.member.catalog();
+        let (revision, _) = Draft::new(&catalog).version(&scope);
+        let census = v1::PolicyCensusRequest {
+            revision: match scope {
+                Scope::Service(_) => revision,
+                Scope::Namespace(_) => policies::newest_revision(&catalog),
+            },
+            service: request.service,
+        };
+        let counted = policy_census::collect(&admin.member, &admin.registry, &census).await;
+        Ok(v1::PolicyStatusResponse {
+            revision,
+            ..counted
+        })
+    }
+}
+
+fn without_contents(revision: v1::PolicyRevision) -> v1::PolicyRevision {
+    v1::PolicyRevision {
+        text: String::new(),
+        json: String::new(),
+        ..revision
+    }
+}
+
+fn no_policy(scope: &Scope) -> Status {
+    let why = format!("there is no policy {scope}; 'quorate policy list' lists them");
+    from_error(Error::new(ErrorCode::NotFound, why))
+}
