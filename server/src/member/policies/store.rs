@@ -28,7 +28,7 @@ const MAX_POLICIES: usize = 10_000;
 const MAX_POLICY_BYTES: usize = 32 << 20;
 /// Beyond these, the oldest records go.
 const MAX_DELETED: usize = 10_000;
-pub(super) const MAX_HISTORY_PER_POLICY: usize = 20;
+const MAX_HISTORY_PER_POLICY: usize = 20;
 const MAX_HISTORY: usize = 20_000;
 const MAX_HISTORY_BYTES: usize = 32 << 20;
 

@@ -43,7 +43,7 @@ Examples:
   quorate mirror --from etcd-1:2379,etcd-2:2379 --to quorate-1:2379
       Copy the keys and leases of etcd, and follow its changes until interrupted
   quorate mirror --from east:2379 --from-credentials east.pem --to west:2379 --to-credentials west.pem
-      Keep a standby of a Quorate cluster, with its overrides and persistent instances
+      Keep a standby of a Quorate cluster, with its overrides, policies and persistent instances
   quorate mirror --from etcd-1:2379 --to quorate-1:2379 --once
       Catch up, and exit
   quorate mirror --from etcd-1:2379 --to quorate-1:2379 --verify
@@ -68,7 +68,7 @@ pub(crate) struct MirrorArguments {
     /// changed are written again in the source, with the same values
     #[arg(long, conflicts_with = "verify")]
     discard_writes: bool,
-    /// Write nothing, and list every difference in keys, revisions, leases, overrides and persistent instances
+    /// Write nothing, and list every difference in keys, revisions, leases, overrides, policies and persistent instances
     #[arg(long, conflicts_with_all = ["once", "metrics_listen"])]
     verify: bool,
     /// With --verify, do not compare revisions and versions, which an etcd destination assigns itself

@@ -30,7 +30,7 @@ Examples:
       --initial-cluster a=10.0.0.1:2380,b=10.0.0.2:2380,c=10.0.0.3:2380
       Restore to three members: run this on each, with its own name
 
-A snapshot contains the keys with their history, leases, overrides and persistent instances. It does not \
+A snapshot contains the keys with their history, leases, overrides, policies and persistent instances. It does not \
 contain instances registered by clients. Status and restore also take the snapshots of etcd 3.4 to 3.7.
 
 A save or restore that is interrupted by a signal, such as Ctrl-C, removes what it has written, and exits with 128 plus \
