@@ -125,6 +125,9 @@ fn rpcs() -> BTreeMap<String, (Rule, Vec<u8>)> {
     rule!(Right, "quorate.v1.RegistryAdmin", "Decisions");
     rule!(Right, "quorate.v1.RegistryAdmin", "ChangeSlots", v1::ChangeSlotsRequest { change: v1::change_slots_request::Change::Replicas(3) });
     rule!(Right, "quorate.v1.RegistryAdmin", "Decide", v1::Decision { what: What::ClearOverrides(Default::default()) });
+    rule!(Right, "quorate.v1.Policies", "ApplyPolicy", v1::ApplyPolicyRequest { text: "service: web" });
+    rule!(Right, "quorate.v1.Policies", "DeletePolicy RollbackPolicy GetPolicy PolicyHistory PolicyStatus ExplainPolicy", v1::PolicyHistoryRequest { service: service("web") });
+    rule!(Right, "quorate.v1.Policies", "ListPolicies");
     let permission = message!(v1::ServicePermission { scope: message!(v1::ServiceScope { name: "web" }), discover: true });
     rule!(User, "quorate.v1.Access", "WhoAmI");
     rule!(Root, "quorate.v1.Access", "GrantService", v1::GrantServiceRequest { role: "nobody", permission: permission.clone() });
@@ -152,9 +155,13 @@ fn session_commands() -> Vec<(&'static str, Rule, Command)> {
         ("register", Rule::Right, register("web", "127.0.0.1:1")),
         ("update", Rule::Right, Command::Update(message!(v1::SessionUpdate { service: service("web"), id: "i" }))),
         ("subscribe", Rule::Right, subscribe("web")),
+        ("watch_policy", Rule::Right, Command::WatchPolicy(message!(v1::SessionWatchPolicy { service: service("web") }))),
         // These concern only what the session itself holds.
         ("deregister", Rule::User, Command::Deregister(message!(v1::SessionDeregister { service: service("web"), id: "i" }))),
         ("unsubscribe", Rule::User, Command::Unsubscribe(message!(v1::SessionUnsubscribe { service: service("web") }))),
+        ("identify", Rule::User, Command::Identify(Default::default())),
+        ("unwatch_policy", Rule::User, Command::UnwatchPolicy(message!(v1::SessionUnwatchPolicy { service: service("web") }))),
+        ("confirm_policy", Rule::User, Command::ConfirmPolicy(message!(v1::SessionConfirmPolicy { service: service("web") }))),
         ("heartbeat", Rule::User, Command::Heartbeat(Default::default())),
         ("close", Rule::User, Command::Close(Default::default())),
     ]
@@ -187,7 +194,7 @@ fn inner_commands() -> Vec<(&'static str, &'static str, &'static str, Rule, Vec<
 }
 
 /// Any other method of these paths must get 405.
-const ROUTES: [(&str, &str, Rule); 17] = [
+const ROUTES: &[(&str, &str, Rule)] = &[
     ("/v1/services", "GET", Rule::Right),
     ("/v1/services/{service}", "GET", Rule::Right),
     ("/v1/services/{service}/events", "GET", Rule::Right),
@@ -201,6 +208,13 @@ const ROUTES: [(&str, &str, Rule); 17] = [
         "POST",
         Rule::Right,
     ),
+    ("/v1/policies", "GET POST", Rule::Right),
+    ("/v1/policies/{service}", "GET PUT DELETE", Rule::Right),
+    ("/v1/policies/{service}/history", "GET", Rule::Right),
+    ("/v1/policies/{service}/rollback", "POST", Rule::Right),
+    ("/v1/policies/{service}/status", "GET", Rule::Right),
+    ("/v1/policies/{service}/explain", "GET POST", Rule::Right),
+    ("/v1/policy.schema.json", "GET", Rule::Anyone),
     ("/v1/login", "POST", Rule::Anyone),
     ("/v1/logout", "POST", Rule::Anyone),
     ("/v1/openapi.json", "GET", Rule::Anyone),
@@ -411,7 +425,7 @@ async fn every_rpc_command_and_route_follows_its_rule() -> Result<()> {
             };
             expect(name, rule, found);
         }
-        for (template, methods, rule) in ROUTES {
+        for &(template, methods, rule) in ROUTES {
             let path = template.replace("{service}", "web");
             let path = path.replace("{check}", "serializable_read");
             let path = path.replace("{instance}", "127.0.0.1:1");

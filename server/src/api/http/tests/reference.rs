@@ -108,6 +108,10 @@ async fn every_operation_answers_as_described() {
             if template.starts_with("/v1/log") {
                 continue;
             }
+            // So do these: `tests/governance/test_catalog.py` checks them against their schemas.
+            if template.starts_with("/v1/polic") {
+                continue;
+            }
             let answers = &operation["responses"]["200"]["content"];
             let Some(schema) = answers.pointer("/application~1json/schema") else {
                 assert_eq!(operation["operationId"], "followService");
