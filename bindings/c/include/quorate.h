@@ -549,6 +549,43 @@ typedef int32_t quorate_comparison_t;
 #endif // __cplusplus
 
 /**
+ * Why a pick left the instances that the policy prefers. If several apply, the one named last here.
+ */
+enum quorate_fallback_t
+#if defined(__cplusplus) || __STDC_VERSION__ >= 202311L
+  : int32_t
+#endif // defined(__cplusplus) || __STDC_VERSION__ >= 202311L
+ {
+  /**
+   * It did not.
+   */
+  QUORATE_FALLBACK_NONE = 0,
+  /**
+   * The preferred zone has too few healthy instances.
+   */
+  QUORATE_FALLBACK_ZONE = 1,
+  /**
+   * The call's lane has no instance.
+   */
+  QUORATE_FALLBACK_EMPTY_LANE = 2,
+  /**
+   * Its target is empty, so it went to another target of the route.
+   */
+  QUORATE_FALLBACK_EMPTY_SUBSET = 3,
+  /**
+   * All targets are empty, so it went to the route's `else`.
+   */
+  QUORATE_FALLBACK_ELSE = 4,
+};
+#ifndef __cplusplus
+#if __STDC_VERSION__ >= 202311L
+typedef enum quorate_fallback_t quorate_fallback_t;
+#else
+typedef int32_t quorate_fallback_t;
+#endif // __STDC_VERSION__ >= 202311L
+#endif // __cplusplus
+
+/**
  * How a call went.
  */
 enum quorate_outcome_t
@@ -697,6 +734,11 @@ typedef int32_t quorate_why_t;
 #endif // __cplusplus
 
 /**
+ * An admitted call. It counts against concurrency limits until quorate_admission_free().
+ */
+typedef struct quorate_admission_t quorate_admission_t;
+
+/**
  * Withdraws calls: each call that waits can be given one, and ends with QUORATE_CANCELLED when it
  * is fired. One may serve any number of calls, one after the other and at the same time.
  */
@@ -757,6 +799,71 @@ typedef struct quorate_txn_t quorate_txn_t;
 typedef struct quorate_watch_t quorate_watch_t;
 
 /**
+ * A name and a text of an instance's metadata.
+ */
+typedef struct quorate_label_t {
+  /**
+   * The name; never NULL.
+   */
+  const char *key;
+  /**
+   * The text; never NULL.
+   */
+  const char *value;
+} quorate_label_t;
+
+/**
+ * The attributes of a call that a policy's routes and limits match. Initialise it with
+ * quorate_call_init(). Each text may be NULL. Method, path, baggage and caller may come straight
+ * from a request: bytes that are not UTF-8 are no error in them.
+ */
+typedef struct quorate_call_t {
+  /**
+   * The size of this struct, as the program knows it.
+   */
+  size_t struct_size;
+  /**
+   * The HTTP method, such as `GET`.
+   */
+  const char *method;
+  /**
+   * The path, as in the request line. A query is ignored.
+   */
+  const char *path;
+  /**
+   * Labels of the program's choice, such as the user.
+   */
+  const struct quorate_label_t *labels;
+  /**
+   * How many labels there are.
+   */
+  size_t label_count;
+  /**
+   * The W3C `baggage` header, which may name a lane. Join several headers with commas.
+   */
+  const char *baggage;
+  /**
+   * For quorate_admit(): the calling service, from quorate_certificate_caller() under mutual
+   * TLS, or else from the header `quorate-caller`. A malformed name counts as none.
+   */
+  const char *caller;
+} quorate_call_t;
+
+/**
+ * A text that the library made. Free it with quorate_text_free().
+ */
+typedef struct quorate_text_t {
+  /**
+   * The text, with a NUL after it.
+   */
+  const char *text;
+  /**
+   * Its length in bytes.
+   */
+  size_t size;
+} quorate_text_t;
+
+/**
  * An error, made by the library and freed with quorate_error_free(). More fields may follow in a
  * newer library.
  */
@@ -782,20 +889,6 @@ typedef struct quorate_error_t {
    */
   const char *next_step;
 } quorate_error_t;
-
-/**
- * A name and a text of an instance's metadata.
- */
-typedef struct quorate_label_t {
-  /**
-   * The name; never NULL.
-   */
-  const char *key;
-  /**
-   * The text; never NULL.
-   */
-  const char *value;
-} quorate_label_t;
 
 /**
  * What an instance is, apart from its service and address. Initialise it with
@@ -996,6 +1089,21 @@ typedef struct quorate_client_options_t {
    * QUORATE_BACKUP_CREDENTIALS.
    */
   const char *backup_credentials;
+  /**
+   * The service that this program calls as, for routes, caller lists and the call graph: `name`
+   * or `namespace/name`. NULL is QUORATE_CALLER, or else the first service that it registers.
+   */
+  const char *caller;
+  /**
+   * This program's zone, for a policy's `zones`. NULL is QUORATE_ZONE, or else the zone of the
+   * first instance that it registers.
+   */
+  const char *zone;
+  /**
+   * Not 0: picks and admission behave as if no service had a policy. QUORATE_IGNORE_POLICIES does
+   * the same.
+   */
+  int32_t ignore_policies;
 } quorate_client_options_t;
 
 /**
@@ -1763,6 +1871,20 @@ typedef struct quorate_pick_options_t {
 } quorate_pick_options_t;
 
 /**
+ * The policy of a service. More fields may follow in a newer library.
+ */
+typedef struct quorate_policy_t {
+  /**
+   * Its revision, as `quorate policy apply` prints it.
+   */
+  uint64_t revision;
+  /**
+   * The document with its namespace's defaults, as JSON.
+   */
+  const char *json;
+} quorate_policy_t;
+
+/**
  * What is called for each event, on the queue's own thread. The event is freed when it returns. It
  * may call every function of this library; it must not throw or jump out.
  */
@@ -1876,6 +1998,60 @@ extern "C" {
  * The version of the library, such as "0.1.0"; that of the header is QUORATE_VERSION.
  */
 const char *quorate_version(void);
+
+/**
+ * Writes the defaults into a call of `struct_size` bytes: pass `sizeof call`.
+ */
+void quorate_call_init(struct quorate_call_t *call, size_t struct_size);
+
+/**
+ * Frees a text and sets the program's pointer to NULL. Does nothing with NULL.
+ */
+void quorate_text_free(struct quorate_text_t **text);
+
+/**
+ * The value to send in the header `quorate-caller`: `namespace/name`, from the option `caller` or
+ * the first registration. NULL while the client has neither. Free it with quorate_text_free().
+ *
+ * Errors: QUORATE_INVALID_ARGUMENT, QUORATE_FORKED.
+ */
+quorate_code_t quorate_client_caller(const struct quorate_client_t *client,
+                                     struct quorate_text_t **caller,
+                                     struct quorate_error_t **error);
+
+/**
+ * The service that a client certificate identifies, given as `size` bytes of DER. The certificate
+ * must have been verified. NULL if it names no service: the caller is then unnamed, whatever its
+ * header says. Free the name with quorate_text_free().
+ *
+ * Errors: QUORATE_INVALID_ARGUMENT.
+ */
+quorate_code_t quorate_certificate_caller(const void *der,
+                                          size_t size,
+                                          struct quorate_text_t **caller,
+                                          struct quorate_error_t **error);
+
+/**
+ * The lane that a `baggage` header names, or NULL. `baggage` may be NULL. Free the lane with
+ * quorate_text_free().
+ *
+ * Errors: QUORATE_INVALID_ARGUMENT.
+ */
+quorate_code_t quorate_baggage_lane(const char *baggage,
+                                    struct quorate_text_t **lane,
+                                    struct quorate_error_t **error);
+
+/**
+ * A `baggage` header with `lane` in place of its own lane, or without one if `lane` is NULL.
+ * `baggage` may be NULL. Its other members are kept, up to 64 members and 8,192 bytes. If the
+ * result is empty, send no header. Free it with quorate_text_free().
+ *
+ * Errors: QUORATE_INVALID_ARGUMENT.
+ */
+quorate_code_t quorate_baggage_with_lane(const char *baggage,
+                                         const char *lane,
+                                         struct quorate_text_t **header,
+                                         struct quorate_error_t **error);
 
 /**
  * Makes a cancel handle. Free it with quorate_cancel_free().
@@ -2503,6 +2679,19 @@ quorate_code_t quorate_pick(const struct quorate_client_t *client,
                             struct quorate_error_t **error);
 
 /**
+ * As quorate_pick(), for a call whose method, path, labels and baggage the service's policy may
+ * route by. `call` may be NULL; its `caller` is ignored.
+ *
+ * Errors: QUORATE_NO_ENDPOINTS, QUORATE_INVALID_ARGUMENT, QUORATE_CLOSED.
+ */
+quorate_code_t quorate_pick_call(const struct quorate_client_t *client,
+                                 const char *service,
+                                 const struct quorate_pick_options_t *options,
+                                 const struct quorate_call_t *call,
+                                 struct quorate_pick_t **pick,
+                                 struct quorate_error_t **error);
+
+/**
  * Chooses an instance of this service for one call: as quorate_pick(), a little faster.
  *
  * Errors: QUORATE_NO_ENDPOINTS, QUORATE_INVALID_ARGUMENT, QUORATE_CLOSED.
@@ -2511,6 +2700,17 @@ quorate_code_t quorate_service_pick(const struct quorate_service_t *service,
                                     const struct quorate_pick_options_t *options,
                                     struct quorate_pick_t **pick,
                                     struct quorate_error_t **error);
+
+/**
+ * Chooses an instance of this service for one call: as quorate_pick_call(), a little faster.
+ *
+ * Errors: QUORATE_NO_ENDPOINTS, QUORATE_INVALID_ARGUMENT, QUORATE_CLOSED.
+ */
+quorate_code_t quorate_service_pick_call(const struct quorate_service_t *service,
+                                         const struct quorate_pick_options_t *options,
+                                         const struct quorate_call_t *call,
+                                         struct quorate_pick_t **pick,
+                                         struct quorate_error_t **error);
 
 /**
  * Where to call: `host:port`. The text lives as long as the pick. NULL for no pick.
@@ -2575,6 +2775,55 @@ bool quorate_may_retry(const struct quorate_client_t *client, const char *servic
  * Whether this service can afford one more retry: as quorate_may_retry().
  */
 bool quorate_service_may_retry(const struct quorate_service_t *service);
+
+/**
+ * The policy that is in force in this client, from memory, without waiting. NULL if the service
+ * has none, or if it is not known yet; the first call subscribes to it. Free it with
+ * quorate_policy_free().
+ *
+ * Errors: QUORATE_INVALID_ARGUMENT, QUORATE_CLOSED.
+ */
+quorate_code_t quorate_policy(const struct quorate_client_t *client,
+                              const char *service,
+                              struct quorate_policy_t **policy,
+                              struct quorate_error_t **error);
+
+/**
+ * Frees a policy and sets the program's pointer to NULL. Does nothing with NULL.
+ */
+void quorate_policy_free(struct quorate_policy_t **policy);
+
+/**
+ * Decides whether this provider of `service` accepts a call, by the policy's caller lists and
+ * limits. It decides from memory, and waits only while the policy is not known yet, at most
+ * `timeout_ms` and the request timeout. `call` may be NULL. Free the admission with
+ * quorate_admission_free() when the call has ended.
+ *
+ * `retry_after_ms` may be NULL. It is set to the time that the caller should wait if a limit
+ * refuses the call, and to -1 otherwise.
+ *
+ * Errors: QUORATE_PERMISSION_DENIED (respond with 403), QUORATE_RESOURCE_EXHAUSTED (429 with
+ * Retry-After); QUORATE_UNAVAILABLE, QUORATE_TIMEOUT, QUORATE_CANCELLED, QUORATE_CLOSED (503);
+ * QUORATE_INVALID_ARGUMENT.
+ */
+quorate_code_t quorate_admit(const struct quorate_client_t *client,
+                             const char *service,
+                             const struct quorate_call_t *call,
+                             int64_t timeout_ms,
+                             struct quorate_cancel_t *cancel,
+                             struct quorate_admission_t **admission,
+                             int64_t *retry_after_ms,
+                             struct quorate_error_t **error);
+
+/**
+ * Whether the caller lists would have denied the call, were they not in audit mode. False for NULL.
+ */
+bool quorate_admission_audited(const struct quorate_admission_t *admission);
+
+/**
+ * Ends an admitted call, and sets the program's pointer to NULL. Does nothing with NULL.
+ */
+void quorate_admission_free(struct quorate_admission_t **admission);
 
 /**
  * Makes a queue. Free it with quorate_queue_free().
@@ -2753,6 +3002,61 @@ void quorate_registration_report(struct quorate_registration_t *registration, bo
  * in the background. Does nothing with NULL.
  */
 void quorate_registration_free(struct quorate_registration_t **registration);
+
+/**
+ * The name of the route that matched, or NULL. The text lives as long as the pick.
+ */
+const char *quorate_pick_route(const struct quorate_pick_t *pick);
+
+/**
+ * The name of the subset that the instance was picked from, or NULL. The text lives as long as the
+ * pick.
+ */
+const char *quorate_pick_subset(const struct quorate_pick_t *pick);
+
+/**
+ * The lane that the instance was picked from, or NULL. The text lives as long as the pick.
+ */
+const char *quorate_pick_lane(const struct quorate_pick_t *pick);
+
+/**
+ * Why the pick left the instances that the policy prefers: a quorate_fallback_t.
+ */
+int32_t quorate_pick_fallback(const struct quorate_pick_t *pick);
+
+/**
+ * The policy's timeout for all attempts together, or QUORATE_NO_LIMIT. The program enforces it.
+ */
+int64_t quorate_pick_timeout_ms(const struct quorate_pick_t *pick);
+
+/**
+ * The policy's timeout for one attempt, or QUORATE_NO_LIMIT. The program enforces it.
+ */
+int64_t quorate_pick_try_timeout_ms(const struct quorate_pick_t *pick);
+
+/**
+ * The policy's number of attempts, the first included; 0 if it gives none.
+ */
+uint32_t quorate_pick_attempts(const struct quorate_pick_t *pick);
+
+/**
+ * The outcomes that the policy retries, with the bit `1 << outcome` for each quorate_outcome_t; -1
+ * if it does not say.
+ */
+int32_t quorate_pick_retry_on(const struct quorate_pick_t *pick);
+
+/**
+ * Whether to retry a call whose last attempt ended with this quorate_outcome_t, as the HTTP
+ * adapters of the other SDKs decide it. `attempts_made` includes the first, `elapsed_ms` counts
+ * from the start of the first, and `idempotent` says whether the call may safely run twice. Before
+ * retrying, pick again with the tried ids excluded, and check quorate_may_retry(). False with
+ * wrong arguments.
+ */
+bool quorate_pick_should_retry(const struct quorate_pick_t *pick,
+                               int32_t outcome,
+                               uint32_t attempts_made,
+                               int64_t elapsed_ms,
+                               bool idempotent);
 
 /**
  * Makes a transaction without conditions, which always does what is under QUORATE_THEN. Free it

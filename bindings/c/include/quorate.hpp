@@ -33,21 +33,26 @@ using std::chrono::milliseconds;
 /* What went wrong. */
 class Error : public std::runtime_error {
  public:
-  Error(quorate_code_t code, const std::string &message, bool retryable, std::string next_step)
+  Error(quorate_code_t code, const std::string &message, bool retryable, std::string next_step,
+        std::optional<milliseconds> retry_after = std::nullopt)
       : std::runtime_error(message),
         code_(code),
         retryable_(retryable),
-        next_step_(std::move(next_step)) {}
+        next_step_(std::move(next_step)),
+        retry_after_(retry_after) {}
 
   quorate_code_t code() const noexcept { return code_; }
   const char *name() const noexcept { return quorate_code_name(code_); }
   bool retryable() const noexcept { return retryable_; }
   const std::string &next_step() const noexcept { return next_step_; }
+  /* The time to wait after a limit refused a call in Client::admit(). */
+  std::optional<milliseconds> retry_after() const noexcept { return retry_after_; }
 
  private:
   quorate_code_t code_;
   bool retryable_;
   std::string next_step_;
+  std::optional<milliseconds> retry_after_;
 };
 
 namespace detail {
@@ -79,10 +84,15 @@ class Into {
   typename O::element_type *made_ = nullptr;
 };
 
-inline Error taken(quorate_error_t *error, quorate_code_t code) {
+inline std::optional<milliseconds> optional_duration(std::int64_t ms) noexcept {
+  return ms < 0 ? std::nullopt : std::make_optional<milliseconds>(ms);
+}
+
+inline Error taken(quorate_error_t *error, quorate_code_t code, std::int64_t retry_after_ms = -1) {
   Owned<quorate_error_t, quorate_error_free> owner(error);
   if (error == nullptr) return Error(code, quorate_code_name(code), false, "");
-  return Error(error->code, error->message, error->retryable, error->next_step);
+  return Error(error->code, error->message, error->retryable, error->next_step,
+               optional_duration(retry_after_ms));
 }
 
 /* Calls with a place for the error, and throws it. */
@@ -106,6 +116,14 @@ inline const char *optional_text(const std::optional<std::string> &value) {
 }
 
 inline std::string bytes(const char *data, std::size_t size) { return std::string(data, size); }
+
+/* Calls with a place for a text and one for the error. */
+template <typename F>
+std::optional<std::string> text_of(F &&function) {
+  Owned<quorate_text_t, quorate_text_free> made;
+  call([&](auto error) { return function(Into(made), error); });
+  return made ? std::make_optional(bytes(made->text, made->size)) : std::nullopt;
+}
 
 }  // namespace detail
 
@@ -377,6 +395,53 @@ struct PickOptions {
   std::vector<std::string> exclude;
 };
 
+/* The attributes of a call that a policy matches: see quorate_call_t. An empty text is none. */
+struct Call {
+  std::string method = {}, path = {};
+  std::map<std::string, std::string> labels = {};
+  std::string baggage = {}, caller = {};
+};
+
+/* The lane that a `baggage` header names. */
+inline std::optional<std::string> lane_of(const std::string &baggage) {
+  return detail::text_of([&](quorate_text_t **lane, auto error) {
+    return quorate_baggage_lane(detail::text(baggage), lane, error);
+  });
+}
+
+/* A `baggage` header with this lane, or without one. If it is empty, send no header. */
+inline std::string with_lane(const std::string &baggage, const std::optional<std::string> &lane) {
+  return *detail::text_of([&](quorate_text_t **header, auto error) {
+    return quorate_baggage_with_lane(detail::text(baggage), detail::optional_text(lane), header,
+                                     error);
+  });
+}
+
+/* The service that a verified client certificate identifies. */
+inline std::optional<std::string> certificate_caller(std::string_view der) {
+  return detail::text_of([&](quorate_text_t **caller, auto error) {
+    return quorate_certificate_caller(der.data(), der.size(), caller, error);
+  });
+}
+
+/* The policy of a service, with its namespace's defaults. */
+struct Policy {
+  std::uint64_t revision;
+  std::string json;
+};
+
+/* An admitted call, which counts against concurrency limits until it is released or destroyed. */
+class [[nodiscard]] Admission {
+ public:
+  /* Whether the caller lists would have denied the call, were they not in audit mode. */
+  bool audited() const noexcept { return quorate_admission_audited(handle_.get()); }
+  void release() noexcept { handle_.reset(); }
+
+ private:
+  friend class Client;
+  detail::Owned<quorate_admission_t, quorate_admission_free> handle_;
+};
+
 /* An instance chosen for one call; one that goes without a report counts as cancelled. */
 class Pick {
  public:
@@ -387,6 +452,39 @@ class Pick {
   }
   quorate_why_t why() const noexcept {
     return static_cast<quorate_why_t>(quorate_pick_why(handle_.get()));
+  }
+  /* From the service's policy; nullptr if the pick has none. */
+  const char *route() const noexcept { return quorate_pick_route(handle_.get()); }
+  const char *subset() const noexcept { return quorate_pick_subset(handle_.get()); }
+  const char *lane() const noexcept { return quorate_pick_lane(handle_.get()); }
+  quorate_fallback_t fallback() const noexcept {
+    return static_cast<quorate_fallback_t>(quorate_pick_fallback(handle_.get()));
+  }
+  /* The policy's timeouts and retries, which the program enforces. */
+  std::optional<milliseconds> timeout() const noexcept {
+    return detail::optional_duration(quorate_pick_timeout_ms(handle_.get()));
+  }
+  std::optional<milliseconds> try_timeout() const noexcept {
+    return detail::optional_duration(quorate_pick_try_timeout_ms(handle_.get()));
+  }
+  std::optional<std::uint32_t> attempts() const noexcept {
+    std::uint32_t attempts = quorate_pick_attempts(handle_.get());
+    return attempts == 0 ? std::nullopt : std::make_optional(attempts);
+  }
+  std::optional<std::vector<quorate_outcome_t>> retry_on() const {
+    std::int32_t bits = quorate_pick_retry_on(handle_.get());
+    if (bits < 0) return std::nullopt;
+    std::vector<quorate_outcome_t> outcomes;
+    for (int number = 0; number <= QUORATE_OUTCOME_CANCELLED; number++) {
+      if (bits & (1 << number)) outcomes.push_back(static_cast<quorate_outcome_t>(number));
+    }
+    return outcomes;
+  }
+  /* See quorate_pick_should_retry(). */
+  bool should_retry(quorate_outcome_t outcome, std::uint32_t attempts_made, milliseconds elapsed,
+                    bool idempotent) const noexcept {
+    return quorate_pick_should_retry(handle_.get(), outcome, attempts_made, elapsed.count(),
+                                     idempotent);
   }
   Instance instance() const {
     detail::Owned<quorate_instance_t, quorate_instance_free> instance;
@@ -413,6 +511,18 @@ class Pick {
 
 namespace detail {
 
+inline quorate_call_t call_of(const Call &given, const Labels &labels) {
+  quorate_call_t call;
+  quorate_call_init(&call, sizeof call);
+  call.method = text(given.method);
+  call.path = text(given.path);
+  call.labels = labels.data();
+  call.label_count = labels.size();
+  call.baggage = text(given.baggage);
+  call.caller = text(given.caller);
+  return call;
+}
+
 template <typename F>
 void pick_with(const PickOptions &given, F &&pick) {
   quorate_pick_options_t options;
@@ -437,6 +547,16 @@ class Service {
     Pick pick;
     detail::pick_with(options, [&](auto options, auto error) {
       return quorate_service_pick(handle_.get(), options, detail::Into(pick.handle_), error);
+    });
+    return pick;
+  }
+  Pick pick(const PickOptions &options, const Call &call) const {
+    Pick pick;
+    detail::Labels labels = detail::labels(call.labels);
+    quorate_call_t given = detail::call_of(call, labels);
+    detail::pick_with(options, [&](auto options, auto error) {
+      return quorate_service_pick_call(handle_.get(), options, &given, detail::Into(pick.handle_),
+                                       error);
     });
     return pick;
   }
@@ -793,6 +913,8 @@ struct Options {
   std::optional<std::string> token = {};
   std::vector<std::string> backup_endpoints = {};
   std::optional<std::string> backup_credentials = {};
+  std::optional<std::string> caller = {}, zone = {};
+  bool ignore_policies = false;
 };
 
 struct ServerStatus {
@@ -838,6 +960,9 @@ class Client {
     options.backup_endpoints = backups.data();
     options.backup_endpoint_count = backups.size();
     options.backup_credentials = detail::optional_text(given.backup_credentials);
+    options.caller = detail::optional_text(given.caller);
+    options.zone = detail::optional_text(given.zone);
+    options.ignore_policies = given.ignore_policies;
     std::vector<quorate_setting_t> settings;
     for (const auto &[name, value] : given.balancer) settings.push_back({detail::text(name), value});
     options.balancer = settings.data();
@@ -937,6 +1062,43 @@ class Client {
                           detail::Into(pick.handle_), error);
     });
     return pick;
+  }
+  Pick pick(const std::string &service, const PickOptions &options, const Call &call) const {
+    Pick pick;
+    detail::Labels labels = detail::labels(call.labels);
+    quorate_call_t given = detail::call_of(call, labels);
+    detail::pick_with(options, [&](auto options, auto error) {
+      return quorate_pick_call(handle_.get(), detail::text(service), options, &given,
+                               detail::Into(pick.handle_), error);
+    });
+    return pick;
+  }
+  /* Throws QUORATE_PERMISSION_DENIED, or QUORATE_RESOURCE_EXHAUSTED with a retry_after(). */
+  Admission admit(const std::string &service, const Call &call = {}, Wait wait = {}) const {
+    Admission admission;
+    detail::Labels labels = detail::labels(call.labels);
+    quorate_call_t given = detail::call_of(call, labels);
+    std::int64_t retry_after_ms = -1;
+    quorate_error_t *error = nullptr;
+    quorate_code_t code =
+        quorate_admit(handle_.get(), detail::text(service), &given, wait.limit_ms, wait.cancel,
+                      detail::Into(admission.handle_), &retry_after_ms, &error);
+    if (code != QUORATE_OK) throw detail::taken(error, code, retry_after_ms);
+    return admission;
+  }
+  /* From memory; none if the service has no policy, or if it is not known yet. */
+  std::optional<Policy> policy(const std::string &service) const {
+    detail::Owned<quorate_policy_t, quorate_policy_free> policy;
+    detail::call([&](auto error) {
+      return quorate_policy(handle_.get(), detail::text(service), detail::Into(policy), error);
+    });
+    return policy ? std::make_optional(Policy{policy->revision, policy->json}) : std::nullopt;
+  }
+  /* The value to send in the header `quorate-caller`. */
+  std::optional<std::string> caller() const {
+    return detail::text_of([&](quorate_text_t **caller, auto error) {
+      return quorate_client_caller(handle_.get(), caller, error);
+    });
   }
   bool may_retry(const std::string &service) const {
     return quorate_may_retry(handle_.get(), detail::text(service));

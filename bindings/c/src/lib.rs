@@ -8,6 +8,7 @@
 //! - [`queue`], [`event`], [`watch`], [`log`]: what comes by itself, through a pollable queue;
 //! - [`client`], [`options`], [`discovery`], [`view`], [`pick`], [`registration`], [`kv`], [`txn`],
 //!   [`lock`], [`election`], [`lease`]: the operations;
+//! - [`call`], [`route`], [`policy`]: a call's attributes, a policy's effect on a pick, and admission;
 //! - [`runtime`]: the client's threads, and their end with the process.
 //!
 //! # Contract of the exported functions
@@ -25,6 +26,7 @@
 #![allow(non_camel_case_types)]
 
 pub mod arguments;
+pub mod call;
 pub mod cancel;
 pub mod client;
 pub mod discovery;
@@ -39,8 +41,10 @@ pub mod log;
 mod memory;
 pub mod options;
 pub mod pick;
+pub mod policy;
 pub mod queue;
 pub mod registration;
+pub mod route;
 mod runtime;
 pub mod txn;
 pub mod view;

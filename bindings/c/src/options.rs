@@ -209,6 +209,15 @@ pub struct quorate_client_options_t {
     /// A credentials file for the standby cluster, if it has a CA of its own. NULL is
     /// QUORATE_BACKUP_CREDENTIALS.
     pub backup_credentials: *const c_char,
+    /// The service that this program calls as, for routes, caller lists and the call graph: `name`
+    /// or `namespace/name`. NULL is QUORATE_CALLER, or else the first service that it registers.
+    pub caller: *const c_char,
+    /// This program's zone, for a policy's `zones`. NULL is QUORATE_ZONE, or else the zone of the
+    /// first instance that it registers.
+    pub zone: *const c_char,
+    /// Not 0: picks and admission behave as if no service had a policy. QUORATE_IGNORE_POLICIES does
+    /// the same.
+    pub ignore_policies: i32,
 }
 
 // SAFETY: pointers and numbers, any bytes are a value; it starts with its size.
@@ -244,6 +253,9 @@ unsafe impl Options for quorate_client_options_t {
             backup_endpoints: ptr::null(),
             backup_endpoint_count: 0,
             backup_credentials: ptr::null(),
+            caller: ptr::null(),
+            zone: ptr::null(),
+            ignore_policies: 0,
             algorithm: quorate_algorithm_t::QUORATE_P2C as i32,
         }
     }
@@ -287,6 +299,7 @@ pub(crate) unsafe fn builder(options: *const quorate_client_options_t) -> Result
                 "connect_timeout_ms",
             )?)
             .algorithm(algorithm(options.algorithm)?)
+            .ignore_policies(options.ignore_policies != 0)
             .majority(options.majority != 0);
         for (service, selector) in labels(options.selectors, options.selector_count)? {
             builder = builder.selector(service, selector);
@@ -326,6 +339,12 @@ pub(crate) unsafe fn builder(options: *const quorate_client_options_t) -> Result
         }
         if let Some(file) = optional_path(options.backup_credentials) {
             builder = builder.backup_credentials(file);
+        }
+        if let Some(caller) = optional_text(options.caller, "caller")? {
+            builder = builder.caller(caller);
+        }
+        if let Some(zone) = optional_text(options.zone, "zone")? {
+            builder = builder.zone(zone);
         }
         if let Some(name) = optional_text(options.client_name, "client_name")? {
             builder = builder.client_name(name);

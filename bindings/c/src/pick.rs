@@ -13,11 +13,13 @@ use quorate_bridge::Inherited;
 use crate::arguments::{
     self, Options, bytes, initialise, invalid, milliseconds, place, text, texts,
 };
+use crate::call::{quorate_call_t, with_call};
 use crate::client::{client, quorate_client_t};
 use crate::discovery::{quorate_service_t, service};
 use crate::error::{entry, plain, quorate_code_t, quorate_error_t};
 use crate::handle::{borrow, give, opaque, take};
 use crate::memory;
+use crate::route::Routed;
 use crate::view::{self, quorate_instance_t, quorate_state_t};
 
 /// An instance chosen for one call. Say how the call went with quorate_pick_report(), then free it;
@@ -90,6 +92,7 @@ pub(crate) struct Pick {
     why: Why,
     state: quorate_state_t,
     texts: Texts,
+    pub(crate) routed: Routed,
 }
 
 /// Longest address and id, with a NUL behind each.
@@ -180,12 +183,31 @@ pub unsafe extern "C" fn quorate_pick(
     error: *mut *mut quorate_error_t,
 ) -> quorate_code_t {
     // SAFETY: as the crate's page asks of every caller.
+    unsafe { quorate_pick_call(client, service, options, ptr::null(), pick, error) }
+}
+
+/// As quorate_pick(), for a call whose method, path, labels and baggage the service's policy may
+/// route by. `call` may be NULL; its `caller` is ignored.
+///
+/// Errors: QUORATE_NO_ENDPOINTS, QUORATE_INVALID_ARGUMENT, QUORATE_CLOSED.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn quorate_pick_call(
+    client: *const quorate_client_t,
+    service: *const c_char,
+    options: *const quorate_pick_options_t,
+    call: *const quorate_call_t,
+    pick: *mut *mut quorate_pick_t,
+    error: *mut *mut quorate_error_t,
+) -> quorate_code_t {
+    // SAFETY: as the crate's page asks of every caller.
     unsafe {
         entry(error, || {
             let place = place(pick, "pick")?;
             let client = self::client(client)?;
             let service = text(service, "service")?;
-            place.put(pick_with(options, |options| client.pick(service, options))?);
+            place.put(with_call(call, |call| {
+                pick_with(options, |options| client.pick_call(service, options, call))
+            })?);
             Ok(())
         })
     }
@@ -202,11 +224,28 @@ pub unsafe extern "C" fn quorate_service_pick(
     error: *mut *mut quorate_error_t,
 ) -> quorate_code_t {
     // SAFETY: as the crate's page asks of every caller.
+    unsafe { quorate_service_pick_call(service, options, ptr::null(), pick, error) }
+}
+
+/// Chooses an instance of this service for one call: as quorate_pick_call(), a little faster.
+///
+/// Errors: QUORATE_NO_ENDPOINTS, QUORATE_INVALID_ARGUMENT, QUORATE_CLOSED.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn quorate_service_pick_call(
+    service: *const quorate_service_t,
+    options: *const quorate_pick_options_t,
+    call: *const quorate_call_t,
+    pick: *mut *mut quorate_pick_t,
+    error: *mut *mut quorate_error_t,
+) -> quorate_code_t {
+    // SAFETY: as the crate's page asks of every caller.
     unsafe {
         entry(error, || {
             let place = place(pick, "pick")?;
             let service = self::service(service)?;
-            place.put(pick_with(options, |options| service.pick(options))?);
+            place.put(with_call(call, |call| {
+                pick_with(options, |options| service.pick_call(options, call))
+            })?);
             Ok(())
         })
     }
@@ -244,6 +283,7 @@ unsafe fn pick_with(
         instance: Arc::clone(picked.instance()),
         why: picked.why(),
         state: picked.state().into(),
+        routed: Routed::of(&picked),
         pick: Mutex::new(Some(Inherited::new(picked))),
         texts: Texts {
             bytes: [MaybeUninit::uninit(); ROOM],

@@ -17,11 +17,21 @@ use built::{
     run,
 };
 use quorate_tests::process::OwnedChild;
-use quorate_tests::server::Server;
+use quorate_tests::server::{Server, binary};
 use rustix::process::Signal;
 
 /// Longer than any program takes on a slow machine.
 const PATIENCE: Duration = Duration::from_secs(300);
+
+/// A server that has `programs/policy.yaml`.
+fn governed_server() -> Server {
+    let server = Server::start().expect("a server starts");
+    let mut apply = Command::new(binary().expect("the server is built"));
+    apply.args(["policy", "apply", &here("tests/programs/policy.yaml")]);
+    apply.args(["--endpoints", server.address(), "--request-timeout", "60"]);
+    run(apply.stdout(Stdio::null()), PATIENCE);
+    server
+}
 
 /// One program, as it is and under the sanitizers, against a server of its own.
 fn passes(name: &str) {
@@ -46,6 +56,15 @@ fn locks() {
 #[test]
 fn discovery() {
     passes("discovery");
+}
+
+#[test]
+fn policy() {
+    for &build in builds() {
+        let server = governed_server();
+        let mut command = Command::new(compile("policy", build));
+        run(command.arg(server.address()), PATIENCE);
+    }
 }
 
 #[test]
@@ -230,7 +249,7 @@ fn wrapper_for_cpp() {
     ] {
         for &build in builds() {
             let program = build_with("g++", &here(source), name, build, &["-std=c++17"]);
-            let server = Server::start().expect("a server starts");
+            let server = governed_server();
             run(Command::new(program).arg(server.address()), PATIENCE);
         }
     }

@@ -139,17 +139,49 @@ static void services(const quorate::Client &client) {
   CHECK(!client.server_status().at(0).error);
 }
 
+// Under policy.yaml.
+static void policies(const quorate::Client &client) {
+  quorate::InstanceOptions canary;
+  canary.version = "2";
+  auto registration = client.register_instance("governed", "10.0.0.2:80", canary);
+  CHECK(client.discover("governed").instances.size() == 1 && client.caller() == "default/web");
+  quorate::Call call{"GET", "/cart", {{"group", "beta"}}, quorate::with_lane("a=1", "blue")};
+  CHECK(quorate::lane_of(call.baggage) == "blue" && !quorate::lane_of("a=1"));
+  CHECK(quorate::with_lane(call.baggage, std::nullopt) == "a=1" && !quorate::certificate_caller(""));
+  quorate::Pick pick = client.pick("governed", {}, call);
+  CHECK(pick.subset() == std::string("canary") && pick.lane() == nullptr);
+  CHECK(pick.fallback() == QUORATE_FALLBACK_EMPTY_LANE && pick.attempts() == 2u);
+  CHECK(pick.timeout() == 2s && pick.try_timeout() == 800ms && pick.retry_on()->size() == 2);
+  CHECK(pick.should_retry(QUORATE_OUTCOME_TIMEOUT, 1, 800ms, true));
+  CHECK(client.service("governed").pick({}, call).route() == std::string("testers"));
+  CHECK(client.policy("governed")->revision > 0);
+
+  fails(QUORATE_PERMISSION_DENIED, [&] { client.admit("governed").release(); });
+  call.method = "PUT";
+  call.caller = "default/web";
+  try {
+    quorate::Admission first = client.admit("governed", call);
+    quorate::Admission second = client.admit("governed", call);
+    CHECK(!"it succeeded");
+  } catch (const quorate::Error &error) {
+    CHECK(error.code() == QUORATE_RESOURCE_EXHAUSTED && error.retry_after() == 100ms);
+  }
+  CHECK(!client.admit("governed", call).audited());
+}
+
 int main(int argc, char **argv) {
   CHECK(argc == 2);
   quorate::Options options;
   options.endpoints = {argv[1]};
   options.request_timeout = 60s;
   options.balancer = {{"panic_threshold", 0.3}};
+  options.caller = "web";
   quorate::Client client(options);
   client.connected(60s);
   locks(client);
   keys(client);
   services(client);
+  policies(client);
   client.close();
   fails(QUORATE_CLOSED, [&] { client.put("k", "v"); });
   options.balancer = {{"no such thing", 1}};

@@ -13,9 +13,6 @@ static const char *const STATES[] = {"live", "stale", "snapshot", "static", NULL
 static const char *const REASONS[] = {"none",         "deregistered", "lease_expired",
                                       "session_lost", "operator",     "moved",
                                       "replaced",     "unselected"};
-static const char *const WHYS[] = {"normal", "slow_start", "excluded_fallback", "panic", "probe"};
-static const char *const OUTCOMES[] = {"ok",           "fail",       "timeout",
-                                       "connect_fail", "overloaded", "cancelled", NULL};
 
 const char *state_name(int32_t state) {
   return STATES[state - QUORATE_STATE_LIVE];
@@ -44,6 +41,9 @@ static void open_client(struct command *command) {
   options.token = get_text(command, "token");
   options.backup_endpoints = get_list(command, &options.backup_endpoint_count, "backup_endpoints");
   options.backup_credentials = get_text(command, "backup_credentials");
+  options.caller = get_text(command, "caller");
+  options.zone = get_text(command, "zone");
+  options.ignore_policies = get_bool(command, false, "ignore_policies");
   options.request_timeout_ms = get_number(command, options.request_timeout_ms, INT64_MIN, INT64_MAX,
                                           "request_timeout_ms");
   options.connect_timeout_ms = get_number(command, options.connect_timeout_ms, INT64_MIN, INT64_MAX,
@@ -351,126 +351,6 @@ static void list_services(struct command *command) {
   let_go(of);
 }
 
-static void pick(struct command *command) {
-  const char *service = need_text(command, "service");
-  const char *as = get_text(command, "as");
-  quorate_pick_options_t options;
-  quorate_pick_options_init(&options, sizeof options);
-  struct bytes sticky = get_bytes(command, "sticky");
-  options.sticky = sticky.data;
-  options.sticky_size = sticky.size;
-  options.exclude = get_list(command, &options.exclude_count, "excluding");
-  struct thing *of = client_of(command);
-  struct thing made = {.kind = PICK};
-  quorate_error_t *error = NULL;
-  if (of != NULL && ready(command) &&
-      succeeded(command, quorate_pick(of->client, service, &options, &made.pick, &error),
-                &error)) {
-    put_text(command, "address", quorate_pick_address(made.pick));
-    put_text(command, "id", quorate_pick_id(made.pick));
-    put_text(command, "state", state_name(quorate_pick_state(made.pick)));
-    put_text(command, "why", WHYS[quorate_pick_why(made.pick)]);
-    name_it(as, made);
-  }
-  let_go(of);
-}
-
-static void report(struct command *command) {
-  int32_t outcome = get_name(command, INT32_MAX, OUTCOMES, QUORATE_OUTCOME_OK, "outcome");
-  int64_t latency = get_number(command, -1, 0, INT64_MAX / 1000, "latency_ms");
-  int64_t retry_after = get_number(command, -1, 0, INT64_MAX, "retry_after_ms");
-  struct thing *of = named(command, "pick");
-  if (of != NULL && ready(command)) {
-    quorate_error_t *error = NULL;
-    succeeded(command,
-              quorate_pick_report(of->pick, outcome, latency < 0 ? -1 : latency * 1000,
-                                  retry_after, &error),
-              &error);
-  }
-  let_go(of);
-}
-
-static void may_retry(struct command *command) {
-  const char *service = need_text(command, "service");
-  struct thing *of = client_of(command);
-  if (of != NULL && ready(command)) {
-    put_bool(command, "value", quorate_may_retry(of->client, service));
-  }
-  let_go(of);
-}
-
-/* How often each address was picked, by its order of appearance. */
-struct tally {
-  char *address;
-  int64_t count;
-};
-
-static void pick_many(struct command *command) {
-  const char *service = need_text(command, "service");
-  int64_t count = get_number(command, 0, 0, 10000000, "count");
-  struct bytes prefix = get_bytes(command, "sticky_prefix");
-  quorate_pick_options_t options;
-  quorate_pick_options_init(&options, sizeof options);
-  options.exclude = get_list(command, &options.exclude_count, "excluding");
-  for (size_t i = 0; i < command->field_count; i++) {
-    struct field *field = &command->fields[i];
-    if (strncmp(field->key, "outcome.", 8) == 0 || strncmp(field->key, "latency_ms.", 11) == 0) {
-      field->read = true;
-    }
-  }
-  struct thing *of = client_of(command);
-  if (of == NULL || !ready(command)) {
-    let_go(of);
-    return;
-  }
-  char *sticky = keep(command, prefix.size + 24);
-  struct tally *tallies = NULL;
-  size_t tally_count = 0;
-  int64_t whys[5] = {0}, failed = 0;
-  for (int64_t i = 0; i < count && command->failure == NULL; i++) {
-    if (prefix.data != NULL) {
-      memcpy(sticky, prefix.data, prefix.size);
-      int digits = snprintf(sticky + prefix.size, 24, "%lld", (long long)i);
-      options.sticky = sticky;
-      options.sticky_size = prefix.size + (size_t)digits;
-    }
-    quorate_pick_t *chosen = NULL;
-    quorate_error_t *error = NULL;
-    quorate_code_t code = quorate_pick(of->client, service, &options, &chosen, &error);
-    if (code == QUORATE_NO_ENDPOINTS) {
-      failed++;
-      quorate_error_free(&error);
-      continue;
-    }
-    if (!succeeded(command, code, &error)) break;
-    const char *address = quorate_pick_address(chosen);
-    size_t at = 0;
-    while (at < tally_count && strcmp(tallies[at].address, address) != 0) at++;
-    if (at == tally_count) {
-      tallies = realloc(tallies, ++tally_count * sizeof *tallies);
-      if (tallies == NULL) abort();
-      tallies[at] = (struct tally){strdup(address), 0};
-    }
-    tallies[at].count++;
-    whys[quorate_pick_why(chosen)]++;
-    int32_t outcome =
-        get_name(command, QUORATE_OUTCOME_OK, OUTCOMES, QUORATE_OUTCOME_OK, "outcome.%s", address);
-    int64_t latency = get_number(command, 1, 0, INT64_MAX / 1000, "latency_ms.%s", address);
-    succeeded(command, quorate_pick_report(chosen, outcome, latency * 1000, -1, &error), &error);
-    quorate_pick_free(&chosen);
-  }
-  for (size_t i = 0; i < tally_count; i++) {
-    put_number(command, key_of("count.%s", tallies[i].address), tallies[i].count);
-    free(tallies[i].address);
-  }
-  free(tallies);
-  for (size_t i = 0; i < 5; i++) {
-    if (whys[i] > 0) put_number(command, key_of("why.%s", WHYS[i]), whys[i]);
-  }
-  put_number(command, "failed", failed);
-  let_go(of);
-}
-
 const struct entry discovery_operations[] = {
     {"open", open_client},
     {"connected", connected},
@@ -484,9 +364,5 @@ const struct entry discovery_operations[] = {
     {"discover", discover},
     {"view", view},
     {"list_services", list_services},
-    {"pick", pick},
-    {"report", report},
-    {"may_retry", may_retry},
-    {"pick_many", pick_many},
     {NULL, NULL},
 };

@@ -12,6 +12,7 @@ struct entry {
 };
 
 /* Each ends with an entry of NULLs. */
+extern const struct entry call_operations[];
 extern const struct entry discovery_operations[];
 extern const struct entry holding_operations[];
 extern const struct entry key_operations[];

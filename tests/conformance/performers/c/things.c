@@ -12,6 +12,7 @@ static void destroy(struct thing *thing) {
   quorate_watch_free(&thing->watch);
   quorate_queue_free(&thing->queue);
   quorate_pick_free(&thing->pick);
+  quorate_admission_free(&thing->admission);
   quorate_lock_free(&thing->lock);
   quorate_leadership_free(&thing->leadership);
   quorate_lease_free(&thing->lease);

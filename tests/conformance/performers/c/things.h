@@ -4,7 +4,7 @@
 
 #include "lines.h"
 
-enum kind { CLIENT, REGISTRATION, WATCH, PICK, LOCK, LEADERSHIP, LEASE };
+enum kind { CLIENT, REGISTRATION, WATCH, PICK, ADMISSION, LOCK, LEADERSHIP, LEASE };
 
 struct thing {
   char *name;
@@ -16,6 +16,7 @@ struct thing {
   quorate_queue_t *queue; /* of the watch, for it alone */
   bool ended;             /* the watch has said so */
   quorate_pick_t *pick;
+  quorate_admission_t *admission;
   quorate_lock_t *lock;
   quorate_leadership_t *leadership;
   quorate_lease_t *lease;

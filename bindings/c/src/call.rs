@@ -1,0 +1,227 @@
+//! The attributes of a call, for picks and admission, and the helpers for its headers.
+
+use std::borrow::Cow;
+use std::ffi::{CStr, c_char, c_void};
+use std::ptr;
+
+use quorate::{Call, Error, Labels, baggage};
+
+use crate::arguments::{
+    self, Options, array, bytes, initialise, optional_text, place, quorate_label_t, text,
+};
+use crate::client::{client, quorate_client_t};
+use crate::error::{entry, plain, quorate_code_t, quorate_error_t};
+use crate::memory;
+
+/// The attributes of a call that a policy's routes and limits match. Initialise it with
+/// quorate_call_init(). Each text may be NULL. Method, path, baggage and caller may come straight
+/// from a request: bytes that are not UTF-8 are no error in them.
+#[repr(C)]
+#[derive(Clone, Copy)]
+pub struct quorate_call_t {
+    /// The size of this struct, as the program knows it.
+    pub struct_size: usize,
+    /// The HTTP method, such as `GET`.
+    pub method: *const c_char,
+    /// The path, as in the request line. A query is ignored.
+    pub path: *const c_char,
+    /// Labels of the program's choice, such as the user.
+    pub labels: *const quorate_label_t,
+    /// How many labels there are.
+    pub label_count: usize,
+    /// The W3C `baggage` header, which may name a lane. Join several headers with commas.
+    pub baggage: *const c_char,
+    /// For quorate_admit(): the calling service, from quorate_certificate_caller() under mutual
+    /// TLS, or else from the header `quorate-caller`. A malformed name counts as none.
+    pub caller: *const c_char,
+}
+
+// SAFETY: pointers and numbers, any bytes are a value; it starts with its size.
+unsafe impl Options for quorate_call_t {
+    const NAME: &'static str = "quorate_call_t";
+
+    fn defaults() -> Self {
+        Self {
+            struct_size: size_of::<Self>(),
+            method: ptr::null(),
+            path: ptr::null(),
+            labels: ptr::null(),
+            label_count: 0,
+            baggage: ptr::null(),
+            caller: ptr::null(),
+        }
+    }
+}
+
+/// Writes the defaults into a call of `struct_size` bytes: pass `sizeof call`.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn quorate_call_init(call: *mut quorate_call_t, struct_size: usize) {
+    // SAFETY: as the crate's page asks of every caller.
+    plain((), || unsafe { initialise(call, struct_size) });
+}
+
+/// The program's labels, read in place. All their texts have been checked.
+struct CheckedLabels<'a>(&'a [quorate_label_t]);
+
+// SAFETY: the texts are only read, and do not change during the call.
+unsafe impl Sync for CheckedLabels<'_> {}
+
+impl Labels for CheckedLabels<'_> {
+    fn label(&self, key: &str) -> Option<&str> {
+        // SAFETY: `with_call` found each pointer to be a text, which outlives `self`.
+        let read = |pointer| unsafe { CStr::from_ptr(pointer) };
+        let mut labels = self.0.iter();
+        let label = labels.find(|label| read(label.key).to_bytes() == key.as_bytes())?;
+        read(label.value).to_str().ok()
+    }
+}
+
+/// Text from a request, which its sender may have filled with any bytes. NULL is empty.
+///
+/// # Safety
+/// As [`text`].
+unsafe fn lossy<'a>(pointer: *const c_char) -> Cow<'a, str> {
+    if pointer.is_null() {
+        return Cow::Borrowed("");
+    }
+    // SAFETY: as the caller promises.
+    unsafe { CStr::from_ptr(pointer) }.to_string_lossy()
+}
+
+/// Runs `body` with the call that the program describes; NULL has no attributes. Copies nothing.
+///
+/// # Safety
+/// `call` as [`arguments::options`] wants it, with an array and texts that can be read.
+pub(crate) unsafe fn with_call<T>(
+    call: *const quorate_call_t,
+    body: impl FnOnce(&Call<'_>) -> Result<T, Error>,
+) -> Result<T, Error> {
+    if call.is_null() {
+        return body(&Call::new());
+    }
+    // SAFETY: as the caller promises.
+    let (labels, [method, path, baggage, caller]) = unsafe {
+        let call = arguments::options(call)?;
+        let labels = array(call.labels, call.label_count, "labels")?;
+        for label in labels {
+            text(label.key, "label's key")?;
+            text(label.value, "label's value")?;
+        }
+        let texts = [call.method, call.path, call.baggage, call.caller];
+        (CheckedLabels(labels), texts.map(|pointer| lossy(pointer)))
+    };
+    let call = Call::new().method(&method).path(&path).labels(&labels);
+    body(&call.baggage(&baggage).caller(&caller))
+}
+
+/// A text that the library made. Free it with quorate_text_free().
+#[repr(C)]
+pub struct quorate_text_t {
+    /// The text, with a NUL after it.
+    pub text: *const c_char,
+    /// Its length in bytes.
+    pub size: usize,
+}
+
+/// Runs an exported function whose result is a text, or NULL.
+///
+/// # Safety
+/// Both pointers are null or can be written to.
+unsafe fn text_entry<T: AsRef<str>>(
+    result: *mut *mut quorate_text_t,
+    error: *mut *mut quorate_error_t,
+    body: impl FnOnce() -> Result<Option<T>, Error>,
+) -> quorate_code_t {
+    // SAFETY: as the caller promises.
+    unsafe {
+        entry(error, || {
+            let place = place(result, "text")?;
+            if let Some(text) = body()? {
+                place.put(memory::own(|memory| quorate_text_t {
+                    text: memory::text(memory, text.as_ref()),
+                    size: text.as_ref().len(),
+                }));
+            }
+            Ok(())
+        })
+    }
+}
+
+/// Frees a text and sets the program's pointer to NULL. Does nothing with NULL.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn quorate_text_free(text: *mut *mut quorate_text_t) {
+    // SAFETY: as the crate's page asks of every caller.
+    plain((), || unsafe { memory::free(text) });
+}
+
+/// The value to send in the header `quorate-caller`: `namespace/name`, from the option `caller` or
+/// the first registration. NULL while the client has neither. Free it with quorate_text_free().
+///
+/// Errors: QUORATE_INVALID_ARGUMENT, QUORATE_FORKED.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn quorate_client_caller(
+    client: *const quorate_client_t,
+    caller: *mut *mut quorate_text_t,
+    error: *mut *mut quorate_error_t,
+) -> quorate_code_t {
+    // SAFETY: as the crate's page asks of every caller.
+    unsafe { text_entry(caller, error, || Ok(self::client(client)?.caller())) }
+}
+
+/// The service that a client certificate identifies, given as `size` bytes of DER. The certificate
+/// must have been verified. NULL if it names no service: the caller is then unnamed, whatever its
+/// header says. Free the name with quorate_text_free().
+///
+/// Errors: QUORATE_INVALID_ARGUMENT.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn quorate_certificate_caller(
+    der: *const c_void,
+    size: usize,
+    caller: *mut *mut quorate_text_t,
+    error: *mut *mut quorate_error_t,
+) -> quorate_code_t {
+    // SAFETY: as the crate's page asks of every caller.
+    unsafe {
+        text_entry(caller, error, || {
+            bytes(der, size, "certificate").map(quorate::caller_of_certificate_der)
+        })
+    }
+}
+
+/// The lane that a `baggage` header names, or NULL. `baggage` may be NULL. Free the lane with
+/// quorate_text_free().
+///
+/// Errors: QUORATE_INVALID_ARGUMENT.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn quorate_baggage_lane(
+    baggage: *const c_char,
+    lane: *mut *mut quorate_text_t,
+    error: *mut *mut quorate_error_t,
+) -> quorate_code_t {
+    // SAFETY: as the crate's page asks of every caller.
+    unsafe {
+        let baggage = lossy(baggage);
+        text_entry(lane, error, || Ok(baggage::lane(&baggage)))
+    }
+}
+
+/// A `baggage` header with `lane` in place of its own lane, or without one if `lane` is NULL.
+/// `baggage` may be NULL. Its other members are kept, up to 64 members and 8,192 bytes. If the
+/// result is empty, send no header. Free it with quorate_text_free().
+///
+/// Errors: QUORATE_INVALID_ARGUMENT.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn quorate_baggage_with_lane(
+    baggage: *const c_char,
+    lane: *const c_char,
+    header: *mut *mut quorate_text_t,
+    error: *mut *mut quorate_error_t,
+) -> quorate_code_t {
+    // SAFETY: as the crate's page asks of every caller.
+    unsafe {
+        text_entry(header, error, || {
+            let lane = optional_text(lane, "lane")?;
+            Ok(Some(baggage::with_lane(&lossy(baggage), lane)))
+        })
+    }
+}
