@@ -48,7 +48,7 @@ impl PolicyChange {
                 let line = format!("policy apply {}", file.path().display());
                 let applied = server.command(&line).await?;
                 if let Some(name) = revision {
-                    let revision = applied.get("revision");
+                    let revision = applied.pointer("/changes/0/revision");
                     let revision = revision.with_context(|| format!("no revision in {applied}"))?;
                     variables.set(name, variables.bytes(revision)?);
                 }
