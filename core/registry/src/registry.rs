@@ -397,6 +397,16 @@ impl Registry {
             == Some(self.plane.options.member_id)
     }
 
+    /// The nodes that keep a slot, the one that [`leads`](Self::leads) it first.
+    #[must_use]
+    pub fn replicas(&self, slot: u16) -> Vec<u64> {
+        let routes = self.plane.nodes.routes();
+        let route = routes.of(slot);
+        let mut replicas = route.replicas.clone();
+        replicas.sort_by_key(|node| Some(*node) != route.leader);
+        replicas
+    }
+
     /// What to tell a client before its session is refused, if this is no session node: where they are.
     #[must_use]
     pub fn referral(&self) -> Option<v1::SessionResponse> {

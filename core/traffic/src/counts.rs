@@ -27,6 +27,10 @@ pub trait Counts {
 
     /// The attempts in the buckets above that of `threshold`, which rounds the threshold up by at most 9 %.
     fn slower_than(&self, threshold: Duration) -> u64;
+
+    /// The histogram in buckets that double from 2^-10 to 2^5 seconds, and one without a bound: each upper bound with
+    /// its own count. These bounds are among the fine ones, so the counts are exact.
+    fn doubling_buckets(&self) -> Vec<(f64, u64)>;
 }
 
 impl Counts for TrafficCounts {
@@ -94,9 +98,7 @@ impl Counts for TrafficCounts {
             seen = seen.saturating_add(*count);
             seen >= rank
         })?;
-        // The bucket's geometric midpoint.
-        let seconds = latency::upper_bound(bucket) / (1.0f64 / 16.0).exp2();
-        Some(Duration::from_secs_f64(seconds))
+        Some(Duration::from_secs_f64(midpoint(bucket)))
     }
 
     fn slower_than(&self, threshold: Duration) -> u64 {
@@ -104,12 +106,27 @@ impl Counts for TrafficCounts {
         let slow = buckets(self).filter(|(bucket, _)| *bucket > last_fast);
         sum(slow.map(|(_, count)| count))
     }
+
+    fn doubling_buckets(&self) -> Vec<(f64, u64)> {
+        let bounds = (-10..=5).map(|power| 2f64.powi(power));
+        let mut coarse: Vec<_> = bounds.chain([f64::INFINITY]).map(|at| (at, 0u64)).collect();
+        for (bucket, count) in buckets(self) {
+            let index = coarse.partition_point(|(bound, _)| *bound < midpoint(bucket));
+            coarse[index].1 = coarse[index].1.saturating_add(count);
+        }
+        coarse
+    }
 }
 
 /// The buckets that exist and are not empty, with their counts.
 fn buckets(counts: &TrafficCounts) -> impl Iterator<Item = (usize, u64)> {
     let buckets = (counts.first_bucket as usize..BUCKETS).zip(counts.latency.iter().copied());
     buckets.filter(|(_, count)| *count > 0)
+}
+
+/// A bucket's geometric midpoint, in seconds.
+fn midpoint(bucket: usize) -> f64 {
+    latency::upper_bound(bucket) / (1.0f64 / 16.0).exp2()
 }
 
 /// The attempts that have a latency.

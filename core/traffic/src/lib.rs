@@ -1,5 +1,43 @@
-//! The call graph and its history, fleet ejection and fleet limits.
+//! The call graph and its history, fleet ejection and fleet limits. No I/O and no clock: times are Unix milliseconds
+//! that the caller passes in.
+//!
+//! ```text
+//! SDK ──report, demand──► Collector ──batch, each tick──► Replica (every replica of the service's slot)
+//!     ◄─ejections, share─ (session node) ◄──decisions──── (its primary)      ▲ queries, from any node
+//! ```
+//!
+//! - `counts`: arithmetic on outcomes and histograms; `sums`: bounded tables of them; `name`, `timing`: names and periods;
+//! - `report`: checks what a client sends; `collector`: adds it up; `totals`: the counters for Prometheus;
+//! - `replica`: receives batches; `graph`: the services of its slots; `history`: one service's frames;
+//! - `evidence`, `ejection`: who fails for many callers, and the list of ejected instances; `quota`: fleet limits;
+//! - `query`: a query's rows; `gather`: one response from many replicas; [`view`], [`dot`]: JSON and Graphviz.
 
+mod collector;
 mod counts;
+pub mod dot;
+mod ejection;
+mod evidence;
+mod gather;
+mod graph;
+mod history;
+mod name;
+mod query;
+mod quota;
+mod replica;
+mod report;
+mod sums;
+#[cfg(test)]
+mod tests;
+mod timing;
+mod totals;
+pub mod view;
 
+pub use collector::{Collector, Demand, Source};
 pub use counts::Counts;
+pub use gather::Gather;
+pub use name::{service_key, traffic_name};
+pub use query::{Period, Query, Selected, group_by, set_window};
+pub use replica::Replica;
+pub use report::{Report, Role};
+pub use timing::Timing;
+pub use totals::{Refusals, SeriesTotal, Totals};

@@ -30,7 +30,7 @@ use self::budget::Budget;
 pub(crate) use self::budget::Scope;
 use self::grpc::{Grpc, always, handlers};
 pub(crate) use self::http::{BrowserPolicy, Origins};
-use self::quorate::{access, admin, calls, certificates, policies, registry, standby};
+use self::quorate::{access, admin, calls, certificates, policies, registry, standby, traffic};
 pub(crate) use self::router::Router;
 use crate::service::Service;
 
@@ -42,6 +42,7 @@ pub(crate) fn router(service: &Service, browsers: &Arc<BrowserPolicy>, others: R
         .add_service(certificates::server(service.clone()))
         .add_service(policies::server(service.clone()))
         .add_service(standby::server(service.clone()))
+        .add_service(traffic::server(service.clone()))
         .add_service(admin::server(service.clone()));
     let routes = http::add(service, browsers, routes);
     let router = Router::before(

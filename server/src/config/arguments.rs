@@ -345,6 +345,12 @@ settings! {
           help_heading = "Timing", hide_env_values = true)]
     push_interval: Period,
 
+    /// How often SDKs report their calls, from 100ms to 1m. It is the resolution of recent traffic statistics; set the
+    /// same value on every member [default: 10s]
+    #[arg(long, env = "QUORATE_TRAFFIC_INTERVAL", value_name = "DURATION",
+          help_heading = "Timing", hide_env_values = true)]
+    traffic_interval: Period,
+
     /// Percentage of instances, per service and in total, that can be evicted for missed heartbeats at once; always
     /// at least 5 per service and 100 in total. Other expired instances stay listed until they return or the budget
     /// refills. 100% disables the limit [default: 15%]

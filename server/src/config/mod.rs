@@ -104,6 +104,7 @@ pub(crate) struct Config {
     pub(crate) registry_warm_up: Duration,
     /// Zero: every change is told at once.
     pub(crate) push_interval: Duration,
+    pub(crate) traffic_interval: Duration,
     /// `None`: whatever is silent goes.
     pub(crate) eviction_budget: Option<EvictionBudget>,
     pub(crate) drain_timeout: Duration,
@@ -238,6 +239,9 @@ impl Config {
             push_interval: settings
                 .push_interval
                 .map_or(Duration::from_millis(50), |period| period.0),
+            traffic_interval: settings
+                .traffic_interval
+                .map_or(Duration::from_secs(10), |period| period.0),
             eviction_budget: Some(EvictionBudget {
                 percent: settings.eviction_budget.map_or(15, |share| share.0),
                 refill: settings
@@ -347,6 +351,9 @@ impl Config {
         }
         if !WATCH_PROGRESS_INTERVALS.contains(&self.watch_progress_interval) {
             return Err("'watch-progress-interval' must be from 100ms to 24h".to_owned());
+        }
+        if !quorate_traffic::Timing::INTERVALS.contains(&self.traffic_interval) {
+            return Err("'traffic-interval' must be from 100ms to 1m".to_owned());
         }
         if self.push_interval > Duration::from_secs(10) {
             return Err("'push-interval' must be at most 10s".to_owned());

@@ -151,6 +151,7 @@ fn the_help_tells_the_defaults_as_they_are() {
         ),
         format!("{:?}", config.registry_warm_up),
         format!("{:?}", config.push_interval),
+        format!("{:?}", config.traffic_interval),
         format!("{}%", config.eviction_budget.unwrap().percent),
         format!("{:?}", config.eviction_budget.unwrap().refill),
         format!("{:?}", config.drain_timeout),

@@ -292,7 +292,12 @@ mod tests {
             limits: crate::member::limits::Limits::default(),
         };
         let stopping = CancellationToken::new();
-        let member = Member::new(node, store, Arc::new(NoPeers), options, stopping);
+        let registry = quorate_registry::Registry::new(
+            quorate_registry::RegistryOptions::new(1, 1, 1),
+            Arc::new(quorate_registry::SystemClock::new()),
+        );
+        let traffic = crate::member::Traffic::alone(&registry);
+        let member = Member::new(node, store, Arc::new(NoPeers), traffic, options, stopping);
         let grant = LeaseGrant {
             id: 7,
             ttl_seconds: 100,

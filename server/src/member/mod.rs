@@ -14,6 +14,7 @@ mod reconfig_check;
 mod report;
 pub(crate) mod stall;
 pub(crate) mod standby;
+pub(crate) mod traffic;
 pub(crate) mod v2;
 pub(crate) mod versions;
 
@@ -45,6 +46,7 @@ use crate::executor;
 use crate::member::blocking::away;
 use crate::member::hash_check::Hashed;
 use crate::member::stall::Pulse;
+use crate::member::traffic::Traffic;
 use crate::status;
 use crate::version::{self, ClusterVersion};
 
@@ -123,6 +125,7 @@ struct Inner {
     store: Store,
     /// The way to the other members.
     peers: Arc<dyn Peers>,
+    traffic: Traffic,
     options: MemberOptions,
     /// Ends what would otherwise wait for long: watches, keep-alives, queues for a lock.
     stopping: CancellationToken,
@@ -160,6 +163,7 @@ impl Member {
         node: Node,
         store: Store,
         peers: Arc<dyn Peers>,
+        traffic: Traffic,
         options: MemberOptions,
         stopping: CancellationToken,
     ) -> Self {
@@ -167,6 +171,7 @@ impl Member {
             node,
             store,
             peers,
+            traffic,
             options,
             stopping,
             draining: CancellationToken::new(),
@@ -177,6 +182,10 @@ impl Member {
             chores: TaskTracker::new(),
             background: tokio::runtime::Handle::current(),
         }))
+    }
+
+    pub(crate) fn traffic(&self) -> &Traffic {
+        &self.0.traffic
     }
 
     proposals! {

@@ -137,6 +137,7 @@ fn request_bytes(request: &PeerRequest) -> usize {
         PeerRequest::Forward(forward) => forward.batch.len(),
         PeerRequest::Registry(registry) => registry.encoded_len(),
         PeerRequest::Detour(detour) => detour.encoded_len(),
+        PeerRequest::TrafficBatch(batch) => batch.encoded_len(),
         PeerRequest::LeaseRenew(renew) => renew.encoded_len(),
         _ => 64,
     }

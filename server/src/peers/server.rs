@@ -345,6 +345,9 @@ impl PeerDoor {
             Some(Body::Registry(request)) => {
                 peer_answer::Body::Registry(self.registry.answer(from, request))
             }
+            Some(
+                body @ (Body::TrafficBatch(_) | Body::TrafficQuery(_) | Body::TrafficFetch(_)),
+            ) => Box::pin(self.member.traffic().answer(from, body)).await,
             Some(Body::Detour(detour)) => self.pass_on(detour).await,
             Some(body) => match self.member.rejects_join(from, &body) {
                 Some(rejection) => rejection,

@@ -27,13 +27,14 @@ use crate::listener::client_threads::ClientThreads;
 use crate::listener::connection_limit::ConnectionLimit;
 use crate::listener::{self, Addresses, Listeners, descriptors};
 use crate::member::Member;
+use crate::member::traffic::Traffic;
 use crate::monitoring;
 use crate::peers::{self, Admission, Party, PeerLinks};
 use crate::service::{Service, V2Service};
 use crate::tasks::{
     auth_copy, cluster_version, compaction, corruption_check, credentials, lease_expiry,
     peer_address, persistent_instances, policy_delivery, quota_alarm, registry_expiry,
-    registry_replication, registry_rights, slot_placement, v2_upkeep, voter_warning,
+    registry_replication, registry_rights, slot_placement, traffic, v2_upkeep, voter_warning,
 };
 
 /// Over how long clients spread their return after a drain notice.
@@ -90,7 +91,21 @@ impl Server {
             identity.restored_from,
             data_dir.peer_marks(),
         );
-        let member = Member::new(node, store, peers, options, stopping.clone());
+        let is_alone = matches!(&node.status().members[..], [_]);
+        let registry = Registry::new(
+            registry_options(config, &options, data_dir, is_alone),
+            Arc::new(SystemClock::new()),
+        );
+        let (id, interval) = (options.member_id, config.traffic_interval);
+        let traffic = Traffic::new(id, interval, &registry, Arc::clone(&peers));
+        let member = Member::new(
+            node,
+            store,
+            peers,
+            traffic.clone(),
+            options,
+            stopping.clone(),
+        );
         cluster_version::adopt(&member, data_dir)?;
         let auth = Auth::new(
             member.store().auth().clone(),
@@ -98,11 +113,6 @@ impl Server {
             &config.auth,
         )
         .map_err(|why| Failure::new(Exit::Usage, why))?;
-        let is_alone = matches!(&member.node().status().members[..], [_]);
-        let registry = Registry::new(
-            registry_options(config, member.options(), data_dir, is_alone),
-            Arc::new(SystemClock::new()),
-        );
         let mut keepers = JoinSet::new();
         keepers.spawn(history_check::admit(member.clone(), Arc::clone(&admission)));
         keepers.spawn(auth_copy::await_copy(
@@ -135,6 +145,8 @@ impl Server {
         keepers.spawn(cluster_version::raise(member.clone()));
         keepers.spawn(lease_expiry::keep(member.clone()));
         keepers.spawn(v2_upkeep::keep(member.clone()));
+        keepers.spawn(traffic::exchange(traffic.clone(), registry.clone()));
+        keepers.spawn(traffic::fetch_history(traffic));
         keepers.spawn(registry_expiry::sweep(registry.clone()));
         keepers.spawn(voter_warning::watch(member.clone()));
         let listening = listeners.addresses.peers.clone();

@@ -38,7 +38,7 @@ impl Service {
     pub(crate) fn new(member: Member, registry: Registry, auth: Auth) -> Self {
         Self(Arc::new(Parts {
             admin: Admin::new(member.clone(), registry.clone()),
-            registry: RegistryService::new(registry, auth.clone(), {
+            registry: RegistryService::new(registry, member.traffic().clone(), auth.clone(), {
                 let member = member.clone();
                 move || member.has_leader()
             }),

@@ -8,6 +8,7 @@
 //! - `registry`, `session`: registration and discovery; `admin`: operators' changes to the registry;
 //! - `policies`: traffic policies;
 //! - `access`: rights on services; `audit`: the record of who changed what; `standby`: mirrors and promotion;
+//! - `traffic`: queries of traffic statistics;
 //! - `wait_queue`, `key_events`: the queue behind locks and elections.
 
 mod access;
@@ -30,6 +31,7 @@ mod registry;
 mod registry_admission;
 mod session;
 mod standby;
+mod traffic;
 mod v2;
 mod wait_queue;
 mod watch;

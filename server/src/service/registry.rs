@@ -94,6 +94,12 @@ impl RegistryService {
         };
         let asking = registry.ask_owners(&mut response.stories);
         drop(tokio::time::timeout(OWNER_TIMEOUT, asking).await);
+        let (traffic, _) = self.admit_traffic(caller)?;
+        for story in &mut response.stories {
+            let service = convert::service_key(story.service.as_ref())?;
+            let mut ejections = traffic.ejections(service).await.into_iter();
+            story.ejection = ejections.find(|ejection| ejection.id == story.id);
+        }
         Ok(response)
     }
 

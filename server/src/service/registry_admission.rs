@@ -14,6 +14,7 @@ use tonic::metadata::MetadataValue;
 
 use super::Caller;
 use crate::auth::{Auth, Identity};
+use crate::member::traffic::Traffic;
 use crate::printable::printable;
 use crate::status::from_error;
 
@@ -24,6 +25,7 @@ pub(super) const ALL_NAMESPACES: &str = "*";
 #[derive(Clone)]
 pub(crate) struct RegistryService {
     registry: Registry,
+    traffic: Traffic,
     auth: Auth,
     /// Without a leader, this member may lack a newer user or grant.
     has_leader: Arc<dyn Fn() -> bool + Send + Sync>,
@@ -32,11 +34,13 @@ pub(crate) struct RegistryService {
 impl RegistryService {
     pub(crate) fn new(
         registry: Registry,
+        traffic: Traffic,
         auth: Auth,
         has_leader: impl Fn() -> bool + Send + Sync + 'static,
     ) -> Self {
         Self {
             registry,
+            traffic,
             auth,
             has_leader: Arc::new(has_leader),
         }
@@ -97,6 +101,11 @@ impl RegistryService {
     /// Admits a request about many services, or a stream. The operation checks each service with the [`User`].
     pub(super) fn admit_user(&self, caller: &Caller) -> Result<(&Registry, User), Error> {
         Ok((&self.registry, self.user(caller)?))
+    }
+
+    /// As [`admit_user`](Self::admit_user), for traffic statistics.
+    pub(super) fn admit_traffic(&self, caller: &Caller) -> Result<(&Traffic, User), Error> {
+        Ok((&self.traffic, self.user(caller)?))
     }
 }
 

@@ -14,5 +14,6 @@ pub(crate) mod registry_expiry;
 pub(crate) mod registry_replication;
 pub(crate) mod registry_rights;
 pub(crate) mod slot_placement;
+pub(crate) mod traffic;
 pub(crate) mod v2_upkeep;
 pub(crate) mod voter_warning;

@@ -23,6 +23,7 @@ mod registration;
 mod services;
 #[cfg(test)]
 mod tests;
+mod traffic;
 mod websocket;
 
 use std::sync::Arc;
@@ -75,6 +76,10 @@ fn add_registry(registry: &RegistryService, origins: &Origins, routes: Routes) -
             "/v1/services/{service}/instances/{instance}/heartbeat",
             post(instances::heartbeat),
         ),
+        ("/v1/traffic", get(traffic::list)),
+        ("/v1/traffic/{service}", get(traffic::get)),
+        ("/v1/graph", get(traffic::graph)),
+        ("/v1/graph/{service}", get(traffic::neighbours)),
         ("/v1/openapi.json", get(reference)),
     ];
     let registry = registry.clone();

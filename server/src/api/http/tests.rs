@@ -24,7 +24,12 @@ fn registry() -> Registry {
 fn door(registry: &Registry, origins: &[&'static str]) -> Routes {
     let origins = origins.iter().copied().map(http::HeaderValue::from_static);
     add_registry(
-        &RegistryService::new(registry.clone(), crate::auth::Auth::disabled(), || true),
+        &RegistryService::new(
+            registry.clone(),
+            crate::member::traffic::Traffic::alone(registry),
+            crate::auth::Auth::disabled(),
+            || true,
+        ),
         &Origins::new(origins),
         Routes::default(),
     )

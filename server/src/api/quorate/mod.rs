@@ -7,3 +7,4 @@ pub(super) mod certificates;
 pub(super) mod policies;
 pub(super) mod registry;
 pub(super) mod standby;
+pub(super) mod traffic;

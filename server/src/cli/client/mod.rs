@@ -40,6 +40,7 @@ mod standby;
 mod status;
 mod survey;
 mod token;
+mod traffic;
 mod user;
 mod variables;
 mod wait;
@@ -155,6 +156,12 @@ pub(crate) enum ClientCommand {
     /// Show an instance's state and history, including why it is down or gone
     #[command(after_help = why::EXAMPLES)]
     Why(why::WhyArguments),
+    /// Show the rate, errors and latency of services, live
+    #[command(after_help = traffic::top::EXAMPLES)]
+    Top(traffic::top::TopArguments),
+    /// Show which services call each other
+    #[command(after_help = traffic::graph::EXAMPLES)]
+    Graph(traffic::graph::GraphArguments),
     /// Register an instance while a command runs, or until interrupted
     #[command(after_help = register::EXAMPLES)]
     Register(Box<With<register::RegisterArguments>>),
@@ -276,6 +283,8 @@ async fn answer(command: ClientCommand) -> Ending {
         ClientCommand::Services(with) => with.run(services::services).await,
         ClientCommand::Instances(with) => services::instances(with).await,
         ClientCommand::Why(arguments) => why::run(arguments).await,
+        ClientCommand::Top(arguments) => Box::pin(traffic::top::run(arguments)).await,
+        ClientCommand::Graph(arguments) => Box::pin(traffic::graph::run(arguments)).await,
         ClientCommand::Register(with) => Box::pin(with.run(register::run)).await,
         ClientCommand::Deregister(arguments) => deregister::run(arguments).await,
         ClientCommand::Persistent(arguments) => persistent::run(arguments).await,

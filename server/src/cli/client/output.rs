@@ -121,7 +121,7 @@ fn cannot_print(error: &std::io::Error) -> Failure {
     Failure::new(Exit::Failed, format!("cannot write to stdout: {error}"))
 }
 
-fn table(columns: &[&str], rows: &[Vec<Value>]) -> String {
+pub(super) fn table(columns: &[&str], rows: &[Vec<Value>]) -> String {
     let mut table = Table::new();
     table.load_style(presets::NOTHING);
     let columns: Vec<Column> = columns.iter().map(|name| Column::named(name)).collect();

@@ -1,17 +1,18 @@
 //! `quorate why`: why an instance is gone, or there.
 
-use std::time::{SystemTime, UNIX_EPOCH};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use clap::Args;
 use quorate_proto::convert;
 use quorate_proto::v1::r#override::Effect;
 use quorate_proto::v1::{
-    Instance, InstanceEvent, InstanceEventKind, InstanceOwner, InstanceStatus, InstanceStory,
-    ProbeFailure, Signature,
+    FleetEjection, Instance, InstanceEvent, InstanceEventKind, InstanceOwner, InstanceStatus,
+    InstanceStory, ProbeFailure, Signature,
 };
 use serde_json::Value;
 
 use super::output::Printer;
+use super::readable::duration;
 use super::registry_calls::{OUT_OF_SERVICE, PENDING, explain};
 use super::{Connection, Ending};
 use crate::failure::{Exit, Failure};
@@ -25,7 +26,8 @@ Examples:
       The same for the instances of web on this port, on any host
 
 The history is kept in memory on the replicas. It covers the latest events of each service, and removals for \
-ten minutes. The row with a status is the present; overrides and the output of the last failed probe follow it.";
+ten minutes. The row with a status is the present; an ejection, overrides and the output of the last failed \
+probe follow it.";
 
 #[derive(Args, Debug)]
 pub(crate) struct WhyArguments {
@@ -104,6 +106,7 @@ fn rows(stories: &[InstanceStory], now: u64) -> Vec<Vec<Value>> {
     let any_exists = stories.iter().any(exists);
     for story in stories.iter().filter(|one| exists(one) || !any_exists) {
         entries.push((story, present(story, now)));
+        entries.extend(story.ejection.iter().map(|one| (story, ejection(one))));
         entries.extend(story.probe_failure.iter().map(|one| (story, probe(one))));
         entries.extend(overrides(story).map(|entry| (story, entry)));
     }
@@ -179,10 +182,31 @@ fn as_consumers_see(story: &InstanceStory, instance: &Instance) -> (&'static str
     }
     let effect = match (instance.status(), weight) {
         (InstanceStatus::Up, 0) => "up with weight 0, so it gets no requests".to_owned(),
+        (InstanceStatus::Up, _) if story.ejection.is_some() => "up, but ejected".to_owned(),
         (InstanceStatus::Up, _) => format!("up with weight {weight}"),
         _ => format!("{own}, so it gets no requests"),
     };
     (own, effect)
+}
+
+fn ejection(ejection: &FleetEjection) -> Entry {
+    let peers = match &*ejection.subset {
+        "" => "the other instances".to_owned(),
+        subset => format!("the others in {subset}"),
+    };
+    Entry {
+        at_ms: ejection.since_ms,
+        event: "ejected",
+        reason: Some("outlier"),
+        status: None,
+        meaning: format!(
+            "callers avoid it for {} more: at least {} of them saw it fail, and {:.0}% of its calls failed, against {:.0}% at {peers}",
+            duration(Duration::from_millis(ejection.remaining_ms.into())),
+            ejection.callers,
+            ejection.error_ratio * 100.0,
+            ejection.peer_error_ratio * 100.0,
+        ),
+    }
 }
 
 fn probe(failure: &ProbeFailure) -> Entry {

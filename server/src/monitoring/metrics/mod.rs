@@ -12,6 +12,7 @@ mod sheet;
 mod standby;
 mod store;
 mod tls;
+mod traffic;
 
 use std::fmt;
 
@@ -33,6 +34,7 @@ struct Scrape {
     watched: Watched,
     /// `None` for a stranger.
     user: Option<User>,
+    replica: traffic::ReplicaState,
 }
 
 pub(super) async fn metrics(
@@ -41,7 +43,12 @@ pub(super) async fn metrics(
 ) -> Result<impl IntoResponse, StatusCode> {
     let mut registry = Registry::default();
     let user = User::of(&watched.auth, &caller).ok();
-    registry.register_collector(Box::new(Scrape { watched, user }));
+    let replica = watched.replica_state().await;
+    registry.register_collector(Box::new(Scrape {
+        watched,
+        user,
+        replica,
+    }));
     let mut text = String::new();
     match prometheus_text::encode(&mut text, &registry) {
         Ok(()) => Ok(([(CONTENT_TYPE, prometheus_text::CONTENT_TYPE)], text)),
@@ -59,6 +66,7 @@ impl Collector for Scrape {
         watched.available_plane(&mut sheet)?;
         watched.slots(&mut sheet)?;
         watched.services(self.user.as_ref(), &mut sheet)?;
+        watched.traffic(&self.replica, self.user.as_ref(), &mut sheet)?;
         watched.consensus(&mut sheet)?;
         watched.peers(&mut sheet)?;
         watched.store(&mut sheet)?;

@@ -90,6 +90,22 @@ impl Sheet<'_> {
         Ok(())
     }
 
+    /// Histograms given by their sum, and their buckets' upper bounds and own counts.
+    pub(super) fn bucket_histograms(
+        &mut self,
+        name: &str,
+        help: &str,
+        series: impl IntoIterator<Item = (impl EncodeLabelSet, f64, Vec<(f64, u64)>)>,
+    ) -> fmt::Result {
+        let mut family = self.describe(name, help, MetricType::Histogram)?;
+        for (labels, sum, buckets) in series {
+            let count = buckets.iter().map(|(_, count)| count).sum();
+            let mut encoder = family.encode_family(&labels)?;
+            encoder.encode_histogram::<NoLabelSet>(sum, count, &buckets, None)?;
+        }
+        Ok(())
+    }
+
     /// Histograms in Prometheus' default buckets, which are ours from 5 ms on.
     pub(super) fn default_bucket_histograms(
         &mut self,
@@ -97,16 +113,14 @@ impl Sheet<'_> {
         help: &str,
         series: impl IntoIterator<Item = (impl EncodeLabelSet, Distribution)>,
     ) -> fmt::Result {
-        let mut family = self.describe(name, help, MetricType::Histogram)?;
-        for (labels, value) in series {
+        let series = series.into_iter().map(|(labels, value)| {
             let mut buckets = value.buckets();
             let finer = buckets.partition_point(|(bound, _)| *bound < 0.005);
             let merged: u64 = buckets.drain(..finer).map(|(_, count)| count).sum();
             buckets[0].1 += merged;
-            let (sum, mut encoder) = (value.sum().as_secs_f64(), family.encode_family(&labels)?);
-            encoder.encode_histogram::<NoLabelSet>(sum, value.count(), &buckets, None)?;
-        }
-        Ok(())
+            (labels, value.sum().as_secs_f64(), buckets)
+        });
+        self.bucket_histograms(name, help, series)
     }
 
     fn describe<'s>(

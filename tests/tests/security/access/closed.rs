@@ -121,6 +121,7 @@ fn rpcs() -> BTreeMap<String, (Rule, Vec<u8>)> {
     rule!(Right, "quorate.v1.Registry", "Discover WatchService", v1::DiscoverRequest { service: service("web") });
     rule!(Right, "quorate.v1.Registry", "ListServices");
     rule!(Right, "quorate.v1.Registry", "Explain", v1::ExplainRequest { id: "i" });
+    rule!(Right, "quorate.v1.Traffic", "Query");
     rule!(User, "quorate.v1.RegistryAdmin", "Slots ClusterVersion ClusterStatus");
     rule!(Right, "quorate.v1.RegistryAdmin", "Decisions");
     rule!(Right, "quorate.v1.RegistryAdmin", "ChangeSlots", v1::ChangeSlotsRequest { change: v1::change_slots_request::Change::Replicas(3) });
@@ -162,6 +163,9 @@ fn session_commands() -> Vec<(&'static str, Rule, Command)> {
         ("identify", Rule::User, Command::Identify(Default::default())),
         ("unwatch_policy", Rule::User, Command::UnwatchPolicy(message!(v1::SessionUnwatchPolicy { service: service("web") }))),
         ("confirm_policy", Rule::User, Command::ConfirmPolicy(message!(v1::SessionConfirmPolicy { service: service("web") }))),
+        // These are cut down to the services that the user has a right to.
+        ("traffic", Rule::User, Command::Traffic(Default::default())),
+        ("demand", Rule::User, Command::Demand(Default::default())),
         ("heartbeat", Rule::User, Command::Heartbeat(Default::default())),
         ("close", Rule::User, Command::Close(Default::default())),
     ]
@@ -198,6 +202,10 @@ const ROUTES: &[(&str, &str, Rule)] = &[
     ("/v1/services", "GET", Rule::Right),
     ("/v1/services/{service}", "GET", Rule::Right),
     ("/v1/services/{service}/events", "GET", Rule::Right),
+    ("/v1/traffic", "GET", Rule::Right),
+    ("/v1/traffic/{service}", "GET", Rule::Right),
+    ("/v1/graph", "GET", Rule::Right),
+    ("/v1/graph/{service}", "GET", Rule::Right),
     (
         "/v1/services/{service}/instances/{instance}",
         "GET PUT DELETE",

@@ -28,6 +28,7 @@ fn contradiction(reference: &Value, schema: &Value, value: &Value) -> Option<Str
                 "array" => value.is_array(),
                 "string" => value.is_string(),
                 "boolean" => value.is_boolean(),
+                "number" => value.is_number(),
                 "integer" => value.is_u64(),
                 other => panic!("the test does not know the type {other}"),
             },

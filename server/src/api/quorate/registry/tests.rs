@@ -29,7 +29,12 @@ async fn start(open_within: Duration) -> Running {
     let clock = Arc::new(SystemClock::new());
     let registry = Registry::new(RegistryOptions::new(1, 2, 3), clock);
     let door = RegistryServer::new(RegistryApi {
-        service: RegistryService::new(registry.clone(), crate::auth::Auth::disabled(), || true),
+        service: RegistryService::new(
+            registry.clone(),
+            crate::member::traffic::Traffic::alone(&registry),
+            crate::auth::Auth::disabled(),
+            || true,
+        ),
         open_timeout: open_within,
     });
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();

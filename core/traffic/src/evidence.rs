@@ -1,0 +1,201 @@
+//! Finds the instances that fail for many callers.
+//!
+//! An instance is an outlier if, over any of the last one to six intervals, three client processes saw it fail, and its
+//! error ratio exceeds that of its peers both by a margin and significantly. The short windows matter because callers'
+//! own circuit breakers leave a broken instance few calls beside its long healthy past.
+
+use std::collections::{HashMap, HashSet};
+
+use quorate_proto::v1::{InstanceEvidence, InstanceTraffic, TrafficCounts, TrafficEvidence};
+use quorate_types::ServiceKey;
+
+use crate::counts::Counts;
+use crate::sums::{MAX_INSTANCES, MAX_SERIES, Table};
+
+const WINDOWS: usize = 6;
+const MIN_WITNESSES: usize = 3;
+const MAX_WITNESSES: usize = 16;
+const MIN_ERRORS: f64 = 5.0;
+/// The error ratio that makes a client a witness, and by which an outlier exceeds its peers.
+const MARGIN: f64 = 0.2;
+/// ln(10^6): the log-likelihood ratio (G-test) that separates an outlier from bad luck.
+const SIGNIFICANCE: f64 = 13.8;
+/// One report weighs at most as much as this many calls to an instance.
+const MAX_WEIGHT: f64 = 20.0;
+
+/// The instances of a report, each once. None if most of them failed: then the caller itself is the outlier.
+pub(crate) fn credible(instances: &[InstanceTraffic]) -> Vec<(&str, &TrafficCounts)> {
+    let mut seen = HashSet::with_capacity(instances.len());
+    let called = instances.iter().filter_map(|one| {
+        let counts = one.counts.as_ref()?;
+        (counts.error_ratio().is_some() && seen.insert(&one.id)).then_some((&*one.id, counts))
+    });
+    let mut called: Vec<_> = called.collect();
+    let failing = called.iter().filter(|(_, counts)| is_failing(counts));
+    if called.len() > 1 && 2 * failing.count() > called.len() {
+        called.clear();
+    }
+    called
+}
+
+fn is_failing(counts: &TrafficCounts) -> bool {
+    counts.error_ratio().is_some_and(|ratio| ratio >= MARGIN)
+}
+
+/// Adds one client's experience of an instance.
+pub(crate) fn testify(sum: &mut InstanceEvidence, client: u64, counts: &TrafficCounts) {
+    let weight = ((counts.calls() - counts.cancelled) as f64).min(MAX_WEIGHT);
+    sum.calls += weight;
+    sum.errors += weight * counts.error_ratio().unwrap_or(0.0);
+    let witnesses = &mut sum.witnesses;
+    if is_failing(counts) && witnesses.len() < MAX_WITNESSES && !witnesses.contains(&client) {
+        witnesses.push(client);
+    }
+}
+
+#[derive(Clone, Copy, Default)]
+struct Tally {
+    calls: f64,
+    errors: f64,
+}
+
+impl Tally {
+    fn add(&mut self, other: Self) {
+        self.calls += other.calls;
+        self.errors += other.errors;
+    }
+
+    fn ratio(self) -> f64 {
+        (self.errors / self.calls).clamp(0.0, 1.0)
+    }
+
+    /// Of these outcomes, if their error ratio is the true one.
+    fn log_likelihood(self) -> f64 {
+        let term = |part: f64| if part > 0.0 { part * part.ln() } else { 0.0 };
+        self.calls * (term(self.ratio()) + term(1.0 - self.ratio()))
+    }
+}
+
+#[derive(Default)]
+struct Record {
+    /// Of the last one, two, ... intervals.
+    windows: [Tally; WINDOWS],
+    /// Clients, and how many intervals ago each last saw it fail.
+    witnesses: Vec<(u64, usize)>,
+}
+
+/// Why an instance is an outlier.
+pub(crate) struct Finding {
+    pub(crate) witnesses: usize,
+    pub(crate) error_ratio: f64,
+    pub(crate) peer_error_ratio: f64,
+}
+
+/// The recent evidence about all services of a node's slots.
+#[derive(Default)]
+pub(crate) struct Evidence {
+    services: HashMap<ServiceKey, Table<String, Record>>,
+    records: usize,
+}
+
+impl Evidence {
+    pub(crate) fn add(&mut self, key: ServiceKey, evidence: TrafficEvidence) {
+        let mut room = MAX_SERIES - self.records;
+        if evidence.instances.is_empty() || (room == 0 && !self.services.contains_key(&key)) {
+            return;
+        }
+        let records = self.services.entry(key).or_default();
+        for InstanceEvidence {
+            id,
+            calls,
+            errors,
+            witnesses,
+        } in evidence.instances
+        {
+            let record = records.entry(Some(id), MAX_INSTANCES, &mut room);
+            for window in &mut record.windows {
+                window.add(Tally { calls, errors });
+            }
+            for client in witnesses {
+                record.witnesses.retain(|(known, _)| *known != client);
+                record.witnesses.insert(0, (client, 0));
+                record.witnesses.truncate(MAX_WITNESSES);
+            }
+        }
+        self.records = MAX_SERIES - room;
+    }
+
+    /// Begins a new interval.
+    pub(crate) fn age(&mut self) {
+        self.services.retain(|_, records| {
+            records.series.retain(|_, record| {
+                record.windows.rotate_right(1);
+                record.windows[0] = Tally::default();
+                record.witnesses.retain_mut(|(_, age)| {
+                    *age += 1;
+                    *age < WINDOWS
+                });
+                record.windows[WINDOWS - 1].calls > 0.0
+            });
+            !records.series.is_empty()
+        });
+        self.records = self.services.values().map(|one| one.series.len()).sum();
+    }
+
+    /// The services in which an instance has enough witnesses.
+    pub(crate) fn suspects(&self) -> impl Iterator<Item = &ServiceKey> {
+        let is_suspect = |record: &Record| record.witnesses.len() >= MIN_WITNESSES;
+        let services = self.services.iter();
+        services.filter_map(move |(key, all)| all.series.values().any(is_suspect).then_some(key))
+    }
+
+    /// Forgets an instance, so that it starts afresh after an ejection.
+    pub(crate) fn forget(&mut self, key: &ServiceKey, id: &str) {
+        if let Some(records) = self.services.get_mut(key) {
+            records.series.remove(id);
+        }
+    }
+
+    /// The outliers among instances that should behave alike.
+    pub(crate) fn outliers<'a>(
+        &self,
+        key: &ServiceKey,
+        group: impl Iterator<Item = &'a str>,
+    ) -> Vec<(&'a str, Finding)> {
+        let records = self.services.get(key);
+        let group = group.filter_map(|id| Some((id, records?.series.get(id)?)));
+        let group: Vec<_> = group.collect();
+        let mut totals = [Tally::default(); WINDOWS];
+        for (_, record) in &group {
+            for (total, window) in totals.iter_mut().zip(record.windows) {
+                total.add(window);
+            }
+        }
+        let outliers = group.into_iter().filter_map(|(id, record)| {
+            let mut findings = (0..WINDOWS).filter_map(|age| judge(record, age, totals[age]));
+            Some((id, findings.next()?))
+        });
+        outliers.collect()
+    }
+}
+
+/// Compares an instance with the rest of its group, over the last `age + 1` intervals.
+fn judge(record: &Record, age: usize, group: Tally) -> Option<Finding> {
+    let own = record.windows[age];
+    let peers = Tally {
+        calls: group.calls - own.calls,
+        errors: group.errors - own.errors,
+    };
+    let witnesses = record.witnesses.iter().filter(|(_, ago)| *ago <= age);
+    let witnesses = witnesses.count();
+    let is_outlier = witnesses >= MIN_WITNESSES
+        && own.errors >= MIN_ERRORS
+        && peers.calls >= 1.0
+        && own.ratio() >= peers.ratio() + MARGIN
+        && own.log_likelihood() + peers.log_likelihood() - group.log_likelihood() >= SIGNIFICANCE;
+    is_outlier.then(|| Finding {
+        witnesses,
+        error_ratio: own.ratio(),
+        peer_error_ratio: peers.ratio(),
+    })
+}

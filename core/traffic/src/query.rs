@@ -1,0 +1,364 @@
+//! A query at one replica: selects frames, and adds them up to rows.
+
+use std::ops::Bound;
+use std::time::Duration;
+
+use quorate_proto::v1::{
+    FleetEjection, ServiceStatistics, ServiceTraffic, TrafficCounts, TrafficName, TrafficPoint,
+    TrafficQuery, TrafficRow, TrafficSlotAnswer,
+};
+use quorate_types::{Error, ErrorCode, SLOTS, ServiceKey, input};
+
+use crate::counts::Counts;
+use crate::graph::{Graph, NOT_KEPT, PAGE_BYTES, Subscribers};
+use crate::history::Frame;
+use crate::name::{order, traffic_name};
+use crate::sums::{MAX_EDGES, MAX_INSTANCES, Sums, Table};
+use crate::timing::{RETENTION, Timing};
+
+const DEFAULT_LIMIT: usize = 100;
+const MAX_LIMIT: usize = 1_000;
+const DEFAULT_INTERVALS: u64 = 6;
+
+/// The time that a query covers.
+#[derive(Clone, Copy, Debug)]
+pub enum Period {
+    /// The latest whole report intervals; six if it is zero.
+    Last(Duration),
+    /// Only calls made after this Unix time, in milliseconds.
+    Since(u64),
+}
+
+/// Sets a query's window; `None` is the default.
+pub fn set_window(query: &mut TrafficQuery, window: Option<Duration>) {
+    let millis = |window: Duration| u64::try_from(window.as_millis()).unwrap_or(u64::MAX);
+    query.window_ms = window.map_or(0, millis);
+}
+
+/// Groups a query by the dimensions in a list that a person has typed.
+///
+/// # Errors
+/// `InvalidArgument` for an unknown dimension.
+pub fn group_by(query: &mut TrafficQuery, list: &str) -> Result<(), Error> {
+    for word in input::list(list) {
+        let is = |name| input::is_name(word.strip_suffix(['s', 'S']).unwrap_or(word), name);
+        match () {
+            () if is("service") => {}
+            () if is("caller") => query.by_caller = true,
+            () if is("route") => query.by_route = true,
+            () if is("subset") => query.by_subset = true,
+            () if is("instance") => query.by_instance = true,
+            () => {
+                return Err(Error::new(
+                    ErrorCode::InvalidArgument,
+                    format!(
+                        "cannot group by {word:?}; use service, caller, route, subset or instance"
+                    ),
+                ));
+            }
+        }
+    }
+    Ok(())
+}
+
+/// A valid query.
+#[derive(Clone, Debug)]
+pub struct Query {
+    wire: TrafficQuery,
+    scope: Scope,
+    after: Option<ServiceKey>,
+}
+
+#[derive(Clone, Debug)]
+enum Scope {
+    All,
+    Namespace(String),
+    Service(ServiceKey),
+}
+
+impl Query {
+    /// Checks a query.
+    ///
+    /// # Errors
+    /// `InvalidArgument` for a bad name, a window over an hour, or options that exclude each other.
+    pub fn new(wire: TrafficQuery) -> Result<Self, Error> {
+        let invalid = |message: &str| Err(Error::new(ErrorCode::InvalidArgument, message));
+        let scope = match (&*wire.namespace, &*wire.service) {
+            ("*", "") => Scope::All,
+            (namespace, "") => {
+                Scope::Namespace(ServiceKey::new(namespace, "_")?.namespace().into())
+            }
+            (namespace, service) => Scope::Service(ServiceKey::new(namespace, service)?),
+        };
+        if wire.window_ms > RETENTION {
+            return invalid("the window is longer than the history; use 1h or less");
+        }
+        if wire.window_ms > 0 && wire.since_ms > 0 {
+            return invalid("a query has either a window or a start time, not both");
+        }
+        if wire.by_instance && (wire.by_caller || wire.by_route || wire.by_subset) {
+            return invalid(
+                "statistics by instance are not kept per caller, route or subset; group by instance alone",
+            );
+        }
+        if wire.neighbours && (wire.service.is_empty() || wire.by_instance) {
+            return invalid("neighbours need a service, and cannot be grouped by instance");
+        }
+        let after = wire.after.as_ref();
+        let after = after.map(|name| ServiceKey::new(&name.namespace, &name.name));
+        Ok(Self {
+            after: after.transpose()?,
+            scope,
+            wire,
+        })
+    }
+
+    /// The query as it was given.
+    #[must_use]
+    pub fn wire(&self) -> &TrafficQuery {
+        &self.wire
+    }
+
+    /// The service that it names, if any.
+    #[must_use]
+    pub fn service(&self) -> Option<&ServiceKey> {
+        match &self.scope {
+            Scope::Service(key) => Some(key),
+            Scope::All | Scope::Namespace(_) => None,
+        }
+    }
+
+    pub(crate) fn limit(&self) -> usize {
+        match self.wire.limit {
+            0 => DEFAULT_LIMIT,
+            limit => MAX_LIMIT.min(limit as usize),
+        }
+    }
+
+    /// The slots that can hold a part of the result.
+    pub(crate) fn slots(&self) -> Vec<u32> {
+        match self.service().filter(|_| !self.wire.neighbours) {
+            Some(key) => vec![key.slot().number().into()],
+            None => (0..SLOTS.into()).collect(),
+        }
+    }
+
+    pub(crate) fn select(
+        &self,
+        graph: &Graph,
+        slots: &[u32],
+        timing: Timing,
+        ejections: impl Fn(&ServiceKey) -> Vec<FleetEjection>,
+    ) -> Selected {
+        let to = graph.closed;
+        let from = match (self.wire.since_ms, self.wire.window_ms) {
+            (0, 0) => to.saturating_sub(DEFAULT_INTERVALS * timing.interval),
+            (0, window) => timing.floor(to.saturating_sub(window)),
+            // A report covers the interval before it, and reaches the replica up to a tick later.
+            (since, _) => timing.next(since.min(to) + timing.interval + timing.tick - 1),
+        };
+        let from = from.clamp(to.saturating_sub(RETENTION), to);
+        let is_in_period = |frame: &&Frame| match self.wire.since_ms {
+            0 => frame.wire.to_ms > from,
+            _ => frame.wire.from_ms >= from,
+        };
+        let missing = |number: &u32| match graph.slot(*number) {
+            Some(slot) => slot.complete_since.min(to).saturating_sub(from),
+            None => NOT_KEPT,
+        };
+        let mut selected = Selected {
+            query: self.wire.clone(),
+            services: Vec::new(),
+            more: false,
+            missing_ms: slots.iter().map(missing).collect(),
+        };
+        let center = self.service().filter(|_| self.wire.neighbours);
+        let (center, mut bytes) = (center.map(traffic_name), 0);
+        let start = self
+            .after
+            .as_ref()
+            .map_or(Bound::Unbounded, Bound::Excluded);
+        for (key, service) in graph.services(slots, start) {
+            let only_caller = match &self.scope {
+                Scope::All => None,
+                Scope::Namespace(namespace) if namespace == key.namespace() => None,
+                Scope::Service(named) if named == key => None,
+                _ if center.is_some() => center.as_ref(),
+                _ => continue,
+            };
+            let frames = service.history.frames.iter().filter(is_in_period);
+            let frames = frames.filter(|one| only_caller.is_none_or(|name| one.may_have(name)));
+            let frames: Vec<_> = frames.cloned().collect();
+            let subscribers = service
+                .subscribers()
+                .filter(|(caller, _)| only_caller.is_none_or(|name| caller.as_ref() == Some(name)));
+            let subscribers: Vec<_> = subscribers.cloned().collect();
+            if frames.is_empty() && subscribers.is_empty() {
+                continue;
+            }
+            if selected.services.len() >= self.limit() || bytes >= PAGE_BYTES {
+                selected.more = true;
+                break;
+            }
+            bytes += frames.iter().map(Frame::bytes).sum::<usize>();
+            // A rate must not count the time before this replica began, and must count all of a wide first frame.
+            let began = graph.slot_of(key).map_or(from, |slot| slot.complete_since);
+            let first = frames.first().map_or(to, |frame| frame.wire.from_ms);
+            selected.services.push(Selection {
+                statistics: ServiceStatistics {
+                    service: Some(traffic_name(key)),
+                    from_ms: from.max(began).min(first),
+                    to_ms: to,
+                    ejections: ejections(key),
+                    ..ServiceStatistics::default()
+                },
+                only_caller: only_caller.cloned(),
+                frames,
+                subscribers,
+            });
+        }
+        selected
+    }
+}
+
+/// The frames of one page.
+pub struct Selected {
+    query: TrafficQuery,
+    services: Vec<Selection>,
+    more: bool,
+    missing_ms: Vec<u64>,
+}
+
+struct Selection {
+    statistics: ServiceStatistics,
+    /// Of a neighbour: only the calls from the query's service count.
+    only_caller: Option<TrafficName>,
+    frames: Vec<Frame>,
+    subscribers: Vec<Subscribers>,
+}
+
+impl Selected {
+    /// Decodes the frames and adds them up. A service can turn out to have no rows.
+    #[must_use]
+    pub fn answer(self) -> TrafficSlotAnswer {
+        let services = self.services.into_iter();
+        TrafficSlotAnswer {
+            services: services.map(|one| one.add_up(&self.query)).collect(),
+            more: self.more,
+            missing_ms: self.missing_ms,
+        }
+    }
+}
+
+/// Caller, route, subset and instance.
+type RowKey = (Option<TrafficName>, String, String, String);
+
+#[derive(Default, PartialEq)]
+struct Row {
+    counts: TrafficCounts,
+    /// Of the frame that is being read.
+    current: TrafficCounts,
+    subscribers: u32,
+    series: Vec<TrafficPoint>,
+}
+
+impl Selection {
+    fn add_up(self, query: &TrafficQuery) -> ServiceStatistics {
+        let (mut rows, mut refusals) = (Table::<RowKey, Row>::default(), Sums::default());
+        let mut room = usize::MAX;
+        let key = |caller: Option<TrafficName>, route, subset| {
+            let text =
+                |is_grouped: bool, text: String| if is_grouped { text } else { String::new() };
+            let (route, subset) = (text(query.by_route, route), text(query.by_subset, subset));
+            (
+                caller.filter(|_| query.by_caller),
+                route,
+                subset,
+                String::new(),
+            )
+        };
+        let is_total = !(query.by_caller || query.by_route || query.by_subset);
+        for frame in &self.frames {
+            let mut traffic = frame.decode();
+            if self.only_caller.is_some() {
+                traffic.edges.retain(|edge| edge.caller == self.only_caller);
+                traffic.admissions.clear();
+            }
+            let mut add = |key, max, counts: Option<TrafficCounts>| {
+                let row: &mut Row = rows.entry(key, max, &mut room);
+                row.current.add(&counts.unwrap_or_default());
+            };
+            if query.by_instance {
+                for one in traffic.instances {
+                    let id = Some(one.id).filter(|id| !id.is_empty());
+                    let key = id.map(|id| (None, String::new(), String::new(), id));
+                    add(key, MAX_INSTANCES, one.counts);
+                }
+            } else {
+                for edge in traffic.edges {
+                    let key = key(edge.caller, edge.route, edge.subset);
+                    let key = (is_total || !edge.overflow).then_some(key);
+                    add(key, MAX_EDGES, edge.counts);
+                }
+            }
+            for row in rows.series.values_mut().chain([&mut rows.overflow]) {
+                let current = std::mem::take(&mut row.current);
+                row.counts.add(&current);
+                if query.series && current.calls() > 0 {
+                    row.series.push(point(frame, &current));
+                }
+            }
+            let admissions = ServiceTraffic {
+                admissions: traffic.admissions,
+                ..ServiceTraffic::default()
+            };
+            refusals.add(admissions, &mut room);
+        }
+        if !(query.by_route || query.by_subset || query.by_instance) {
+            for (caller, sessions) in self.subscribers {
+                let key = key(caller, String::new(), String::new());
+                let row = rows.entry(Some(key), MAX_EDGES, &mut room);
+                row.subscribers = row.subscribers.saturating_add(sessions);
+            }
+        }
+        let mut statistics = self.statistics;
+        statistics.rows.extend(rows.take().map(|(key, row)| {
+            let overflow = key.is_none();
+            let (caller, route, subset, instance) = key.unwrap_or_default();
+            TrafficRow {
+                caller,
+                route,
+                subset,
+                instance,
+                overflow,
+                counts: Some(row.counts),
+                subscribers: row.subscribers,
+                series: row.series,
+            }
+        }));
+        statistics.rows.sort_by(|a, b| place(a).cmp(&place(b)));
+        statistics.admissions = refusals.take().admissions;
+        let admissions = &mut statistics.admissions;
+        admissions.sort_by_cached_key(|one| (one.overflow, one.caller.clone(), one.limit.clone()));
+        statistics
+    }
+}
+
+fn place(row: &TrafficRow) -> impl Ord {
+    let caller = order(row.caller.as_ref());
+    (row.overflow, caller, &row.route, &row.subset, &row.instance)
+}
+
+fn point(frame: &Frame, counts: &TrafficCounts) -> TrafficPoint {
+    let micros = |latency: Option<Duration>| latency.unwrap_or_default().as_micros() as u64;
+    TrafficPoint {
+        from_ms: frame.wire.from_ms,
+        to_ms: frame.wire.to_ms,
+        calls: counts.calls(),
+        errors: counts.errors(),
+        mean_us: micros(counts.mean()),
+        p50_us: micros(counts.quantile(0.5)),
+        p90_us: micros(counts.quantile(0.9)),
+        p99_us: micros(counts.quantile(0.99)),
+    }
+}

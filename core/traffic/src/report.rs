@@ -1,0 +1,123 @@
+//! Checks a client's report, so that nothing behind it sees an absurd number or an unbounded name.
+
+use quorate_proto::v1::{ServiceTraffic, TrafficCounts, TrafficReport};
+use quorate_types::ServiceKey;
+use quorate_types::instance::MAX_ID;
+use quorate_types::service::MAX_NAME;
+
+use crate::counts::Counts;
+use crate::name::{service_key, traffic_name};
+use crate::timing::{RETENTION, Timing};
+
+/// Series in one report. Later ones are left out.
+const MAX_SERIES: usize = 4_096;
+/// The highest rate that one process can plausibly report.
+const MAX_CALLS_PER_MS: u64 = 1_000;
+/// The name of a route, a subset or a limit, in bytes.
+const MAX_LABEL: usize = 128;
+
+/// What a client is to a service.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Role {
+    /// It may report calls.
+    Caller,
+    /// It may report refusals.
+    Provider,
+}
+
+/// A report that is fit to be added up.
+#[derive(Debug)]
+pub struct Report {
+    pub(crate) number: u64,
+    pub(crate) services: Vec<(ServiceKey, ServiceTraffic)>,
+    /// Whether a part of it was left out.
+    pub(crate) is_cut: bool,
+}
+
+impl Report {
+    /// Keeps the parts of a report that are plausible, and for which the client `has_role`.
+    #[must_use]
+    pub fn check(
+        report: TrafficReport,
+        caller: Option<&ServiceKey>,
+        timing: Timing,
+        has_role: impl Fn(&ServiceKey, Role) -> bool,
+    ) -> Self {
+        // Not less for a short interval: a report covers more time after a stall.
+        let calls = MAX_CALLS_PER_MS * timing.interval.max(10_000);
+        let mut budget = Budget {
+            series: MAX_SERIES,
+            calls: [calls; 3],
+            is_cut: false,
+        };
+        let mut services = Vec::new();
+        for mut traffic in report.services.into_iter().take(MAX_SERIES) {
+            let Some(key) = service_key(traffic.service.as_ref()) else {
+                budget.is_cut = true;
+                continue;
+            };
+            let is_caller = has_role(&key, Role::Caller);
+            let is_provider = !traffic.admissions.is_empty() && has_role(&key, Role::Provider);
+            traffic.edges.retain_mut(|edge| {
+                let is_kept = budget.take(0, is_caller, size(&mut edge.counts));
+                edge.caller = caller.filter(|_| is_kept).map(traffic_name);
+                edge.overflow |= !fits(&edge.route, MAX_LABEL) || !fits(&edge.subset, MAX_LABEL);
+                is_kept
+            });
+            traffic.instances.retain_mut(|instance| {
+                if let Some(counts) = &mut instance.counts {
+                    counts.latency = Vec::new();
+                }
+                let is_valid = is_caller && fits(&instance.id, MAX_ID);
+                budget.take(1, is_valid, size(&mut instance.counts))
+            });
+            traffic.admissions.retain_mut(|one| {
+                one.overflow |=
+                    !fits(&one.caller, 2 * MAX_NAME + 1) || !fits(&one.limit, MAX_LABEL);
+                budget.take(2, is_provider, one.denied.max(one.audited).max(one.limited))
+            });
+            if traffic.edges.len() + traffic.instances.len() + traffic.admissions.len() > 0 {
+                services.push((key, traffic));
+            }
+        }
+        Self {
+            number: report.number,
+            services,
+            is_cut: budget.is_cut,
+        }
+    }
+}
+
+/// What a report may still hold. Repeating a series therefore gains nothing.
+struct Budget {
+    series: usize,
+    /// For edges, instances and admissions, which count the same calls.
+    calls: [u64; 3],
+    is_cut: bool,
+}
+
+impl Budget {
+    fn take(&mut self, kind: usize, is_valid: bool, calls: u64) -> bool {
+        let is_kept = is_valid && self.series > 0 && calls <= self.calls[kind];
+        if is_kept {
+            self.series -= 1;
+            self.calls[kind] -= calls;
+        }
+        self.is_cut |= !is_kept;
+        is_kept
+    }
+}
+
+/// The largest number of calls that the counts claim in any way. Limits their latencies to an hour each.
+fn size(counts: &mut Option<TrafficCounts>) -> u64 {
+    let counts = counts.get_or_insert_default();
+    let longest = counts.calls().saturating_mul(RETENTION * 1_000);
+    counts.latency_sum_us = counts.latency_sum_us.min(longest);
+    let timed = counts.latency.iter().copied().fold(0, u64::saturating_add);
+    let claims = [counts.calls(), counts.retries, counts.fallbacks, timed];
+    claims.into_iter().fold(0, u64::max)
+}
+
+fn fits(text: &str, max: usize) -> bool {
+    text.len() <= max && !text.contains(char::is_control)
+}

@@ -1,0 +1,140 @@
+//! Tables of series with a bounded size. Series over the bound are added to one overflow series, so totals stay right.
+
+use std::collections::HashMap;
+use std::collections::hash_map::Entry;
+use std::hash::Hash;
+
+use quorate_proto::v1::{
+    AdmissionTraffic, EdgeTraffic, InstanceTraffic, ServiceTraffic, TrafficCounts, TrafficName,
+};
+
+use crate::counts::Counts;
+
+/// Per service: combinations of caller, route and subset.
+pub(crate) const MAX_EDGES: usize = 2_000;
+/// Per service.
+pub(crate) const MAX_INSTANCES: usize = 5_000;
+/// Per service: combinations of caller and limit.
+const MAX_ADMISSIONS: usize = 500;
+/// Per node: series of all three kinds.
+pub(crate) const MAX_SERIES: usize = 100_000;
+/// Per node.
+pub(crate) const MAX_SERVICES: usize = 50_000;
+
+pub(crate) struct Table<K, V> {
+    pub(crate) series: HashMap<K, V>,
+    pub(crate) overflow: V,
+}
+
+impl<K, V: Default> Default for Table<K, V> {
+    fn default() -> Self {
+        Self {
+            series: HashMap::new(),
+            overflow: V::default(),
+        }
+    }
+}
+
+impl<K: Eq + Hash, V: Default> Table<K, V> {
+    /// A key's series. A new one takes one of `room`; `None`, or no room in a table of `max`, gives the overflow series.
+    pub(crate) fn entry(&mut self, key: Option<K>, max: usize, room: &mut usize) -> &mut V {
+        let has_room = self.series.len() < max && *room > 0;
+        match key.map(|key| self.series.entry(key)) {
+            Some(Entry::Occupied(entry)) => entry.into_mut(),
+            Some(Entry::Vacant(entry)) if has_room => {
+                *room -= 1;
+                entry.insert(V::default())
+            }
+            _ => &mut self.overflow,
+        }
+    }
+}
+
+impl<K: Clone, V: Default + PartialEq> Table<K, V> {
+    /// Takes the values that are not zero. Their keys stay, so that new series cannot displace active ones.
+    pub(crate) fn take(&mut self) -> impl Iterator<Item = (Option<K>, V)> {
+        self.series.retain(|_, value| *value != V::default());
+        self.series.shrink_to(2 * self.series.len());
+        let series = self.series.iter_mut();
+        let series = series.map(|(key, value)| (Some(key.clone()), std::mem::take(value)));
+        let overflow = Some(std::mem::take(&mut self.overflow));
+        let overflow = overflow.filter(|value| *value != V::default());
+        series.chain(overflow.map(|value| (None, value)))
+    }
+}
+
+/// Caller, route and subset.
+pub(crate) type EdgeKey = (Option<TrafficName>, String, String);
+
+/// The series of one called service.
+#[derive(Default)]
+pub(crate) struct Sums {
+    edges: Table<EdgeKey, TrafficCounts>,
+    instances: Table<String, TrafficCounts>,
+    /// By caller and limit: denied, audited and limited calls.
+    admissions: Table<(String, String), [u64; 3]>,
+}
+
+impl Sums {
+    pub(crate) fn add(&mut self, traffic: ServiceTraffic, room: &mut usize) {
+        for edge in traffic.edges {
+            let key = (!edge.overflow).then_some((edge.caller, edge.route, edge.subset));
+            let sum = self.edges.entry(key, MAX_EDGES, room);
+            sum.add(&edge.counts.unwrap_or_default());
+        }
+        for instance in traffic.instances {
+            let key = Some(instance.id).filter(|id| !id.is_empty());
+            let sum = self.instances.entry(key, MAX_INSTANCES, room);
+            sum.add(&instance.counts.unwrap_or_default());
+        }
+        for one in traffic.admissions {
+            let key = (!one.overflow).then_some((one.caller, one.limit));
+            let sums = self.admissions.entry(key, MAX_ADMISSIONS, room);
+            for (sum, more) in sums.iter_mut().zip([one.denied, one.audited, one.limited]) {
+                *sum = sum.saturating_add(more);
+            }
+        }
+    }
+
+    /// Takes what was added, without the service's name.
+    pub(crate) fn take(&mut self) -> ServiceTraffic {
+        let edges = self.edges.take().map(|(key, counts)| {
+            let overflow = key.is_none();
+            let (caller, route, subset) = key.unwrap_or_default();
+            EdgeTraffic {
+                route,
+                subset,
+                counts: Some(counts),
+                caller,
+                overflow,
+            }
+        });
+        let instances = self.instances.take().map(|(id, counts)| InstanceTraffic {
+            id: id.unwrap_or_default(),
+            counts: Some(counts),
+        });
+        let admissions = self.admissions.take().map(|(key, sums)| {
+            let (overflow, [denied, audited, limited]) = (key.is_none(), sums);
+            let (caller, limit) = key.unwrap_or_default();
+            AdmissionTraffic {
+                caller,
+                limit,
+                denied,
+                audited,
+                limited,
+                overflow,
+            }
+        });
+        ServiceTraffic {
+            service: None,
+            edges: edges.collect(),
+            instances: instances.collect(),
+            admissions: admissions.collect(),
+        }
+    }
+
+    /// The room that it takes.
+    pub(crate) fn series(&self) -> usize {
+        self.edges.series.len() + self.instances.series.len() + self.admissions.series.len()
+    }
+}

@@ -1,0 +1,304 @@
+//! The JSON documents of the HTTP API and the command line. `openapi.json` describes their fields.
+#![allow(missing_docs)]
+
+use std::collections::BTreeSet;
+use std::ops::Not;
+use std::time::Duration;
+
+use quorate_policy::qualified_name;
+use quorate_proto::v1;
+use serde::Serialize;
+
+use crate::counts::Counts;
+use crate::name::service_key;
+
+/// Between the namespace and the name in a page's `next`, as in the list of services.
+pub const SEPARATOR: char = '~';
+
+/// What every page has beside its content.
+#[derive(Debug, Serialize)]
+pub struct Page {
+    pub interval_ms: u32,
+    pub partial: Vec<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub next: Option<String>,
+    #[serde(skip_serializing_if = "Not::not")]
+    pub filtered: bool,
+}
+
+#[derive(Debug, Serialize)]
+pub struct Traffic {
+    pub services: Vec<Service>,
+    #[serde(flatten)]
+    pub page: Page,
+}
+
+#[derive(Debug, Serialize)]
+pub struct Service {
+    #[serde(skip)]
+    pub qualified_name: String,
+    pub namespace: String,
+    pub name: String,
+    pub from_ms: u64,
+    pub to_ms: u64,
+    pub rows: Vec<Row>,
+    pub refusals: Vec<Refusal>,
+    pub ejections: Vec<Ejection>,
+}
+
+#[derive(Debug, Serialize)]
+pub struct Row {
+    /// `namespace/name` of the called service.
+    pub service: String,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub caller: Option<String>,
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub route: String,
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub subset: String,
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub instance: String,
+    #[serde(skip_serializing_if = "Not::not")]
+    pub overflow: bool,
+    pub subscribers: u32,
+    #[serde(flatten)]
+    pub figures: Figures,
+    pub outcomes: Outcomes,
+    pub retries: u64,
+    pub fallbacks: u64,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub series: Vec<Point>,
+}
+
+/// Rate, errors and latency.
+#[derive(Debug, Serialize)]
+pub struct Figures {
+    pub calls: u64,
+    pub rate: f64,
+    pub errors: u64,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub error_ratio: Option<f64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub mean_ms: Option<f64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub p50_ms: Option<f64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub p90_ms: Option<f64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub p99_ms: Option<f64>,
+}
+
+#[derive(Debug, Serialize)]
+pub struct Outcomes {
+    pub ok: u64,
+    pub fail: u64,
+    pub timeout: u64,
+    pub connect_fail: u64,
+    pub overloaded: u64,
+    pub cancelled: u64,
+    pub no_endpoints: u64,
+}
+
+#[derive(Debug, Serialize)]
+pub struct Point {
+    pub from_ms: u64,
+    pub to_ms: u64,
+    #[serde(flatten)]
+    pub figures: Figures,
+}
+
+#[derive(Debug, Serialize)]
+pub struct Refusal {
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub caller: String,
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub limit: String,
+    #[serde(skip_serializing_if = "Not::not")]
+    pub overflow: bool,
+    pub denied: u64,
+    pub audited: u64,
+    pub limited: u64,
+}
+
+#[derive(Debug, Serialize)]
+pub struct Ejection {
+    pub instance: String,
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub subset: String,
+    pub since_ms: u64,
+    pub remaining_ms: u32,
+    pub times: u32,
+    pub callers: u32,
+    pub error_ratio: f64,
+    pub peer_error_ratio: f64,
+}
+
+/// The rows of a query by caller, as edges.
+#[derive(Debug, Serialize)]
+pub struct Graph {
+    /// The named ends of the edges, sorted.
+    pub nodes: BTreeSet<String>,
+    pub edges: Vec<Row>,
+    #[serde(flatten)]
+    pub page: Page,
+}
+
+impl From<v1::TrafficResponse> for Traffic {
+    fn from(wire: v1::TrafficResponse) -> Self {
+        let next = |next: v1::TrafficName| format!("{}{SEPARATOR}{}", next.namespace, next.name);
+        Self {
+            services: wire.services.into_iter().map(service).collect(),
+            page: Page {
+                interval_ms: wire.interval_ms,
+                partial: wire.partial,
+                next: wire.next.map(next),
+                filtered: wire.filtered,
+            },
+        }
+    }
+}
+
+impl From<v1::TrafficResponse> for Graph {
+    fn from(wire: v1::TrafficResponse) -> Self {
+        let Traffic { services, page } = wire.into();
+        let edges: Vec<_> = services.into_iter().flat_map(|one| one.rows).collect();
+        let ends = edges.iter();
+        let ends = ends.flat_map(|edge| edge.caller.iter().chain([&edge.service]));
+        Self {
+            nodes: ends.cloned().collect(),
+            edges,
+            page,
+        }
+    }
+}
+
+impl Row {
+    /// The caller's name, or words in parentheses, which no name has.
+    #[must_use]
+    pub fn caller_label(&self) -> &str {
+        match &self.caller {
+            Some(caller) => caller,
+            None if self.overflow => "(other)",
+            None => "(unnamed)",
+        }
+    }
+}
+
+impl Figures {
+    /// Such as `12.5/s, 0.4% errors, p99 31ms`.
+    #[must_use]
+    pub fn summary(&self) -> String {
+        if self.calls == 0 {
+            return "no calls".to_owned();
+        }
+        let errors = self.error_ratio.unwrap_or(0.0) * 100.0;
+        let p99 = self.p99_ms.map(|ms| format!(", p99 {}ms", significant(ms)));
+        let (rate, errors) = (significant(self.rate), significant(errors));
+        format!("{rate}/s, {errors}% errors{}", p99.unwrap_or_default())
+    }
+}
+
+/// Rounds to three significant digits, or to a whole number if that has more.
+#[must_use]
+pub fn significant(number: f64) -> f64 {
+    let scale = 10f64.powf((2.0 - number.log10().floor()).clamp(0.0, 9.0));
+    (number * scale).round() / scale
+}
+
+fn qualified(name: Option<&v1::TrafficName>) -> Option<String> {
+    service_key(name).as_ref().map(qualified_name)
+}
+
+fn rate(calls: u64, from_ms: u64, to_ms: u64) -> f64 {
+    calls as f64 * 1e3 / to_ms.saturating_sub(from_ms).max(1) as f64
+}
+
+fn service(wire: v1::ServiceStatistics) -> Service {
+    let service = qualified(wire.service.as_ref()).unwrap_or_default();
+    let name = wire.service.unwrap_or_default();
+    let rows = wire.rows.into_iter();
+    let rows = rows.map(|one| row(&service, one, wire.from_ms, wire.to_ms));
+    let refusals = wire.admissions.into_iter().map(|one| Refusal {
+        caller: one.caller,
+        limit: one.limit,
+        overflow: one.overflow,
+        denied: one.denied,
+        audited: one.audited,
+        limited: one.limited,
+    });
+    let ejections = wire.ejections.into_iter().map(|one| Ejection {
+        instance: one.id,
+        subset: one.subset,
+        since_ms: one.since_ms,
+        remaining_ms: one.remaining_ms,
+        times: one.times,
+        callers: one.callers,
+        error_ratio: one.error_ratio,
+        peer_error_ratio: one.peer_error_ratio,
+    });
+    Service {
+        namespace: name.namespace,
+        name: name.name,
+        from_ms: wire.from_ms,
+        to_ms: wire.to_ms,
+        rows: rows.collect(),
+        refusals: refusals.collect(),
+        ejections: ejections.collect(),
+        qualified_name: service,
+    }
+}
+
+fn row(service: &str, wire: v1::TrafficRow, from_ms: u64, to_ms: u64) -> Row {
+    let counts = wire.counts.unwrap_or_default();
+    let millis = |latency: Option<Duration>| Some(latency?.as_micros() as f64 / 1e3);
+    Row {
+        service: service.to_owned(),
+        caller: qualified(wire.caller.as_ref()),
+        route: wire.route,
+        subset: wire.subset,
+        instance: wire.instance,
+        overflow: wire.overflow,
+        subscribers: wire.subscribers,
+        figures: Figures {
+            calls: counts.calls(),
+            rate: rate(counts.calls(), from_ms, to_ms),
+            errors: counts.errors(),
+            error_ratio: counts.error_ratio(),
+            mean_ms: millis(counts.mean()),
+            p50_ms: millis(counts.quantile(0.5)),
+            p90_ms: millis(counts.quantile(0.9)),
+            p99_ms: millis(counts.quantile(0.99)),
+        },
+        outcomes: Outcomes {
+            ok: counts.ok,
+            fail: counts.fail,
+            timeout: counts.timeout,
+            connect_fail: counts.connect_fail,
+            overloaded: counts.overloaded,
+            cancelled: counts.cancelled,
+            no_endpoints: counts.no_endpoints,
+        },
+        retries: counts.retries,
+        fallbacks: counts.fallbacks,
+        series: wire.series.into_iter().map(point).collect(),
+    }
+}
+
+fn point(wire: v1::TrafficPoint) -> Point {
+    let millis = |micros: u64| (micros > 0).then(|| micros as f64 / 1e3);
+    Point {
+        from_ms: wire.from_ms,
+        to_ms: wire.to_ms,
+        figures: Figures {
+            calls: wire.calls,
+            rate: rate(wire.calls, wire.from_ms, wire.to_ms),
+            errors: wire.errors,
+            // A point does not count cancelled calls apart.
+            error_ratio: None,
+            mean_ms: millis(wire.mean_us),
+            p50_ms: millis(wire.p50_us),
+            p90_ms: millis(wire.p90_us),
+            p99_ms: millis(wire.p99_us),
+        },
+    }
+}

@@ -1,0 +1,17 @@
+//! `quorate.v1.Traffic` over gRPC.
+
+use quorate_proto::v1;
+use quorate_proto::v1::traffic_server::{Traffic, TrafficServer};
+
+use crate::api::{Grpc, always, handlers};
+use crate::service::Service;
+
+pub(crate) fn server(service: Service) -> TrafficServer<impl Traffic> {
+    TrafficServer::new(Grpc(service))
+}
+
+handlers! {
+    Traffic {
+        query(v1::TrafficQuery) -> v1::TrafficResponse, read if always;
+    }
+}

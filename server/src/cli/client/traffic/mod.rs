@@ -1,0 +1,83 @@
+//! `quorate top` and `quorate graph`, and the query that they share.
+
+pub(super) mod graph;
+pub(super) mod top;
+
+use std::time::Duration;
+
+use clap::Args;
+use quorate_proto::v1::traffic_client::TrafficClient;
+use quorate_proto::v1::{TrafficQuery, TrafficResponse};
+use serde::Serialize;
+
+use super::admin::{query, service_key};
+use super::output::Printer;
+use super::{Connection, seconds};
+use crate::failure::{Exit, Failure};
+
+/// A page with a time series for each row of a large service must fit.
+const MAX_RESPONSE: usize = 64 << 20;
+
+/// The services and the time to show.
+#[derive(Args, Debug)]
+struct Scope {
+    /// Show only this service, as NAME or NAMESPACE/NAME [default: all services in the namespace]
+    #[arg(value_name = "SERVICE")]
+    service: Option<String>,
+    /// Show the services of all namespaces
+    #[arg(long, short = 'A', conflicts_with = "service")]
+    all_namespaces: bool,
+    /// How far to look back, at most 1h [default: six report intervals]
+    #[arg(long, value_name = "DURATION", value_parser = seconds)]
+    window: Option<Duration>,
+}
+
+impl Scope {
+    fn query(&self, connection: &Connection) -> Result<TrafficQuery, Failure> {
+        let (namespace, service) = match &self.service {
+            Some(name) => service_key(connection, name).map(|key| (key.namespace, key.name))?,
+            None if self.all_namespaces => ("*".to_owned(), String::new()),
+            None => (connection.namespace.clone(), String::new()),
+        };
+        let mut query = TrafficQuery {
+            namespace,
+            service,
+            limit: u32::MAX,
+            ..TrafficQuery::default()
+        };
+        quorate_traffic::set_window(&mut query, self.window);
+        Ok(query)
+    }
+}
+
+/// All pages of a query, as one.
+async fn fetch(connection: &Connection, first: &TrafficQuery) -> Result<TrafficResponse, Failure> {
+    let mut all = TrafficResponse::default();
+    loop {
+        let request = &TrafficQuery {
+            after: all.next.take(),
+            ..first.clone()
+        };
+        let mut page = query(connection, |channel| async move {
+            let mut client = TrafficClient::new(channel).max_decoding_message_size(MAX_RESPONSE);
+            client.query(request.clone()).await
+        })
+        .await?;
+        all.services.append(&mut page.services);
+        if page.partial.is_empty() {
+            page.partial = all.partial;
+        }
+        all = TrafficResponse {
+            services: all.services,
+            ..page
+        };
+        if all.next.is_none() {
+            return Ok(all);
+        }
+    }
+}
+
+fn print_json(printer: &Printer, document: &impl Serialize) -> Result<(), Failure> {
+    let value = serde_json::to_value(document);
+    printer.json(&value.map_err(|error| Failure::new(Exit::Failed, error))?)
+}

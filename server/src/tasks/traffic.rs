@@ -1,0 +1,178 @@
+//! Drives traffic monitoring: each tick sends every node a batch and passes its decisions on to the sessions, and each
+//! report interval reviews the outliers of the services whose primary this node is.
+
+use std::collections::HashMap;
+use std::time::Duration;
+
+use quorate_policy::Policy;
+use quorate_proto::v1::session_event::Body as Event;
+use quorate_proto::v1::{DiscoverRequest, TrafficBatch, TrafficFetch, TrafficSubscribers};
+use quorate_raft::{PeerAnswer, PeerRequest};
+use quorate_registry::Registry;
+use quorate_traffic::{Replica, traffic_name};
+use quorate_types::ServiceKey;
+use tokio::sync::mpsc;
+use tokio::task::JoinSet;
+use tokio::time::sleep;
+
+use crate::member::traffic::Traffic;
+use crate::member::v2::now_ms;
+
+/// How long a node may take to respond to a batch, or with a page of history.
+const TIMEOUT: Duration = Duration::from_secs(5);
+/// Batches that wait for one node. Further ones are dropped, which that node notices.
+const QUEUED_BATCHES: usize = 16;
+
+/// Runs until its future is dropped.
+pub(crate) async fn exchange(traffic: Traffic, registry: Registry) {
+    let (mut queues, mut senders) = (HashMap::new(), JoinSet::new());
+    let mut last_interval = 0;
+    loop {
+        sleep(traffic.timing().until_tick(now_ms())).await;
+        let interval = now_ms() / traffic.interval().as_millis() as u64;
+        let begins_interval = std::mem::replace(&mut last_interval, interval) != interval;
+        if begins_interval {
+            review(&traffic, &registry).await;
+        }
+        let local = registry.clone();
+        let batches = traffic.blocking(move |traffic| {
+            announce(traffic, &local, begins_interval);
+            let nodes = traffic.update_slots();
+            let subscribers = begins_interval.then(|| subscribers(&local));
+            let subscribers = subscribers.unwrap_or_default();
+            let collector = traffic.collector();
+            collector.flush(now_ms(), subscribers, &nodes, |slot| local.replicas(slot))
+        });
+        let batches = batches.await.unwrap_or_default();
+        queues.retain(|node, _| batches.contains_key(node));
+        while senders.try_join_next().is_some() {}
+        for (node, batch) in batches {
+            let queue = queues.entry(node).or_insert_with(|| {
+                let (queue, batches) = mpsc::channel(QUEUED_BATCHES);
+                senders.spawn(send(traffic.clone(), registry.clone(), node, batches));
+                queue
+            });
+            drop(queue.try_send(batch));
+        }
+    }
+}
+
+fn subscribers(registry: &Registry) -> Vec<TrafficSubscribers> {
+    let all = registry.subscribers().into_iter();
+    let all = all.map(|one| TrafficSubscribers {
+        service: Some(traffic_name(&one.service)),
+        caller: one.caller.as_ref().map(traffic_name),
+        sessions: one.sessions,
+    });
+    all.collect()
+}
+
+/// Sends one node its batches in order.
+async fn send(
+    traffic: Traffic,
+    registry: Registry,
+    node: u64,
+    mut batches: mpsc::Receiver<TrafficBatch>,
+) {
+    while let Some(batch) = batches.recv().await {
+        let answer = traffic.call(node, PeerRequest::TrafficBatch(batch), TIMEOUT);
+        let Some(PeerAnswer::TrafficDecisions(decisions)) = answer.await else {
+            continue;
+        };
+        if decisions.shares.is_empty() && decisions.ejections.is_empty() {
+            continue;
+        }
+        let registry = registry.clone();
+        let applying = traffic.blocking(move |traffic| {
+            let collector = traffic.collector();
+            collector.distribute(&decisions.shares, |service, session, quotas| {
+                registry.send_quota(service, session, Event::Quotas(quotas))
+            });
+            if node != traffic.id() {
+                let is_primary = |key: &ServiceKey| {
+                    registry.replicas(key.slot().number()).first() == Some(&node)
+                };
+                traffic.with_replica(|replica| replica.adopt(decisions.ejections, is_primary));
+                announce(traffic, &registry, false);
+            }
+        });
+        applying.await;
+    }
+}
+
+fn announce(traffic: &Traffic, registry: &Registry, repeat: bool) {
+    // Under the lock, so that an older list cannot overtake a newer one.
+    traffic.with_replica(|replica| {
+        for (service, list) in replica.announce(repeat) {
+            registry.send_ejections(&service, Event::Ejections(list));
+        }
+    });
+}
+
+async fn review(traffic: &Traffic, registry: &Registry) {
+    let suspects = traffic.blocking(|traffic| traffic.with_replica(|replica| replica.suspects()));
+    for service in suspects.await.unwrap_or_default() {
+        if !registry.leads(&service) {
+            continue;
+        }
+        let request = DiscoverRequest {
+            service: Some((&service).into()),
+            selector: String::new(),
+        };
+        let snapshot = registry.discover(&request).await.ok();
+        // An incomplete list would end the ejections of the instances that it lacks.
+        let snapshot = snapshot.and_then(|response| response.snapshot);
+        let Some(snapshot) = snapshot.filter(|snapshot| snapshot.complete) else {
+            continue;
+        };
+        let policy = registry.policy(&service);
+        let reviewing = traffic.blocking(move |traffic| {
+            let none = Policy::default();
+            let policy = policy.as_ref().map_or(&none, |policy| &policy.policy);
+            traffic.with_replica(|replica| replica.review(&service, policy, &snapshot.instances));
+        });
+        reviewing.await;
+    }
+    let aging = traffic.blocking(|traffic| traffic.with_replica(Replica::age_evidence));
+    aging.await;
+}
+
+/// Fetches history from the other replicas after this node has started, taken on slots, or missed batches.
+pub(crate) async fn fetch_history(traffic: Traffic) {
+    loop {
+        sleep(traffic.interval()).await;
+        let slots = traffic.blocking(|traffic| traffic.with_replica(Replica::take_incomplete));
+        let slots = slots.await.unwrap_or_default();
+        for rank in 0.. {
+            let nodes = traffic.by_replica(slots.iter().copied(), rank);
+            if nodes.is_empty() {
+                break;
+            }
+            for (node, slots) in nodes {
+                if node != traffic.id() {
+                    fetch(&traffic, node, slots).await;
+                }
+            }
+        }
+    }
+}
+
+async fn fetch(traffic: &Traffic, node: u64, slots: Vec<u32>) -> Option<()> {
+    let mut after = None;
+    loop {
+        let slots = slots.clone();
+        let request = PeerRequest::TrafficFetch(TrafficFetch {
+            slots: slots.clone(),
+            after,
+        });
+        let PeerAnswer::TrafficFetched(page) = traffic.call(node, request, TIMEOUT).await? else {
+            return None;
+        };
+        let next = page.next.clone();
+        let install = move |replica: &mut Replica| replica.install(&slots, page);
+        traffic
+            .blocking(|traffic| traffic.with_replica(install))
+            .await?;
+        after = Some(next?);
+    }
+}
