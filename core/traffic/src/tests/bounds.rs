@@ -1,0 +1,133 @@
+//! Reports that are too many, too large, absurd or without the right.
+
+use quorate_proto::v1::{AdmissionTraffic, InstanceTraffic};
+
+use super::*;
+use crate::graph::Graph;
+use crate::sums::MAX_EDGES;
+
+#[test]
+fn series_over_the_limit_share_one_and_do_not_displace_active_ones() {
+    let mut world = World::new();
+    let regular = || vec![calls_to("orders", "main", counts(10, 0, 1))];
+    world.report(0, "web", regular());
+    world.intervals(1);
+    let routes = (0..3_000).map(|route| calls_to("orders", &format!("r{route}"), counts(1, 0, 1)));
+    world.report(0, "flood", routes.collect());
+    world.tick();
+    world.report(1, "web", regular());
+    world.intervals(1);
+    let page = world.query(TrafficQuery {
+        by_route: true,
+        ..query("orders")
+    });
+    let rows = &page.services[0].rows;
+    assert_eq!((rows.len(), total(&page).calls()), (MAX_EDGES + 1, 3_020));
+    assert_eq!(rows[0].route, "main");
+    assert_eq!(rows[0].counts.as_ref().unwrap().calls(), 20);
+    assert!(rows[MAX_EDGES].overflow);
+    let totals = world.nodes[0].collector.totals().calls();
+    let counted: u64 = totals.iter().map(|(_, counts)| counts.calls()).sum();
+    assert_eq!((totals.len(), counted), (2_001, 3_010));
+}
+
+#[test]
+fn absurd_numbers_and_names_do_no_harm() {
+    let mut random = fastrand::Rng::with_seed(1);
+    let mut world = World::new();
+    for client in 0..2_000 {
+        let mut number = || random.choice([0, 0, 1, 1_000, 1 << 63, u64::MAX]).unwrap();
+        let counts = TrafficCounts {
+            ok: number(),
+            fail: number(),
+            cancelled: number(),
+            retries: number(),
+            latency_sum_us: number(),
+            first_bucket: number() as u32,
+            latency: vec![number(); 300],
+            ..TrafficCounts::default()
+        };
+        let denied = number();
+        let name = random
+            .choice(["", "a", "\x1b[2J", &"x".repeat(600)])
+            .unwrap()
+            .to_owned();
+        let mut traffic = calls_to("orders", &name, counts.clone());
+        traffic.instances.push(InstanceTraffic {
+            id: name.clone(),
+            counts: Some(counts),
+        });
+        traffic.admissions.push(AdmissionTraffic {
+            caller: name,
+            denied,
+            ..AdmissionTraffic::default()
+        });
+        world.report(client, "web", vec![traffic, ServiceTraffic::default()]);
+    }
+    world.intervals(1);
+    for (by_route, by_instance) in [(true, false), (false, true)] {
+        let page = world.query(TrafficQuery {
+            by_route,
+            by_instance,
+            series: true,
+            ..query("orders")
+        });
+        assert!((1..=2_000 * 3_000).contains(&total(&page).calls()));
+        assert!(total(&page).mean().unwrap() < Duration::from_secs(86_400));
+        let shown = format!("{:?}", view::Traffic::from(page));
+        for unwanted in ["xxx", "[2J", "NaN", "inf"] {
+            assert!(!shown.contains(unwanted), "{shown}");
+        }
+    }
+}
+
+#[test]
+fn a_client_cannot_multiply_its_calls_by_repetition() {
+    let mut world = World::new();
+    let most = || calls_to("orders", "", counts(10_000_000, 0, 1));
+    world.report(0, "web", vec![most(), most()]);
+    world.reports -= 1;
+    world.report(0, "web", vec![most()]);
+    for _ in 0..1_000 {
+        world.report(1, "web", vec![calls_to("orders", "", counts(1, 0, 1))]);
+    }
+    world.intervals(1);
+    assert_eq!(total(&world.query(query("orders"))).calls(), 10_000_032);
+    assert_eq!(world.nodes[1].collector.totals().reports(), [32, 968]);
+}
+
+#[test]
+fn a_report_keeps_only_what_its_roles_allow() {
+    let mut traffic = calls_to("orders", "", counts(1, 0, 1));
+    traffic.edges[0].caller = Some(traffic_name(&key("forged")));
+    traffic.admissions.push(AdmissionTraffic::default());
+    for (role, expected) in [(Role::Caller, (1, 0)), (Role::Provider, (0, 1))] {
+        let report = TrafficReport {
+            number: 1,
+            services: vec![traffic.clone()],
+        };
+        let report = Report::check(report, None, timing(), |_, has| has == role);
+        let kept = &report.services[0].1;
+        assert_eq!((kept.edges.len(), kept.admissions.len()), expected);
+        assert!(report.is_cut && kept.edges.iter().all(|edge| edge.caller.is_none()));
+    }
+}
+
+#[test]
+fn the_largest_history_is_shortened_first_and_becomes_incomplete() {
+    let mut graph = Graph::new(timing(), 0);
+    graph.keep(0, |_| true);
+    for now in (0..20).map(|interval| interval * INTERVAL) {
+        graph.add(now, calls_to("small", "", counts(1, 0, 1)));
+        for route in 0..100 {
+            graph.add(now, calls_to("large", &route.to_string(), counts(1, 0, 1)));
+        }
+        graph.close(now + INTERVAL);
+    }
+    let limit = graph.bytes / 2;
+    graph.trim(limit);
+    assert!((limit / 2..=limit).contains(&graph.bytes));
+    let since = |name| graph.slot_of(&key(name)).unwrap().complete_since;
+    assert_eq!(since("small"), INTERVAL);
+    assert!(since("large") >= 10 * INTERVAL);
+}
