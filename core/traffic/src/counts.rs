@@ -130,7 +130,7 @@ fn midpoint(bucket: usize) -> f64 {
 }
 
 /// The attempts that have a latency.
-fn timed(counts: &TrafficCounts) -> u64 {
+pub(crate) fn timed(counts: &TrafficCounts) -> u64 {
     sum([counts.ok, counts.fail, counts.timeout])
 }
 

@@ -5,7 +5,7 @@ use quorate_types::ServiceKey;
 use quorate_types::instance::MAX_ID;
 use quorate_types::service::MAX_NAME;
 
-use crate::counts::Counts;
+use crate::counts::{Counts, timed};
 use crate::name::{service_key, traffic_name};
 use crate::timing::{RETENTION, Timing};
 
@@ -111,10 +111,10 @@ impl Budget {
 /// The largest number of calls that the counts claim in any way. Limits their latencies to an hour each.
 fn size(counts: &mut Option<TrafficCounts>) -> u64 {
     let counts = counts.get_or_insert_default();
-    let longest = counts.calls().saturating_mul(RETENTION * 1_000);
+    let longest = timed(counts).saturating_mul(RETENTION * 1_000);
     counts.latency_sum_us = counts.latency_sum_us.min(longest);
-    let timed = counts.latency.iter().copied().fold(0, u64::saturating_add);
-    let claims = [counts.calls(), counts.retries, counts.fallbacks, timed];
+    let buckets = counts.latency.iter().copied().fold(0, u64::saturating_add);
+    let claims = [counts.calls(), counts.retries, counts.fallbacks, buckets];
     claims.into_iter().fold(0, u64::max)
 }
 
