@@ -30,6 +30,7 @@ const SECTIONS: &[(&str, &str)] = &[
     ("quorate_client_", "Clients"),
     ("quorate_tls_", "TLS"),
     ("quorate_registry_", "Service registry"),
+    ("quorate_traffic_", "Traffic"),
     ("quorate_cluster_", "Raft"),
     ("quorate_raft_", "Raft"),
     ("quorate_wal_", "Raft"),
