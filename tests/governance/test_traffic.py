@@ -10,10 +10,9 @@ import subprocess
 import time
 
 import pytest
-from servers import QUORATE, until
-
 import quorate
 from quorate import Outcome
+from servers import QUORATE, until
 
 FLAGS = ("--traffic-interval", "200ms")
 
@@ -228,8 +227,8 @@ def test_history_and_a_fleet_limit_survive_the_loss_of_each_member(servers, conn
     until("the last member has the history", lambda: has_history(members[2]))
     members[0].start()
     members[1].start()
+    size = re.compile(r"^quorate_traffic_history_bytes [1-9]", re.MULTILINE)
     for member in members[:2]:
-        size = re.compile(r"^quorate_traffic_history_bytes [1-9]", re.MULTILINE)
         until("a member has fetched the history", lambda member=member: size.search(member.http("/metrics")[1]))
     members[2].kill()
     until("the restarted members have the history", lambda: has_history(members[0]))
@@ -245,9 +244,10 @@ def test_a_user_sees_the_traffic_of_the_services_that_it_may_discover(servers, c
         client.pick(service).report(Outcome.OK)
     until("the calls arrive", lambda: sum(row["calls"] for row in rows(server, "/v1/traffic?window=10m")) == 4)
     server.quorate("role", "add", "reader")
-    server.quorate("role", "grant", "reader", "discover", "open-*")
+    server.quorate("role", "grant-service", "reader", "discover", "open-", "--prefix")
     for user, role in [("ann", "reader"), ("root", "root")]:
-        server.quorate("user", "add", user, "--role", role, stdin="password\n")
+        server.quorate("user", "add", user, stdin="password\n")
+        server.quorate("user", "grant-role", user, role)
     server.quorate("auth", "enable")
     token = get(server, "/v1/login", data='{"user": "ann", "password": "password"}')["token"]
     headers = {"Authorization": f"Bearer {token}"}

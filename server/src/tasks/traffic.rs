@@ -1,7 +1,7 @@
 //! Drives traffic monitoring: each tick sends every node a batch and passes its decisions on to the sessions, and each
 //! report interval reviews the outliers of the services whose primary this node is.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::time::Duration;
 
 use quorate_policy::Policy;
@@ -13,13 +13,15 @@ use quorate_traffic::{Replica, traffic_name};
 use quorate_types::ServiceKey;
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
 use crate::member::traffic::Traffic;
 use crate::member::v2::now_ms;
 
 /// How long a node may take to respond to a batch, or with a page of history.
 const TIMEOUT: Duration = Duration::from_secs(5);
+/// How long fetching history from a node that does not respond is repeated.
+const FETCH_RETRIES_FOR: Duration = Duration::from_secs(60);
 /// Batches that wait for one node. Further ones are dropped, which that node notices.
 const QUEUED_BATCHES: usize = 16;
 
@@ -139,24 +141,29 @@ async fn review(traffic: &Traffic, registry: &Registry) {
 
 /// Fetches history from the other replicas after this node has started, taken on slots, or missed batches.
 pub(crate) async fn fetch_history(traffic: Traffic) {
+    // By node: the slots to fetch there, and when to stop trying.
+    let mut pending: BTreeMap<u64, (BTreeSet<u32>, Instant)> = BTreeMap::new();
     loop {
         sleep(traffic.interval()).await;
         let slots = traffic.blocking(|traffic| traffic.with_replica(Replica::take_incomplete));
         let slots = slots.await.unwrap_or_default();
-        for rank in 0.. {
-            let nodes = traffic.by_replica(slots.iter().copied(), rank);
-            if nodes.is_empty() {
-                break;
-            }
-            for (node, slots) in nodes {
-                if node != traffic.id() {
-                    fetch(&traffic, node, slots).await;
-                }
+        let ranks = (0..).map(|rank| traffic.by_replica(slots.iter().copied(), rank));
+        for (node, slots) in ranks.take_while(|nodes| !nodes.is_empty()).flatten() {
+            let mut all = pending.remove(&node).map(|one| one.0).unwrap_or_default();
+            all.extend(slots);
+            pending.insert(node, (all, Instant::now() + FETCH_RETRIES_FOR));
+        }
+        pending.remove(&traffic.id());
+        for (node, (slots, deadline)) in std::mem::take(&mut pending) {
+            let fetched = fetch(&traffic, node, slots.iter().copied().collect()).await;
+            if fetched.is_none() && Instant::now() < deadline {
+                pending.insert(node, (slots, deadline));
             }
         }
     }
 }
 
+/// Installs all pages of some slots. `None` if the node does not respond.
 async fn fetch(traffic: &Traffic, node: u64, slots: Vec<u32>) -> Option<()> {
     let mut after = None;
     loop {
@@ -173,6 +180,9 @@ async fn fetch(traffic: &Traffic, node: u64, slots: Vec<u32>) -> Option<()> {
         traffic
             .blocking(|traffic| traffic.with_replica(install))
             .await?;
-        after = Some(next?);
+        if next.is_none() {
+            return Some(());
+        }
+        after = next;
     }
 }
