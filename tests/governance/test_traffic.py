@@ -150,7 +150,8 @@ def test_an_instance_that_fails_for_three_callers_is_ejected_for_a_fourth(cluste
     for client in [*witnesses, bystander]:
         discover(client, "pay", 4)
     # The witnesses' own breakers would leave the instance too few calls for a quick test.
-    policy = {"service": "pay", "balance": {"algorithm": "round_robin"}, "breaker": {"enabled": False}}
+    breaker = {"consecutive_failures": 100_000, "min_requests": 100_000}
+    policy = {"service": "pay", "balance": {"algorithm": "round_robin"}, "breaker": breaker}
     apply(cluster[0], bystander, policy | {"outlier": {"ejection": "10m"}})
 
     def picked(client):

@@ -52,12 +52,10 @@ impl Reporter<'_> {
         self.0.roles(&self.0.lock_held(), service).provides
     }
 
-    /// Whether the user has the right to discover a service.
+    /// The session's user; `None` while authentication is off.
     #[must_use]
-    pub fn may_discover(&self, service: &ServiceKey) -> bool {
-        self.0
-            .require(|rights| rights.check_discover(service))
-            .is_ok()
+    pub fn user(&self) -> Option<&str> {
+        self.0.rights.as_deref()?.user()
     }
 
     /// Whether the user has the right to register a service.

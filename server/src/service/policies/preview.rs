@@ -122,8 +122,7 @@ async fn traffic(admin: &Admin, scope: &Scope) -> Result<v1::TrafficResponse, Er
         limit: MAX_PREVIEWS as u32,
         ..Default::default()
     };
-    let _ = (admin, query);
-    Ok(v1::TrafficResponse::default())
+    admin.member.traffic().query(query).await
 }
 
 fn key_of(name: Option<&v1::TrafficName>) -> Option<ServiceKey> {
