@@ -50,7 +50,7 @@ impl<K: Eq + Hash, V: Default> Table<K, V> {
     }
 }
 
-impl<K: Clone, V: Default + PartialEq> Table<K, V> {
+impl<K: Clone + Eq + Hash, V: Default + PartialEq> Table<K, V> {
     /// Takes the values that are not zero. Their keys stay, so that new series cannot displace active ones.
     pub(crate) fn take(&mut self) -> impl Iterator<Item = (Option<K>, V)> {
         self.series.retain(|_, value| *value != V::default());
