@@ -1,10 +1,13 @@
 //! The adapters for tower, tonic and reqwest: a real registry, real servers that are called, and
 //! some of them killed.
 
+mod admit;
+mod policies;
 mod provider;
 mod reqwest;
 #[path = "../discovery/server.rs"]
 #[allow(dead_code, reason = "the other tests break more of it")]
 mod server;
+mod spans;
 mod tonic;
 mod tower;

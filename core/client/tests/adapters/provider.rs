@@ -1,12 +1,12 @@
 //! Servers to be called: HTTP and gRPC, each registered, each to be killed.
 
 use std::pin::Pin;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI32, AtomicU16, AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use axum::http::{HeaderMap, StatusCode};
-use futures::Stream;
+use futures::{Stream, StreamExt};
 use quorate::{Client, InstanceUpdate, Registered, Registration};
 use tokio::net::TcpListener;
 use tokio::runtime::Runtime;
@@ -24,10 +24,15 @@ pub(crate) struct Behaviour {
     pub(crate) hits: AtomicUsize,
     /// Takes requests, and never answers.
     pub(crate) hangs: AtomicBool,
+    /// Sends the first message of a stream, and never ends it.
+    pub(crate) stalls: AtomicBool,
+    /// Those of the last request.
+    headers: Mutex<HeaderMap>,
 }
 
 impl Behaviour {
-    async fn hit(&self) {
+    async fn hit(&self, headers: HeaderMap) {
+        *self.headers.lock().unwrap() = headers;
         self.hits.fetch_add(1, Ordering::SeqCst);
         if self.hangs.load(Ordering::SeqCst) {
             std::future::pending::<()>().await;
@@ -51,6 +56,15 @@ pub(crate) enum Speaks {
 
 impl Provider {
     pub(crate) async fn start(client: &Client, service: &str, speaks: Speaks) -> Self {
+        Self::start_version(client, service, speaks, "").await
+    }
+
+    pub(crate) async fn start_version(
+        client: &Client,
+        service: &str,
+        speaks: Speaks,
+        version: &str,
+    ) -> Self {
         let runtime = tokio::runtime::Builder::new_multi_thread()
             .worker_threads(1)
             .enable_all()
@@ -69,7 +83,7 @@ impl Provider {
             }
         });
         let address = listening.await.unwrap();
-        let registration = Registration::new(service, address.clone());
+        let registration = Registration::new(service, address.clone()).version(version);
         Self {
             registered: Some(client.register(registration).await.unwrap()),
             address,
@@ -91,6 +105,12 @@ impl Provider {
         self.behaviour.hits.load(Ordering::SeqCst)
     }
 
+    /// A header of the last request.
+    pub(crate) fn header(&self, name: &str) -> Option<String> {
+        let headers = self.behaviour.headers.lock().unwrap();
+        Some(headers.get(name)?.to_str().unwrap().to_owned())
+    }
+
     pub(crate) async fn deregister(&mut self) {
         let registered = self.registered.take().unwrap();
         registered.deregister().await.unwrap();
@@ -110,7 +130,7 @@ impl Drop for Provider {
 
 async fn serve_http(listener: TcpListener, address: String, behaviour: Arc<Behaviour>) {
     let answer = move |headers: HeaderMap| async move {
-        behaviour.hit().await;
+        behaviour.hit(headers.clone()).await;
         let status = match behaviour.http.load(Ordering::SeqCst) {
             0 => StatusCode::OK,
             status => StatusCode::from_u16(status).unwrap(),
@@ -133,8 +153,11 @@ async fn serve_grpc(listener: TcpListener, behaviour: Arc<Behaviour>) {
 struct Service(Arc<Behaviour>);
 
 impl Service {
-    async fn answer(&self) -> Result<HealthCheckResponse, Status> {
-        self.0.hit().await;
+    async fn answer(
+        &self,
+        request: Request<HealthCheckRequest>,
+    ) -> Result<HealthCheckResponse, Status> {
+        self.0.hit(request.into_parts().0.into_headers()).await;
         match Code::from_i32(self.0.grpc.load(Ordering::SeqCst)) {
             Code::Ok => Ok(HealthCheckResponse::default()),
             code => Err(Status::new(code, "as told")),
@@ -148,20 +171,22 @@ impl Health for Service {
 
     async fn check(
         &self,
-        _: Request<HealthCheckRequest>,
+        request: Request<HealthCheckRequest>,
     ) -> Result<Response<HealthCheckResponse>, Status> {
-        self.answer().await.map(Response::new)
+        self.answer(request).await.map(Response::new)
     }
 
     /// Answers once, and only then says how it went.
     async fn watch(
         &self,
-        _: Request<HealthCheckRequest>,
+        request: Request<HealthCheckRequest>,
     ) -> Result<Response<Self::WatchStream>, Status> {
         let first = [Ok(HealthCheckResponse::default())];
-        let end = self.answer().await.err().map(Err);
-        Ok(Response::new(Box::pin(futures::stream::iter(
-            first.into_iter().chain(end),
-        ))))
+        let end = self.answer(request).await.err().map(Err);
+        let stall = usize::from(self.0.stalls.load(Ordering::SeqCst));
+        let stream = futures::stream::iter(first).chain(futures::stream::pending().take(stall));
+        Ok(Response::new(Box::pin(
+            stream.chain(futures::stream::iter(end)),
+        )))
     }
 }

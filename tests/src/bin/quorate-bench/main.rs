@@ -168,7 +168,9 @@ async fn main() -> Result<()> {
     }
     if wanted(Part::Picks) {
         picks(&programs).await?;
-        pick::under_updates(arguments.quorate.as_deref().context("--quorate")?).await?;
+        let binary = arguments.quorate.as_deref().context("--quorate")?;
+        pick::under_updates(binary).await?;
+        pick::routed(binary).await?;
     }
     if wanted(Part::Locks) {
         locks(&programs, &ours, &theirs, arguments.in_line).await?;

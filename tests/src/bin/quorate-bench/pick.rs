@@ -5,12 +5,26 @@ use std::time::{Duration, Instant};
 
 use anyhow::Result;
 use futures::future::try_join_all;
-use quorate::{Algorithm, Client, Instance, InstanceUpdate, Outcome, PickOptions, Registration};
+use quorate::{
+    Algorithm, Call, Client, Instance, InstanceUpdate, Outcome, PickOptions, Registration,
+};
 use quorate_tests::server::Server;
 
 const ENDPOINTS: u16 = 1_000;
 const PICKS: u32 = 1_000_000;
 const RUNS: usize = 5;
+/// Picks timed together, and then reported.
+const BATCH: usize = 200;
+
+/// The benchmark's calls fail the conditions of two routes, and reach the split of the third.
+const POLICY: &str = "
+service: routed
+subsets: {stable: version=1, canary: version=2}
+routes:
+  - {name: testers, match: {labels: {group: [beta]}}, to: [{subset: canary}]}
+  - {name: reports, match: {method: [GET], path: {prefix: /reports}}, to: [{subset: stable}]}
+  - {name: main, to: [{subset: canary, weight: 5}, {subset: stable, weight: 95}], sticky: user}
+";
 
 fn client(algorithm: Algorithm) -> Result<Client> {
     let instances = (0..ENDPOINTS)
@@ -65,8 +79,6 @@ pub(crate) async fn rust() -> Result<Vec<(&'static str, f64)>> {
 
 /// The pick by itself, while a server pushes a hundred changes a second, each at once.
 pub(crate) async fn under_updates(binary: &Path) -> Result<()> {
-    /// Picks timed together, and then reported.
-    const BATCH: usize = 200;
     const TIME: Duration = Duration::from_secs(2);
     println!(
         "\nPick without its report, 1,000 endpoints, 100 updates/s; p50, p99 and p99.9 of batches of {BATCH}:"
@@ -122,6 +134,69 @@ pub(crate) async fn under_updates(binary: &Path) -> Result<()> {
     }
     anyhow::ensure!(!changing.is_finished(), "the changes have stopped");
     changing.abort();
+    program.close().await;
+    Ok(())
+}
+
+/// A pick through three routes and a sticky split, against one from the same instances without a policy.
+pub(crate) async fn routed(binary: &Path) -> Result<()> {
+    const ROUNDS: usize = 50;
+    const BATCHES: usize = 100;
+    let server = Server::start_binary(binary, &[])?;
+    let policy = tempfile::NamedTempFile::new()?;
+    std::fs::write(&policy, POLICY)?;
+    let applied = std::process::Command::new(binary)
+        .args(["policy", "apply", "--endpoints", server.address()])
+        .arg(policy.path())
+        .output()?;
+    anyhow::ensure!(applied.status.success(), "policy apply: {applied:?}");
+
+    let builder = Client::builder().endpoints([server.address()]);
+    let (program, client) = (builder.clone().build()?, builder.build()?);
+    let (mut services, mut registrations) = (Vec::new(), Vec::new());
+    for name in ["plain", "routed"] {
+        let all = (1..=ENDPOINTS).map(|port| {
+            let version = if port % 10 == 0 { "2" } else { "1" };
+            program.register(Registration::new(name, format!("h:{port}")).version(version))
+        });
+        registrations.push(try_join_all(all).await?);
+        client.discover(name).await?;
+        services.push(client.service(name)?);
+    }
+
+    let users: Vec<_> = (0..BATCH)
+        .map(|user| [("user", format!("user-{user}"))])
+        .collect();
+    let request = Call::new().method("GET").path("/items/7");
+    let calls: Vec<_> = users.iter().map(|user| request.labels(user)).collect();
+    let (mut picks, mut times) = (Vec::with_capacity(BATCH), [Vec::new(), Vec::new()]);
+    // In turns, so that both see the same load on the machine.
+    for round in 0..2 * ROUNDS {
+        let (service, is_routed) = (&services[round % 2], round % 2 == 1);
+        for _ in 0..BATCHES {
+            let begin = Instant::now();
+            for call in &calls {
+                picks.push(service.pick_call(&PickOptions::default(), call)?);
+            }
+            times[round % 2].push(begin.elapsed());
+            for pick in picks.drain(..) {
+                anyhow::ensure!(pick.route() == is_routed.then_some("main"), "{pick:?}");
+                pick.report(Outcome::Ok, Some(Duration::from_millis(3)));
+            }
+        }
+    }
+    let [plain, routed] = times.map(|mut times| {
+        times.sort_unstable();
+        times[times.len() / 2].as_nanos() as f64 / BATCH as f64
+    });
+    println!("\nPick without its report, 1,000 endpoints, p2c; median of batches of {BATCH}:");
+    println!("  {:<38} {plain:>8.0} ns", "without a policy");
+    println!(
+        "  {:<38} {routed:>8.0} ns {:>6.2}x",
+        "three routes and a sticky split",
+        routed / plain
+    );
+    client.close().await;
     program.close().await;
     Ok(())
 }

@@ -1,0 +1,122 @@
+//! The provider's layer: caller lists, limits, and the context that it passes on.
+
+use std::convert::Infallible;
+
+use bytes::Bytes;
+use http::{Request, Response};
+use http_body_util::Full;
+use hyper::body::Body;
+use quorate::adapters::CallContext;
+use quorate::adapters::tower::AdmitLayer;
+use tower::{Layer, ServiceExt, service_fn};
+
+use crate::policies::Governed;
+use crate::server::soon;
+
+/// Sends a request through the layer to a handler that returns its context's baggage in a header.
+async fn send(layer: &AdmitLayer, headers: &[(&str, &str)]) -> Response<impl Body + use<>> {
+    let handler = service_fn(|request: Request<()>| async move {
+        let context = CallContext::current();
+        assert_eq!(
+            request.extensions().get::<CallContext>().unwrap().baggage(),
+            context.baggage()
+        );
+        let response = Response::builder().header("baggage", context.baggage());
+        Ok::<_, Infallible>(response.body(Full::new(Bytes::from("ok"))).unwrap())
+    });
+    let request = headers
+        .iter()
+        .fold(Request::get("/items"), |request, (name, value)| {
+            request.header(*name, *value)
+        });
+    soon(layer.layer(handler).oneshot(request.body(()).unwrap()))
+        .await
+        .unwrap()
+}
+
+const SHOP: (&str, &str) = ("quorate-caller", "default/shop");
+const GRPC: (&str, &str) = ("content-type", "application/grpc+proto");
+
+#[tokio::test(flavor = "multi_thread")]
+async fn caller_lists_use_the_certificate_instead_of_the_header() {
+    let web = Governed::start(r#""callers": {"allow": ["shop"], "mode": "enforce"}"#).await;
+    let layer = AdmitLayer::new(web.provider.clone(), "web");
+    assert_eq!(send(&layer, &[SHOP]).await.status(), 200);
+    assert_eq!(
+        send(&layer, &[("quorate-caller", "crawler")])
+            .await
+            .status(),
+        403
+    );
+    assert_eq!(send(&layer, &[GRPC]).await.headers()["grpc-status"], "7");
+    assert_eq!(
+        send(&layer.clone().entry(|_| None), &[SHOP]).await.status(),
+        403
+    );
+    assert_eq!(
+        send(&layer.clone().certificate(|_| None), &[SHOP])
+            .await
+            .status(),
+        403
+    );
+
+    let mut parameters = rcgen::CertificateParams::default();
+    let uri = "spiffe://quorate/ns/default/service/shop"
+        .try_into()
+        .unwrap();
+    parameters.subject_alt_names.push(rcgen::SanType::URI(uri));
+    let certificate = parameters.self_signed(&rcgen::KeyPair::generate().unwrap());
+    let der = certificate.unwrap().der().to_vec();
+    let verified = layer.certificate(move |_| Some(der.clone()));
+    assert_eq!(
+        send(&verified, &[("quorate-caller", "crawler")])
+            .await
+            .status(),
+        200
+    );
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn limits_say_when_to_retry_and_count_a_response_until_its_body_is_dropped() {
+    let mut web = Governed::start(r#""limits": [{"name": "busy", "concurrency": 1}]"#).await;
+    let layer = AdmitLayer::new(web.provider.clone(), "web");
+    let streaming = send(&layer, &[]).await.into_body();
+    assert_eq!(streaming.size_hint().exact(), Some(2));
+    assert_eq!(send(&layer, &[]).await.status(), 429);
+    drop(streaming);
+    assert_eq!(send(&layer, &[]).await.status(), 200);
+
+    web.apply(r#""limits": [{"name": "fair", "rate": "1/h", "burst": 1, "per": "labels.user"}]"#)
+        .await;
+    let layer = layer.labels(|head| {
+        vec![(
+            "user".to_owned(),
+            head.headers["user"].to_str().unwrap().to_owned(),
+        )]
+    });
+    for user in ["1", "2"] {
+        assert_eq!(send(&layer, &[("user", user)]).await.status(), 200);
+    }
+    let number = |value: &http::HeaderValue| value.to_str().unwrap().parse::<u32>().unwrap();
+    let http = send(&layer, &[("user", "1")]).await;
+    assert_eq!(http.status(), 429);
+    assert!((3000..=3600).contains(&number(&http.headers()["retry-after"])));
+    let grpc = send(&layer, &[("user", "1"), GRPC]).await;
+    assert_eq!(grpc.headers()["grpc-status"], "8");
+    assert!(number(&grpc.headers()["grpc-retry-pushback-ms"]) > 3_000_000);
+    assert!(grpc.body().is_end_stream());
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_handler_gets_the_baggage_and_an_entry_point_decides_the_lane() {
+    let web = Governed::start(r#""lanes": {"label": "lane"}"#).await;
+    let layer = AdmitLayer::new(web.provider.clone(), "web");
+    let baggage = [("baggage", "a=1"), ("baggage", "lane=red")];
+    for (layer, expected) in [
+        (layer.clone(), "lane=red,a=1"),
+        (layer.clone().entry(|_| None), "a=1"),
+        (layer.entry(|_| Some("blue".to_owned())), "lane=blue,a=1"),
+    ] {
+        assert_eq!(send(&layer, &baggage).await.headers()["baggage"], expected);
+    }
+}
