@@ -103,12 +103,16 @@ impl<T> Route<T> {
         request: &Request<'_, P>,
         mode: Mode,
     ) -> Option<Decision<'_, T>> {
-        [mode, Mode::Panic]
-            .into_iter()
-            .find_map(|mode| self.lane_or_split(request, mode))
+        self.lane_or_split(request, mode)
+            .or_else(|| self.in_panic(request))
     }
 
-    #[inline]
+    #[cold]
+    fn in_panic<P>(&self, request: &Request<'_, P>) -> Option<Decision<'_, T>> {
+        self.lane_or_split(request, Mode::Panic)
+    }
+
+    #[inline(always)]
     fn lane_or_split<P>(&self, request: &Request<'_, P>, mode: Mode) -> Option<Decision<'_, T>> {
         let mut fallback = None;
         if let Some(lane) = request.lane {
@@ -126,11 +130,23 @@ impl<T> Route<T> {
     #[inline]
     fn target<P>(&self, request: &Request<'_, P>) -> Option<&Target<T>> {
         let drawn = self.target_of(request.draw.bucket);
-        let tried = request.context.exclude.iter().rev().find_map(|id| {
+        if request.context.exclude.is_empty() {
+            return drawn;
+        }
+        self.tried(request, drawn).or(drawn)
+    }
+
+    /// Subsets can overlap, so `drawn` goes first.
+    #[cold]
+    fn tried<'a, P>(
+        &'a self,
+        request: &Request<'_, P>,
+        drawn: Option<&'a Target<T>>,
+    ) -> Option<&'a Target<T>> {
+        request.context.exclude.iter().rev().find_map(|id| {
             let mut targets = drawn.into_iter().chain(&self.targets);
             targets.find(|target| request.groups[target.leaf.place.whole.group].contains(id))
-        });
-        tried.or(drawn)
+        })
     }
 
     #[inline]
@@ -164,7 +180,7 @@ impl<T> Route<T> {
 
 impl<T> Leaf<T> {
     /// Sends the call here, unless this is empty.
-    #[inline]
+    #[inline(always)]
     fn enter<P>(
         &self,
         request: &Request<'_, P>,

@@ -89,13 +89,15 @@ impl Tier {
 
 impl Place {
     /// Chooses a zone; `None` if the place is empty in this mode.
-    #[inline]
+    #[inline(always)]
     pub(super) fn choose<P>(&self, request: &Request<'_, P>, mode: Mode) -> Option<ZoneChoice> {
         let pool = &request.groups[self.whole.group];
         if mode == Mode::Panic {
             return (pool.size() > 0).then(|| self.whole.choice(PanicRule::Allowed));
         }
-        if let Some(choice) = self.by_priority(request, mode) {
+        if !self.tiers.is_empty()
+            && let Some(choice) = self.by_priority(request, mode)
+        {
             return Some(choice);
         }
         if pool.available(&[]) > 0 {
@@ -105,7 +107,7 @@ impl Place {
             .then(|| self.whole.choice(PanicRule::Never))
     }
 
-    #[inline]
+    #[inline(never)]
     fn by_priority<P>(&self, request: &Request<'_, P>, mode: Mode) -> Option<ZoneChoice> {
         let health = |tier: &Tier| health(&request.groups[tier.group], request.context.exclude);
         let mut total = 0;
