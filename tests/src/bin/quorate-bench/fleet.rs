@@ -27,8 +27,8 @@ pub(crate) const TTL: Duration = Duration::from_secs(15);
 /// How long a steady state is measured.
 pub(crate) const WINDOW: Duration = Duration::from_secs(10);
 const CHANGES_PER_SECOND: u64 = 2_000;
-const PATIENCE: Duration = Duration::from_secs(120);
-const FLAGS: &[&str] = &["--max-connections", "15000"];
+pub(crate) const PATIENCE: Duration = Duration::from_secs(120);
+pub(crate) const FLAGS: &[&str] = &["--max-connections", "15000"];
 
 /// Clients, each of which has registered instances of a service with its number.
 struct Fleet(Vec<(Client, Vec<Registered>)>);

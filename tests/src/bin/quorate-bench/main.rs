@@ -9,6 +9,7 @@ mod fleet;
 mod frames;
 mod gateway;
 mod generator;
+mod governance;
 mod kv;
 mod leases;
 mod load;
@@ -95,6 +96,14 @@ enum Probe {
         /// The server.
         address: String,
     },
+    /// Prints the rate of calls that one provider admits under a fleet limit.
+    #[command(hide = true)]
+    LimitProbe {
+        /// The server.
+        address: String,
+        /// The calls that the provider receives in a second.
+        demand: u32,
+    },
 }
 
 /// A part of the bench.
@@ -112,6 +121,8 @@ enum Part {
     Registry,
     /// A million instances, and the loss of a node with thousands of clients. Needs about 8 GiB and 11,000 open files.
     Fleet,
+    /// Policy changes and traffic reports with 10,000 clients, and a fleet limit. Needs 11,000 open files.
+    Governance,
     /// Picking an endpoint, in every language.
     Picks,
     /// Locks, in every language.
@@ -123,8 +134,12 @@ enum Part {
 #[tokio::main]
 async fn main() -> Result<()> {
     let arguments = Arguments::parse();
-    if let Some(Probe::MemoryProbe { address }) = &arguments.probe {
-        return memory::probe(address).await;
+    match &arguments.probe {
+        Some(Probe::MemoryProbe { address }) => return memory::probe(address).await,
+        Some(Probe::LimitProbe { address, demand }) => {
+            return governance::probe(address, *demand).await;
+        }
+        None => {}
     }
     let wanted = |part| arguments.only.is_empty() || arguments.only.contains(&part);
     println!(
@@ -178,8 +193,13 @@ async fn main() -> Result<()> {
     if wanted(Part::Memory) {
         memory_of_clients(&programs, &ours).await?;
     }
+    drop((ours, theirs));
+    if wanted(Part::Governance) {
+        let binary = arguments.quorate.as_deref().context("--quorate")?;
+        governance::of_a_fleet(binary).await?;
+        governance::fleet_limit(binary).await?;
+    }
     if wanted(Part::Fleet) {
-        drop((ours, theirs));
         let binary = arguments.quorate.as_deref().context("--quorate")?;
         fleet::without_its_session_node(binary).await?;
         fleet::on_one_server(binary).await?;
