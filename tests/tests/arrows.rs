@@ -70,6 +70,8 @@ fn the_client_side_does_not_reach_the_server_side() {
                 "quorate-raft",
                 "quorate-registry",
                 "quorate-server",
+                "quorate-traffic",
+                "yaml-rust2",
             ],
         );
     }
@@ -111,7 +113,12 @@ fn only_the_raft_room_knows_openraft_and_only_the_store_knows_redb() {
 
 #[test]
 fn the_pure_rooms_have_no_runtime() {
-    for package in ["quorate-types", "quorate-wal", "quorate-balance"] {
+    for package in [
+        "quorate-types",
+        "quorate-wal",
+        "quorate-balance",
+        "quorate-policy",
+    ] {
         assert_not_reached(package, &["tokio", "tonic"]);
     }
 }
