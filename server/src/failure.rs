@@ -34,6 +34,10 @@ pub(crate) enum Exit {
     Lost = 9,
     /// `quorate doctor` found a problem.
     Unhealthy = 10,
+    /// A rollout that was waited for was rolled back or aborted.
+    RolledBack = 11,
+    /// A rollout that was waited for is paused.
+    Paused = 12,
     /// The command to run cannot be run; the number is the one shells use.
     CannotRun = 127,
 }

@@ -11,14 +11,12 @@ use anyhow::{Context, anyhow, bail, ensure};
 use axum::body::Body;
 use futures::StreamExt;
 use http::header::{CONNECTION, HOST, LOCATION, USER_AGENT};
-use hyper_util::rt::TokioIo;
 use quorate_proto::v1::Probe;
 use quorate_proto::v1::probe::Kind;
 use quorate_proto::v1::tls_probe::Request;
-use quorate_tls::{Connector, Stream};
+use quorate_tls::Connector;
 use quorate_types::{Error, ErrorCode};
 use tokio::net::TcpStream;
-use tokio_util::task::AbortOnDropHandle;
 use tonic_health::pb::HealthCheckRequest;
 use tonic_health::pb::health_check_response::ServingStatus;
 use tonic_health::pb::health_client::HealthClient;
@@ -28,6 +26,7 @@ use self::lookup::resolve;
 pub(crate) use self::pool::{Lane, Pool, max_in_flight};
 pub(crate) use self::tls::check_version;
 use crate::dial::dial;
+use crate::http_client;
 use crate::printable::printable;
 
 /// Redirects that an HTTP probe follows before it fails.
@@ -111,7 +110,7 @@ pub(crate) fn output(error: &anyhow::Error) -> String {
     printable(&words.join(" "), MAX_OUTPUT)
 }
 
-async fn connect(address: &str) -> anyhow::Result<TcpStream> {
+pub(crate) async fn connect(address: &str) -> anyhow::Result<TcpStream> {
     Ok(TcpStream::connect(&resolve(address).await?[..]).await?)
 }
 
@@ -155,26 +154,18 @@ async fn request(
     tls: Option<&Connector>,
 ) -> anyhow::Result<http::response::Parts> {
     let socket = connect(address).await?;
-    let socket = TokioIo::new(match tls {
-        Some(tls) => {
-            tls.connect(crate::address::split(address).0, socket)
-                .await?
-        }
-        None => Stream::from(socket),
-    });
-    let (mut requests, connection) = hyper::client::conn::http1::handshake(socket).await?;
-    let _connection = AbortOnDropHandle::new(tokio::spawn(connection));
     let request = http::Request::get(path)
         .header(HOST, address)
         .header(USER_AGENT, "quorate-probe")
         .header(CONNECTION, "close");
-    let response = requests.send_request(request.body(String::new())?).await?;
+    let request = request.body(String::new())?;
+    let (response, _connection) = http_client::send(socket, address, tls, request).await?;
     let (response, body) = response.into_parts();
     let status = response.status;
     if status.is_success() || status.is_redirection() {
         return Ok(response);
     }
-    match start_of(Body::new(body)).await.trim() {
+    match start_of(body).await.trim() {
         "" => bail!("the response status is {status}"),
         body => bail!("the response status is {status}: {body}"),
     }

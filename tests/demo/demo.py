@@ -3,10 +3,12 @@
 Starts a server, three HTTP providers of one service in Python with weights 3:1:1, and a consumer in
 Node.js that calls them. A C and a Python program contend for a lock, a Node.js and a Rust program
 campaign in an election. Then it kills a provider, kills and restarts the server, and checks what
-the clients saw. Exits with 1 if a check fails. Removes its processes and files.
+the clients saw. Last, it shifts the consumer's calls to a new version, and lets the server roll
+a faulty version back. Exits with 1 if a check fails. Removes its processes and files.
 """
 
 import argparse
+import json
 import shutil
 import signal
 import statistics
@@ -28,6 +30,18 @@ LOCK_ROUNDS = 25
 # The server is down for so many seconds, and for so many calls.
 DOWN_FOR = 3.0
 CALLS_WHILE_DOWN = 100
+CALLS_AFTER_ROLLOUT = 100
+ROLLED_BACK = 11
+POLICY = """
+service: shop
+subsets:
+  stable: version={stable}
+  canary: version={canary}
+routes:
+  - name: main
+    to: [{{subset: canary, weight: 0}}, {{subset: stable, weight: 100}}]
+rollout: {{route: main, subset: canary, steps: [20, 50, 100], hold: 500ms, min_calls: 30}}
+"""
 
 
 class Demo:
@@ -67,7 +81,7 @@ class Demo:
     # The story
 
     def run(self) -> None:
-        print("Quorate demo: discovery, a lock and an election in four languages", flush=True)
+        print("Quorate demo: discovery, a lock, an election and canary rollouts in four languages", flush=True)
         self.server.start()
         consumer = self.begin()
         self.shares(consumer)
@@ -75,6 +89,7 @@ class Demo:
         self.election()
         self.kill_provider(consumer)
         self.kill_and_restart_server(consumer)
+        self.rollouts(consumer)
 
     def begin(self) -> Program:
         print(
@@ -257,6 +272,42 @@ class Demo:
         self.show("clients that kept running", str(alive), alive == len(running), str(len(running)))
         failed = failures(consumer.ask())
         self.show("failed picks or calls during the restart", str(failed), failed == 0, "0")
+
+    def rollouts(self, consumer: Program) -> None:
+        print("\nVersion 2 is rolled out while the consumer keeps calling", flush=True)
+        self.server.command("policy", "apply", "-", stdin=POLICY.format(stable=1, canary=2))
+        # With a long TTL, a stall of the machine does not look like a canary that has vanished.
+        good = self.start("provider-v2", "provider.py", "--ttl", "60", "--version", "2")
+        faulty = self.start("provider-v3", "provider.py", "--ttl", "60", "--version", "3", "--faulty")
+        new = good.until_told("registered")["registered"]
+        self.roll_out("succeeded")
+        self.served_by(consumer, new)
+        print("\nVersion 3 is rolled out, and fails every third call", flush=True)
+        self.server.command("policy", "apply", "-", stdin=POLICY.format(stable=2, canary=3))
+        faulty.until_told("registered")
+        self.roll_out("rolled_back")
+        self.served_by(consumer, new)
+
+    def roll_out(self, expected: str) -> None:
+        began = time.monotonic()
+        line = ("rollout", "start", "shop", "--wait", "--output", "json")
+        events = [json.loads(one) for one in self.server.command(*line, exit_codes=(0, ROLLED_BACK)).splitlines()]
+        for event in events:
+            self.show(f"the canary has {event['percent']}% of the calls", event["reason"])
+        state = events[-1]["state"]
+        self.show(f"result after {time.monotonic() - began:.1f} s", state, state == expected, expected)
+
+    def served_by(self, consumer: Program, instance: str) -> None:
+        """Waits for a run of calls that only this instance has served, as calls in flight may still end elsewhere."""
+        run, deadline = 0, time.monotonic() + PATIENCE
+        while run < CALLS_AFTER_ROLLOUT and time.monotonic() < deadline:
+            time.sleep(0.1)
+            report = consumer.ask()
+            is_clean = report["answered"].keys() <= {instance} and not failures(report)
+            run = run + report["answered"].get(instance, 0) if is_clean else 0
+        self.show(
+            "calls in a row that version 2 served", str(run), run >= CALLS_AFTER_ROLLOUT, f"at least {CALLS_AFTER_ROLLOUT}"
+        )
 
     def registrations(self, expected: set[str]) -> set[str]:
         """What a client that knows nothing finds, once it is what is expected or it took too long."""

@@ -152,6 +152,7 @@ class Server:
                     *("--listen-client", self.address),
                     *("--listen-peer", "127.0.0.1:0"),
                     *("--ready-file", str(ready)),
+                    *("--traffic-interval", "200ms"),
                 ],
                 stdin=subprocess.DEVNULL,
                 stdout=subprocess.DEVNULL,
@@ -164,6 +165,17 @@ class Server:
                 raise Failed(f"the server did not start: {log.read_text(errors='replace')[-2000:]}")
             time.sleep(0.005)
         self.address = json.loads(ready.read_text())["client"][0]
+
+    def command(self, *arguments: str, stdin: str = "", exit_codes: tuple[int, ...] = (0,)) -> str:
+        """Runs a client command of `quorate` against it, and returns the output."""
+        line = [self.binary, *arguments, "--endpoints", self.address, "--request-timeout", f"{PATIENCE}s"]
+        try:
+            done = subprocess.run(line, input=stdin, capture_output=True, text=True, timeout=3 * PATIENCE, check=False)
+        except subprocess.TimeoutExpired:
+            raise Failed(f"quorate {' '.join(arguments)} did not end within {3 * PATIENCE:.0f} s") from None
+        if done.returncode not in exit_codes:
+            raise Failed(f"quorate {' '.join(arguments)} exited with {done.returncode}: {done.stderr}")
+        return done.stdout
 
     def kill(self) -> None:
         """Ends it with SIGKILL."""

@@ -1,6 +1,7 @@
 """A program that serves HTTP and is registered while it runs."""
 
 import argparse
+import itertools
 import json
 import os
 import signal
@@ -14,10 +15,11 @@ import quorate
 class Handler(BaseHTTPRequestHandler):
     protocol_version = "HTTP/1.1"
     disable_nagle_algorithm = True
+    statuses = itertools.cycle([200])
 
     def do_GET(self) -> None:
         body = json.dumps({"pid": os.getpid(), "path": self.path}).encode()
-        self.send_response(200)
+        self.send_response(next(self.statuses))
         self.send_header("Content-Length", str(len(body)))
         self.end_headers()
         self.wfile.write(body)
@@ -32,7 +34,11 @@ def main() -> None:
     parser.add_argument("--service", default="shop")
     parser.add_argument("--weight", type=int, default=1)
     parser.add_argument("--ttl", type=float, default=3.0)
+    parser.add_argument("--version", default="1")
+    parser.add_argument("--faulty", action="store_true", help="fail every third call")
     arguments = parser.parse_args()
+    if arguments.faulty:
+        Handler.statuses = itertools.cycle([200, 200, 500])
 
     http = ThreadingHTTPServer(("127.0.0.1", 0), Handler)
     address = f"127.0.0.1:{http.server_port}"
@@ -42,7 +48,7 @@ def main() -> None:
     signal.signal(signal.SIGTERM, lambda *_: stop.set())
     with quorate.Client(arguments.server) as client:
         with client.register(
-            arguments.service, address, weight=arguments.weight, ttl=arguments.ttl
+            arguments.service, address, weight=arguments.weight, ttl=arguments.ttl, version=arguments.version
         ) as registration:
             print(json.dumps({"registered": registration.id, "address": address}), flush=True)
             stop.wait()

@@ -95,6 +95,16 @@ $(INTEROP_DIR)/etcd-mixin/alerts.json: | $(ETCD_34_DIR)/etcd
 	cd $(@D) && go run github.com/google/go-jsonnet/cmd/jsonnet@v0.22.0 -o alerts.json \
 		-e '(import "mixin.libsonnet").prometheusAlerts'
 
+.PHONY: interop-alertmanager
+interop: interop-alertmanager
+interop-alertmanager: debug python $(INTEROP_DIR)/alertmanager/usr/bin/prometheus-alertmanager ## Send alerts to Alertmanager, and compare our webhook with its own
+	$(INTEROP_PYTEST) tests/interop/test_alertmanager.py
+
+$(INTEROP_DIR)/alertmanager/usr/bin/prometheus-alertmanager:
+	$(call need,apt-get --version,Alertmanager comes from the packages of Debian)
+	mkdir -p $(INTEROP_DIR)/alertmanager
+	cd $(INTEROP_DIR)/alertmanager && apt-get download prometheus-alertmanager && dpkg-deb -x prometheus-alertmanager_*.deb .
+
 .PHONY: interop-configuration
 interop: interop-configuration
 interop-configuration: $(INTEROP_NEEDS) $(ETCD_34_DIR)/etcd ## Start etcd and `quorate etcd` with generated configurations, and compare

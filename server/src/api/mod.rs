@@ -30,7 +30,9 @@ use self::budget::Budget;
 pub(crate) use self::budget::Scope;
 use self::grpc::{Grpc, always, handlers};
 pub(crate) use self::http::{BrowserPolicy, Origins};
-use self::quorate::{access, admin, calls, certificates, policies, registry, standby, traffic};
+use self::quorate::{
+    access, admin, calls, certificates, policies, registry, rollouts, standby, traffic,
+};
 pub(crate) use self::router::Router;
 use crate::service::Service;
 
@@ -41,6 +43,8 @@ pub(crate) fn router(service: &Service, browsers: &Arc<BrowserPolicy>, others: R
         .add_service(access::server(service.clone()))
         .add_service(certificates::server(service.clone()))
         .add_service(policies::server(service.clone()))
+        .add_service(rollouts::server(service.clone()))
+        .add_service(rollouts::alerts(service.clone()))
         .add_service(standby::server(service.clone()))
         .add_service(traffic::server(service.clone()))
         .add_service(admin::server(service.clone()));

@@ -76,6 +76,8 @@ Exit codes of client commands:
   8  A lock or leadership was not acquired, or a request or wait timed out
   9  The lock or leadership was lost while the wrapped command ran, or a kept-alive lease ended
  10  'quorate doctor' found a problem
+ 11  The rollout that --wait waited for was rolled back or aborted
+ 12  The rollout that --wait waited for is paused
 127  The wrapped command could not be started
 
 Once 'quorate lock', 'quorate elect' or 'quorate register' has started a command, it exits with that command's \

@@ -10,6 +10,7 @@ use std::path::PathBuf;
 use clap::{Args, Command};
 use quorate_types::input;
 
+use super::alerts::SecretUrl;
 use super::cluster::{Duty, InitialClusterState, InitialMember, PeerUrl, Role};
 use super::discovery::{Fallback, Password};
 use super::etcd::EtcdOptions;
@@ -446,6 +447,28 @@ settings! {
     #[arg(long, env = "QUORATE_MAX_WAITERS", value_name = "N",
           help_heading = "Limits", hide_env_values = true)]
     max_waiters: Count,
+
+    /// Comma-separated URLs that alerts are posted to, in the format of Alertmanager's webhooks. Use the same value on
+    /// every voter, and put a URL with a secret in the variable or the configuration file [default: none]
+    #[arg(long, env = "QUORATE_ALERT_WEBHOOK", value_name = "URL", value_delimiter = ',',
+          help_heading = "Alerts", hide_env_values = true)]
+    alert_webhook: Vec<SecretUrl>,
+
+    /// Comma-separated URLs of Alertmanagers, such as http://alertmanager:9093. Each gets every alert. Use the same
+    /// value on every voter [default: none]
+    #[arg(long, env = "QUORATE_ALERTMANAGER", value_name = "URL", value_delimiter = ',',
+          help_heading = "Alerts", hide_env_values = true)]
+    alertmanager: Vec<SecretUrl>,
+
+    /// How often a webhook is reminded of an alert that is still firing; 0 means never [default: 4h]
+    #[arg(long, env = "QUORATE_ALERT_REPEAT", value_name = "DURATION",
+          help_heading = "Alerts", hide_env_values = true)]
+    alert_repeat: Period,
+
+    /// PEM file with the CAs that verify https:// receivers of alerts [default: the system's CAs]
+    #[arg(long, env = "QUORATE_ALERT_CA_FILE", value_name = "FILE",
+          help_heading = "Alerts", hide_env_values = true)]
+    alert_ca_file: PathBuf,
 
     /// Kind of tokens that logins return: `simple`, or `jwt,sign-method=RS256,priv-key=FILE[,pub-key=FILE][,ttl=5m]`.
     /// With only pub-key, tokens come from another issuer. Use the same value on every member [default: simple]

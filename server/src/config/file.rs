@@ -81,7 +81,13 @@ pub(crate) fn parse(text: &str) -> Result<ServeArguments, String> {
         let setting = as_flag_value(flag, value.get_ref(), spelling)
             .and_then(|value| parse_setting(&command, flag, &value))
             .map_err(|cause| {
-                let shown = input::trim(spelling);
+                // A receiver's URL may hold a secret.
+                let is_secret = matches!(flag.get_long(), Some("alert-webhook" | "alertmanager"));
+                let shown = if is_secret {
+                    "..."
+                } else {
+                    input::trim(spelling)
+                };
                 located(
                     span.start,
                     &format!("invalid value '{shown}' for '{key}': {cause}"),

@@ -1,5 +1,6 @@
 //! What `quorate serve` runs with: flag over environment over file over default.
 
+mod alerts;
 mod arguments;
 mod auth;
 mod cluster;
@@ -44,6 +45,7 @@ use self::limits::CountLimits;
 use self::secure::{JoinTarget, SecureSettings};
 use crate::auth::AuthOptions;
 use crate::failure::{Exit, Failure};
+use crate::receivers::Receivers;
 
 const REQUEST_SIZES: RangeInclusive<usize> = 4 << 10..=64 << 20;
 const WATCH_PROGRESS_INTERVALS: RangeInclusive<Duration> =
@@ -118,6 +120,7 @@ pub(crate) struct Config {
     pub(crate) limits: CountLimits,
     pub(crate) secure: SecureSettings,
     pub(crate) auth: AuthOptions,
+    pub(crate) receivers: Receivers,
     pub(crate) client_threads: usize,
     pub(crate) log_format: LogFormat,
     pub(crate) log_level: LogLevel,
@@ -139,6 +142,7 @@ impl Config {
         let secure = SecureSettings::of(&settings).map_err(usage)?;
         let discovery_access = discovery::DiscoveryAccess::of(&settings);
         let auth = auth::options(&settings);
+        let receivers = alerts::receivers(&settings).map_err(usage)?;
         let join = settings.join.unwrap_or_default().into_iter();
         let auto_compaction = Retention::parse(
             settings.auto_compaction_mode.unwrap_or_default(),
@@ -261,6 +265,7 @@ impl Config {
             limits,
             secure,
             auth,
+            receivers,
             client_threads: settings.client_threads.unwrap_or(cores),
             log_format: settings.log_format.unwrap_or(LogFormat::Text),
             log_level: settings.log_level.unwrap_or_else(|| fixed("info")),

@@ -84,6 +84,14 @@ pub(crate) fn audit(catalog: &Catalog) -> Vec<v1::AuditRecord> {
     all(catalog, AUDIT)
 }
 
+/// An amendment that changes nothing yet.
+pub(crate) fn unchanged(catalog: &Catalog) -> Amendment {
+    Amendment {
+        version: catalog.version(),
+        ..Amendment::default()
+    }
+}
+
 /// What makes this the slot table.
 pub(crate) fn set_slot_table(catalog: &Catalog, table: &v1::SlotTable) -> Amendment {
     Amendment {
@@ -396,7 +404,7 @@ pub(super) fn document(name: String, content: &impl Message) -> Document {
     }
 }
 
-fn all<T: Message + Default>(catalog: &Catalog, prefix: &str) -> Vec<T> {
+pub(super) fn all<T: Message + Default>(catalog: &Catalog, prefix: &str) -> Vec<T> {
     let documents = catalog.under(prefix);
     documents
         .filter_map(|(name, content)| decode(name, content))

@@ -289,6 +289,7 @@ mod tests {
             max_txn_ops: 128,
             max_answer_bytes: 1 << 20,
             etcd: crate::member::EtcdBehaviour::default(),
+            receivers: crate::receivers::Receivers::default(),
             limits: crate::member::limits::Limits::default(),
         };
         let stopping = CancellationToken::new();

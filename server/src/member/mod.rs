@@ -1,5 +1,6 @@
 //! What the etcd doors stand on: this member's log, its state, and who it is in every header.
 
+pub(crate) mod alerts;
 mod auth;
 pub(crate) mod blocking;
 pub(crate) mod catalog;
@@ -12,6 +13,7 @@ pub(crate) mod policy_census;
 pub(crate) mod quota;
 mod reconfig_check;
 mod report;
+pub(crate) mod rollouts;
 pub(crate) mod stall;
 pub(crate) mod standby;
 pub(crate) mod traffic;
@@ -97,6 +99,7 @@ pub(crate) struct MemberOptions {
     pub(crate) began_new_cluster: bool,
     pub(crate) limits: limits::Limits,
     pub(crate) etcd: EtcdBehaviour,
+    pub(crate) receivers: crate::receivers::Receivers,
 }
 
 /// Where `quorate etcd` follows etcd. The default is the behaviour of `quorate serve`.

@@ -44,6 +44,7 @@ pub(super) fn member_options(
         limits: config.limits.for_member(config.max_connections),
         max_request_bytes: config.max_request_bytes,
         max_txn_ops: config.max_txn_ops,
+        receivers: config.receivers.clone(),
         etcd: EtcdBehaviour {
             strict_reconfig_check: config.etcd.strict_reconfig_check,
             max_learners: config.etcd.max_learners,

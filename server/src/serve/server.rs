@@ -32,9 +32,10 @@ use crate::monitoring;
 use crate::peers::{self, Admission, Party, PeerLinks};
 use crate::service::{Service, V2Service};
 use crate::tasks::{
-    auth_copy, cluster_version, compaction, corruption_check, credentials, lease_expiry,
-    peer_address, persistent_instances, policy_delivery, quota_alarm, registry_expiry,
-    registry_replication, registry_rights, slot_placement, traffic, v2_upkeep, voter_warning,
+    alert_delivery, alert_rules, auth_copy, cluster_version, compaction, corruption_check,
+    credentials, lease_expiry, peer_address, persistent_instances, policy_delivery, quota_alarm,
+    registry_expiry, registry_replication, registry_rights, rollouts, slot_placement, traffic,
+    v2_upkeep, voter_warning,
 };
 
 /// Over how long clients spread their return after a drain notice.
@@ -148,6 +149,15 @@ impl Server {
         keepers.spawn(traffic::exchange(traffic.clone(), registry.clone()));
         keepers.spawn(traffic::fetch_history(traffic));
         keepers.spawn(registry_expiry::sweep(registry.clone()));
+        keepers.spawn(Box::pin(rollouts::advance(
+            member.clone(),
+            registry.clone(),
+        )));
+        keepers.spawn(Box::pin(alert_rules::evaluate(
+            member.clone(),
+            registry.clone(),
+        )));
+        keepers.spawn(alert_delivery::deliver(member.clone()));
         keepers.spawn(voter_warning::watch(member.clone()));
         let listening = listeners.addresses.peers.clone();
         keepers.spawn(peer_address::warn_if_changed(member.clone(), listening));

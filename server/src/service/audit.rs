@@ -100,10 +100,7 @@ fn outcome(status: &Status) -> String {
 /// Returns the name of the new record, if it was written.
 async fn append(member: &Member, action: &str, signature: &v1::Signature) -> Option<String> {
     let written = amend(member, |catalog| {
-        let nothing = Amendment {
-            version: catalog.version(),
-            ..Default::default()
-        };
+        let nothing = catalog::unchanged(catalog);
         catalog::audited(catalog, nothing, action.to_owned(), signature).ok()
     });
     Some(written.await?.put.pop()?.name)

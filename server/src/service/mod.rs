@@ -9,11 +9,13 @@
 //! - `policies`: traffic policies;
 //! - `access`: rights on services; `audit`: the record of who changed what; `standby`: mirrors and promotion;
 //! - `traffic`: queries of traffic statistics;
+//! - `rollouts`, `alerts`: canary rollouts; the list of alerts, and a test of their delivery;
 //! - `wait_queue`, `key_events`: the queue behind locks and elections.
 
 mod access;
 mod admin;
 mod admission;
+mod alerts;
 mod audit;
 mod auth;
 mod caller;
@@ -29,6 +31,7 @@ mod policies;
 mod range_stream;
 mod registry;
 mod registry_admission;
+mod rollouts;
 mod session;
 mod standby;
 mod traffic;

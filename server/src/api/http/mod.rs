@@ -20,6 +20,7 @@ mod json;
 mod login;
 mod policies;
 mod registration;
+mod rollouts;
 mod services;
 #[cfg(test)]
 mod tests;
@@ -59,6 +60,7 @@ pub(super) fn add(service: &Service, policy: &Arc<BrowserPolicy>, routes: Routes
     let routes = routes
         .into_axum_router()
         .merge(policies::routes(service, &policy.origins))
+        .merge(rollouts::routes(service, &policy.origins))
         .merge(login::routes(service, policy));
     add_registry(service.registry(), &policy.origins, routes.into())
 }

@@ -6,5 +6,6 @@ pub(super) mod calls;
 pub(super) mod certificates;
 pub(super) mod policies;
 pub(super) mod registry;
+pub(super) mod rollouts;
 pub(super) mod standby;
 pub(super) mod traffic;

@@ -4,22 +4,18 @@
 
 use std::time::Duration;
 
-use axum::body::Body;
-use base64::Engine as _;
-use base64::prelude::BASE64_STANDARD;
 use http::header::{AUTHORIZATION, CONTENT_TYPE, HOST};
 use http::{Method, StatusCode};
-use hyper_util::rt::TokioIo;
-use percent_encoding::{NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
-use quorate_tls::{Connector, Stream};
+use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
+use quorate_tls::Connector;
 use serde::Deserialize;
 use tokio::net::TcpStream;
-use tokio_util::task::AbortOnDropHandle;
 use url::Url;
 
 use super::{Gathered, Place, decide, line, member_id, read_size};
 use crate::bootstrap::{InitialCluster, joining};
 use crate::config::{PeerUrl, V2Discovery};
+use crate::http_client::{self, Target};
 use crate::printable::printable;
 
 /// After this long, a request is sent again and a wait ends.
@@ -101,31 +97,21 @@ impl Directory {
         let invalid =
             "invalid --discovery: expected a URL such as http://HOST:2379/v2/keys/discovery/TOKEN";
         let url = Url::parse(discovery.url.trim()).map_err(|_| invalid)?;
-        let ("http" | "https", Some(host), Some(port)) =
-            (url.scheme(), url.host_str(), url.port_or_known_default())
-        else {
-            return Err(invalid.to_owned());
+        let target = Target::of(&url).ok_or(invalid)?;
+        let login = match target.login {
+            None => discovery.access.login()?,
+            given => given,
         };
-        let decoded = |text| percent_decode_str(text).decode_utf8_lossy().into_owned();
-        let login = match url.username() {
-            "" => discovery.access.login()?,
-            user => Some((decoded(user), decoded(url.password().unwrap_or_default()))),
-        };
-        let tls = (url.scheme() == "https").then(|| Connector::new(&discovery.access.tls));
+        let tls = target.is_tls.then(|| Connector::new(&discovery.access.tls));
         let tls = tls.transpose().map_err(|error| {
             format!("invalid TLS settings for --discovery: {}", error.message())
         })?;
         Ok(Self {
-            address: format!("{host}:{port}"),
-            authority: url[url::Position::BeforeHost..url::Position::AfterPort].to_owned(),
+            address: target.address,
+            authority: target.authority,
             path: url.path().trim_end_matches('/').to_owned(),
             tls: tls.map(Connector::for_http1),
-            authorization: login.map(|(user, password)| {
-                format!(
-                    "Basic {}",
-                    BASE64_STANDARD.encode(format!("{user}:{password}"))
-                )
-            }),
+            authorization: login.as_ref().map(http_client::basic),
         })
     }
 
@@ -231,15 +217,10 @@ impl Directory {
         request: http::Request<String>,
     ) -> anyhow::Result<(StatusCode, Option<Document>)> {
         let socket = TcpStream::connect(&self.address).await?;
-        let host = crate::address::split(&self.address).0;
-        let socket = TokioIo::new(match &self.tls {
-            Some(tls) => tls.connect(host, socket).await?,
-            None => Stream::from(socket),
-        });
-        let (mut requests, connection) = hyper::client::conn::http1::handshake(socket).await?;
-        let _connection = AbortOnDropHandle::new(tokio::spawn(connection));
-        let (head, body) = requests.send_request(request).await?.into_parts();
-        let body = axum::body::to_bytes(Body::new(body), MAX_RESPONSE_BYTES).await?;
+        let sent = http_client::send(socket, &self.address, self.tls.as_ref(), request);
+        let (response, _connection) = sent.await?;
+        let (head, body) = response.into_parts();
+        let body = axum::body::to_bytes(body, MAX_RESPONSE_BYTES).await?;
         let index = head.headers.get("x-etcd-index");
         let index = index.and_then(|index| index.to_str().ok()?.parse().ok());
         let document = serde_json::from_slice::<Document>(&body).ok();

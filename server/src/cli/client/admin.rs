@@ -1,6 +1,6 @@
 //! What the commands for operators share: the way to `quorate.v1.RegistryAdmin`, and the record they leave.
 
-use std::time::{SystemTime, UNIX_EPOCH};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use clap::Args;
 use quorate_proto::v1::decision::What;
@@ -151,6 +151,20 @@ pub(super) async fn reach_channel(connection: &Connection) -> Result<Channel, Fa
         Ok(admin.slots(SlotsRequest {}).await?.map(|_| channel))
     })
     .await
+}
+
+/// Makes a call that must be sent only once, and that may take `extra` time.
+pub(super) async fn once<T, F: Future<Output = Result<Response<T>, Status>>>(
+    connection: &Connection,
+    extra: Duration,
+    send: impl FnOnce(Channel) -> F,
+) -> Result<T, Failure> {
+    let sent = Box::pin(send(reach_channel(connection).await?));
+    // Longer than the server takes to notice that it has no quorum.
+    let timeout = connection.request_timeout.saturating_mul(3);
+    let response = tokio::time::timeout(timeout.saturating_add(extra), sent).await;
+    let unknown = "no response in time (timeout); the request may have taken effect, so check before repeating it";
+    answer(response.map_err(|_| Failure::new(Exit::Unavailable, unknown))?)
 }
 
 /// Makes a call that is safe to repeat, at the first server that can serve it.

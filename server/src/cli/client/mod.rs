@@ -3,6 +3,7 @@
 //! One module per subject; each is its arguments and a function from them to an [`Ending`].
 
 mod admin;
+mod alerts;
 mod auth;
 mod backup;
 mod cert;
@@ -31,6 +32,7 @@ mod register;
 mod registry_calls;
 mod resize;
 mod role;
+mod rollout;
 mod scan;
 mod security;
 mod services;
@@ -177,6 +179,12 @@ pub(crate) enum ClientCommand {
     /// Apply, inspect or roll back traffic policies: routes, splits, retries, limits
     #[command(after_help = policy::EXAMPLES)]
     Policy(Box<policy::PolicyArguments>),
+    /// Shift traffic to a canary step by step, with an automatic rollback
+    #[command(after_help = rollout::EXAMPLES)]
+    Rollout(rollout::RolloutArguments),
+    /// List the alerts that are firing, or send a test alert
+    #[command(after_help = alerts::EXAMPLES)]
+    Alerts(alerts::AlertsArguments),
     /// Show the last 1000 administrative changes, and who made them
     Audit(Connection),
     /// Manage users, their passwords and their roles
@@ -290,6 +298,8 @@ async fn answer(command: ClientCommand) -> Ending {
         ClientCommand::Persistent(arguments) => persistent::run(arguments).await,
         ClientCommand::Override(arguments) => overrides::run(arguments).await,
         ClientCommand::Policy(arguments) => Box::pin(policy::run(*arguments)).await,
+        ClientCommand::Rollout(arguments) => Box::pin(rollout::run(arguments)).await,
+        ClientCommand::Alerts(arguments) => Box::pin(alerts::run(arguments)).await,
         ClientCommand::Audit(connection) => admin::audit(connection).await,
         ClientCommand::User(arguments) => user::run(arguments).await,
         ClientCommand::Role(arguments) => role::run(arguments).await,

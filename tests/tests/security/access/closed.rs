@@ -135,6 +135,9 @@ fn rpcs() -> BTreeMap<String, (Rule, Vec<u8>)> {
     rule!(Root, "quorate.v1.Access", "RevokeService", v1::RevokeServiceRequest { role: "everybody", scope: permission.scope });
     rule!(Root, "quorate.v1.Access", "ServiceRights", v1::ServiceRightsRequest { role: "root" });
     rule!(Root, "quorate.v1.Access", "CreateServiceIdentity", v1::CreateServiceIdentityRequest { service: service("web") });
+    rule!(Right, "quorate.v1.Rollouts", "ChangeRollout GetRollout", v1::GetRolloutRequest { service: service("web") });
+    rule!(Right, "quorate.v1.Rollouts", "ListRollouts");
+    rule!(Right, "quorate.v1.Alerts", "ListAlerts TestAlert");
     rule!(User, "quorate.v1.Standby", "StandbyStatus");
     // Root's request is rejected for its reason, so that the cluster stays writable.
     rule!(Root, "quorate.v1.Standby", "StandbyDemote", v1::DemoteRequest { signature: message!(v1::Signature { why: "\n" }) });
@@ -223,6 +226,11 @@ const ROUTES: &[(&str, &str, Rule)] = &[
     ("/v1/policies/{service}/status", "GET", Rule::Right),
     ("/v1/policies/{service}/explain", "GET POST", Rule::Right),
     ("/v1/policy.schema.json", "GET", Rule::Anyone),
+    ("/v1/rollouts", "GET", Rule::Right),
+    ("/v1/rollouts/{service}", "GET", Rule::Right),
+    ("/v1/rollouts/{service}/{action}", "POST", Rule::Right),
+    ("/v1/alerts", "GET", Rule::Right),
+    ("/v1/alerts/test", "POST", Rule::Right),
     ("/v1/login", "POST", Rule::Anyone),
     ("/v1/logout", "POST", Rule::Anyone),
     ("/v1/openapi.json", "GET", Rule::Anyone),
@@ -435,6 +443,7 @@ async fn every_rpc_command_and_route_follows_its_rule() -> Result<()> {
         }
         for &(template, methods, rule) in ROUTES {
             let path = template.replace("{service}", "web");
+            let path = path.replace("{action}", "pause");
             let path = path.replace("{check}", "serializable_read");
             let path = path.replace("{instance}", "127.0.0.1:1");
             for method in ["GET", "PUT", "POST", "DELETE", "PATCH"] {

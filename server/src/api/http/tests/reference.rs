@@ -109,8 +109,11 @@ async fn every_operation_answers_as_described() {
             if template.starts_with("/v1/log") {
                 continue;
             }
-            // So do these: `tests/governance/test_catalog.py` checks them against their schemas.
-            if template.starts_with("/v1/polic") {
+            // So do these: `tests/governance` checks them against their schemas.
+            if ["/v1/polic", "/v1/rollouts", "/v1/alerts"]
+                .iter()
+                .any(|start| template.starts_with(start))
+            {
                 continue;
             }
             let answers = &operation["responses"]["200"]["content"];

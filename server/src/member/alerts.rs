@@ -1,0 +1,58 @@
+//! Alerts in the catalog: the firing ones, and resolved ones until their receivers have been notified.
+
+use quorate_alert::Source;
+use quorate_proto::log::Amendment;
+use quorate_proto::v1::Alert;
+use quorate_store::Catalog;
+
+use super::Member;
+use super::catalog::{self, decode, document};
+
+const ALERTS: &str = "alert/";
+/// Alerts in one amendment, and in one request to a receiver.
+pub(crate) const BATCH: usize = 50;
+/// All alerts must fit in the 64 MiB that the command line accepts as a listing.
+const MAX_BYTES: usize = 32 << 20;
+
+fn name(alert: &Alert) -> String {
+    let service = alert.service.clone().unwrap_or_default();
+    format!(
+        "{ALERTS}{} {} {}",
+        alert.name, service.namespace, service.name
+    )
+}
+
+/// By name, then by service.
+pub(crate) fn all(catalog: &Catalog) -> Vec<Alert> {
+    catalog::all(catalog, ALERTS)
+}
+
+/// Whether no further alert may fire.
+pub(crate) fn is_full(catalog: &Catalog) -> bool {
+    catalog.usage(ALERTS).1 >= MAX_BYTES
+}
+
+/// The stored alert with the same name and service.
+pub(crate) fn current(catalog: &Catalog, alert: &Alert) -> Option<Alert> {
+    let name = name(alert);
+    decode(&name, catalog.get(&name)?)
+}
+
+pub(crate) fn change(catalog: &Catalog, put: &[Alert], delete: &[Alert]) -> Amendment {
+    Amendment {
+        version: catalog.version(),
+        put: put.iter().map(|one| document(name(one), one)).collect(),
+        delete: delete.iter().map(name).collect(),
+    }
+}
+
+impl Member {
+    pub(crate) fn alert_source(&self) -> Source {
+        let options = self.options();
+        let url = options.client_urls.first().cloned().unwrap_or_default();
+        Source {
+            cluster_id: options.cluster_id,
+            url,
+        }
+    }
+}

@@ -1,0 +1,159 @@
+//! The webhooks and Alertmanagers that alerts go to, and one request to one of them.
+//!
+//! Any part of a URL but its scheme, host and port may be a secret, so nothing else is ever shown. Neither is a
+//! response's body, which may repeat the path.
+
+use std::fmt;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use anyhow::{Context as _, ensure};
+use http::header::{AUTHORIZATION, CONNECTION, CONTENT_TYPE, HOST, USER_AGENT};
+use quorate_alert::Source;
+use quorate_proto::v1::Alert;
+use quorate_tls::{ClientOptions, Connector};
+use quorate_types::Error;
+use ring::digest::{SHA256, digest};
+use url::{Position, Url};
+
+use crate::http_client::{self, Target};
+use crate::probe;
+
+/// For a whole request, from the name lookup to the response's status.
+const TIMEOUT: Duration = Duration::from_secs(10);
+const ALERTMANAGER_PATH: &str = "/api/v2/alerts";
+
+/// A server's settings for the delivery of alerts.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Receivers {
+    pub(crate) all: Vec<Receiver>,
+    /// How often a webhook is reminded of a firing alert; `None`: never.
+    pub(crate) repeat: Option<Duration>,
+    /// `None`: the system's CAs.
+    pub(crate) ca_file: Option<PathBuf>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Kind {
+    Webhook,
+    Alertmanager,
+}
+
+#[derive(Clone, PartialEq, Eq)]
+pub(crate) struct Receiver {
+    pub(crate) kind: Kind,
+    /// Names it in the catalog. It is the same on every member, and does not change with a password.
+    pub(crate) id: u64,
+    target: Target,
+    /// With the query.
+    path: String,
+}
+
+impl Receivers {
+    /// Made for each request, so that a new CA file takes effect.
+    pub(crate) fn connector(&self) -> Result<Connector, Error> {
+        let options = ClientOptions {
+            ca: self.ca_file.clone(),
+            ..ClientOptions::default()
+        };
+        Connector::new(&options).map(Connector::for_http1)
+    }
+
+    pub(crate) fn ids(&self) -> Vec<u64> {
+        self.all.iter().map(|receiver| receiver.id).collect()
+    }
+
+    /// Posts alerts with the same name.
+    ///
+    /// # Errors
+    /// Why the receiver did not accept them, as one short line.
+    pub(crate) async fn post(
+        &self,
+        receiver: &Receiver,
+        source: &Source,
+        alerts: &[Alert],
+    ) -> Result<(), String> {
+        let body = match receiver.kind {
+            Kind::Webhook => source.for_webhook(alerts),
+            Kind::Alertmanager => source.for_alertmanager(alerts),
+        };
+        let posting = Box::pin(self.exchange(receiver, body.to_string()));
+        let posted = tokio::time::timeout(TIMEOUT, posting).await;
+        let posted = posted.map_err(|_| format!("no response within {TIMEOUT:?}"))?;
+        posted.map_err(|error| probe::output(&error))
+    }
+
+    async fn exchange(&self, receiver: &Receiver, body: String) -> anyhow::Result<()> {
+        let target = &receiver.target;
+        let mut request = http::Request::post(&receiver.path)
+            .header(HOST, &target.authority)
+            .header(USER_AGENT, concat!("quorate/", env!("CARGO_PKG_VERSION")))
+            .header(CONTENT_TYPE, "application/json")
+            .header(CONNECTION, "close");
+        if let Some(login) = &target.login {
+            request = request.header(AUTHORIZATION, http_client::basic(login));
+        }
+        let request = request.body(body)?;
+        let tls = target.is_tls.then(|| self.connector()).transpose()?;
+        let socket = probe::connect(&target.address)
+            .await
+            .context("cannot connect")?;
+        let sent = http_client::send(socket, &target.address, tls.as_ref(), request).await;
+        let sent = sent.map_err(|error| match quorate_tls::explain(error.as_ref()) {
+            Some(why) => anyhow::Error::msg(why),
+            None => error,
+        });
+        let status = sent?.0.status();
+        ensure!(status.is_success(), "the response status is {status}");
+        Ok(())
+    }
+}
+
+impl Kind {
+    pub(crate) fn name(self) -> &'static str {
+        match self {
+            Self::Webhook => "webhook",
+            Self::Alertmanager => "alertmanager",
+        }
+    }
+}
+
+impl Receiver {
+    /// `None` unless the URL is for HTTP or HTTPS. An Alertmanager may also be `HOST:PORT`, as in Prometheus.
+    pub(crate) fn parse(kind: Kind, text: &str) -> Option<Self> {
+        let is_bare = kind == Kind::Alertmanager && !text.contains("://");
+        let scheme = if is_bare { "http://" } else { "" };
+        let mut url = Url::parse(&format!("{scheme}{text}")).ok()?;
+        if kind == Kind::Alertmanager {
+            let prefix = url
+                .path()
+                .trim_end_matches('/')
+                .trim_end_matches(ALERTMANAGER_PATH);
+            let path = format!("{prefix}{ALERTMANAGER_PATH}");
+            url.set_path(&path);
+        }
+        let target = Target::of(&url)?;
+        let path = url[Position::BeforePath..Position::AfterQuery].to_owned();
+        path.parse::<http::uri::PathAndQuery>().ok()?;
+        let name = format!("{} {}{path}", kind.name(), target.address);
+        let id = u64::from_be_bytes(*digest(&SHA256, name.as_bytes()).as_ref().first_chunk()?);
+        Some(Self {
+            kind,
+            id,
+            target,
+            path,
+        })
+    }
+
+    /// The part of its URL that may be shown.
+    pub(crate) fn origin(&self) -> String {
+        let scheme = if self.target.is_tls { "https" } else { "http" };
+        format!("{scheme}://{}", self.target.authority)
+    }
+}
+
+impl fmt::Debug for Receiver {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} {}", self.kind.name(), self.origin())
+    }
+}
