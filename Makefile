@@ -213,10 +213,10 @@ $(RELEASED_SERVER): | $(RELEASED)/Makefile
 	cd $(RELEASED) && MAKEFLAGS= $(CARGO_BUILD) --no-default-features -p quorate-server
 
 # The release's own SDK tests run against this server too. All SDKs share the core that they exercise.
-upgrade-test: debug $(RELEASED_SERVER) $(VENV)/etcdctl ## Upgrade a cluster of the last release under load, enable auth, and test that release's SDK
+upgrade-test: debug python $(RELEASED_SERVER) $(VENV)/etcdctl ## Upgrade a cluster of the last release under load, enable auth, and test that release's SDK
 	MAKEFLAGS= $(MAKE) -C $(RELEASED) PROFILE=dev python
 	QUORATE_BINARY=$(CURDIR)/target/debug/quorate QUORATE_RELEASED=$(RELEASED_SERVER) \
-		QUORATE_ETCDCTL=$(CURDIR)/$(VENV)/etcdctl $(RELEASED)/.venv/bin/python -m pytest -q -s tests/upgrade
+		QUORATE_PYTHON=$(CURDIR)/$(VENV_PYTHON) QUORATE_ETCDCTL=$(CURDIR)/$(VENV)/etcdctl $(RELEASED)/.venv/bin/python -m pytest -q -s tests/upgrade
 	cd $(RELEASED) && QUORATE_BINARY=$(CURDIR)/target/debug/quorate .venv/bin/python -m pytest -q bindings/python/tests
 
 # CHAOS_SEED selects the faults, CHAOS_SECONDS sets the duration and CHAOS_MEMBERS the cluster size.

@@ -1,0 +1,87 @@
+"""The released SDK against a service that has a policy, and the new SDK against the released server.
+
+This file runs with the release's SDK. QUORATE_PYTHON names an interpreter that has the new one.
+"""
+
+import contextlib
+import json
+import os
+import subprocess
+from collections import Counter
+
+import pytest
+import quorate
+from test_rolling_upgrade import NEW, OLD, TIMEOUT, Member, until
+
+STABLE, CANARY = "192.0.2.1:80", "192.0.2.2:80"
+
+# Uses everything that needs a newer server, and prints what came of it.
+NEW_PROGRAM = """
+import json, sys, quorate
+with quorate.Client(sys.argv[1], zone="a", request_timeout=60) as client:
+    client.discover("shop")
+    own = client.register("web", "192.0.2.3:80")
+    client.admit("web", caller="anyone").release()
+    with client.pick("shop", method="GET", path="/", labels={"user": "1"}) as pick:
+        found = {"address": pick.address, "subset": pick.subset, "policy": client.policy("shop")}
+    own.update(weight=2)
+    print(json.dumps(found | {"caller": client.caller, "sessions": client.metrics()["sessions_opened"]}))
+"""
+
+
+@pytest.fixture
+def member(tmp_path):
+    with contextlib.ExitStack() as cleanup:
+        yield Member("one", tmp_path, cleanup)
+
+
+def apply(member, canary):
+    policy = {
+        "service": "shop",
+        "subsets": {"stable": "version=1", "canary": "version=2"},
+        "routes": [
+            {
+                "name": "main",
+                "to": [{"subset": "canary", "weight": canary}, {"subset": "stable", "weight": 100 - canary}],
+            }
+        ],
+        "callers": {"allow": ["nobody"]},
+        "limits": [{"name": "total", "rate": "1/s", "scope": "fleet"}],
+    }
+    command = [NEW, "policy", "apply", "-", "--endpoints", member.client]
+    until("the policy is applied", lambda: subprocess.run(command, input=json.dumps(policy), text=True).returncode == 0)
+
+
+def picked(client):
+    counts = Counter()
+    for _ in range(200):
+        with client.pick("shop") as pick:
+            counts[pick.address] += 1
+    return set(counts)
+
+
+def test_the_released_sdk_keeps_working_and_ignores_a_policy(member):
+    member.start(NEW)
+    until("the server is ready", member.is_ready)
+    apply(member, canary=0)
+    with quorate.Client(member.client, request_timeout=TIMEOUT, algorithm="weighted_round_robin") as client:
+        _stable = client.register("shop", STABLE, version="1")
+        client.discover("shop")
+        apply(member, canary=100)
+        canary = client.register("shop", CANARY, version="2")
+        until("both instances are picked", lambda: picked(client) == {STABLE, CANARY})
+        canary.deregister()
+        until("the canary has gone", lambda: picked(client) == {STABLE})
+        assert client.metrics()["sessions_opened"] == 1
+
+
+def test_the_new_sdk_works_against_the_released_server(member):
+    member.start(OLD)
+    until("the server is ready", member.is_ready)
+    with quorate.Client(member.client, request_timeout=TIMEOUT) as client:
+        _stable = client.register("shop", STABLE)
+        # Waiting for a policy that this server never sends would take longer.
+        command = [os.environ["QUORATE_PYTHON"], "-c", NEW_PROGRAM, member.client]
+        output = subprocess.run(command, stdout=subprocess.PIPE, timeout=40, check=True).stdout
+    expected = {"address": STABLE, "subset": None, "policy": None, "caller": "default/web", "sessions": 1}
+    assert json.loads(output) == expected
