@@ -13,6 +13,9 @@ from .syntax import field, of_type, parse, text, walk
 
 ROOT = Path(__file__).parents[3]
 CRATE = ROOT / "core/client/src"
+#: The crate exports the type `Call` and the module `baggage` of `quorate-policy`.
+CALL = ROOT / "core/policy/src/call.rs"
+BAGGAGE = ROOT / "core/policy/src/baggage.rs"
 #: How the structures are called that a caller fills in; others are answers.
 FILLED_IN = ("Options", "Update")
 #: Adapters to other Rust libraries: every language has its own.
@@ -21,8 +24,9 @@ ADAPTERS = "adapters"
 
 def surface() -> set[str]:
     public = _public(CRATE / "lib.rs")
-    found: set[str] = set()
-    for file in sorted(CRATE.rglob("*.rs")):
+    functions = filter(_is_public, of_type(_parse(BAGGAGE), "function_item"))
+    found = {f"baggage::{field(function, 'name')}" for function in functions}
+    for file in [*sorted(CRATE.rglob("*.rs")), CALL]:
         if ADAPTERS in file.parts or file.stem == ADAPTERS:
             continue
         for item in _parse(file).children:
