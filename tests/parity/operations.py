@@ -53,6 +53,8 @@ def ranges(option: str, rust: str, node: str, c: str) -> Row:
     return row(f"range.{option}", rust, python, each("Client.range Op.range", f"({node})"), c)
 
 
+IN_ADAPTERS = lacks("The adapters and the middleware do this themselves.")
+
 GROUPS: dict[str, list[Row]] = {
     "Client": [
         row("open", "Client::builder Builder::build", "Client(servers)", "Client(servers)", "quorate_client_open"),
@@ -73,6 +75,10 @@ GROUPS: dict[str, list[Row]] = {
         ),
         row("open.backup_endpoints", "Builder::backup_endpoints", "Client(backup_endpoints)", "Client(backupEndpoints)", "quorate_client_options_t.backup_endpoints"),
         row("open.backup_credentials", "Builder::backup_credentials", "Client(backup_credentials)", "Client(backupCredentials)", "quorate_client_options_t.backup_credentials"),
+        *(
+            row(f"open.{name}", f"Builder::{name}", f"Client({name})", f"Client({node or name})", f"quorate_client_options_t.{name}")
+            for name, node in (("caller", ""), ("zone", ""), ("ignore_policies", "ignorePolicies"))
+        ),
         row("connected", "Client::connected", "Client.connected", "Client.connected", "quorate_client_connected"),
         row("close", "Client::close", "Client.close", "Client.close", "quorate_client_close"),
         row("metrics", "Client::metrics Metrics::named BackupMetrics::named", "Client.metrics", "Client.metrics", "quorate_metrics"),
@@ -124,6 +130,33 @@ GROUPS: dict[str, list[Row]] = {
         row("service.view", "ServiceHandle::view", "Service.view", "Service.view", "quorate_service_view"),
         row("service.pick", "ServiceHandle::pick", "Service.pick", "Service.pick", "quorate_service_pick"),
         row("service.may_retry", "ServiceHandle::may_retry", "Service.may_retry", "Service.mayRetry", "quorate_service_may_retry"),
+    ],
+    "Traffic policies": [
+        row("caller", "Client::caller", "Client.caller", "Client.caller", "quorate_client_caller"),
+        row("zone", "Client::zone", "Client.zone", "Client.zone", lacks("The handle has no accessor; keep the value that you passed in.")),
+        row("policy", "Client::policy ServicePolicy::revision ServicePolicy::json", "Client.policy", "Client.policy", "quorate_policy"),
+        row("pick_call", "Client::pick_call ServiceHandle::pick_call Call::new", "Client.pick Service.pick", "Client.pick Service.pick", "quorate_pick_call quorate_service_pick_call"),
+        *(
+            row(f"pick_call.{name}", f"Call::{name}", each("Client Service", f".pick({name})"), each("Client Service", f".pick({name})"), f"quorate_call_t.{name}")
+            for name in ("method", "path", "labels", "baggage")
+        ),
+        *(
+            row(f"picked.{name}", f"Pick::{name}", f"Pick.{name}", f"Pick.{node or name}", f"quorate_pick_{c or name}")
+            for name, node, c in (("route", "", ""), ("subset", "", ""), ("lane", "", ""), ("fallback", "", ""), ("timeout", "timeoutMs", "timeout_ms"), ("try_timeout", "tryTimeoutMs", "try_timeout_ms"), ("attempts", "", ""), ("retry_on", "retryOn", ""))
+        ),
+        row("picked.should_retry", "Pick::rules", IN_ADAPTERS, IN_ADAPTERS, "quorate_pick_should_retry"),
+        row("admit", "Client::admit", "Client.admit", "Client.admit", "quorate_admit"),
+        *(
+            row(f"admit.{name}", f"Call::{name}", f"Client.admit({name})", f"Client.admit({name})", f"quorate_call_t.{name}")
+            for name in ("caller", "method", "path", "labels")
+        ),
+        row("admit.retry_after", "Refusal::retry_after", lacks("It is `retry_after` of the `ResourceExhaustedError`."), lacks("It is `retryAfterMs` of the `ResourceExhaustedError`."), "quorate_admit(retry_after_ms)"),
+        row("admission.audited", "Admission::audited", "Admission.audited", "Admission.audited", "quorate_admission_audited"),
+        row("release", "Admission::release", "Admission.release", "Admission.release", "quorate_admission_free"),
+        row("certificate_caller", "caller_of_certificate caller_of_certificate_der", IN_ADAPTERS, IN_ADAPTERS, "quorate_certificate_caller"),
+        row("lane_of", "baggage::lane", "lane_of", "laneOf", "quorate_baggage_lane"),
+        row("with_lane", "baggage::with_lane", "with_lane", "withLane", "quorate_baggage_with_lane"),
+        row("call_context", lacks("It is `adapters::CallContext`, which comes with the adapters."), "call_context current_baggage current_lane", "callContext currentBaggage currentLane", lacks("There are no adapters that would read it; pass the baggage to the pick.")),
     ],
     "Locks, elections, leases": [
         row("lock", "Client::lock LockRequest::acquire", "Client.lock Lock.acquire", "Client.lock", "quorate_lock"),
@@ -218,6 +251,14 @@ BESIDE: dict[str, dict[str, str]] = {
         "KeyWatch::*": "The compaction revision that ended a watch. In the other SDKs, it is in the error message.",
         "Op::into_range": "For bindings that represent a range as an operation.",
         "*Options::new": "Default options.",
+        "Client::try_admit": "`admit` without waiting; it gives `None` until the policy is known.",
+        "Client::policy_known": "Waits until `try_admit` can decide.",
+        "Refusal::*": "The error of a rejected call. The other SDKs raise or return it.",
+        "Pick::facts": "The policy's decision as one shared value.",
+        "Call::get_*": "Reads a call's description back.",
+        "Call::label": "Reads one of a call's labels.",
+        "Call::lane": "Reads the lane in a call's baggage.",
+        "baggage::merge": "Merges two `baggage` headers. In Python and Node.js, the call context does.",
         "CacheState::name": "The state as a string.",
         "ServiceView::instance": "Looks up an instance by id. In the other SDKs, search the view's instance list.",
     },

@@ -26,7 +26,7 @@ export function open(options) {
 }
 
 /** The client of most tests. It calls as `default/web`. */
-export const client = open({ caller: 'web' });
+export const client = open({ caller: 'web', algorithm: 'weighted_round_robin' });
 
 /** Polls a state that has no event. */
 export async function until(condition) {

@@ -14,8 +14,7 @@ const replying = (text) => (_, reply) => reply(null, text);
 /** Calls until every instance has responded, so that the channel has all its connections. */
 async function warm(shop, instances) {
   const seen = new Set();
-  let key = 0;
-  await until(async () => seen.add(await unary(shop, 'report', { 'x-key': String(key++) })).size === instances);
+  await until(async () => seen.add(await unary(shop, 'report')).size === instances);
 }
 
 test('the resolver alone obeys routes, lanes and the timeout, and names the caller', async () => {
@@ -96,17 +95,16 @@ test('idempotent calls are retried with their request, unless they stream it or 
 
 test("try_timeout is retried, and the caller's deadline is not", async () => {
   const service = name();
-  let calls = 0;
-  for (const id of ['a', 'b']) await grpcInstance(service, { report: replying(id), get: () => calls++ });
+  for (const id of ['a', 'b']) await grpcInstance(service, { report: replying(id), get() {} });
   const shop = stub(service, { idempotent: true });
   await warm(shop, 2);
   await apply(service, { call: { try_timeout: '100ms', attempts: 2 } });
-  await assert.rejects(unary(shop), { code: DEADLINE_EXCEEDED, details: /try_timeout/ });
-  await until(() => calls === 2);
-  await apply(service, { call: { try_timeout: '10m', attempts: 2 } });
   const { picks } = client.metrics();
+  await assert.rejects(unary(shop), { code: DEADLINE_EXCEEDED, details: /try_timeout/ });
+  assert.equal(client.metrics().picks, picks + 2);
+  await apply(service, { call: { try_timeout: '10m', attempts: 2 } });
   await assert.rejects(unary(shop, 'get', {}, { deadline: Date.now() + 100 }), { code: DEADLINE_EXCEEDED });
-  assert.ok(client.metrics().picks <= picks + 1);
+  assert.ok(client.metrics().picks <= picks + 3);
 });
 
 test('a callback runs in the context of its own call, not of the call that opened the connection', async () => {

@@ -119,20 +119,20 @@ for (const [framework, make] of Object.entries(frameworks)) {
   });
 }
 
-test('node:http2: a cancelled stream is released while its connection stays', async () => {
+test('node:http2: a cancelled stream is released while its connection stays', async (t) => {
   const service = name();
   const admit = middleware(client, service);
   const port = await listen(
     createHttp2Server((request, response) => admit(request, response, () => response.write('x'))),
   );
   await apply(service, { limits: [{ name: 'busy', concurrency: 1 }] });
-  const session = connectHttp2(`http://127.0.0.1:${port}`).unref();
+  const session = connectHttp2(`http://127.0.0.1:${port}`);
+  t.after(() => session.destroy());
   const stream = session.request();
   await once(stream, 'data');
   assert.equal(await free(service), false);
   stream.destroy();
   await until(() => free(service));
-  session.destroy();
 });
 
 test('under mutual TLS, only a verified certificate names the caller', async () => {

@@ -40,7 +40,7 @@ def _surface(wanted: Callable[[str], bool]) -> set[str]:
     for name in filter(wanted, quorate.__all__):
         member = getattr(quorate, name)
         name = name.removeprefix("Async")
-        if inspect.isfunction(member):
+        if inspect.isroutine(member):
             found.add(name)
         elif inspect.isclass(member) and not _is_value(member):
             found |= _members(name, member)

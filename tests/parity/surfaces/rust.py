@@ -26,6 +26,7 @@ def surface() -> set[str]:
     public = _public(CRATE / "lib.rs")
     functions = filter(_is_public, of_type(_parse(BAGGAGE), "function_item"))
     found = {f"baggage::{field(function, 'name')}" for function in functions}
+    found |= _exported_functions(CRATE / "lib.rs")
     for file in [*sorted(CRATE.rglob("*.rs")), CALL]:
         if ADAPTERS in file.parts or file.stem == ADAPTERS:
             continue
@@ -53,6 +54,13 @@ def codes() -> dict[str, str]:
     source = (ROOT / "core/types/src/error.rs").read_text()
     found = re.findall(r'^ +(\w+) = \d+, "(\w+)", retry', source, re.MULTILINE)
     return {name: variant for variant, name in found}
+
+
+def _exported_functions(file: Path) -> set[str]:
+    """The names in lower case that a module exports with `pub use`, except the module `baggage`."""
+    uses = filter(_is_public, of_type(_parse(file), "use_declaration"))
+    names = {name for use in uses for name in re.findall(r"\b[a-z]\w*\b(?!::)", field(use, "argument"))}
+    return names - {BAGGAGE.stem}
 
 
 def _parse(file: Path) -> tree_sitter.Node:
