@@ -55,6 +55,7 @@ pub(super) enum Protocol {
 
 /// The attributes of a call, which all its attempts share.
 pub(super) struct Outgoing {
+    #[cfg_attr(not(feature = "opentelemetry"), allow(dead_code))]
     pub(super) protocol: Protocol,
     pub(super) method: Option<Method>,
     pub(super) path: String,

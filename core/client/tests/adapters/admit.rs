@@ -60,6 +60,12 @@ async fn caller_lists_use_the_certificate_instead_of_the_header() {
         403
     );
 
+    assert_eq!(
+        send(&layer.clone().exempt(["/items"]), &[]).await.status(),
+        200
+    );
+    assert_eq!(send(&layer.clone().exempt(["/"]), &[]).await.status(), 403);
+
     let mut parameters = rcgen::CertificateParams::default();
     let uri = "spiffe://quorate/ns/default/service/shop"
         .try_into()

@@ -89,7 +89,10 @@ pub fn update<T: Copy>(
         let Some(policy) = inputs.policy else {
             return (None, Vec::new());
         };
-        let instances: Vec<&Instance> = endpoints.iter().map(|e| &*e.payload).collect();
+        let up = endpoints.iter().map(|endpoint| &*endpoint.payload);
+        let down = (inputs.instances.iter().map(Arc::as_ref))
+            .filter(|instance| instance.status == InstanceStatus::Down && instance.weight > 0);
+        let instances: Vec<&Instance> = up.chain(down).collect();
         let (table, groups) =
             Table::compile(inputs.service, policy, inputs.origin, &instances, tag);
         (Some(Arc::new(table)), groups)

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
 use quorate_balance::Group;
-use quorate_types::{Instance, ServiceKey};
+use quorate_types::{Instance, InstanceStatus, ServiceKey};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::membership::Traits;
@@ -63,7 +63,8 @@ pub(super) struct Leaf<T> {
 }
 
 impl<T: Copy> Table<T> {
-    /// The table, and the groups that it refers to by position.
+    /// The table, and the groups that it refers to by position. `instances` has the balancer's endpoints in their
+    /// order, and then the instances that are down, which only lower the health of their zone.
     pub(super) fn compile(
         service: &ServiceKey,
         policy: &Policy,
@@ -216,16 +217,13 @@ impl<'a> Compiler<'a> {
                     .is_some()
             });
         }
-        let whole = Tier {
-            group: self.group(key, members),
-            is_remote: tiers.len() == 1 && !tiers.contains_key(&0),
-        };
+        let is_remote = tiers.len() == 1 && !tiers.contains_key(&0);
+        let whole = self.tier(key, members, is_remote);
         if tiers.len() == 1 {
             tiers.clear();
         }
-        let tiers = tiers.into_iter().map(|(priority, members)| Tier {
-            group: self.group(key.wrapping_add(1 + priority as u64), members),
-            is_remote: priority > 0,
+        let tiers = tiers.into_iter().map(|(priority, members)| {
+            self.tier(key.wrapping_add(1 + priority as u64), members, priority > 0)
         });
         Place {
             whole,
@@ -233,9 +231,15 @@ impl<'a> Compiler<'a> {
         }
     }
 
-    fn group(&mut self, key: u64, endpoints: Vec<usize>) -> usize {
+    fn tier(&mut self, key: u64, mut endpoints: Vec<usize>, is_remote: bool) -> Tier {
+        let size = endpoints.len();
+        endpoints.retain(|&i| self.instances[i].status == InstanceStatus::Up);
         self.groups.push(Group { key, endpoints });
-        self.groups.len() - 1
+        Tier {
+            group: self.groups.len() - 1,
+            size,
+            is_remote,
+        }
     }
 }
 

@@ -54,6 +54,8 @@ pub(super) struct Place {
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Tier {
     pub(super) group: usize,
+    /// The group's endpoints, and the instances that would be in it if they were not down.
+    pub(super) size: usize,
     /// Whether it is outside the preferred zone.
     pub(super) is_remote: bool,
 }
@@ -109,7 +111,13 @@ impl Place {
 
     #[inline(never)]
     fn by_priority<P>(&self, request: &Request<'_, P>, mode: Mode) -> Option<ZoneChoice> {
-        let health = |tier: &Tier| health(&request.groups[tier.group], request.context.exclude);
+        let health = |tier: &Tier| {
+            health(
+                &request.groups[tier.group],
+                tier.size,
+                request.context.exclude,
+            )
+        };
         let mut total = 0;
         for tier in &self.tiers {
             match health(tier) {
@@ -143,11 +151,11 @@ impl Place {
 
 /// The part of the calls that a zone can take, of `FULL`. A retry skips a zone in which it has tried every instance.
 #[inline]
-fn health<P>(pool: &Pool<P>, exclude: &[&str]) -> u64 {
+fn health<P>(pool: &Pool<P>, size: usize, exclude: &[&str]) -> u64 {
     if pool.available(exclude) == 0 {
         return 0;
     }
-    let (available, size) = (pool.available(&[]) as u64, pool.size() as u64);
+    let (available, size) = (pool.available(&[]) as u64, size as u64);
     if available == size {
         return FULL;
     }

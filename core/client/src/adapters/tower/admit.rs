@@ -46,6 +46,7 @@ type Reader<T> = Option<Arc<dyn Fn(&Parts) -> T + Send + Sync>>;
 pub struct AdmitLayer {
     client: Client,
     service: Arc<str>,
+    exempt: Vec<String>,
     labels: Reader<Vec<(String, String)>>,
     certificate: Reader<Option<Vec<u8>>>,
     entry: Reader<Option<String>>,
@@ -57,10 +58,17 @@ impl AdmitLayer {
         Self {
             client,
             service: service.into(),
+            exempt: Vec::new(),
             labels: None,
             certificate: None,
             entry: None,
         }
+    }
+
+    /// Always admits requests for exactly these paths, such as those of health checks, whose callers have no name.
+    pub fn exempt(mut self, paths: impl IntoIterator<Item = impl Into<String>>) -> Self {
+        self.exempt.extend(paths.into_iter().map(Into::into));
+        self
     }
 
     /// Gives each request the labels that limits match or count by.
@@ -91,12 +99,16 @@ impl AdmitLayer {
         self
     }
 
-    async fn admit(&self, head: &mut Parts) -> Result<(Admission, CallContext), Refusal> {
+    async fn admit(&self, head: &mut Parts) -> Result<(Option<Admission>, CallContext), Refusal> {
         let mut context = CallContext::from_headers(&head.headers);
         if let Some(lane) = &self.entry {
             context = context.with_lane(lane(head).as_deref());
             replace(&mut head.headers, baggage::HEADER, context.baggage());
             head.headers.remove(CALLER_HEADER);
+        }
+        head.extensions.insert(context.clone());
+        if self.exempt.iter().any(|path| path == head.uri.path()) {
+            return Ok((None, context));
         }
         let caller = match &self.certificate {
             Some(der) => der(head)
@@ -115,8 +127,7 @@ impl AdmitLayer {
             .path(head.uri.path())
             .labels(&labels);
         let admission = self.client.admit(&self.service, &call).await?;
-        head.extensions.insert(context.clone());
-        Ok((admission, context))
+        Ok((Some(admission), context))
     }
 }
 
@@ -217,7 +228,7 @@ fn refuse(request: &Parts, refusal: &Refusal) -> Response<Full<Bytes>> {
 /// The response body of an admitted request. It holds the request's place in concurrency limits.
 pub struct AdmittedBody<B> {
     body: Pin<Box<B>>,
-    _admission: Admission,
+    _admission: Option<Admission>,
 }
 
 impl<B> fmt::Debug for AdmittedBody<B> {

@@ -19,7 +19,7 @@ use crate::discovery::{ServiceEvent, ServiceView, ServiceWatch};
 /// removed when it goes, is not up any more, or has weight 0. Ends when the client is closed.
 ///
 /// While no server is reachable the instances stay. tower's balancers draw all instances equally:
-/// weights, breakers and the retry budget are in [`Balance`](super::Balance) only.
+/// weights, breakers, the retry budget and traffic policies are in [`Balance`](super::Balance) only.
 ///
 /// ```no_run
 /// use quorate::adapters::tower::Discovery;

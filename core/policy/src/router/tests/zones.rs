@@ -19,6 +19,26 @@ fn a_zone_spills_what_its_health_cannot_take_to_the_next() {
 }
 
 #[test]
+fn instances_that_are_down_lower_a_zones_health_but_draining_ones_do_not() {
+    let mut fixture = Fixture::new(
+        json!({"zones": {"prefer": "local"}}),
+        &[("a/z1", 3), ("a/z2", 3)],
+    );
+    let spilled = [("a/z1", 46.7), ("a/z2 zone", 53.3)];
+    for (status, count, expected) in [
+        (InstanceStatus::Draining, 2, &[("a/z1", 100.0)][..]),
+        (InstanceStatus::Down, 2, &spilled),
+        (InstanceStatus::Down, 3, &[("a/z2 zone", 100.0)]),
+    ] {
+        for instance in &mut fixture.instances[..count] {
+            Arc::make_mut(instance).status = status;
+        }
+        fixture.update();
+        fixture.expect(expected);
+    }
+}
+
+#[test]
 fn a_dead_zone_is_probed_and_gets_its_calls_back() {
     let mut fixture = Fixture::new(
         json!({"zones": {"prefer": "local"}}),
