@@ -201,6 +201,23 @@ held_at_exit = client.admit("shop")
     assert run(sys.executable, "-W", "ignore", "-c", program, site.server.url, site.namespace).stderr == ""
 
 
+def test_a_streaming_flask_view_keeps_its_context_and_leaves_none_behind(site):
+    app = flask.Flask("shop")
+    app.wsgi_app = quorate.wsgi.Middleware(app.wsgi_app, site.client(), "shop")
+
+    @app.get("/")
+    @flask.stream_with_context
+    def view():
+        with quorate.call_context(lane="green"):
+            yield flask.request.path
+            yield quorate.current_lane()
+        yield quorate.current_lane()
+
+    with app.test_client() as http:
+        assert http.get("/", headers={"baggage": "lane=blue"}).text == "/greenblue"
+    assert quorate.current_lane() is None
+
+
 def test_a_closed_client_gives_503(site):
     address = provider(site, "wsgi")
     site.clients[0].close()

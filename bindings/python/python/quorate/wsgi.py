@@ -8,10 +8,10 @@ trace context for the calls that the application makes through the HTTP adapters
 
 from __future__ import annotations
 
-import contextvars
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import ExitStack, suppress
-from typing import Any
+from dataclasses import replace
+from typing import Any, TypeVar
 
 from quorate import _context, _provider
 from quorate._errors import QuorateError
@@ -20,6 +20,7 @@ from quorate._values import Labels
 
 __all__ = ["Middleware"]
 
+T = TypeVar("T")
 Environ = dict[str, Any]
 Application = Callable[[Environ, Any], Iterable[bytes]]
 
@@ -59,8 +60,7 @@ class Middleware:
         for name in received:
             del environ[_KEYS[name]]
         environ.update({_KEYS[name]: value for name, value in headers.items()})
-        # The server iterates the body after this call has returned, so the request needs a context of its own.
-        context = contextvars.copy_context()
+        context = _RequestContext(_provider.context_of(headers))
         with ExitStack() as request:
             try:
                 self._admit(environ, headers.get(_context.CALLER), request)
@@ -68,7 +68,6 @@ class Middleware:
                 rejection = _provider.rejection(error)
                 start_response(f"{rejection.status.value} {rejection.status.phrase}", rejection.headers)
                 return [] if environ["REQUEST_METHOD"] == "HEAD" else [rejection.body]
-            context.run(_context.enter, _provider.context_of(headers))
             body = context.run(self._app, environ, start_response)
             if hasattr(body, "close"):
                 request.callback(context.run, body.close)
@@ -95,8 +94,24 @@ class Middleware:
         request.enter_context(admission)
 
 
+class _RequestContext:
+    """The server reads the body after the application has returned, so the context is entered for each step.
+
+    A copy of the thread's whole context would also separate Flask's variables, which its test client relies on."""
+
+    def __init__(self, context: _context.CallContext) -> None:
+        self._context = context
+
+    def run(self, step: Callable[..., T], *arguments: Any) -> T:
+        with _context.enter(self._context):
+            result = step(*arguments)
+            # A generator may yield inside a `call_context` block.
+            self._context = replace(_context.current(), baggage=_context.current_baggage())
+            return result
+
+
 class _Body:
-    def __init__(self, body: Iterable[bytes], context: contextvars.Context, close: Callable[[], None]) -> None:
+    def __init__(self, body: Iterable[bytes], context: _RequestContext, close: Callable[[], None]) -> None:
         self._body = body
         self._context = context
         self.close = close
