@@ -54,7 +54,7 @@ impl Series {
             let units = (nanos >> (unit_shift(bucket) - 1)).div_ceil(2);
             // Release: whoever takes a failure from its bucket also finds it in `outcomes`.
             self.buckets[bucket]
-                .fetch_add(units.min(MAX_UNITS) << COUNT_BITS | 1, Ordering::Release);
+                .fetch_add((units.min(MAX_UNITS) << COUNT_BITS) | 1, Ordering::Release);
         }
     }
 
