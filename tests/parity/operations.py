@@ -126,7 +126,7 @@ GROUPS: dict[str, list[Row]] = {
         row("report.retry_after", "Pick::report", "Pick.report(retry_after)", "Pick.report(retryAfterMs)", "quorate_pick_report(retry_after_ms)"),
         row("may_retry", "Client::may_retry", "Client.may_retry", "Client.mayRetry", "quorate_may_retry"),
         row("service", "Client::service", "Client.service", "Client.service", "quorate_service_open"),
-        row("service.name", "ServiceHandle::key", "Service.name", "Service.name", lacks("The handle has no accessor; keep the value that you passed in.")),
+        row("service.name", "ServiceHandle::key", "Service.name", "Service.name", "quorate_client_zone"),
         row("service.view", "ServiceHandle::view", "Service.view", "Service.view", "quorate_service_view"),
         row("service.pick", "ServiceHandle::pick", "Service.pick", "Service.pick", "quorate_service_pick"),
         row("service.may_retry", "ServiceHandle::may_retry", "Service.may_retry", "Service.mayRetry", "quorate_service_may_retry"),

@@ -2020,6 +2020,16 @@ quorate_code_t quorate_client_caller(const struct quorate_client_t *client,
                                      struct quorate_error_t **error);
 
 /**
+ * This program's zone, from the option `zone` or the first registration. NULL while the client has
+ * none. Free it with quorate_text_free().
+ *
+ * Errors: QUORATE_INVALID_ARGUMENT, QUORATE_FORKED.
+ */
+quorate_code_t quorate_client_zone(const struct quorate_client_t *client,
+                                   struct quorate_text_t **zone,
+                                   struct quorate_error_t **error);
+
+/**
  * The service that a client certificate identifies, given as `size` bytes of DER. The certificate
  * must have been verified. NULL if it names no service: the caller is then unnamed, whatever its
  * header says. Free the name with quorate_text_free().

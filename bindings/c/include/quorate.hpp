@@ -1100,6 +1100,11 @@ class Client {
       return quorate_client_caller(handle_.get(), caller, error);
     });
   }
+  std::optional<std::string> zone() const {
+    return detail::text_of([&](quorate_text_t **zone, auto error) {
+      return quorate_client_zone(handle_.get(), zone, error);
+    });
+  }
   bool may_retry(const std::string &service) const {
     return quorate_may_retry(handle_.get(), detail::text(service));
   }

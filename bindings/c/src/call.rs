@@ -168,6 +168,20 @@ pub unsafe extern "C" fn quorate_client_caller(
     unsafe { text_entry(caller, error, || Ok(self::client(client)?.caller())) }
 }
 
+/// This program's zone, from the option `zone` or the first registration. NULL while the client has
+/// none. Free it with quorate_text_free().
+///
+/// Errors: QUORATE_INVALID_ARGUMENT, QUORATE_FORKED.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn quorate_client_zone(
+    client: *const quorate_client_t,
+    zone: *mut *mut quorate_text_t,
+    error: *mut *mut quorate_error_t,
+) -> quorate_code_t {
+    // SAFETY: as the crate's page asks of every caller.
+    unsafe { text_entry(zone, error, || Ok(self::client(client)?.zone())) }
+}
+
 /// The service that a client certificate identifies, given as `size` bytes of DER. The certificate
 /// must have been verified. NULL if it names no service: the caller is then unnamed, whatever its
 /// header says. Free the name with quorate_text_free().

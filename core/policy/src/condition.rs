@@ -35,9 +35,20 @@ impl Condition {
     #[inline]
     #[must_use]
     pub fn matches_request(&self, call: &Call<'_>) -> bool {
+        self.matches_with(call, |path| path.matches(call))
+    }
+
+    /// As [`matches`](Self::matches), but paths may differ in letter case and a final `/`. Some frameworks ignore
+    /// both, so a limit on `/export` must also cover `/EXPORT/`.
+    pub(crate) fn covers(&self, call: &Call<'_>) -> bool {
+        self.matches_caller(call.get_caller()) && self.matches_with(call, |path| path.covers(call))
+    }
+
+    #[inline]
+    fn matches_with(&self, call: &Call<'_>, matches_path: impl Fn(&PathMatch) -> bool) -> bool {
         let method = call.get_method().unwrap_or_default();
         (self.methods.is_empty() || self.methods.iter().any(|m| m.eq_ignore_ascii_case(method)))
-            && (self.paths.is_empty() || self.paths.iter().any(|path| path.matches(call)))
+            && (self.paths.is_empty() || self.paths.iter().any(matches_path))
             && self.labels.iter().all(|(key, values)| {
                 let label = call.label(key);
                 label.is_some_and(|label| values.iter().any(|value| value == label))
@@ -78,11 +89,28 @@ impl PathMatch {
             let rest = path.as_bytes().strip_prefix(wanted.as_bytes());
             rest.map(|rest| rest.first().copied())
         };
-        matches!(
-            (next, self),
-            (Some(None), _) | (Some(Some(b'/')), Self::Prefix(_))
-        )
+        next.is_some_and(|next| self.may_end_before(next))
     }
+
+    fn covers(&self, call: &Call<'_>) -> bool {
+        let (Self::Exact(wanted) | Self::Prefix(wanted)) = self;
+        let mut wanted = wanted.trim_end_matches('/').bytes();
+        call.get_path().map(folded).is_some_and(|mut path| {
+            wanted.all(|byte| path.next() == Some(byte.to_ascii_lowercase()))
+                && self.may_end_before(path.next())
+        })
+    }
+
+    /// Whether a path matches that has the wanted start, and then this byte or its end.
+    #[inline]
+    fn may_end_before(&self, next: Option<u8>) -> bool {
+        matches!((next, self), (None, _) | (Some(b'/'), Self::Prefix(_)))
+    }
+}
+
+/// A path as limits see it: decoded, in lower case, and without a final `/`.
+pub(crate) fn folded(path: &str) -> impl Iterator<Item = u8> {
+    percent_decode_str(path.trim_end_matches('/')).map(|byte| byte.to_ascii_lowercase())
 }
 
 /// An entry of a list of callers. Namespaces are spelled as in [`qualified_name`](crate::qualified_name).

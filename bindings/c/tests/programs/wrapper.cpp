@@ -154,7 +154,7 @@ static void policies(const quorate::Client &client) {
   CHECK(pick.timeout() == 2s && pick.try_timeout() == 800ms && pick.retry_on()->size() == 2);
   CHECK(pick.should_retry(QUORATE_OUTCOME_TIMEOUT, 1, 800ms, true));
   CHECK(client.service("governed").pick({}, call).route() == std::string("testers"));
-  CHECK(client.policy("governed")->revision > 0);
+  CHECK(client.policy("governed")->revision > 0 && client.zone() == "eu-1");
 
   fails(QUORATE_PERMISSION_DENIED, [&] { client.admit("governed").release(); });
   call.method = "PUT";
@@ -176,6 +176,7 @@ int main(int argc, char **argv) {
   options.request_timeout = 60s;
   options.balancer = {{"panic_threshold", 0.3}};
   options.caller = "web";
+  options.zone = "eu-1";
   quorate::Client client(options);
   client.connected(60s);
   locks(client);

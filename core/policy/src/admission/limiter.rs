@@ -6,13 +6,12 @@ use std::mem;
 use std::sync::Arc;
 use std::time::Duration;
 
-use percent_encoding::percent_decode_str;
 use quorate_balance::Moment;
 
 use super::rate::{Bucket, Rate};
 use crate::call::Call;
 use crate::model::{Limit, LimitKey, LimitKind};
-use crate::name;
+use crate::{condition, name};
 
 /// The retry-after of a concurrency limit, which cannot know when a call will end.
 const CONCURRENCY_WAIT: Duration = Duration::from_millis(100);
@@ -103,7 +102,7 @@ impl Limiter {
 
     /// The retry-after, if the limit refuses the call. Takes nothing yet.
     pub(super) fn check(&mut self, call: &Call<'_>, now: Moment) -> Option<Duration> {
-        let matches = self.limit.condition.matches(call);
+        let matches = self.limit.condition.covers(call);
         self.pending = matches.then(|| self.place(call, now));
         let cell = match self.pending? {
             Place::Shared => &mut self.cells.shared,
@@ -191,7 +190,7 @@ impl Hash for Key<'_> {
                 method.for_each(|byte| state.write_u8(byte.to_ascii_uppercase()));
             }
             LimitKey::Path => {
-                let path = percent_decode_str(call.get_path().unwrap_or_default());
+                let path = condition::folded(call.get_path().unwrap_or_default());
                 path.for_each(|byte| state.write_u8(byte));
             }
         }

@@ -117,9 +117,31 @@ fn other_spellings_of_a_key_get_no_new_burst() {
         let admitter = with_limits(&json!({"name": "l", "rate": "1/h", "per": per}));
         let of = |method, path| admit(&admitter, Call::new().method(method).path(path), 1, 0).len();
         assert_eq!(
-            [of("GET", "/a"), of("get", "/%61?x"), of("PUT", "/b")],
+            [of("GET", "/a"), of("get", "/%41/?x"), of("PUT", "/b")],
             [1, 0, 1]
         );
+    }
+}
+
+#[test]
+fn other_spellings_of_a_path_do_not_evade_a_limit() {
+    let paths = [
+        "/export",
+        "/EXPORT",
+        "/%45xport/",
+        "/export/a",
+        "/exports",
+        "",
+    ];
+    for (path, limited) in [
+        (json!({"exact": "/Export/"}), 3),
+        (json!({"prefix": "/export"}), 4),
+    ] {
+        let admitter =
+            with_limits(&json!({"name": "l", "match": {"path": path}, "concurrency": 1}));
+        let mut found = paths.to_vec();
+        found.retain(|path| admit(&admitter, Call::new().path(path), 2, 0).len() == 1);
+        assert_eq!(found, paths[..limited]);
     }
 }
 

@@ -179,10 +179,12 @@ impl Scalar {
             Self::Rate => {
                 format!("a rate such as 100/s, 5/min or 20/10s, from 1/d to {MAX_RATE}/s")
             }
-            Self::Name => format!("a name of 1 to {MAX_NAME} letters, digits, '.', '_' and '-'"),
+            Self::Name => {
+                format!("a name of 1 to {MAX_NAME} ASCII letters, digits, '.', '_' and '-'")
+            }
             Self::Text => format!("a text of 1 to {MAX_TEXT} bytes"),
             Self::Key | Self::LabelKey => {
-                format!("a text of 1 to {MAX_LABEL} bytes without a comma")
+                format!("1 to {MAX_LABEL} bytes without commas or control characters")
             }
             Self::LimitKey => "caller, method, path or labels.KEY".to_owned(),
             Self::AlertLabel => format!(

@@ -293,6 +293,7 @@ fn unreadable_text_is_rejected() {
         "service: a\n---\nservice: b",
         "service: a\n\0callers: {deny: b}",
         "service: {{ name }}",
+        "service:\u{a0}a\ncall: {}",
         "service: &a [*a]",
         &bomb,
         &deep,
@@ -311,6 +312,7 @@ fn unreadable_text_is_rejected() {
         line 3: a second document starts here; put each service's document in a file of its own
         line 2: the text has a control character; remove it, and save the file as UTF-8
         line 1: a key is not a name; write NAME: VALUE, and put quotes around a value that starts with {
+        line 2: invalid YAML or JSON: mapping values are not allowed in this context; replace the non-breaking spaces on or before this line with ordinary ones
         line 1: an alias is inside its own anchor; remove it
         line 12: lists and mappings are nested too deeply; check the brackets and the indentation
         line 12: lists and mappings are nested too deeply; check the brackets and the indentation

@@ -126,6 +126,8 @@ fn syntax(error: &ScanError, text: &str) -> Problem {
     let content = text.lines().nth(line - 1).unwrap_or_default();
     let fix = if content.trim_start_matches(' ').starts_with('\t') {
         "indent with spaces, not tabs"
+    } else if text.lines().take(line).any(|line| line.contains('\u{a0}')) {
+        "replace the non-breaking spaces on or before this line with ordinary ones"
     } else if content.contains('*') && error.info().contains("anchor") {
         "put quotes around a value that starts with *"
     } else {
