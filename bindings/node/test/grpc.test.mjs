@@ -111,10 +111,9 @@ test('a callback runs in the context of its own call, not of the call that opene
   const service = name();
   await grpcInstance(service, replying(''));
   const shop = stub(service);
-  for (const lane of ['blue', 'red', null]) {
-    const inCallback = () => new Promise((resolve) => shop.get('request', () => resolve(currentLane())));
-    assert.equal(await callContext({ lane }, inCallback), lane);
-  }
+  const lanes = ['blue', 'red', null];
+  const inCallback = () => new Promise((resolve) => shop.get('request', () => resolve(currentLane())));
+  assert.deepEqual(await Promise.all(lanes.map((lane) => callContext({ lane }, inCallback))), lanes);
 });
 
 test('the server interceptor denies, limits, and releases a cancelled call', async () => {

@@ -105,6 +105,16 @@ for (const [way, adapter] of Object.entries(adapters)) {
   });
 }
 
+test('a gRPC call that reaches no instance has a span', async () => {
+  const service = name();
+  (await grpcInstance(service, () => {})).served.forceShutdown();
+  const { spans } = await traced(() => assert.rejects(unary(stub(service))));
+  assert.deepEqual(
+    spans.map(({ attributes }) => attributes['error.type']),
+    ['UNAVAILABLE'],
+  );
+});
+
 test('a chain of Express, Fastify and gRPC keeps one lane and one trace', async () => {
   const [gateway, orders, stock, ledger] = [name(), name(), name(), name()];
   const [viaFetch, viaUndici, ledgers] = [adapters.fetch(), adapters.undici(), stub(ledger)];

@@ -93,6 +93,8 @@ export class ChannelCall {
   #service = '';
   #pick: Pick | null;
   #attempt: Attempt | undefined;
+  /** The last pick that had no connection. A call that finds no other gets its span from it. */
+  #unreachable: Pick | null = null;
   #ended = false;
 
   /** A retry brings its `pick`. `onStart` is called when the policy's rules are known. */
@@ -142,9 +144,14 @@ export class ChannelCall {
         this.#hold(pick);
         break;
       }
-      if (state === 'failed') pick.report('connect_fail');
-      else if (this.#pick === null) this.#pick = pick;
-      else pick.report('cancelled');
+      if (state === 'failed') {
+        pick.report('connect_fail');
+        this.#unreachable = pick;
+      } else if (this.#pick === null) {
+        this.#pick = pick;
+      } else {
+        pick.report('cancelled');
+      }
       skipped.push(pick.id);
       pick = skipped.length < MAX_SKIPPED ? this.#attempts.pick(this.#service, skipped) : null;
     }
@@ -153,13 +160,14 @@ export class ChannelCall {
 
   /** The call goes to the chosen instance with this metadata. */
   send(metadata: Metadata): void {
-    this.#attempt = this.#begin();
+    if (this.#pick !== null) this.#attempt = this.#begin(this.#pick);
     this.#setHeaders(metadata);
   }
 
   /** The call goes to an instance that the channel chose instead. */
   sendElsewhere(metadata: Metadata): void {
     this.#hold(null);
+    this.#unreachable = null;
     this.#setHeaders(metadata);
   }
 
@@ -168,21 +176,20 @@ export class ChannelCall {
   }
 
   end({ code, metadata }: StatusObject): void {
+    const pick = this.#ended ? null : (this.#pick ?? this.#unreachable);
     this.#ended = true;
-    if (this.#pick === null) return;
+    if (pick === null) return;
     const judged = native.grpcOutcome(code, textOf(metadata, PUSHBACK));
     const status = this.#grpc.status[code] ?? String(code);
     const errorType = code === this.#grpc.status.OK ? undefined : status;
-    // Without an attempt, the call ended while it waited for the connection.
-    (this.#attempt ?? this.#begin())?.end(judged, errorType, { 'rpc.status_code': status });
-    this.result = { pick: this.#pick, outcome: judged.outcome };
-    this.#pick = null;
+    // Without an attempt, the call never had a connection.
+    (this.#attempt ?? this.#begin(pick)).end(judged, errorType, { 'rpc.status_code': status });
+    if (pick === this.#pick) this.result = { pick, outcome: judged.outcome };
   }
 
-  #begin(): Attempt | undefined {
-    if (this.#pick === null) return undefined;
+  #begin(pick: Pick): Attempt {
     const method = this.#attempts.request.path.replace(/^\//, '');
-    return this.#attempts.begin(this.#pick, method, { 'rpc.system.name': 'grpc', 'rpc.method': method });
+    return this.#attempts.begin(pick, method, { 'rpc.system.name': 'grpc', 'rpc.method': method });
   }
 
   #hold(pick: Pick | null): void {

@@ -43,7 +43,7 @@ export function clientInterceptor(client: Client, grpc: Grpc, options?: GrpcOpti
 
 /** A call that the application sees as one, over one or more calls on the channel. */
 class RetryingCall implements Call {
-  /** Responses arrive in the context of whichever request opened the connection, so this one's is restored. */
+  /** A call that waited for a connection continues in the context of another, so its own is restored. */
   readonly #scope = new AsyncResource('QuorateCall');
   readonly #grpc: Grpc;
   readonly #options: InterceptorOptions;
