@@ -176,7 +176,7 @@ def test_wait_counts_all_members_and_policies_outlast_the_quorum(servers):
         until("all subscribe", lambda: policy(first, "status", "web")["callers"]["total"] == 3)
         done = first.quorate("policy", "apply", "-", "--wait", stdin=split("web", 10))
         assert "in force at 2 of 3 callers and 1 of 1 providers" in done.stdout
-        assert "ignores policies" in done.stdout
+        assert "ignores policies" in done.stdout and "at 127.0.0.1" in done.stdout
         assert revision_at(client, "web") == 1
         rejected(first, 8, "status", "web", "--require-all", "--timeout", "50ms")
 

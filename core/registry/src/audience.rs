@@ -2,7 +2,8 @@
 //! confirmed the policy.
 
 use std::collections::HashMap;
-use std::sync::Arc;
+use std::net::IpAddr;
+use std::sync::{Arc, OnceLock};
 
 use parking_lot::{Mutex, MutexGuard};
 use prost::Message;
@@ -38,6 +39,7 @@ pub struct Subscribers {
 pub(crate) struct Connection {
     pub(crate) session: u64,
     pub(crate) client_name: Box<str>,
+    pub(crate) source: OnceLock<IpAddr>,
     /// Whether it obeys policies. If not, it is only counted.
     pub(crate) has_governance: bool,
     pub(crate) caller: Mutex<Option<ServiceKey>>,
@@ -310,10 +312,15 @@ impl Listener {
     }
 
     fn laggard(&self, key: &ServiceKey) -> v1::PolicyLaggard {
+        let name = &self.connection.client_name;
         v1::PolicyLaggard {
             service: Some(key.into()),
             caller: self.connection.caller.lock().as_ref().map(Into::into),
-            client_name: self.connection.client_name.to_string(),
+            client_name: self
+                .connection
+                .source
+                .get()
+                .map_or_else(|| name.to_string(), |source| format!("{name} at {source}")),
             member: String::new(),
             revision: self.revision,
             unsupported: !self.connection.has_governance,

@@ -64,6 +64,9 @@ async fn converse(
             return Ok(stream::iter(referral.chain([Err(from_error(error))])).boxed());
         }
     };
+    if let Some(source) = caller.source {
+        session.set_source(source);
+    }
     let reader = tokio::spawn(listen(session.clone(), requests));
     let conversation = Conversation {
         session,

@@ -1,5 +1,6 @@
 //! A session's part in traffic policies: its identity, the policies that it receives, and its confirmations.
 
+use std::net::IpAddr;
 use std::sync::Arc;
 
 use quorate_proto::{convert, v1};
@@ -13,6 +14,11 @@ use crate::audience::Roles;
 const MAX_ERROR: usize = 256;
 
 impl Session {
+    /// Notes the client's address, by which an operator finds a client that lags. Only the first call counts.
+    pub fn set_source(&self, source: IpAddr) {
+        self.connection.source.get_or_init(|| source);
+    }
+
     pub(super) fn roles(&self, held: &Held, key: &ServiceKey) -> Roles {
         Roles {
             calls: self.subscriptions.lock().contains_key(key),

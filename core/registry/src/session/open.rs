@@ -1,8 +1,8 @@
 //! Beginning a session, resuming it by its token, detaching from it, closing it.
 
 use std::collections::HashMap;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use parking_lot::{Mutex, MutexGuard};
@@ -239,6 +239,7 @@ impl Session {
             connection: Arc::new(Connection {
                 session: state.id,
                 client_name: open.client_name.as_str().into(),
+                source: OnceLock::new(),
                 has_governance: open.governance,
                 caller: Mutex::default(),
                 mailbox: mailbox.clone(),

@@ -172,9 +172,24 @@ pub(super) async fn query<T, F: Future<Output = Result<Response<T>, Status>>>(
     connection: &Connection,
     send: impl Fn(Channel) -> F,
 ) -> Result<T, Failure> {
+    query_until(connection, &[Code::NotFound, Code::Unimplemented], send).await
+}
+
+/// As [`query`]. No other server is tried after an invalid request, or after one of `final_codes`.
+pub(super) async fn query_until<T, F: Future<Output = Result<Response<T>, Status>>>(
+    connection: &Connection,
+    final_codes: &[Code],
+    send: impl Fn(Channel) -> F,
+) -> Result<T, Failure> {
+    let is_final = &|status: &Status| {
+        matches!(
+            status.code(),
+            Code::InvalidArgument | Code::FailedPrecondition
+        ) || final_codes.contains(&status.code())
+    };
     let attempt = |channel: Channel| {
         let sent = send(channel);
-        async {
+        async move {
             match sent.await {
                 Err(status) if !is_final(&status) => Err(status.message().to_owned()),
                 result => Ok(result),
@@ -182,14 +197,6 @@ pub(super) async fn query<T, F: Future<Output = Result<Response<T>, Status>>>(
         }
     };
     answer(first(connection, connection.request_timeout, attempt).await?)
-}
-
-/// Whether trying another server is useless.
-fn is_final(status: &Status) -> bool {
-    matches!(
-        status.code(),
-        Code::InvalidArgument | Code::FailedPrecondition | Code::NotFound | Code::Unimplemented
-    )
 }
 
 /// The service that an argument names: `orders` in the command's namespace, or `shop/orders`.

@@ -4,11 +4,11 @@ use quorate_proto::v1::registry_client::RegistryClient;
 use quorate_proto::v1::{
     DiscoverRequest, ExplainRequest, ExplainResponse, RemovalReason, ServiceKey, ServiceSnapshot,
 };
-use tonic::{Code, Response, Status};
+use tonic::{Response, Status};
 
 use super::Connection;
-use super::admin::answer;
-use super::reach::{Channel, first};
+use super::admin::query_until;
+use super::reach::Channel;
 use crate::failure::Failure;
 
 pub(super) type Registry = RegistryClient<Channel>;
@@ -26,23 +26,8 @@ pub(super) async fn call<T, F: Future<Output = Result<Response<T>, Status>>>(
     connection: &Connection,
     send: impl Fn(Registry) -> F,
 ) -> Result<T, Failure> {
-    let attempt = |channel: Channel| {
-        let sent = send(RegistryClient::new(channel).max_decoding_message_size(MAX_RESPONSE));
-        async {
-            match sent.await {
-                Err(status)
-                    if !matches!(
-                        status.code(),
-                        Code::InvalidArgument | Code::FailedPrecondition
-                    ) =>
-                {
-                    Err(status.message().to_owned())
-                }
-                result => Ok(result),
-            }
-        }
-    };
-    answer(first(connection, connection.request_timeout, attempt).await?)
+    let send = |channel| send(RegistryClient::new(channel).max_decoding_message_size(MAX_RESPONSE));
+    query_until(connection, &[], send).await
 }
 
 /// A service in the command's namespace.

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use quorate_policy::{Document, Problem, Scope};
 use quorate_types::{Error, ErrorCode};
+use serde::de::IgnoredAny;
 use serde_json::value::RawValue;
 
 /// A change holds its documents twice, and those that it replaces. It must fit into one log entry.
@@ -37,6 +38,14 @@ pub(crate) fn read(
         )));
     }
     let text = normalized(text);
+    if text.trim_start().starts_with('[')
+        && let Err(error) = serde_json::from_str::<IgnoredAny>(&text)
+    {
+        return Err(invalid(format!(
+            "line {}: the JSON array is invalid: {error}",
+            error.line()
+        )));
+    }
     let pieces = pieces(&text);
     if pieces.is_empty() {
         let why = "the file has no policy document; a document begins with 'service: NAME'";

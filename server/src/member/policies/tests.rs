@@ -30,6 +30,7 @@ fn a_problem_has_its_line_in_the_file() {
         assert!(problems(file).starts_with("line 5: wrong"), "{file}");
     }
     assert!(problems("service: a\n---\nservice: default/a").contains("already has a document"));
+    assert!(problems("[{},\n]").starts_with("line 2: the JSON array is invalid"));
     assert!(problems("# only this\n---\n").contains("no policy document"));
 }
 

@@ -125,7 +125,7 @@ fn explain(
         };
         steps.push(step(
             "limits",
-            format!("The limit {} applies: {bound}{each}.", limit.name),
+            format!("limit {} applies: {bound}{each}", limit.name),
         ));
     }
     let addresses: HashMap<_, _> = instances
@@ -158,11 +158,11 @@ fn explain(
 fn admission(policy: &Policy, caller: Option<&str>) -> (bool, String) {
     let name = caller.unwrap_or("an unnamed caller");
     match (policy.callers.permits(caller), policy.callers.audit) {
-        (true, _) => (true, format!("The provider admits {name}.")),
+        (true, _) => (true, format!("the provider admits {name}")),
         (false, true) => (
             true,
-            format!("The caller lists exclude {name}, but in audit mode they only count the call."),
+            format!("the caller lists exclude {name}, but in audit mode they only count the call"),
         ),
-        (false, false) => (false, format!("The provider denies {name}.")),
+        (false, false) => (false, format!("the provider denies {name}")),
     }
 }

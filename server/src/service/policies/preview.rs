@@ -141,10 +141,18 @@ fn estimate(
         .map(|one| one.id.clone())
         .collect();
     let (mut rates, mut warnings) = (BTreeMap::<(String, String), [f64; 2]>::new(), Vec::new());
+    let has_traffic = !statistics.rows.is_empty();
     let mut shares = BTreeMap::new();
     for route in &after.routes {
         let found = shares_of(service, after, route, instances, &ejected);
-        warnings.extend(route_warnings(route, &found, before));
+        warnings.extend(emptiness(&route.name, &found));
+        if has_traffic && has_new_condition(route, before) {
+            warnings.push(format!(
+                "route {} has a new condition on method, path or labels; reports lack these, so the calls that it \
+                 would gain or lose are not estimated",
+                route.name
+            ));
+        }
         for target in &route.to {
             let subset = after.subsets[target.subset].name.to_string();
             rates.entry((route.name.to_string(), subset)).or_default();
@@ -230,28 +238,26 @@ fn shares_of(
     preview.routes().swap_remove(0)
 }
 
-fn route_warnings(route: &Route, found: &RouteShares, before: &Policy) -> Vec<String> {
-    let (name, mut warnings) = (&route.name, Vec::new());
+/// Warnings about the targets of a route that have no available instance.
+fn emptiness(route: &str, found: &RouteShares) -> Vec<String> {
     if found.shares.is_empty() {
-        warnings.push(format!(
-            "route {name} would be empty: its calls would fail with no_endpoints"
-        ));
-    } else {
-        warnings.extend(found.empty_subsets.iter().map(|subset| {
-            format!("route {name}: subset {subset} has no available instance, so its share would go to other instances")
-        }));
+        return vec![format!(
+            "route {route} would be empty: its calls would fail with no_endpoints"
+        )];
     }
-    let is_known = before
-        .routes
-        .iter()
-        .any(|old| old.condition == route.condition);
-    if !is_known && !same_requests(&route.condition, &Condition::default()) {
-        warnings.push(format!(
-            "route {name} has a new condition on method, path or labels; reports lack these, so the calls that it \
-             would gain or lose are not estimated"
-        ));
-    }
-    warnings
+    let warning = |subset| {
+        format!(
+            "route {route}: subset {subset} has no available instance, so its share would go to other instances"
+        )
+    };
+    found.empty_subsets.iter().map(warning).collect()
+}
+
+/// Whether a route matches on more than the caller, in a way that no route did before.
+fn has_new_condition(route: &Route, before: &Policy) -> bool {
+    let mut old = before.routes.iter();
+    !same_requests(&route.condition, &Condition::default())
+        && old.all(|old| old.condition != route.condition)
 }
 
 /// The route of the new policy that takes the calls of a caller which took the route `old`.

@@ -15,6 +15,7 @@ use crate::cli::client::output::{Format, Printer};
 use crate::cli::client::readable::duration;
 use crate::cli::client::{Connection, Ending, progress, seconds};
 use crate::failure::{Exit, Failure};
+use crate::member::policies::DEFAULTS;
 use crate::policy_json;
 
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(30);
@@ -137,11 +138,12 @@ async fn fetch(
 fn summary(service: &v1::ServiceKey, status: &PolicyStatusResponse) -> String {
     let [callers, providers] = [status.callers, status.providers].map(Option::unwrap_or_default);
     let subject = match status.revision {
-        0 => "no document is stored; that".to_owned(),
-        revision => format!("revision {revision}"),
+        _ if service.name == DEFAULTS => "the current policies are in force at".to_owned(),
+        0 => "there is no policy; one would reach".to_owned(),
+        revision => format!("revision {revision} is in force at"),
     };
     let mut text = format!(
-        "{}: {subject} is in force at {} of {} callers and {} of {} providers",
+        "{}: {subject} {} of {} callers and {} of {} providers",
         name(Some(service)),
         callers.in_force,
         callers.total,
