@@ -67,7 +67,7 @@ class Service(contextlib.ExitStack):
                         version = pick.instance.version
                         numbers[version] += 1
                         outcome, latency = self.outcome(version, numbers[version])
-                        pick.report(outcome, latency=latency)
+                        pick.report(quorate.Outcome[outcome.upper()], latency=latency)
 
         thread = threading.Thread(target=call)
         thread.start()
