@@ -152,13 +152,6 @@ pub(crate) fn pick(
         Some((facts, series)) => (Some(facts), series),
         None => (None, SeriesId::PLAIN),
     };
-    // Leaving a zone or a lane is routine, and says nothing about a subset.
-    if matches!(
-        routed.fallback,
-        Some(Fallback::EmptySubset | Fallback::Else)
-    ) {
-        service.traffic.fallback(series);
-    }
     Ok(Pick {
         endpoint: routed.picked.endpoint,
         handle: Some(routed.picked.handle),
@@ -343,6 +336,10 @@ impl Pick {
                     return;
                 }
                 self.service.traffic.retry(self.series);
+            }
+            // Leaving a zone or a lane is routine, and says nothing about a subset.
+            if matches!(self.fallback, Some(Fallback::EmptySubset | Fallback::Else)) {
+                self.service.traffic.fallback(self.series);
             }
             self.service.traffic.record(self.series, outcome, latency);
         }
