@@ -151,7 +151,7 @@ def test_an_instance_that_fails_for_three_callers_is_ejected_for_a_fourth(cluste
         discover(client, "pay", 4)
     # The witnesses' own breakers would leave the instance too few calls for a quick test.
     breaker = {"consecutive_failures": 100_000, "min_requests": 100_000}
-    policy = {"service": "pay", "balance": {"algorithm": "round_robin"}, "breaker": breaker}
+    policy = {"service": "pay", "balance": {"algorithm": "weighted_random"}, "breaker": breaker}
     apply(cluster[0], bystander, policy | {"outlier": {"ejection": "10m"}})
 
     def picked(client):
