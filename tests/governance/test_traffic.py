@@ -226,6 +226,7 @@ def test_history_and_a_fleet_limit_survive_the_loss_of_each_member(servers, conn
     members[0].kill()
     members[1].kill()
     until("the last member has the history", lambda: has_history(members[2]))
+    until("it says that it is cut off", lambda: "fewer than half" in members[2].http("/v1/traffic/api")[1])
     members[0].start()
     members[1].start()
     size = re.compile(r"^quorate_traffic_history_bytes [1-9]", re.MULTILINE)
@@ -237,7 +238,7 @@ def test_history_and_a_fleet_limit_survive_the_loss_of_each_member(servers, conn
 
 
 def test_a_user_sees_the_traffic_of_the_services_that_it_may_discover(servers, connect):
-    server = servers.start("serve", *FLAGS)
+    server = servers.start("serve", *FLAGS, "--bcrypt-cost", 4)
     client = connect(server, caller="web")
     for service in ["hidden-1", "open-1", "open-2", "secret"]:
         add_instances(server, service, 1)

@@ -15,7 +15,6 @@ use crate::sums::{MAX_INSTANCES, MAX_SERIES, Table};
 const WINDOWS: usize = 6;
 const MIN_WITNESSES: usize = 3;
 const MAX_WITNESSES: usize = 16;
-const MIN_ERRORS: f64 = 5.0;
 /// The error ratio that makes a client a witness, and by which an outlier exceeds its peers.
 const MARGIN: f64 = 0.2;
 /// ln(10^6): the log-likelihood ratio (G-test) that separates an outlier from bad luck.
@@ -189,7 +188,6 @@ fn judge(record: &Record, age: usize, group: Tally) -> Option<Finding> {
     let witnesses = record.witnesses.iter().filter(|(_, ago)| *ago <= age);
     let witnesses = witnesses.count();
     let is_outlier = witnesses >= MIN_WITNESSES
-        && own.errors >= MIN_ERRORS
         && peers.calls >= 1.0
         && own.ratio() >= peers.ratio() + MARGIN
         && own.log_likelihood() + peers.log_likelihood() - group.log_likelihood() >= SIGNIFICANCE;

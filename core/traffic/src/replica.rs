@@ -20,6 +20,9 @@ use crate::timing::Timing;
 /// A clock that is set back by more milliseconds than this invalidates all state. A smaller step is waited out.
 const MAX_STEP_BACK: u64 = 10_000;
 
+/// A node with sessions that sends no batch for this many milliseconds does not reach this one.
+const SILENCE: u64 = 10_000;
+
 /// Every node has one, also if it keeps no slot: it holds the copy of the ejections.
 pub struct Replica {
     timing: Timing,
@@ -30,6 +33,8 @@ pub struct Replica {
     quotas: Quotas,
     /// By session node: its epoch, and how many batches with statistics it had sent with its last one.
     senders: HashMap<u64, (u64, u64)>,
+    /// By session node: the ticks without a batch, which a stall of this node does not add to.
+    silent_ticks: HashMap<u64, u64>,
 }
 
 impl Replica {
@@ -44,6 +49,7 @@ impl Replica {
             ejections: Ejections::default(),
             quotas: Quotas::default(),
             senders: HashMap::new(),
+            silent_ticks: HashMap::new(),
         }
     }
 
@@ -63,6 +69,19 @@ impl Replica {
         self.graph.keep(self.now, is_kept);
     }
 
+    /// Called each tick with the nodes that are up and have sessions. While one of them sends no batches, as over a
+    /// broken link, the history is incomplete.
+    pub fn await_batches(&mut self, nodes: &[u64]) {
+        self.silent_ticks.retain(|node, _| nodes.contains(node));
+        for node in nodes {
+            let ticks = self.silent_ticks.entry(*node).or_default();
+            *ticks += 1;
+            if *ticks * self.timing.tick > SILENCE {
+                self.graph.missed(self.now);
+            }
+        }
+    }
+
     /// Merges a session node's batch, and returns the decisions about the services for which this node `is_primary`.
     /// A node that may be cut off from most clients must not divide limits.
     pub fn receive(
@@ -73,6 +92,7 @@ impl Replica {
         may_divide: bool,
     ) -> TrafficDecisions {
         let now = self.now;
+        self.silent_ticks.remove(&from);
         let sent = batch.sent_before + u64::from(!batch.services.is_empty());
         let known = self.senders.insert(from, (batch.epoch, sent));
         let known = known.filter(|(epoch, _)| *epoch == batch.epoch);

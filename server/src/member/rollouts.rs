@@ -151,12 +151,13 @@ impl Member {
             None => None,
         };
         let mut ejections = statistics.ejections.into_iter();
-        let canary = match ejections.find(|one| one.subset == plan.subset) {
-            Some(ejection) => Canary::Ejected(ejection.id),
-            None if is_up == Some(true) => Canary::Up,
-            None if is_up == Some(false) => Canary::Missing,
-            None => Canary::Unknown,
-        };
+        let canary =
+            match ejections.find(|one| one.subset.split(',').any(|name| name == plan.subset)) {
+                Some(ejection) => Canary::Ejected(ejection.id),
+                None if is_up == Some(true) => Canary::Up,
+                None if is_up == Some(false) => Canary::Missing,
+                None => Canary::Unknown,
+            };
         Ok(Observation {
             callers: CallerCalls::of(&plan, &statistics.rows),
             canary,

@@ -190,7 +190,12 @@ fn a_healthy_past_does_not_hide_the_few_calls_that_breakers_let_through() {
         world.load(&mut random, (3, 400), broken(&[]));
     }
     for caller in 0..3 {
-        world.report_instances(caller, [(0, counts(0, 2, 1)), (1, counts(200, 0, 1))]);
+        world.report_instances(
+            caller,
+            (1..4)
+                .map(|id| (id, counts(200, 0, 1)))
+                .chain([(0, counts(0, 1, 1))]),
+        );
     }
     world.intervals(1);
     assert_eq!(world.ejected(), [0]);

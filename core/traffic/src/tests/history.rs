@@ -117,6 +117,15 @@ fn a_replica_that_missed_batches_says_so_until_it_has_fetched_them() {
 }
 
 #[test]
+fn another_replica_serves_while_a_session_node_does_not_reach_the_primary() {
+    let mut world = World::new();
+    world.broken_link = Some((2, 0));
+    run(&mut world, 3);
+    let page = world.query(query("orders"));
+    assert_eq!((total(&page).calls(), page.partial.len()), (900, 0));
+}
+
+#[test]
 fn neighbours_are_callers_and_callees_only() {
     let mut world = World::new();
     let calls = [

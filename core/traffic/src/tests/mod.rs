@@ -93,6 +93,8 @@ impl Node {
 struct World {
     now: u64,
     nodes: Vec<Node>,
+    /// Loses the batches from one node to another.
+    broken_link: Option<(usize, usize)>,
     reports: u64,
     /// Of the service `orders`.
     policy: Policy,
@@ -108,6 +110,7 @@ impl World {
         let mut world = Self {
             now,
             nodes: NODES.map(|_| Node::new(now)).into(),
+            broken_link: None,
             reports: 0,
             policy: Policy::default(),
             instances: Vec::new(),
@@ -149,12 +152,13 @@ impl World {
                 replica.age_evidence();
             }
             replica.announce(false);
+            replica.await_batches(&up.iter().map(|node| *node as u64).collect::<Vec<_>>());
         }
         for &from in &up {
             let collector = &self.nodes[from].collector;
             for (to, batch) in collector.flush(now, Vec::new(), &NODES, |_| NODES.into()) {
                 let to = to as usize;
-                if !up.contains(&to) {
+                if !up.contains(&to) || self.broken_link == Some((from, to)) {
                     continue;
                 }
                 let replica = &mut self.nodes[to].replica;

@@ -99,13 +99,27 @@ impl Traffic {
         away(move || Ok(work(&traffic))).await.ok()
     }
 
-    /// Follows the slot table. Returns all members, this one included.
+    /// Follows the slot table and the members, once per tick. Returns all members, this one included.
     pub(crate) fn update_slots(&self) -> Vec<u64> {
         let Inner { id, registry, .. } = &*self.0;
-        let nodes: Vec<_> = registry.members().iter().map(|node| node.id).collect();
+        let members = registry.members();
+        let nodes: Vec<_> = members.iter().map(|member| member.id).collect();
+        let senders = members.iter().filter(|member| {
+            member.down_ms == 0 && member.node.as_ref().is_some_and(|node| node.sessions > 0)
+        });
+        let senders: Vec<_> = senders.map(|member| member.id).collect();
         let is_kept = |slot| registry.replicas(slot).contains(id);
-        self.with_replica(|replica| replica.keep(&nodes, is_kept));
+        self.with_replica(|replica| {
+            replica.keep(&nodes, is_kept);
+            replica.await_batches(&senders);
+        });
         nodes
+    }
+
+    /// Whether this node reaches fewer than half of the members, and so may miss most clients.
+    fn is_cut_off(&self) -> bool {
+        let members = self.0.registry.members();
+        2 * members.iter().filter(|member| member.down_ms == 0).count() < members.len()
     }
 
     /// The instances of a service that are ejected for all callers.
@@ -151,9 +165,7 @@ impl Traffic {
         let registry = &self.0.registry;
         Some(match request {
             PeerRequest::TrafficBatch(batch) => {
-                let nodes = registry.members();
-                let reached = nodes.iter().filter(|node| node.down_ms == 0).count();
-                let may_divide = 2 * reached >= nodes.len();
+                let may_divide = !self.is_cut_off();
                 PeerAnswer::TrafficDecisions(self.with_replica(|replica| {
                     replica.receive(from, batch, |key| registry.leads(key), may_divide)
                 }))

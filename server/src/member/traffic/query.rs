@@ -113,6 +113,11 @@ impl Traffic {
                 }
             }
         }
-        gather.finish()
+        let mut page = gather.finish()?;
+        if self.is_cut_off() {
+            let why = "this server reaches fewer than half of the members, so the calls of their clients are missing";
+            page.partial.push(why.to_owned());
+        }
+        Ok(page)
     }
 }
