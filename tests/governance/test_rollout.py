@@ -4,6 +4,7 @@ import json
 
 import jsonschema
 import pytest
+import quorate
 from canary import FAST, Service, apply, cli, leader_of, shown
 from servers import until
 from webhook import Webhook
@@ -63,6 +64,7 @@ def test_thin_traffic_pauses_and_a_vanished_canary_is_still_rolled_back(server, 
     code, events = service.follow("start")
     assert (code, events[-1]["percent"]) == (PAUSED, 20)
     assert "0 of 30 calls" in events[-1]["reason"]
+    service.await_share(20)
     service.instances["2"].deregister()
     service.await_share(0)
     assert service.follow("status")[0] == ROLLED_BACK
@@ -156,3 +158,26 @@ def test_a_rollout_stands_still_on_a_standby_and_survives_a_restart(servers):
         assert [(one["state"], one["percent"]) for one in shown(server, "rollout")] == [("running", 20)]
         cli(server, "standby", "promote")
         assert service.follow("status")[0] == 0
+
+
+def test_a_canary_with_an_ejected_instance_is_rolled_back_although_stable_fails_more(server, service):
+    for port in range(3, 6):
+        service.enter_context(service.client.register(service.name, f"127.0.0.1:{port}", version="2", ttl=600))
+    # Only the fleet's ejection acts here: the callers' own breakers never open.
+    tolerant = {"breaker": {"consecutive_failures": 1000, "min_requests": 100000}}
+    apply(
+        server, service.document(steps=[50], hold="1h") | tolerant | {"balance": {"algorithm": "weighted_round_robin"}}
+    )
+    service.rollout("start")
+    callers = [service.enter_context(quorate.Client(server.client)) for _ in range(3)]
+    for caller in callers:
+        caller.discover(service.name)
+
+    def call_and_look():
+        for caller in callers * 80:
+            pick = caller.pick(service.name)
+            pick.report(quorate.Outcome.FAIL if pick.id in ("127.0.0.1:1", "127.0.0.1:2") else quorate.Outcome.OK)
+        status = json.loads(server.http(f"/v1/rollouts/{service.name}")[1])
+        return status["state"] == "rolled_back" and status["reason"]
+
+    assert "127.0.0.1:2 was ejected" in until("it is rolled back", call_and_look)

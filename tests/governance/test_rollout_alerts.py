@@ -106,3 +106,25 @@ def test_an_invalid_url_is_rejected_without_being_shown(tmp_path, value):
     done = run(QUORATE, "serve", "--config", "quorate.toml", *listen, cwd=tmp_path, check=False)
     assert done.returncode == 2 and "alert-webhook" in done.stderr
     assert SECRET not in done.stderr and "unknown key" not in done.stderr
+
+
+def test_a_user_sees_only_the_rollouts_and_alerts_of_its_services(servers):
+    server = servers.start("serve", *FAST, "--bcrypt-cost", "4")
+    for name in ("hidden", "open"):
+        with Service([server], name) as service:
+            apply(server, service.document())
+            service.rollout("start")
+    until("both canaries have vanished", lambda: len(shown(server, "alerts")) == 2)
+    cli(server, "role", "add", "reader")
+    cli(server, "role", "grant-service", "reader", "discover", "open")
+    for user in ("reader", "root"):
+        cli(server, "user", "add", user, stdin="password\n")
+        cli(server, "user", "grant-role", user, user)
+    cli(server, "auth", "enable")
+    token = json.loads(server.http("/v1/login", '{"user": "reader", "password": "password"}')[1])["token"]
+    headers = {"Authorization": f"Bearer {token}"}
+    for kind in ("rollouts", "alerts"):
+        listed = json.loads(server.http(f"/v1/{kind}", headers=headers)[1])
+        assert listed["filtered"] and [one["service"] for one in listed[kind]] == ["open"]
+    for path, body in [("rollouts/hidden", None), ("rollouts/open/abort", ""), ("alerts/test", "")]:
+        assert server.http(f"/v1/{path}", body, headers=headers)[0] == 403

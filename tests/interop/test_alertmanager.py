@@ -6,7 +6,10 @@ from canary import FAST, apply, cli
 from servers import TOOLS, fetch
 from webhook import Webhook
 
-ALERTMANAGER = TOOLS / "alertmanager/usr/bin/prometheus-alertmanager"
+PACKAGE = TOOLS / "alertmanager/usr"
+#: Debian's build reads its templates from /usr/share, so it gets the package's in a mount namespace of its own.
+MOUNTED = ("unshare", "--map-root-user", "--mount", "sh", "-c", 'mount --bind "$0" /usr/share && exec "$@"')
+ALERTMANAGER = (*MOUNTED, PACKAGE / "share", PACKAGE / "bin/prometheus-alertmanager")
 
 
 def test_alertmanager_takes_an_alert_and_its_resolution_and_forwards_them_in_our_format(servers):
@@ -18,7 +21,7 @@ def test_alertmanager_takes_an_alert_and_its_resolution_and_forwards_them_in_our
     )
     flags = [f"--config.file={config}", f"--storage.path={servers.directory / 'alertmanager'}"]
     manager = servers.spawn(
-        "alertmanager", ALERTMANAGER, *flags, f"--web.listen-address={address}", "--cluster.listen-address="
+        "alertmanager", *ALERTMANAGER, *flags, f"--web.listen-address={address}", "--cluster.listen-address="
     )
     manager.until("it is ready", lambda: fetch(f"http://{address}/-/ready")[0] == 200)
     server = servers.start("serve", *FAST, "--alertmanager", address, "--alert-webhook", ours.url)

@@ -1,0 +1,67 @@
+"""Stored rollouts, their splits and alerts open unchanged, from a directory and from a snapshot.
+
+To write a release's fixture: QUORATE_BINARY=RELEASED_SERVER python test_rollout_data.py rollouts/NAME.tar.xz
+"""
+
+import json
+import os
+import sys
+import tarfile
+import tempfile
+import time
+from pathlib import Path
+
+import observe
+import pytest
+from observe import cli, serving
+
+ARCHIVES = sorted(Path(__file__).parent.glob("rollouts/*.tar.xz"))
+POLICY = """
+service: shop
+subsets: {stable: zone=a, canary: zone=b}
+routes: [{name: main, to: [{subset: canary, weight: 0}, {subset: stable, weight: 100}]}]
+rollout: {route: main, subset: canary, steps: [5, 25, 100], slow: 300ms}
+alerts: {min_healthy: 2, for: 0s, labels: {team: checkout}}
+"""
+
+
+def describe(address):
+    return {"rollout": cli(address, "rollout", "status", "shop"), "alerts": cli(address, "alerts")}
+
+
+@pytest.mark.parametrize("directory", ["data", "restored"])
+@pytest.mark.parametrize("archive", ARCHIVES, ids=lambda archive: archive.name)
+def test_a_rollout_and_an_alert_open_and_the_split_still_matches_its_file(archive, directory, tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    with tarfile.open(archive) as files:
+        files.extraction_filter = getattr(tarfile, "data_filter", None)
+        files.extractall()
+    observe.run(observe.QUORATE, "snapshot", "restore", "backup.db", "--data-dir", "restored")
+    # The canary is a persistent instance, so the paused rollout stays as it is.
+    with serving(directory) as address:
+        Path("policy.yaml").write_text(POLICY + "call: {timeout: 1s}")
+        cli(address, "policy", "apply", "policy.yaml")
+        assert describe(address) == json.loads(Path("expected.json").read_text())
+
+
+def write_rollout():
+    with serving("data", "--traffic-interval", "100ms") as address:
+        Path("policy.yaml").write_text(POLICY)
+        cli(address, "persistent", "add", "shop", "127.0.0.1:2", "--zone", "b")
+        while not cli(address, "instances", "shop"):
+            time.sleep(0.1)
+        cli(address, "policy", "apply", "policy.yaml")
+        for action in ("start", "promote", "pause"):
+            cli(address, "rollout", action, "shop", "--by", "ci", "--why", "release 2")
+        while not cli(address, "alerts"):
+            time.sleep(0.1)
+        cli(address, "snapshot", "save", "backup.db")
+        return describe(address)
+
+
+if __name__ == "__main__":
+    with tarfile.open(sys.argv[1], "w:xz") as output, tempfile.TemporaryDirectory() as scratch:
+        os.chdir(scratch)
+        Path("expected.json").write_text(json.dumps(write_rollout()))
+        for name in ("data", "backup.db", "expected.json"):
+            output.add(name)
