@@ -7,7 +7,8 @@ use std::fmt;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use anyhow::{Context as _, ensure};
+use anyhow::Context as _;
+use http::StatusCode;
 use http::header::{AUTHORIZATION, CONNECTION, CONTENT_TYPE, HOST, USER_AGENT};
 use quorate_alert::Source;
 use quorate_proto::v1::Alert;
@@ -49,6 +50,15 @@ pub(crate) struct Receiver {
     path: String,
 }
 
+/// Why a receiver did not accept alerts, as one short line.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum PostError {
+    #[error("the response status is {0}")]
+    Rejected(StatusCode),
+    #[error("{0}")]
+    NoResponse(String),
+}
+
 impl Receivers {
     /// Made for each request, so that a new CA file takes effect.
     pub(crate) fn connector(&self) -> Result<Connector, Error> {
@@ -64,26 +74,27 @@ impl Receivers {
     }
 
     /// Posts alerts with the same name.
-    ///
-    /// # Errors
-    /// Why the receiver did not accept them, as one short line.
     pub(crate) async fn post(
         &self,
         receiver: &Receiver,
         source: &Source,
         alerts: &[Alert],
-    ) -> Result<(), String> {
+    ) -> Result<(), PostError> {
         let body = match receiver.kind {
             Kind::Webhook => source.for_webhook(alerts),
             Kind::Alertmanager => source.for_alertmanager(alerts),
         };
         let posting = Box::pin(self.exchange(receiver, body.to_string()));
-        let posted = tokio::time::timeout(TIMEOUT, posting).await;
-        let posted = posted.map_err(|_| format!("no response within {TIMEOUT:?}"))?;
-        posted.map_err(|error| probe::output(&error))
+        let why = match tokio::time::timeout(TIMEOUT, posting).await {
+            Ok(Ok(status)) if status.is_success() => return Ok(()),
+            Ok(Ok(status)) => return Err(PostError::Rejected(status)),
+            Ok(Err(error)) => probe::output(&error),
+            Err(_) => format!("no response within {TIMEOUT:?}"),
+        };
+        Err(PostError::NoResponse(why))
     }
 
-    async fn exchange(&self, receiver: &Receiver, body: String) -> anyhow::Result<()> {
+    async fn exchange(&self, receiver: &Receiver, body: String) -> anyhow::Result<StatusCode> {
         let target = &receiver.target;
         let mut request = http::Request::post(&receiver.path)
             .header(HOST, &target.authority)
@@ -103,9 +114,7 @@ impl Receivers {
             Some(why) => anyhow::Error::msg(why),
             None => error,
         });
-        let status = sent?.0.status();
-        ensure!(status.is_success(), "the response status is {status}");
-        Ok(())
+        Ok(sent?.0.status())
     }
 }
 

@@ -165,6 +165,8 @@ def test_a_canary_with_an_ejected_instance_is_rolled_back_although_stable_fails_
         service.enter_context(service.client.register(service.name, f"127.0.0.1:{port}", version="2", ttl=600))
     # Only the fleet's ejection acts here: the callers' own breakers never open.
     tolerant = {"breaker": {"consecutive_failures": 1000, "min_requests": 100000}}
+    # The instance is in two subsets.
+    tolerant["subsets"] = service.document()["subsets"] | {"another": "version=2"}
     apply(
         server, service.document(steps=[50], hold="1h") | tolerant | {"balance": {"algorithm": "weighted_round_robin"}}
     )

@@ -50,13 +50,13 @@ def test_errors_and_latency_fire_repeat_and_resolve(server, webhook):
 
 
 def test_a_namespaces_rule_is_retried_until_the_receiver_accepts_and_no_secret_is_logged(server, webhook):
-    webhook.status = 500
+    webhook.status = lambda body: 500
     assert (
         server.http("/v1/services/db/instances/127.0.0.1:1?namespace=ops", '{"ttl_ms": 600000}', method="PUT")[0] < 300
     )
     apply(server, {"service": "ops/*", "alerts": {"min_healthy": 2, "for": "0s"}})
     until("it is retried", lambda: len(webhook.rejected) > 1)
-    webhook.status = 200
+    webhook.status = lambda body: 200
     assert "1, and the minimum is 2" in webhook.wait("firing", service="db")["annotations"]["summary"]
     cli(server, "policy", "delete", "ops/*")
     webhook.wait("resolved", service="db")
@@ -65,10 +65,16 @@ def test_a_namespaces_rule_is_retried_until_the_receiver_accepts_and_no_secret_i
     assert not any(SECRET.encode() in path.read_bytes() for path in server.data.rglob("*") if path.is_file())
 
 
-def test_an_exhausted_eviction_budget_fires(server, webhook):
+def test_an_exhausted_eviction_budget_fires_and_its_rejection_holds_up_no_other_alert(server, webhook):
+    name = "EvictionBudgetExhausted"
+    webhook.status = lambda body: 400 if body["groupLabels"]["alertname"] == name else 200
     cli(server, "override", "budget", "0", "--service", "fading")
     server.http("/v1/services/fading/instances/127.0.0.1:1", '{"ttl_ms": 1000}', method="PUT")
-    assert "service" not in webhook.wait("firing", alertname="EvictionBudgetExhausted")["labels"]
+    until("it fires", lambda: name in cli(server, "alerts").stdout)
+    apply(server, {"service": "absent", "alerts": {"min_healthy": 1, "for": "0s"}})
+    webhook.wait("firing", service="absent")
+    webhook.status = lambda body: 200
+    assert "service" not in webhook.wait("firing", alertname=name)["labels"]
 
 
 def test_a_test_alert_reports_each_receiver_and_https_is_verified(servers):

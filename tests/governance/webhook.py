@@ -8,7 +8,7 @@ from servers import until
 
 
 class Webhook(ThreadingHTTPServer):
-    """Responds with `status`, and keeps each request. `context` is a server's ssl.SSLContext."""
+    """Responds with `status(body)`, and keeps each request. `context` is a server's ssl.SSLContext."""
 
     def __init__(self, servers, context=None):
         super().__init__(("127.0.0.1", 0), Handler)
@@ -16,7 +16,7 @@ class Webhook(ThreadingHTTPServer):
             self.socket = context.wrap_socket(self.socket, server_side=True)
         self.address = f"127.0.0.1:{self.server_port}"
         self.url = f"{'https' if context else 'http'}://{self.address}"
-        self.status, self.accepted, self.rejected = 200, [], []
+        self.status, self.accepted, self.rejected = lambda body: 200, [], []
         threading.Thread(target=self.serve_forever, args=(0.02,), daemon=True).start()
         servers.callback(self.server_close)
         servers.callback(self.shutdown)
@@ -35,7 +35,7 @@ class Webhook(ThreadingHTTPServer):
 class Handler(BaseHTTPRequestHandler):
     def do_POST(self):
         body = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
-        status = self.server.status
+        status = self.server.status(body)
         requests = self.server.accepted if status == 200 else self.server.rejected
         requests.append({"path": self.path, "headers": self.headers, "body": body})
         # As many web frameworks do in their error pages.

@@ -50,22 +50,15 @@ impl Judgement {
     pub(crate) fn of(callers: &[CallerCalls], worse: f64) -> Self {
         let mut all = CallerCalls::default();
         callers.iter().for_each(|one| all.add(one));
-        // With one side missing there is nothing to compare.
-        if all.canary.calls == 0 || all.stable.calls == 0 {
-            return Self {
-                all,
-                ..Self::default()
-            };
-        }
-        let share = all.canary.calls as f64 / all.calls();
-        let per_stable = -((worse - 1.0) * share).ln_1p();
-        let per_canary = worse.ln() + per_stable;
         let score = |bad: fn(&RolloutCalls) -> u64| {
             callers.iter().fold(Score::default(), |sum, one| {
-                let own =
-                    bad(&one.canary) as f64 * per_canary + bad(&one.stable) as f64 * per_stable;
-                let is_minority = one.calls() * 2.0 < all.calls();
-                let cap = if is_minority { CALLER_CAP } else { f64::MAX };
+                // Callers differ in their own error rates, so each is compared with itself where it can be. A sticky
+                // split may keep one on the canary alone; its comparison with the others is weaker, and always capped.
+                let is_one_sided = one.stable.calls == 0;
+                let stable = if is_one_sided { all.stable } else { one.stable };
+                let own = log_ratio([one.canary, stable], bad, worse);
+                let is_capped = is_one_sided || one.calls() * 2.0 < all.calls();
+                let cap = if is_capped { CALLER_CAP } else { f64::MAX };
                 Score {
                     total: sum.total + own.clamp(-cap, cap),
                     highest: sum.highest.max(own),
@@ -87,6 +80,19 @@ impl Judgement {
             slow_score: self.slow.total,
         }
     }
+}
+
+fn log_ratio(
+    [canary, stable]: [RolloutCalls; 2],
+    bad: fn(&RolloutCalls) -> u64,
+    worse: f64,
+) -> f64 {
+    if canary.calls == 0 || stable.calls == 0 {
+        return 0.0;
+    }
+    let share = canary.calls as f64 / (canary.calls as f64 + stable.calls as f64);
+    let per_stable = -((worse - 1.0) * share).ln_1p();
+    bad(&canary) as f64 * (worse.ln() + per_stable) + bad(&stable) as f64 * per_stable
 }
 
 impl CallerCalls {

@@ -191,6 +191,33 @@ fn a_minority_caller_blocks_a_step_but_needs_a_second_one_for_a_rollback() {
 }
 
 #[test]
+fn a_caller_that_sticks_to_one_side_neither_hides_nor_fakes_a_fault() {
+    let verdict = |web, batch| after(&started(DOCUMENT), &seen(&[web, batch]), HOLD);
+    let (faulty, healthy) = (
+        caller((5_000, 100), (95_000, 475)),
+        caller((5_000, 25), (95_000, 475)),
+    );
+    assert_is(
+        &verdict(faulty, caller((0, 0), (150_000, 7_500))),
+        RolledBack,
+        0,
+        "failed calls",
+    );
+    assert_is(
+        &verdict(healthy, caller((150_000, 7_500), (0, 0))),
+        Running,
+        10,
+        "one caller",
+    );
+    assert_is(
+        &verdict(healthy, caller((150_000, 750), (0, 0))),
+        Running,
+        50,
+        "passed",
+    );
+}
+
+#[test]
 fn slow_start_delays_the_judging_and_the_hold() {
     let balance = r#""balance": {"slow_start": {"window": "30s"}}, "subsets""#;
     let rollout = started(&DOCUMENT.replace(r#""subsets""#, balance));

@@ -84,7 +84,7 @@ async fn test(member: &Member, receiver: &Receiver) -> v1::AlertReceiverResult {
     };
     for alert in notifications {
         if let Err(why) = receivers.post(receiver, &source, &[alert]).await {
-            result.error = why;
+            result.error = why.to_string();
             break;
         }
     }

@@ -13,7 +13,7 @@ use tokio::time::Instant;
 use super::leading;
 use crate::member::v2::now_ms;
 use crate::member::{Member, alerts};
-use crate::receivers::{Kind, Receiver};
+use crate::receivers::{Kind, PostError, Receiver};
 
 /// The longest time between two rounds, and the first pause after a failure.
 const MAX_TICK: Duration = Duration::from_secs(1);
@@ -29,6 +29,7 @@ pub(crate) async fn deliver(member: Member) {
         receiver,
         unrecorded: Vec::new(),
         refreshed: None,
+        idle: None,
     });
     join_all(Vec::from_iter(deliveries.map(Delivery::run))).await;
 }
@@ -40,6 +41,8 @@ struct Delivery {
     unrecorded: Vec<Alert>,
     /// When an Alertmanager last got all firing alerts from this member.
     refreshed: Option<Instant>,
+    /// The version of the catalog in which nothing was due, and when that was.
+    idle: Option<(u64, Instant)>,
 }
 
 impl Delivery {
@@ -80,8 +83,20 @@ impl Delivery {
             all.retain(|alert| is_due(alert) || (refreshes && alert.ends_at_ms == 0));
             all
         };
+        // Decoding every alert in every round would delay the other tasks of this thread.
+        let version = self.member.catalog().version();
+        if self
+            .idle
+            .is_some_and(|(seen, at)| seen == version && at.elapsed() < refresh / 4)
+        {
+            return Ok(());
+        }
+        if pending(&self.member).is_empty() {
+            self.idle = Some((version, Instant::now()));
+            return Ok(());
+        }
         // Only the newest catalog shows what another leader has sent.
-        if pending(&self.member).is_empty() || self.member.read_barrier().await.is_err() {
+        if self.member.read_barrier().await.is_err() {
             return Ok(());
         }
         let (pending, source) = (pending(&self.member), self.member.alert_source());
@@ -89,18 +104,30 @@ impl Delivery {
         let batches: Vec<&[Alert]> = groups
             .flat_map(|group| group.chunks(alerts::BATCH))
             .collect();
+        let mut rejection = None;
         for batch in batches {
             if leading::term(&self.member).is_none() {
                 return Ok(());
             }
             let receivers = &self.member.options().receivers;
-            receivers.post(&self.receiver, &source, batch).await?;
+            match receivers.post(&self.receiver, &source, batch).await {
+                Ok(()) => {}
+                // It may accept the other batches.
+                Err(error @ PostError::Rejected(_)) => {
+                    rejection = Some(error);
+                    continue;
+                }
+                Err(error) => return Err(error.to_string()),
+            }
             self.unrecorded = batch
                 .iter()
                 .filter(|alert| is_due(alert))
                 .cloned()
                 .collect();
             self.record().await?;
+        }
+        if let Some(error) = rejection {
+            return Err(error.to_string());
         }
         if refreshes {
             self.refreshed = Some(Instant::now());

@@ -202,10 +202,10 @@ impl Round<'_> {
             }
         }
         for (window, services) in windows {
-            let counts = self.calls(namespace, window).await.ok();
+            let queried = self.calls(namespace, window).await;
+            let (mut counts, is_complete) = queried.unwrap_or_default();
             // After a restart, the history fills for one window.
-            let may_be_missing = counts.is_none() || self.uptime < window;
-            let mut counts = counts.unwrap_or_default();
+            let may_be_missing = !is_complete || self.uptime < window;
             for (service, rules) in services {
                 let counts = counts.remove(service.name()).unwrap_or_default();
                 findings.extend(quorate_alert::traffic(
@@ -249,21 +249,23 @@ impl Round<'_> {
         snapshot.complete.then(|| up.count() as u32)
     }
 
-    /// The calls to each service, by its name.
+    /// The calls to each service, by its name, and whether none can be missing.
     async fn calls(
         &self,
         namespace: &str,
         window: Duration,
-    ) -> Result<BTreeMap<String, v1::TrafficCounts>, Error> {
+    ) -> Result<(BTreeMap<String, v1::TrafficCounts>, bool), Error> {
         let mut query = v1::TrafficQuery {
             namespace: namespace.to_owned(),
             window_ms: window.as_millis() as u64,
             limit: PAGE,
             ..Default::default()
         };
+        let mut is_complete = true;
         let mut calls = BTreeMap::<_, v1::TrafficCounts>::new();
         loop {
             let page = self.member.traffic().query(query.clone()).await?;
+            is_complete &= page.partial.is_empty();
             for one in page.services {
                 let sum = calls
                     .entry(one.service.unwrap_or_default().name)
@@ -275,7 +277,7 @@ impl Round<'_> {
             }
             query.after = page.next;
             if query.after.is_none() {
-                return Ok(calls);
+                return Ok((calls, is_complete));
             }
         }
     }
