@@ -35,24 +35,33 @@ impl Condition {
     #[inline]
     #[must_use]
     pub fn matches_request(&self, call: &Call<'_>) -> bool {
-        self.matches_with(call, |path| path.matches(call))
+        let method = call.get_method().unwrap_or_default();
+        self.matches_method(method)
+            && (self.paths.is_empty() || self.paths.iter().any(|path| path.matches(call)))
+            && self.matches_labels(call)
     }
 
-    /// As [`matches`](Self::matches), but paths may differ in letter case and a final `/`. Some frameworks ignore
-    /// both, so a limit on `/export` must also cover `/EXPORT/`.
+    /// As [`matches`](Self::matches), but also for the other requests that web frameworks give to the same handler,
+    /// so that `HEAD //EXPORT/` does not evade a limit on `GET /export`.
     pub(crate) fn covers(&self, call: &Call<'_>) -> bool {
-        self.matches_caller(call.get_caller()) && self.matches_with(call, |path| path.covers(call))
+        let method = call.get_method().unwrap_or_default();
+        self.matches_caller(call.get_caller())
+            && (self.matches_method(method) || self.matches_method(handler_method(call)))
+            && (self.paths.is_empty() || self.paths.iter().any(|path| path.covers(call)))
+            && self.matches_labels(call)
     }
 
     #[inline]
-    fn matches_with(&self, call: &Call<'_>, matches_path: impl Fn(&PathMatch) -> bool) -> bool {
-        let method = call.get_method().unwrap_or_default();
-        (self.methods.is_empty() || self.methods.iter().any(|m| m.eq_ignore_ascii_case(method)))
-            && (self.paths.is_empty() || self.paths.iter().any(matches_path))
-            && self.labels.iter().all(|(key, values)| {
-                let label = call.label(key);
-                label.is_some_and(|label| values.iter().any(|value| value == label))
-            })
+    fn matches_method(&self, method: &str) -> bool {
+        self.methods.is_empty() || self.methods.iter().any(|m| m.eq_ignore_ascii_case(method))
+    }
+
+    #[inline]
+    fn matches_labels(&self, call: &Call<'_>) -> bool {
+        self.labels.iter().all(|(key, values)| {
+            let label = call.label(key);
+            label.is_some_and(|label| values.iter().any(|value| value == label))
+        })
     }
 
     /// Whether there is no condition.
@@ -94,11 +103,10 @@ impl PathMatch {
 
     fn covers(&self, call: &Call<'_>) -> bool {
         let (Self::Exact(wanted) | Self::Prefix(wanted)) = self;
-        let mut wanted = wanted.trim_end_matches('/').bytes();
-        call.get_path().map(folded).is_some_and(|mut path| {
-            wanted.all(|byte| path.next() == Some(byte.to_ascii_lowercase()))
-                && self.may_end_before(path.next())
-        })
+        let mut path = handler_path(call);
+        call.get_path().is_some()
+            && fold(wanted.bytes()).all(|byte| path.next() == Some(byte))
+            && self.may_end_before(path.next())
     }
 
     /// Whether a path matches that has the wanted start, and then this byte or its end.
@@ -108,9 +116,31 @@ impl PathMatch {
     }
 }
 
-/// A path as limits see it: decoded, in lower case, and without a final `/`.
-pub(crate) fn folded(path: &str) -> impl Iterator<Item = u8> {
-    percent_decode_str(path.trim_end_matches('/')).map(|byte| byte.to_ascii_lowercase())
+/// The method as limits see it: a `GET` handler also serves `HEAD`.
+pub(crate) fn handler_method<'a>(call: &Call<'a>) -> &'a str {
+    match call.get_method() {
+        Some(method) if method.eq_ignore_ascii_case("HEAD") => "GET",
+        method => method.unwrap_or_default(),
+    }
+}
+
+/// The path as limits see it: decoded and [folded](fold).
+pub(crate) fn handler_path<'a>(call: &Call<'a>) -> impl Iterator<Item = u8> + use<'a> {
+    fold(percent_decode_str(call.get_path().unwrap_or_default()))
+}
+
+/// In lower case, with one `/` for each run of slashes and backslashes, and none at the end.
+fn fold(path: impl Iterator<Item = u8>) -> impl Iterator<Item = u8> {
+    let is_slash = |byte: &u8| matches!(byte, b'/' | b'\\');
+    let mut path = path.peekable();
+    std::iter::from_fn(move || {
+        let byte = path.next()?;
+        if !is_slash(&byte) {
+            return Some(byte.to_ascii_lowercase());
+        }
+        while path.next_if(is_slash).is_some() {}
+        path.peek().map(|_| b'/')
+    })
 }
 
 /// An entry of a list of callers. Namespaces are spelled as in [`qualified_name`](crate::qualified_name).

@@ -176,6 +176,8 @@ pub struct Route {
     pub sticky: Option<String>,
     /// Merged over [`Policy::call`].
     pub call: CallSettings,
+    /// Whether the route gives `retry_on` itself, and does not inherit it.
+    pub has_own_retry_on: bool,
 }
 
 /// A subset and its share of a route's calls.

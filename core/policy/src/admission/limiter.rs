@@ -186,11 +186,11 @@ impl Hash for Key<'_> {
             LimitKey::Caller => call.get_caller().map(name::split).hash(state),
             LimitKey::Label(key) => call.label(key).hash(state),
             LimitKey::Method => {
-                let method = call.get_method().unwrap_or_default().bytes();
+                let method = condition::handler_method(call).bytes();
                 method.for_each(|byte| state.write_u8(byte.to_ascii_uppercase()));
             }
             LimitKey::Path => {
-                let path = condition::folded(call.get_path().unwrap_or_default());
+                let path = condition::handler_path(call);
                 path.for_each(|byte| state.write_u8(byte));
             }
         }

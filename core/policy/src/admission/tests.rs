@@ -129,13 +129,16 @@ fn other_spellings_of_a_path_do_not_evade_a_limit() {
         "/export",
         "/EXPORT",
         "/%45xport/",
+        "//export//",
+        "/%2Fexport%2F",
+        "\\export",
         "/export/a",
         "/exports",
         "",
     ];
     for (path, limited) in [
-        (json!({"exact": "/Export/"}), 3),
-        (json!({"prefix": "/export"}), 4),
+        (json!({"exact": "/Export/"}), 6),
+        (json!({"prefix": "/export"}), 7),
     ] {
         let admitter =
             with_limits(&json!({"name": "l", "match": {"path": path}, "concurrency": 1}));
@@ -143,6 +146,14 @@ fn other_spellings_of_a_path_do_not_evade_a_limit() {
         found.retain(|path| admit(&admitter, Call::new().path(path), 2, 0).len() == 1);
         assert_eq!(found, paths[..limited]);
     }
+}
+
+#[test]
+fn a_limit_on_get_covers_head() {
+    let limit = json!({"name": "l", "match": {"method": "GET"}, "rate": "1/h", "per": "method"});
+    let admitter = with_limits(&limit);
+    let of = |method| admit(&admitter, Call::new().method(method), 2, 0).len();
+    assert_eq!(["GET", "head", "POST"].map(of), [1, 0, 2]);
 }
 
 #[test]

@@ -38,6 +38,7 @@ fn the_example_reaches_a_client_whole() {
     assert_eq!(&*policy.subsets[testers.otherwise.unwrap()].name, "stable");
     assert_eq!(reports.call.timeout, Some(Duration::from_secs(30)));
     assert_eq!(reports.call.attempts, Some(2));
+    assert!(reports.has_own_retry_on && !main.has_own_retry_on);
     let retried = Vec::from_iter(reports.call.retry_on.unwrap().names());
     assert_eq!(retried, ["fail", "timeout", "connect_fail"]);
     let target = |subset, weight| Target { subset, weight };

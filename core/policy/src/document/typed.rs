@@ -163,6 +163,7 @@ fn route(route: &Value, subsets: &[Subset], base: CallSettings) -> Option<Route>
         otherwise: index(&route["else"]),
         sticky: text(&route["sticky"]),
         call: call(&route["call"], base),
+        has_own_retry_on: route["call"].get("retry_on").is_some(),
     })
 }
 
