@@ -76,7 +76,7 @@ class Site(contextlib.ExitStack):
         self.callback(setattr, server, "should_exit", True)
         return f"127.0.0.1:{listener.getsockname()[1]}"
 
-    def adapter(self, how, caller=None, **options):
+    def adapter(self, how, caller=None, wrapped=None, **options):
         """A function like `requests.request`, through one of the ADAPTERS."""
         if how == "requests":
             session = self.enter_context(requests.Session())
@@ -84,13 +84,15 @@ class Site(contextlib.ExitStack):
             return lambda method, url, content=None, **more: session.request(method, url, data=content, **more)
         if how == "httpx":
             transport = quorate.httpx.Transport(
-                self.client(caller=caller), httpx.HTTPTransport(verify=False), **options
+                self.client(caller=caller), wrapped or httpx.HTTPTransport(verify=False), **options
             )
             return self.enter_context(httpx.Client(transport=transport, timeout=None)).request
         client = self.client(quorate.AsyncClient, caller=caller)
 
         async def request(*arguments, **more):
-            transport = quorate.httpx.AsyncTransport(client, httpx.AsyncHTTPTransport(verify=False), **options)
+            transport = quorate.httpx.AsyncTransport(
+                client, wrapped or httpx.AsyncHTTPTransport(verify=False), **options
+            )
             async with httpx.AsyncClient(transport=transport, timeout=None) as http:
                 return await http.request(*arguments, **more)
 

@@ -2,6 +2,7 @@
 
 import asyncio
 import contextlib
+import socket
 import sys
 import threading
 import time
@@ -10,12 +11,18 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 import httpx
 import pytest
 import quorate
+import quorate.httpx
+import quorate.wsgi
 import requests
 from opentelemetry import baggage, context, trace
-from opentelemetry.instrumentation.httpx import HTTPXClientInstrumentor
+from opentelemetry.instrumentation.httpx import (
+    AsyncOpenTelemetryTransport,
+    HTTPXClientInstrumentor,
+    SyncOpenTelemetryTransport,
+)
 from opentelemetry.instrumentation.requests import RequestsInstrumentor
 from python_support import ADAPTERS, TRACE_ID, TRACEPARENT, server, site, spans
-from servers import TIMEOUT, run
+from servers import TIMEOUT, run, until
 
 __all__ = ["server", "site", "spans"]
 
@@ -45,6 +52,8 @@ def backends(site, *versions, **options):
                 ended.wait()
                 return
             self.send_response(int(path[1:]) if path[1:].isdigit() else 200)
+            if path == "/307":
+                self.send_header("location", self.path.partition("?")[2])
             if path == "/endless-unframed":
                 self.send_header("connection", "close")
             else:
@@ -104,6 +113,45 @@ def test_routes_see_the_method_path_labels_caller_and_lane(site, how):
         # Neither leaves for a host that is not a service.
         call("GET", f"http://{site.clients[0].pick('shop').address}/")
         assert (seen[-1]["quorate-caller"], seen[-1]["baggage"]) == (None, None)
+
+
+@each_adapter
+def test_an_unnamed_client_does_not_pass_on_another_callers_name(site, how):
+    seen = backends(site, "1")
+    site.adapter(how)("GET", "http://shop/", headers={"Quorate-Caller": "shop/web"})
+    assert seen[0]["quorate-caller"] is None
+
+
+@each_adapter
+@pytest.mark.parametrize("traced", [False, True])
+def test_the_added_headers_follow_a_redirect_only_to_a_service(site, request, how, traced):
+    if traced:
+        request.getfixturevalue("spans")
+    seen = backends(site, "1")
+    call = site.adapter(how, "web")
+    options = {} if how == "requests" else {"follow_redirects": True}
+    url = f"http://shop/307?http://shop/307?http://{site.registrar.discover('shop').instances[0].address}/"
+    app = quorate.wsgi.Middleware(lambda *_: [call("GET", url, **options).content], site.client(), "web")
+    incoming = {"HTTP_TRACEPARENT": TRACEPARENT, "HTTP_TRACESTATE": "a=b", "HTTP_BAGGAGE": "k=v"}
+    app({"REQUEST_METHOD": "GET", **incoming}, None).close()
+    added = {"quorate-caller", "baggage", "traceparent", "tracestate"}
+    assert [added & {name.lower() for name in headers} for headers in seen] == [added, added, set()]
+
+
+@each_adapter
+def test_a_call_to_an_empty_route_is_picked_once(site, how, monkeypatch):
+    backends(site, "1")
+    call = site.adapter(how)
+    site.apply("shop", subsets={"new": "version=2"}, routes=[{"name": "main", "to": [{"subset": "new"}]}])
+    client, picks = site.clients[0], []
+    until("the instance is known", lambda: (view := client.service("shop").view) and view.instances)
+    pick = type(client).pick
+    # Each failed pick counts as `no_endpoints` in the traffic reports.
+    monkeypatch.setattr(type(client), "pick", lambda *arguments, **more: picks.append(1) or pick(*arguments, **more))
+    for calls in (1, 2):
+        with pytest.raises((httpx.ConnectError, requests.ConnectionError), match="main"):
+            call("GET", "http://shop/")
+        assert len(picks) == calls
 
 
 @each_adapter
@@ -245,3 +293,72 @@ def test_a_request_with_trace_headers_of_its_own_stays_in_that_trace(site, spans
     seen = backends(site, "1")
     site.adapter("httpx")("GET", "http://shop/", headers={"traceparent": TRACEPARENT})
     assert TRACE_ID in seen[0]["traceparent"] and f"{spans()[0].context.trace_id:032x}" == TRACE_ID
+
+
+@pytest.mark.parametrize(("how", "instrumented"), [*((how, False) for how in ADAPTERS), ("httpx", True)])
+def test_a_requests_own_baggage_and_trace_are_kept(site, spans, how, instrumented):
+    seen = backends(site, "1")
+    if instrumented:
+        HTTPXClientInstrumentor().instrument()
+        site.callback(HTTPXClientInstrumentor().uninstrument)
+    own = "b=1, not-a-member, lane=blue"
+    with trace.get_tracer("test").start_as_current_span("another trace"):
+        site.adapter(how)("GET", "http://shop/", headers={"baggage": own, "traceparent": TRACEPARENT})
+    assert (seen[0]["baggage"], seen[0]["traceparent"].split("-")[1]) == (own, TRACE_ID)
+
+
+@pytest.mark.parametrize("how", ["httpx", "httpx async"])
+@pytest.mark.parametrize("instrumented", ["globally", "transport"])
+def test_the_hooks_of_the_httpx_instrumentation_run(site, spans, how, instrumented):
+    seen, statuses, events = backends(site, "1"), [], []
+
+    def hook(function):
+        async def asynchronous(*arguments):
+            function(*arguments)
+
+        return function if how == "httpx" else asynchronous
+
+    hooks = {
+        "request_hook": hook(lambda span, request: request.headers.update({"x-hook": "ran"})),
+        "response_hook": hook(lambda span, request, response: statuses.append(response.status_code)),
+    }
+    wrapped = None
+    if instrumented == "globally":
+        prefix = "" if how == "httpx" else "async_"
+        HTTPXClientInstrumentor().instrument(**{prefix + name: function for name, function in hooks.items()})
+        site.callback(HTTPXClientInstrumentor().uninstrument)
+    elif how == "httpx":
+        wrapped = SyncOpenTelemetryTransport(httpx.HTTPTransport(verify=False), **hooks)
+    else:
+        wrapped = AsyncOpenTelemetryTransport(httpx.AsyncHTTPTransport(verify=False), **hooks)
+    extensions = {"trace": hook(lambda event, _: events.append(event))}
+    with quorate.call_context(baggage="tenant=t"):
+        call = site.adapter(how, wrapped=wrapped)
+        call("GET", "http://shop/", headers={"baggage": "lane=blue"}, extensions=extensions)
+    assert (seen[0]["x-hook"], statuses, events[0]) == ("ran", [200], "connection.connect_tcp.started")
+    assert set(seen[0]["baggage"].split(",")) == {"lane=blue", "tenant=t"}
+    (span,) = spans()
+    assert span.attributes["service.peer.name"] == "shop"
+    assert f"{span.context.span_id:016x}" in seen[0]["traceparent"]
+
+
+def test_an_httpx_transport_can_serve_one_client_after_another(site):
+    backends(site, "1")
+    transport = quorate.httpx.AsyncTransport(site.client(quorate.AsyncClient), httpx.AsyncHTTPTransport(verify=False))
+
+    async def call():
+        async with httpx.AsyncClient(transport=transport, timeout=TIMEOUT) as http:
+            return (await http.post("http://shop/")).text
+
+    # A connection that was left open would belong to an event loop that has closed.
+    assert [asyncio.run(call()) for _ in range(3)] == ["1"] * 3
+
+
+def test_a_discovery_that_times_out_is_an_httpx_connect_error():
+    with (
+        socket.create_server(("127.0.0.1", 0)) as silent,
+        quorate.Client(f"127.0.0.1:{silent.getsockname()[1]}") as client,
+    ):
+        transport = quorate.httpx.Transport(client, httpx.HTTPTransport(verify=False))
+        with httpx.Client(transport=transport, timeout=0.05) as http, pytest.raises(httpx.ConnectError):
+            http.get("http://shop/")

@@ -7,6 +7,7 @@ import socket
 import ssl
 import sys
 import threading
+import urllib.parse
 
 import fastapi
 import flask
@@ -24,8 +25,9 @@ from python_support import TRACE_ID, TRACEPARENT, server, site, spans
 from servers import TIMEOUT, fetch, run, until
 from starlette.applications import Starlette
 from starlette.background import BackgroundTask
+from starlette.middleware.base import BaseHTTPMiddleware
 from starlette.responses import PlainTextResponse, StreamingResponse
-from starlette.routing import Route, WebSocketRoute
+from starlette.routing import Mount, Route, WebSocketRoute
 
 __all__ = ["server", "site", "spans"]
 
@@ -66,8 +68,6 @@ def starlette_app(client, ended, **options):
             raise RuntimeError("a bug")
         if path == "endless":
             return StreamingResponse(endless())
-        if path == "silent":
-            await wait()
         text = await request.body() or request.headers.get("quorate-caller", "")
         return PlainTextResponse(text, background=BackgroundTask(wait) if path == "background" else None)
 
@@ -139,23 +139,37 @@ def test_a_request_counts_until_its_response_ends_or_its_client_leaves(site, int
     admitted("/a", 200)
 
 
-def test_an_asgi_handler_that_never_reads_is_released_when_its_client_leaves(site):
-    site.apply("shop", limits=[{"name": "busy", "match": {"path": {"exact": "/silent"}}, "concurrency": 1}])
-    entered = threading.Event()
-    address = provider(site, "asgi", labels=lambda scope: entered.set() or {})
-    client = site.clients[0]
-    asyncio.run(client.admit("shop")).release()
-    with open_request(address, "/silent"):
+def test_an_asgi_handler_counts_until_it_returns_even_if_its_client_has_left(site):
+    site.apply("shop", limits=ONE_AT_A_TIME)
+    entered, left, ended = threading.Event(), threading.Event(), threading.Event()
+
+    async def app(scope, receive, send):
+        if scope["path"] != "/slow":
+            return await PlainTextResponse("")(scope, receive, send)
+        entered.set()
+        while (await receive())["type"] != "http.disconnect":
+            pass
+        left.set()
+        await asyncio.to_thread(ended.wait, TIMEOUT)
+
+    address = site.asgi(quorate.asgi.Middleware(app, "shop", site.client(quorate.AsyncClient)), lifespan="off")
+    site.callback(ended.set)
+    with open_request(address, "/slow"):
         assert entered.wait(TIMEOUT)
-        assert status(address, "/silent") == 429
+    assert left.wait(TIMEOUT) and status(address) == 429
+    ended.set()
+    until("the request is released", lambda: status(address) == 200)
 
-    def is_free():
-        try:
-            return asyncio.run(client.admit("shop", path="/silent"))
-        except quorate.ResourceExhaustedError:
-            return False
 
-    until("the request is released", is_free)
+@pytest.mark.parametrize("root_path", ["", "/api"])
+@pytest.mark.parametrize("mount", ["", "/v1"])
+def test_asgi_paths_are_those_that_callers_send(site, root_path, mount):
+    limit = {"name": "exports", "match": {"path": {"exact": f"{mount}/export"}}, "rate": "1/h", "burst": 1}
+    site.apply("shop", callers={"allow": ["shop/web"]}, limits=[limit])
+    app = starlette_app(site.client(quorate.AsyncClient), None, exempt=f"{mount}/healthz")
+    address = site.asgi(Starlette(routes=[Mount(mount, app)]) if mount else app, root_path=root_path)
+    assert status(address, f"{mount}/healthz") == 200
+    assert [status(address, f"{mount}/export", quorate_caller="shop/web") for _ in range(2)] == [200, 429]
 
 
 def test_a_websocket_counts_while_it_is_open(site):
@@ -269,6 +283,66 @@ app.wsgi_app = quorate.wsgi.Middleware(app.wsgi_app, lambda: registration.client
     until("the server responds", lambda: call("web", "shop/web")[0])
     assert call("web", "shop/cart") == (200, "shop/web")
     assert [call(holder, "shop/web")[0] for holder in ("cart", "nameless", None)] == [403, 403, 403]
+
+
+@pytest.mark.parametrize("trust", [{}, {"trust_caller_header": True}])
+def test_the_header_is_not_trusted_by_default_if_middleware_hides_a_tls_connection(site, certificates, caplog, trust):
+    site.apply("shop", callers={"allow": ["shop/web"]})
+    own, ca = str(certificates / "server.pem"), str(certificates / "ca.pem")
+    app = starlette_app(site.client(quorate.AsyncClient), None, **trust)
+    app.add_middleware(BaseHTTPMiddleware, dispatch=lambda request, call_next: call_next(request))
+    assert status(site.asgi(app), quorate_caller="shop/web") == 200
+    address = site.asgi(app, ssl_certfile=own, ssl_ca_certs=ca, ssl_cert_reqs=ssl.CERT_REQUIRED)
+    context = ssl.create_default_context(cafile=ca)
+    context.load_cert_chain(certificates / "cart.pem")
+    # uvicorn takes the scheme from this header if the peer is local.
+    for more in ({}, {"x-forwarded-proto": "http"}):
+        response = fetch(f"https://{address}/a", headers={"quorate-caller": "shop/web", **more}, context=context)
+        assert response[0] == (200 if trust else 403)
+    assert caplog.text.count("cannot see the client certificate") == (0 if trust else 1)
+
+
+def certificate(certificates, holder):
+    text = (certificates / f"{holder}.pem").read_text()
+    return text[text.index("-----BEGIN CERTIFICATE") :]
+
+
+def test_the_variables_of_mod_ssl_name_the_caller(site, certificates):
+    app, web = flask_app(site.client(), None), certificate(certificates, "web")
+
+    def caller(scheme="https", **environ):
+        options = {"base_url": f"{scheme}://shop", "headers": {"quorate-caller": "shop/claimed"}}
+        with app.test_client().get("/a", environ_overrides=environ, **options) as response:
+            assert response.status_code == 200
+            return response.text
+
+    # As mod_ssl sets it, and as nginx's $ssl_client_cert and $ssl_client_escaped_cert.
+    for pem in (web, web.strip().replace("\n", "\n\t"), urllib.parse.quote(web, safe="")):
+        assert caller(SSL_CLIENT_CERT=pem, SSL_CLIENT_VERIFY="SUCCESS") == "shop/web"
+    for pem in (certificate(certificates, "nameless"), "", "é", web[:200] + web[-26:]):
+        assert caller(SSL_CLIENT_CERT=pem, SSL_CLIENT_VERIFY="SUCCESS") == ""
+    for verdict in ("NONE", "GENEROUS", "FAILED:certificate has expired"):
+        assert caller(SSL_CLIENT_CERT=web, SSL_CLIENT_VERIFY=verdict) == ""
+    assert [caller(SSL_CLIENT_CERT=web), caller("http", SSL_CLIENT_VERIFY="SUCCESS"), caller()] == ["", "", ""]
+    assert caller("http", HTTP_SSL_CLIENT_CERT=web, HTTP_SSL_CLIENT_VERIFY="SUCCESS") == "shop/claimed"
+
+
+def test_the_tls_extension_of_asgi_names_the_caller(site, certificates):
+    app = starlette_app(site.client(quorate.AsyncClient), None)
+    web, nameless, ca = (certificate(certificates, holder) for holder in ("web", "nameless", "ca"))
+
+    async def caller(**tls):
+        def with_extension(scope, receive, send):
+            return app({**scope, "extensions": {"tls": tls}}, receive, send)
+
+        async with httpx.AsyncClient(transport=httpx.ASGITransport(with_extension)) as http:
+            response = await http.get("https://shop/a", headers={"quorate-caller": "shop/claimed"})
+            return response.raise_for_status().text
+
+    assert asyncio.run(caller(client_cert_chain=iter([web, ca]), client_cert_error=None)) == "shop/web"
+    assert asyncio.run(caller(client_cert_chain=[web], client_cert_error="certificate has expired")) == ""
+    for chain in ([nameless, web], ["not a certificate"], []):
+        assert asyncio.run(caller(client_cert_chain=chain)) == ""
 
 
 @pytest.mark.parametrize("traced", [False, True])

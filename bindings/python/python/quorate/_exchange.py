@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Mapping
+from collections.abc import Mapping, MutableMapping
 from contextlib import AbstractContextManager, nullcontext
+from typing import Any
 from urllib.parse import urlsplit
 
 from quorate import _context, _http, _quorate
@@ -33,15 +34,19 @@ class Exchange:
         labels: Labels | None,
         retries: int,
         repeatable: bool,
+        instrumented: bool = False,
     ) -> None:
-        """``headers``: the request's own, with case-insensitive names. ``repeatable``: its body can be sent again."""
+        """``headers``: the request's own, with case-insensitive names. ``repeatable``: its body can be sent again.
+        ``instrumented``: the transport that sends it starts a span of its own."""
+        self._instrumented = instrumented
         self._service, self._method, self._url = service, method, url
         context = _context.current()
-        baggage = _quorate.merge_baggage(headers.get(_context.BAGGAGE, ""), _context.current_baggage())
-        own_trace = {name: headers[name] for name in _context.TRACE_HEADERS if name in headers}
-        self._trace = own_trace or context.trace
-        identity = {_context.BAGGAGE: baggage, _context.CALLER: client.caller}
-        self._headers = {name: value for name, value in identity.items() if value}
+        own, inherited = headers.get(_context.BAGGAGE, ""), _context.current_baggage()
+        baggage = _quorate.merge_baggage(own, inherited) if inherited else own
+        self._own = {name: headers[name] for name in (_context.BAGGAGE, *_context.TRACE_HEADERS) if name in headers}
+        self._trace = {} if "traceparent" in self._own else context.trace
+        added = {_context.BAGGAGE: inherited and baggage, _context.CALLER: client.caller}
+        self._headers = {name: value for name, value in added.items() if value}
         self._attempts = _http.Attempts(
             client,
             service,
@@ -77,12 +82,14 @@ class Exchange:
     def _attempt(self, pick: _quorate.Pick | None) -> Attempt | None:
         if pick is None:
             return None
-        span = ClientSpan(self._service, self._method, self._url, pick, self._made, self._trace) if _CAN_TRACE else None
+        span, trace = None, self._trace
+        if _CAN_TRACE:
+            span = ClientSpan(self._service, pick, self._made, self._own, self._trace)
+            if not self._instrumented:
+                span.start(self._method, self._url)
+            trace = span.headers()
         self._made += 1
-        trace = span.headers() if span else {}
-        if "traceparent" not in trace:
-            trace.update(self._trace)
-        return Attempt(pick, self._headers | trace, span, *self._attempts.deadlines())
+        return Attempt(pick, {**self._headers, **trace}, span, *self._attempts.deadlines())
 
 
 class Attempt:
@@ -97,16 +104,26 @@ class Attempt:
         deadline: Deadline,
     ) -> None:
         self.address = pick.address
-        #: To be set on the request.
-        self.headers = headers
         #: For the response's head: the earlier of the policy's ``try_timeout`` and ``timeout``.
         self.head_deadline = head_deadline
         #: For the end of the body: the policy's ``timeout``.
         self.deadline = deadline
+        self._headers = headers
         self._pick = pick
         self._span = span
         self._began = time.monotonic()
         self._status: int | None = None
+
+    def set_headers(self, headers: MutableMapping[str, Any]) -> None:
+        """``headers``: those of a copy of the request, because a redirect to any host reuses the original's."""
+        # A gateway may have copied it from the request that it serves.
+        headers.pop(_context.CALLER, None)
+        headers.update(self._headers)
+
+    def annotate(self) -> None:
+        """Adds the pick's attributes to the span that an instrumented transport has started."""
+        if self._span:
+            self._span.annotate()
 
     def sending(self) -> AbstractContextManager[None]:
         """The context in which to send the request."""

@@ -76,18 +76,21 @@ class Attempts:
         self._idempotent = idempotent
         self._repeatable = repeatable
         self._tried: list[str] = []
-        self._asked = False
+        self._failure: NoEndpointsError | None = None
 
     def first(self) -> _quorate.Pick | None:
         """The first of them; once ``None`` if there is none: ``discover`` the service, which may
         have been followed only now, and ask again. Raises ``NoEndpointsError``."""
+        # A second pick from a live view would count the failure twice. The error has the state
+        # that the pick saw; the view may have become live since.
+        if self._failure and str(self._failure).endswith("(view: live)"):
+            raise self._failure
         try:
             pick = self._client.pick(self._service, **self._call)
-        except NoEndpointsError:
-            # Not only if nothing is known: that may have come since.
-            if self._asked:
+        except NoEndpointsError as error:
+            if self._failure:
                 raise
-            self._asked = True
+            self._failure = error
             return None
         # Its timeouts and retry rules hold for the whole request, even if the policy changes.
         self._first = pick

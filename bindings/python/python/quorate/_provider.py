@@ -7,9 +7,10 @@ import math
 import ssl
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass
+from enum import Enum
 from http import HTTPStatus
 from typing import Generic, TypeVar
-from urllib.parse import quote
+from urllib.parse import quote, unquote
 
 from quorate import _quorate
 from quorate._context import BAGGAGE, CALLER, TRACE_HEADERS, CallContext, opentelemetry_baggage
@@ -23,6 +24,16 @@ HEADERS = (BAGGAGE, CALLER, *TRACE_HEADERS)
 Request = TypeVar("Request")
 
 
+class Hidden(Enum):
+    """The request may have come over TLS, and the middleware cannot see whether with a client certificate."""
+
+    CERTIFICATE = 0
+
+
+#: The peer's verified certificate, empty if it has none; ``None`` without mutual TLS.
+Certificate = bytes | Hidden | None
+
+
 class Provider(Generic[Request]):
     """The options of a middleware."""
 
@@ -31,31 +42,45 @@ class Provider(Generic[Request]):
         labels: Callable[[Request], Labels] | None,
         lane: str | Callable[[Request], str | None] | None,
         entry: bool,
-        trust_caller_header: bool,
+        trust_caller_header: bool | None,
         exempt: str | Iterable[str],
     ) -> None:
         self._labels = labels
         self._lane = lane
         self._entry = entry
         self._trust_caller_header = trust_caller_header
+        self._has_warned = False
         self.exempt = frozenset([exempt] if isinstance(exempt, str) else exempt)
 
     def labels(self, request: Request) -> Labels | None:
         return self._labels(request) if self._labels else None
 
-    def rewritten(self, request: Request, headers: Mapping[str, str], certificate: bytes | None) -> dict[str, str]:
-        """``HEADERS`` as the application is to see them: with the caller that was established, and the lane in force.
-
-        ``certificate``: the peer's verified certificate, empty if it has none; ``None`` without mutual TLS."""
-        if certificate is not None:
-            caller = _quorate.caller_of_certificate(certificate)
-        else:
-            caller = headers.get(CALLER) if self._trust_caller_header and not self._entry else None
+    def rewritten(self, request: Request, headers: Mapping[str, str], certificate: Certificate) -> dict[str, str]:
+        """``HEADERS`` as the application is to see them: with the established caller, and the lane in force."""
+        caller = self._caller(headers.get(CALLER), certificate)
         baggage = headers.get(BAGGAGE, "")
         lane = self._lane(request) if callable(self._lane) else self._lane
         if lane is not None or self._entry:
             baggage = _quorate.with_lane(baggage, lane)
         return {name: value for name, value in {**headers, CALLER: caller, BAGGAGE: baggage}.items() if value}
+
+    def _caller(self, claimed: str | None, certificate: Certificate) -> str | None:
+        if isinstance(certificate, bytes):
+            return _quorate.caller_of_certificate(certificate)
+        if self._entry or not claimed:
+            return None
+        if self._trust_caller_header is not None:
+            return claimed if self._trust_caller_header else None
+        if certificate is None:
+            return claimed
+        if not self._has_warned:
+            self._has_warned = True
+            logger.warning(
+                "the middleware cannot see the client certificate of requests that may use TLS, so it ignores their "
+                "quorate-caller header and their callers are unnamed; make it the outermost middleware and have the "
+                "web server pass the certificate, or, without mutual TLS, set trust_caller_header=True"
+            )
+        return None
 
 
 def context_of(headers: Mapping[str, str]) -> CallContext:
@@ -84,7 +109,8 @@ def certificate_of(connection: ssl.SSLSocket | ssl.SSLObject) -> bytes | None:
 
 def certificate_from_pem(pem: str) -> bytes:
     try:
-        return ssl.PEM_cert_to_DER_cert(pem.strip())
+        # nginx percent-encodes it.
+        return ssl.PEM_cert_to_DER_cert(unquote(pem).strip())
     except ValueError:
         return b""
 

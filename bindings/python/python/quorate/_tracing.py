@@ -1,8 +1,7 @@
 """The OpenTelemetry client span of one HTTP attempt, through the program's own tracer provider.
 
 Importing this module fails if ``opentelemetry-api`` is not installed. Each attempt gets one span, also beside the usual
-instrumentations: one that runs inside the adapter is suppressed, and one that runs around it gets the pick's
-attributes.
+instrumentations of the HTTP libraries: the span is then theirs, and gets the pick's attributes.
 """
 
 from __future__ import annotations
@@ -12,7 +11,8 @@ from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from urllib.parse import urlsplit
 
-from opentelemetry import context, metrics, propagate, trace
+from opentelemetry import baggage, context, metrics, propagate, trace
+from opentelemetry.baggage.propagation import W3CBaggagePropagator
 
 # Private by name, but the only way in which instrumentations and exporters suppress each other.
 from opentelemetry.context import _SUPPRESS_HTTP_INSTRUMENTATION_KEY, _SUPPRESS_INSTRUMENTATION_KEY
@@ -47,40 +47,54 @@ class ClientSpan:
     """Does nothing but propagate while the program has no tracer provider."""
 
     def __init__(
-        self, service: str, method: str, url: str, pick: Pick, resends: int, parent: Mapping[str, str]
+        self, service: str, pick: Pick, resends: int, own: Mapping[str, str], inherited: Mapping[str, str]
     ) -> None:
-        """``parent``: the trace headers to continue if no span is current."""
+        """``own``: the request's baggage and trace headers, which win over the current context.
+        ``inherited``: the trace headers to continue if no span is current."""
+        self._service, self._own, self._inherited = service, own, inherited
+        self._attributes = _pick_attributes(service, pick, resends)
         self._span: trace.Span | None = None
         self._context = context.get_current()
-        outer = trace.get_current_span()
-        if parent and not outer.get_span_context().is_valid:
-            self._context = propagate.extract(parent, self._context)
-        if _is_http_client_span(outer):
-            outer.set_attributes(_pick_attributes(service, pick, resends))
-        elif _is_enabled():
-            self._start(service, method, url, _pick_attributes(service, pick, resends))
+        if "traceparent" in own:
+            self._context = propagate.extract({**own, BAGGAGE: ""}, self._context)
+        elif inherited and not trace.get_current_span().get_span_context().is_valid:
+            self._context = propagate.extract(inherited, self._context)
+        if BAGGAGE in own and baggage.get_all():
+            # An instrumented transport replaces the header with the context's baggage, if there is any.
+            self._context = W3CBaggagePropagator().extract(own, self._context)
+        self._is_nested = self.annotate()
 
-    def _start(self, service: str, method: str, url: str, attributes: Attributes) -> None:
+    def annotate(self) -> bool:
+        """Adds the pick's attributes to the current span, if that is an HTTP client's, and returns whether it is."""
+        span = trace.get_current_span()
+        if found := _is_http_client_span(span):
+            span.set_attributes(self._attributes)
+        return found
+
+    def start(self, method: str, url: str) -> None:
+        if self._is_nested or not _is_enabled():
+            return
         known = method in _KNOWN_METHODS
         self._began = time.monotonic()
         self._dimensions: Attributes = {
             "http.request.method": method if known else "_OTHER",
-            "server.address": service,
+            "server.address": self._service,
             "server.port": 443 if url.startswith("https:") else 80,
         }
-        attributes |= self._dimensions | {"url.full": _redacted(url)}
+        attributes = self._attributes | self._dimensions | {"url.full": _redacted(url)}
         if not known:
             attributes["http.request.method_original"] = method
         self._span = _tracer.start_span(method if known else "HTTP", self._context, trace.SpanKind.CLIENT, attributes)
-        within = trace.set_span_in_context(self._span, self._context)
-        self._context = context.set_value(_SUPPRESS_HTTP_INSTRUMENTATION_KEY, True, within)
+        self._context = trace.set_span_in_context(self._span, self._context)
 
-    def headers(self) -> dict[str, str]:
-        """The headers of the program's propagators. The adapter sends the baggage itself."""
+    def headers(self) -> Mapping[str, str]:
+        """The trace headers to set, from the program's propagators. The adapter sends the baggage itself."""
+        if self._span is None and "traceparent" in self._own:
+            return {}
         headers: dict[str, str] = {}
         propagate.inject(headers, self._context)
         headers.pop(BAGGAGE, None)
-        return headers
+        return headers if "traceparent" in headers else {**headers, **self._inherited}
 
     @contextmanager
     def current(self) -> Iterator[None]:

@@ -8,7 +8,6 @@ trace context for the calls that the application makes through the HTTP adapters
 
 from __future__ import annotations
 
-import asyncio
 from collections.abc import Awaitable, Callable, Iterable, MutableMapping
 from typing import Any
 
@@ -30,8 +29,8 @@ _NAMES = {name.encode(): name for name in _provider.HEADERS}
 
 
 class Middleware:
-    """A request counts against concurrency limits until its response ends or its client disconnects; a WebSocket,
-    until its handler returns."""
+    """A request counts against concurrency limits until its response ends or its handler returns. A disconnect does
+    not release it, because the server leaves the handler running."""
 
     def __init__(
         self,
@@ -42,7 +41,7 @@ class Middleware:
         labels: Callable[[Scope], Labels] | None = None,
         lane: str | Callable[[Scope], str | None] | None = None,
         entry: bool = False,
-        trust_caller_header: bool = True,
+        trust_caller_header: bool | None = None,
         exempt: str | Iterable[str] = (),
     ) -> None:
         """``client``: by default that of ``quorate.starlette.lifespan``. The options are those of
@@ -60,23 +59,22 @@ class Middleware:
         scope["headers"] = [header for header in scope["headers"] if header[0] not in _NAMES] + _encoded(
             headers.items()
         )
+        path = _path(scope)
         with _context.enter(_provider.context_of(headers)):
-            if scope["path"] in self._provider.exempt:
+            if path in self._provider.exempt:
                 return await self._app(scope, receive, send)
             try:
                 admission = await self._client_of(scope).admit(
                     self._service,
                     caller=headers.get(_context.CALLER),
                     method=scope.get("method", "GET"),
-                    path=_provider.encoded_path(scope["path"].encode(errors="replace")),
+                    path=_provider.encoded_path(path.encode(errors="replace")),
                     labels=self._provider.labels(scope),
                 )
             except QuorateError as error:
                 return await _reject(scope, send, _provider.rejection(error))
             with admission:
-                if scope["type"] == "websocket":
-                    return await self._app(scope, receive, send)
-                await _Request(admission, receive, send).serve(self._app, scope)
+                await self._app(scope, receive, _releasing(admission, send))
 
     def _client_of(self, scope: Scope) -> AsyncClient:
         client = self._client or scope.get("state", {}).get("quorate")
@@ -85,55 +83,22 @@ class Middleware:
         return client() if callable(client) else client
 
 
-class _Request:
-    """Releases an admission at the end of the response, before any background task, or when the client disconnects.
+def _releasing(admission: Admission, send: Send) -> Send:
+    """Releases an admission at the end of the response, before any background task."""
 
-    A disconnect shows only in ``receive``, which most handlers never call. A task therefore reads one message ahead."""
-
-    def __init__(self, admission: Admission, receive: Receive, send: Send) -> None:
-        self._admission = admission
-        self._receive = receive
-        self._send = send
-        self._messages: asyncio.Queue[Message | Exception] = asyncio.Queue(1)
-        self._reader: asyncio.Task[None] | None = None
-
-    async def serve(self, app: Application, scope: Scope) -> None:
-        # The first read sends "100 Continue", which is the application's decision.
-        if not any(name == b"expect" for name, _ in scope["headers"]):
-            self._start_reading()
-        try:
-            await app(scope, self.receive, self.send)
-        finally:
-            if self._reader is not None:
-                self._reader.cancel()
-
-    async def receive(self) -> Message:
-        self._start_reading()
-        message = await self._messages.get()
-        if isinstance(message, Exception):
-            raise message
-        return message
-
-    async def send(self, message: Message) -> None:
-        await self._send(message)
+    async def releasing(message: Message) -> None:
+        await send(message)
         if message["type"] in ("http.response.body", "http.response.pathsend") and not message.get("more_body"):
-            self._admission.release()
+            admission.release()
 
-    def _start_reading(self) -> None:
-        if self._reader is None:
-            self._reader = asyncio.create_task(self._read())
+    return releasing
 
-    async def _read(self) -> None:
-        message: Message | Exception
-        try:
-            while (message := await self._receive())["type"] != "http.disconnect":
-                await self._messages.put(message)
-            self._admission.release()
-        except Exception as error:
-            message = error
-        # Every later read gets the same, from however many tasks.
-        while True:
-            await self._messages.put(message)
+
+def _path(scope: Scope) -> str:
+    """The path that the caller sent: without the server's ``root_path``, but with the prefix of a Starlette mount."""
+    path: str = scope["path"]
+    root = scope.get("app_root_path", scope.get("root_path", ""))
+    return (path.removeprefix(root) or "/") if f"{path}/".startswith(f"{root}/") else path
 
 
 def _received(scope: Scope) -> dict[str, str]:
@@ -150,14 +115,18 @@ def _encoded(headers: Iterable[tuple[str, str]]) -> list[tuple[bytes, bytes]]:
     return [(name.encode(), value.encode("latin-1", "replace")) for name, value in headers]
 
 
-def _certificate(scope: Scope, receive: Receive) -> bytes | None:
+def _certificate(scope: Scope, receive: Receive) -> _provider.Certificate:
     tls = (scope.get("extensions") or {}).get("tls") or {}
     for pem in tls.get("client_cert_chain") or ():
         return b"" if tls.get("client_cert_error") else _provider.certificate_from_pem(pem)
     # uvicorn lacks the TLS extension, but its `receive` is a method of the object that has the transport.
     transport = getattr(getattr(receive, "__self__", None), "transport", None)
-    connection = transport.get_extra_info("ssl_object") if transport is not None else None
-    return None if connection is None else _provider.certificate_of(connection)
+    if transport is not None:
+        connection = transport.get_extra_info("ssl_object")
+        return None if connection is None else _provider.certificate_of(connection)
+    # With X-Forwarded-Proto, the scheme can be the peer's claim.
+    forwarded = any(name == b"x-forwarded-proto" for name, _ in scope["headers"])
+    return _provider.Hidden.CERTIFICATE if tls or forwarded or scope.get("scheme") in ("https", "wss") else None
 
 
 async def _reject(scope: Scope, send: Send, rejection: _provider.Rejection) -> None:

@@ -19,6 +19,7 @@ service's name in any letter case; it is an error if several services match.
 
 from __future__ import annotations
 
+import sys
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Iterator, Mapping
 from typing import Any, TypeVar
 
@@ -74,7 +75,10 @@ class Transport(httpx.BaseTransport):
         try:
             handle = self._client.service(host)
             service = handle._match_host() or handle._find_host(timeout).wait()
-            exchange = _exchange(self._client, service, self._retries, self._labels, request)
+            instrumented = _is_instrumented(self._http._transport)
+            exchange = _exchange(
+                self._client, service, self._retries, self._labels, request, instrumented
+            )
             attempt = exchange.first()
             while attempt is None:
                 self._client.discover(service, timeout=timeout)
@@ -86,6 +90,8 @@ class Transport(httpx.BaseTransport):
             try:
                 directed = _directed(request, host, attempt, timeouts)
                 _limit_upload(directed, attempt)
+                if instrumented:
+                    directed.extensions["trace"] = _annotating(request, attempt)
                 transport: httpx.BaseTransport = _route(self._http, request, directed)
                 with attempt.sending():
                     response = transport.handle_request(directed)
@@ -104,7 +110,8 @@ class Transport(httpx.BaseTransport):
 
     def close(self) -> None:
         """Closes what it wraps; the Quorate client stays open."""
-        self._http.close()
+        for transport in _transports(self._http):
+            transport.close()
 
 
 class AsyncTransport(httpx.AsyncBaseTransport):
@@ -138,7 +145,10 @@ class AsyncTransport(httpx.AsyncBaseTransport):
             if service is None:
                 searching = _loop.run(handle._find_host(timeout))
                 service = await searching
-            exchange = _exchange(self._client, service, self._retries, self._labels, request)
+            instrumented = _is_instrumented(self._http._transport)
+            exchange = _exchange(
+                self._client, service, self._retries, self._labels, request, instrumented
+            )
             attempt = exchange.first()
             while attempt is None:
                 await self._client.discover(service, timeout=timeout)
@@ -149,6 +159,8 @@ class AsyncTransport(httpx.AsyncBaseTransport):
             timeouts = _Timeouts(request, attempt)
             try:
                 directed = _directed(request, host, attempt, timeouts)
+                if instrumented:
+                    directed.extensions["trace"] = _async_annotating(request, attempt)
                 transport: httpx.AsyncBaseTransport = _route(self._http, request, directed)
                 limit = attempt.head_deadline.remaining()
                 with attempt.sending():
@@ -169,7 +181,8 @@ class AsyncTransport(httpx.AsyncBaseTransport):
 
     async def aclose(self) -> None:
         """Closes what it wraps; the Quorate client stays open."""
-        await self._http.aclose()
+        for transport in _transports(self._http):
+            await transport.aclose()
 
 
 class _Timeouts(Mapping[str, float | None]):
@@ -284,14 +297,54 @@ def _exchange(
     retries: int,
     labels: LabelsOption,
     request: httpx.Request,
+    instrumented: bool,
 ) -> Exchange:
     # What was given as bytes, text, form or JSON; a generator can be read only once.
     repeatable = isinstance(request.stream, httpx.ByteStream)
     given = labels(request) if callable(labels) else labels
     url = str(request.url)
     return Exchange(
-        client, service, request.method, url, request.headers, given, retries, repeatable
+        client, service, request.method, url, request.headers, given, retries, repeatable, instrumented
     )
+
+
+def _transports(http: httpx.Client | httpx.AsyncClient) -> list[Any]:
+    """A client closes them only once, but a transport can be used, and closed, again."""
+    return [each for each in (http._transport, *http._mounts.values()) if each is not None]
+
+
+def _is_instrumented(transport: object) -> bool:
+    """Whether OpenTelemetry's instrumentation of httpx starts a span in this transport."""
+    module = sys.modules.get("opentelemetry.instrumentation.httpx")
+    if module is None:
+        return False
+    if isinstance(transport, (httpx.HTTPTransport, httpx.AsyncHTTPTransport)):
+        return bool(module.HTTPXClientInstrumentor().is_instrumented_by_opentelemetry)
+    return isinstance(
+        transport, (module.SyncOpenTelemetryTransport, module.AsyncOpenTelemetryTransport)
+    )
+
+
+def _annotating(request: httpx.Request, attempt: Attempt) -> Callable[[str, Any], Any]:
+    """A callback for the extension ``trace``, which runs inside the instrumentation's span."""
+    own = request.extensions.get("trace")
+
+    def callback(event: str, details: Any) -> Any:
+        if event.endswith((".connect_tcp.started", ".send_request_headers.started")):
+            attempt.annotate()
+        return own(event, details) if own else None
+
+    return callback
+
+
+def _async_annotating(request: httpx.Request, attempt: Attempt) -> Callable[[str, Any], Any]:
+    annotating = _annotating(request, attempt)
+
+    async def callback(event: str, details: Any) -> None:
+        if own := annotating(event, details):
+            await own
+
+    return callback
 
 
 def _connect_timeout(request: httpx.Request) -> float | None:
@@ -299,8 +352,12 @@ def _connect_timeout(request: httpx.Request) -> float | None:
     return timeouts.get("connect")
 
 
+class _DiscoveryTimeout(httpx.ConnectTimeout, httpx.ConnectError):
+    """Programs catch every failed discovery as a ``ConnectError``."""
+
+
 def _not_connected(error: QuorateError, request: httpx.Request) -> httpx.TransportError:
-    kind = httpx.ConnectTimeout if isinstance(error, QuorateTimeoutError) else httpx.ConnectError
+    kind = _DiscoveryTimeout if isinstance(error, QuorateTimeoutError) else httpx.ConnectError
     return kind(str(error), request=request)
 
 
@@ -329,7 +386,7 @@ def _directed(
         # A certificate is the service's, not the instance's.
         extensions={"sni_hostname": service, **request.extensions},
     )
-    directed.headers.update(attempt.headers)
+    attempt.set_headers(directed.headers)
     if attempt.head_deadline.at is not None:
         directed.extensions["timeout"] = timeouts
     return directed

@@ -101,7 +101,7 @@ class Adapter(HTTPAdapter):
             directed = request.copy()
             directed.url = url._replace(netloc=attempt.address).geturl()
             directed.headers.setdefault("Host", host)
-            directed.headers.update(attempt.headers)
+            attempt.set_headers(directed.headers)
             direct = _bypasses_proxy(request.url or "", directed.url, proxies)
             if direct:
                 directed.headers.pop("Proxy-Authorization", None)

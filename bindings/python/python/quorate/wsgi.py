@@ -39,14 +39,15 @@ class Middleware:
         labels: Callable[[Environ], Labels] | None = None,
         lane: str | Callable[[Environ], str | None] | None = None,
         entry: bool = False,
-        trust_caller_header: bool = True,
+        trust_caller_header: bool | None = None,
         exempt: str | Iterable[str] = (),
     ) -> None:
         """``client``: the client, or a function that returns the current process's client, under a server that forks.
         ``labels``: returns the labels of a request, for limits.
         ``lane``: replaces the request's lane. ``None`` leaves it, and ``""`` removes it.
         ``entry``: requests come from outsiders, so their lane and their ``quorate-caller`` header are dropped.
-        ``trust_caller_header``: without it, only a verified client certificate names a caller.
+        ``trust_caller_header``: ``False``: only a verified client certificate names a caller. ``True``: the header
+        does also over TLS whose client certificate the middleware cannot see, where by default it is ignored.
         ``exempt``: paths that are always admitted, such as that of a health check.
         """
         self._app = app
@@ -122,12 +123,14 @@ class _Body:
             yield part
 
 
-def _certificate(environ: Environ) -> bytes | None:
+def _certificate(environ: Environ) -> _provider.Certificate:
     connection = environ.get("gunicorn.socket") or environ.get("werkzeug.socket")
     if connection is not None and hasattr(connection, "getpeercert"):
         return _provider.certificate_of(connection)
     # The variables of mod_ssl, which nginx can also pass to uWSGI. A request header cannot set them.
-    if "SSL_CLIENT_CERT" in environ:
+    if environ.get("SSL_CLIENT_CERT"):
         verified = environ.get("SSL_CLIENT_VERIFY") == "SUCCESS"
         return _provider.certificate_from_pem(environ["SSL_CLIENT_CERT"]) if verified else b""
+    if connection is None and (environ.get("wsgi.url_scheme") == "https" or "SSL_CLIENT_VERIFY" in environ):
+        return _provider.Hidden.CERTIFICATE
     return None
