@@ -100,6 +100,21 @@ def test_a_file_is_applied_as_a_whole_and_defaults_cannot_break_a_service(server
     assert "blue" in policy(server, "get", "c/other")["effective"]["subsets"]
 
 
+def test_a_deleted_document_leaves_the_defaults_and_inherited_bytes_are_bounded(server):
+    apply(server, "service: d/*\ncall: {attempts: 2}\n---\nservice: d/web\ncall: {attempts: 3}\n")
+    with quorate.Client(server.client, namespace="d") as client:
+        deleted = policy(server, "delete", "d/web")["changes"][0]["revision"]
+        until("the deletion arrives", lambda: revision_at(client, "web") == deleted)
+        assert client.policy("web").document["call"] == {"attempts": 2}
+        policy(server, "delete", "d/*")
+        until("the defaults go", lambda: client.policy("web") is None)
+
+    callers = json.dumps({"allow": [f"{'x' * 230}{number}" for number in range(250)]})
+    for batch in "ab":
+        assert server.http("/v1/policies", "---\n".join(f"service: e/{batch}{n}\n" for n in range(300)))[0] == 200
+    assert server.http("/v1/policies", f"service: e/*\ncallers: {callers}\n")[0] == 429
+
+
 def test_a_dry_run_shows_the_shift_of_traffic_and_empty_routes(server):
     register(server, "shifted", "1", "2")
     current = apply(server, split("shifted", 0))["changes"][0]["revision"]
@@ -202,6 +217,7 @@ def test_rights_are_checked_for_each_document(servers, tmp_path):
         server.quorate("user", "add", user, "--new-password-file", password)
     server.quorate("role", "add", "web")
     server.quorate("role", "grant-service", "web", "operate", "web")
+    server.quorate("role", "grant-service", "web", "discover", "shared")
     server.quorate("user", "grant-role", "alice", "web")
     server.quorate("auth", "enable")
     alice = ["--user", "alice", "--password-file", password]
@@ -212,6 +228,12 @@ def test_rights_are_checked_for_each_document(servers, tmp_path):
     assert [(one["service"], one["revision"]) for one in policy(server, "list", *alice)] == [("web", 1)]
     apply(server, split("web", 2), *alice)
     assert policy(server, "get", "web", *alice)["user"] == "alice"
+
+    with quorate.Client(server.client, user="root", password="example-password", ignore_policies=True) as other:
+        for service, named in (("web", 1), ("shared", 0)):
+            other.discover(service)
+            status = policy(server, "status", service, *alice)
+            assert (status["callers"]["unsupported"], len(status["laggards"])) == (1, named)
 
 
 def test_a_standby_gets_policies_and_their_deletions(servers):

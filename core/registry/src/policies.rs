@@ -22,7 +22,7 @@ pub struct ServicePolicy {
     /// What clients receive: JSON, or nothing if the policy was deleted.
     pub document: Bytes,
     /// The same, parsed.
-    pub policy: Policy,
+    pub policy: Arc<Policy>,
 }
 
 /// The policies as of one revision.

@@ -1,54 +1,99 @@
 //! Gives the registry the effective policies of this member's catalog, which needs no quorum.
 
+use std::collections::HashMap;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use quorate_policy::{Policy, Scope};
 use quorate_registry::{Registry, ServicePolicy};
 use quorate_store::Catalog;
 
 use crate::member::Member;
 use crate::member::policies::{self, Draft};
 
+/// An effective policy as JSON, and parsed.
+type Content = (Bytes, Arc<Policy>);
+
+struct Delivery {
+    registry: Registry,
+    delivered: Catalog,
+    /// By namespace. Services whose documents were deleted share them.
+    defaults: HashMap<String, Content>,
+}
+
 /// Hands the current policies over before it returns. The future does that with every change, until it is dropped.
 pub(crate) fn follow(member: &Member, registry: Registry) -> impl Future<Output = ()> + use<> {
     let mut changes = member.store().catalog();
-    let mut before = changes.borrow_and_update().clone();
-    hand_over(&Catalog::default(), &before, &registry);
+    let now = changes.borrow_and_update().clone();
+    let first = Delivery {
+        registry,
+        delivered: Catalog::default(),
+        defaults: HashMap::new(),
+    };
+    let mut delivery = first.advance(now);
     async move {
         while changes.changed().await.is_ok() {
             let now = changes.borrow_and_update().clone();
-            let (before, registry) = (
-                std::mem::replace(&mut before, now.clone()),
-                registry.clone(),
-            );
             // New defaults can change thousands of policies. It fails only when this process ends.
-            drop(tokio::task::spawn_blocking(move || hand_over(&before, &now, &registry)).await);
+            match tokio::task::spawn_blocking(move || delivery.advance(now)).await {
+                Ok(next) => delivery = next,
+                Err(_) => return,
+            }
         }
     }
 }
 
-fn hand_over(before: &Catalog, now: &Catalog, registry: &Registry) {
-    let (draft, mut changes) = (Draft::new(now), Vec::new());
-    for scope in policies::affected_since(before, now) {
-        let effective = match draft.effective(&scope) {
-            Ok(effective) => effective,
-            // As on a standby that has a service's document before its defaults.
-            Err(problems) => {
-                tracing::warn!(%scope, problems = ?problems.to_string(), "cannot merge a stored policy; clients keep the previous one");
+impl Delivery {
+    fn advance(mut self, now: Catalog) -> Self {
+        let (draft, mut changes) = (Draft::new(&now), Vec::new());
+        let affected = policies::affected_since(&self.delivered, &now).into_iter();
+        let (namespaces, services): (Vec<_>, Vec<_>) =
+            affected.partition(|scope| matches!(scope, Scope::Namespace(_)));
+        for scope in namespaces.into_iter().chain(services) {
+            let Some((document, policy)) = self.content(&draft, &scope) else {
                 continue;
-            }
-        };
-        let (revision, changed_at_ms) = draft.version(&scope);
-        let policy = draft.current(&scope).map(|_| ServicePolicy {
-            revision,
-            changed_at_ms,
-            document: effective
-                .as_ref()
-                .map(|one| one.to_json())
-                .unwrap_or_default()
-                .into(),
-            policy: effective
-                .map(|one| one.policy().clone())
-                .unwrap_or_default(),
-        });
-        changes.push((scope, policy));
+            };
+            let (revision, changed_at_ms) = draft.version(&scope);
+            let policy = draft.current(&scope).map(|_| ServicePolicy {
+                revision,
+                changed_at_ms,
+                document,
+                policy,
+            });
+            changes.push((scope, policy));
+        }
+        self.registry
+            .set_policies(policies::newest_revision(&now), changes);
+        self.delivered = now;
+        self
     }
-    registry.set_policies(policies::newest_revision(now), changes);
+
+    /// `None` if the policy is invalid, as on a standby that has a service's document before its defaults.
+    fn content(&mut self, draft: &Draft, scope: &Scope) -> Option<Content> {
+        let has_own = draft
+            .current(scope)
+            .is_some_and(|one| !one.deleted || one.split.is_some());
+        if !has_own {
+            if let Scope::Namespace(namespace) = scope {
+                self.defaults.remove(namespace);
+            }
+            return Some(
+                self.defaults
+                    .get(scope.namespace())
+                    .cloned()
+                    .unwrap_or_default(),
+            );
+        }
+        let effective = draft.effective(scope).inspect_err(|problems| {
+            tracing::warn!(%scope, problems = ?problems.to_string(), "cannot merge a stored policy; clients keep the previous one");
+        });
+        let content: Option<Content> = effective
+            .ok()?
+            .map(|one| (one.to_json().into(), Arc::new(one.policy().clone())));
+        let content = content.unwrap_or_default();
+        if let Scope::Namespace(namespace) = scope {
+            self.defaults.insert(namespace.clone(), content.clone());
+        }
+        Some(content)
+    }
 }

@@ -20,7 +20,7 @@ fn set(world: &World, scope: Scope, revision: u64) {
         revision,
         changed_at_ms: revision * 10,
         document: SPLIT.into(),
-        policy: Policy::from_json(SPLIT).unwrap(),
+        policy: Policy::from_json(SPLIT).unwrap().into(),
     };
     let changes = vec![(scope, Some(policy))];
     world.registry.set_policies(revision, changes);

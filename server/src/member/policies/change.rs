@@ -85,6 +85,8 @@ pub(crate) fn plan(
         }
     }
     let action = audit_action(edits, &after, revision);
+    // It also bounds the work of the validation.
+    store::check_inherited(catalog, &after.changed)?;
     for scope in validate(&mut after, edits, (revision, changed_at_ms))? {
         let splits = [store::current(catalog, &scope), after.current(&scope)];
         let [before, now] = splits.map(|record| record?.split);

@@ -26,6 +26,8 @@ const CLOCK: &str = "policy-clock";
 
 const MAX_POLICIES: usize = 10_000;
 const MAX_POLICY_BYTES: usize = 32 << 20;
+/// Of defaults, counted once for each document that inherits them.
+const MAX_INHERITED_BYTES: usize = 32 << 20;
 /// Beyond these, the oldest records go.
 const MAX_DELETED: usize = 10_000;
 const MAX_HISTORY_PER_POLICY: usize = 20;
@@ -172,6 +174,7 @@ pub(super) fn write(
         changed_at_ms = changed_at_ms.max(record.changed_at_ms);
     }
     check_room(catalog, &amendment)?;
+    check_inherited(catalog, records)?;
     trim_history(catalog, &touched, &mut amendment);
     trim_deleted(catalog, &mut amendment);
     let clock = PolicyRevision {
@@ -220,6 +223,47 @@ fn check_room(catalog: &Catalog, amendment: &Amendment) -> Result<(), Error> {
         let why = format!(
             "policy limit reached ({MAX_POLICIES} documents or {} MiB); remove some with 'quorate policy delete'",
             MAX_POLICY_BYTES >> 20
+        );
+        return Err(Error::new(ErrorCode::ResourceExhausted, why));
+    }
+    Ok(())
+}
+
+/// Every member holds a merged copy of a namespace's defaults for each of its documents.
+pub(super) fn check_inherited(
+    catalog: &Catalog,
+    records: &BTreeMap<Scope, PolicyRevision>,
+) -> Result<(), Error> {
+    let inherited = |changed: &BTreeMap<Scope, PolicyRevision>| -> usize {
+        let mut all: BTreeSet<Scope> = scopes(catalog)
+            .into_iter()
+            .chain(changed.keys().cloned())
+            .collect();
+        all.retain(|scope| {
+            changed
+                .get(scope)
+                .is_none_or(|one| !one.deleted || one.split.is_some())
+        });
+        let mut counts: BTreeMap<&str, usize> = BTreeMap::new();
+        for scope in &all {
+            *counts.entry(scope.namespace()).or_default() += 1;
+        }
+        let bytes = counts.into_iter().filter_map(|(namespace, count)| {
+            let scope = Scope::Namespace(namespace.to_owned());
+            let defaults = changed
+                .get(&scope)
+                .cloned()
+                .or_else(|| current(catalog, &scope))?;
+            Some(count * defaults.json.len())
+        });
+        bytes.sum()
+    };
+    let after = inherited(records);
+    if after > MAX_INHERITED_BYTES && after > inherited(&BTreeMap::new()) {
+        let why = format!(
+            "policy limit reached ({} MiB of namespace defaults, counted once for each document that inherits \
+             them); shorten the defaults, or remove documents with 'quorate policy delete'",
+            MAX_INHERITED_BYTES >> 20
         );
         return Err(Error::new(ErrorCode::ResourceExhausted, why));
     }

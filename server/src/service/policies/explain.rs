@@ -52,9 +52,8 @@ impl Service {
                 dry_run: true,
                 ..Default::default()
             };
-            draft = policies::plan(&catalog, &[edit], &options)
-                .map_err(from_error)?
-                .after;
+            let plan = move || policies::plan(&catalog, &[edit], &options).map_err(from_error);
+            draft = away(plan).await?.after;
             revision = 0;
         }
         let instances = instances(admin, &service).await?;

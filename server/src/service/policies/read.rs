@@ -1,12 +1,13 @@
 //! Reads policies, their history, and which clients have them in force.
 
 use prost::Message;
+use quorate_auth::ServiceRight;
 use quorate_policy::Scope;
 use quorate_proto::v1;
 use quorate_types::{DEFAULT_NAMESPACE, Error, ErrorCode};
 use tonic::Status;
 
-use super::require_discover;
+use super::{require_discover, services_of};
 use crate::member::blocking::away;
 use crate::member::policies::{self, Draft};
 use crate::member::policy_census;
@@ -100,7 +101,8 @@ impl Service {
     ) -> Result<v1::PolicyHistoryResponse, Status> {
         let key = request.service.as_ref();
         let (admin, _, scope) = self.admit_policy_reader(caller, key).await?;
-        let all = policies::history(&admin.member.catalog(), &scope);
+        let (catalog, wanted) = (admin.member.catalog(), scope.clone());
+        let all = away(move || Ok(policies::history(&catalog, &wanted))).await?;
         if all.is_empty() {
             return Err(no_policy(&scope));
         }
@@ -115,7 +117,7 @@ impl Service {
         request: v1::PolicyStatusRequest,
     ) -> Result<v1::PolicyStatusResponse, Status> {
         let key = request.service.as_ref();
-        let (admin, _, scope) = self.admit_policy_reader(caller, key).await?;
+        let (admin, user, scope) = self.admit_policy_reader(caller, key).await?;
         let catalog = admin.member.catalog();
         let (revision, _) = Draft::new(&catalog).version(&scope);
         let census = v1::PolicyCensusRequest {
@@ -125,7 +127,16 @@ impl Service {
             },
             service: request.service,
         };
-        let counted = policy_census::collect(&admin.member, &admin.registry, &census).await;
+        let mut counted = policy_census::collect(&admin.member, &admin.registry, &census).await;
+        // A service's callers must not learn each other's names and addresses.
+        if user
+            .require_all(&services_of(&scope), ServiceRight::Operate)
+            .is_err()
+        {
+            counted
+                .laggards
+                .retain(|one| user.may_discover(one.caller.as_ref()));
+        }
         Ok(v1::PolicyStatusResponse {
             revision,
             ..counted
