@@ -100,7 +100,7 @@ const SHOP = {
   list: method('/test.Shop/List', false, true),
   upload: method('/test.Shop/Upload', true, false),
 };
-const Shop = grpc.makeClientConstructor(SHOP, 'Shop');
+export const Shop = grpc.makeClientConstructor(SHOP, 'Shop');
 registerResolver(client, grpc);
 
 /** Starts a gRPC server. A function handles both unary methods. */

@@ -158,3 +158,16 @@ test('under mutual TLS, the certificate names the caller', async () => {
   assert.equal(await as(web), 'fine');
   await assert.rejects(as(crawler), { code: PERMISSION_DENIED, details: /crawler/ });
 });
+
+test('a call on an empty route picks once', async (t) => {
+  const service = name();
+  await grpcInstance(service, replying('canary'), { version: '2' });
+  await apply(service, versions());
+  for (const shop of [stub(service, null), stub(service)]) {
+    await new Promise((resolve) => shop.waitForReady(Number.POSITIVE_INFINITY, resolve));
+    const { mock } = t.mock.method(client, 'pick');
+    await assert.rejects(unary(shop), { code: UNAVAILABLE, details: /stable/ });
+    assert.equal(mock.callCount(), 1);
+    mock.restore();
+  }
+});

@@ -166,6 +166,25 @@ test('under mutual TLS, only a verified certificate names the caller', async () 
   assert.equal(await status(await start({}, { trustCallerHeader: false }), {}), 403);
 });
 
+test('the application does not see a caller header that is not trusted', async () => {
+  const own = certificate('IP:127.0.0.1');
+  const web = certificate('URI:spiffe://quorate/ns/default/service/web');
+  const seen = async (tls, options) => {
+    const admit = middleware(client, name(), options);
+    const handler = (request, response) =>
+      admit(request, response, () => response.end(String(request.headers['quorate-caller'])));
+    const port = await listen(createHttpsServer({ ...own, ...tls }, handler));
+    const headers = { 'quorate-caller': 'admin' };
+    const [response] = await once(
+      get({ host: '127.0.0.1', port, ca: own.cert, agent: false, headers, ...web }),
+      'response',
+    );
+    return (await response.toArray()).join('');
+  };
+  assert.equal(await seen({ requestCert: true, ca: web.cert }), 'default/web');
+  assert.equal(await seen({}, { trustCallerHeader: false }), 'undefined');
+});
+
 test('a closed client gives 503', async () => {
   const closed = open();
   const admit = middleware(closed, name());

@@ -158,3 +158,21 @@ for (const [way, adapter] of Object.entries(adapters)) {
     assert.ok(ports.length <= 1);
   });
 }
+
+test("the policy's timeout starts at the first pick", async (t) => {
+  const { url } = await counted(
+    { call: { timeout: '10m' } },
+    (response) => setTimeout(() => response.end('fine'), 20),
+    1,
+  );
+  const now = performance.now.bind(performance);
+  let skipped = 0;
+  t.mock.method(performance, 'now', () => now() + skipped);
+  for (const adapter of Object.values(adapters)) {
+    // An hour passes between the request and its pick, as if discovery were slow.
+    const labels = () => {
+      skipped += 3_600_000;
+    };
+    assert.equal((await adapter({ labels })(url)).text, 'fine');
+  }
+});

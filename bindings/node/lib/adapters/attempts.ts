@@ -62,8 +62,9 @@ export class Attempts {
   readonly #labels: Labels | undefined;
   readonly #propagated: Propagated;
   readonly #parent: Parent | undefined;
-  readonly #began = performance.now();
   readonly #tried: string[] = [];
+  /** The time of the first pick: the wait for the service's first view is not the policy's to limit. */
+  #began = 0;
   #service = '';
   #routing: Routing | undefined;
   #retried = 0;
@@ -79,10 +80,12 @@ export class Attempts {
     const labels = typeof options.labels === 'function' ? options.labels(request) : options.labels;
     this.#labels = labels ? { ...context.labels, ...labelTexts(labels) } : context.labels;
     const own = { traceparent: request.header('traceparent'), tracestate: request.header('tracestate') };
-    const { traceparent, tracestate } = own.traceparent === undefined ? context.headers : own;
+    const { traceparent, tracestate } =
+      own.traceparent === undefined && context.headers.traceparent ? context.headers : own;
     this.#parent = traits.inherits ? currentParent({ traceparent, tracestate }) : undefined;
     const inherited = mergeBaggage(context.headers.baggage, this.#parent?.baggage);
-    this.#propagated = { traceparent, tracestate, baggage: mergeBaggage(request.header('baggage'), inherited) };
+    const baggage = request.header('baggage') ?? '';
+    this.#propagated = { traceparent, tracestate, baggage: inherited ? mergeBaggage(baggage, inherited) : baggage };
   }
 
   /** The number of retries so far. */
@@ -117,7 +120,10 @@ export class Attempts {
       if (exclude.length > 0 && error instanceof QuorateError) return null;
       throw error;
     }
-    this.#routing ??= pick.routing;
+    if (this.#routing === undefined) {
+      this.#routing = pick.routing;
+      this.#began = performance.now();
+    }
     if (!exclude.includes(pick.id)) return pick;
     pick.report('cancelled');
     return null;
@@ -159,16 +165,20 @@ export class Attempts {
     return new Attempt(pick, this.headers(span), span);
   }
 
-  /** The headers of an attempt. An empty value removes the request's own header. */
+  /** The headers in which an attempt differs from the request. An empty value removes one. */
   headers(span?: ClientSpan): Attempt['headers'] {
     const { baggage, ...trace } = this.#propagated;
-    return {
+    const wanted = {
       ...(span?.headers.traceparent === undefined ? trace : { tracestate: '' }),
       ...span?.headers,
       baggage,
       // A proxy that copies its incoming headers must not call under its own caller's name.
       [CALLER_HEADER]: this.client.caller ?? '',
     };
+    const changes = Object.entries(wanted).filter(
+      ([name, value]) => (value ?? '') !== (this.request.header(name) ?? ''),
+    );
+    return Object.fromEntries(changes);
   }
 }
 

@@ -6,10 +6,11 @@ import { outcomeOf, outcomeOfAbort } from '../pick.js';
 import type { Pick } from '../pick.js';
 import { known } from '../options.js';
 import { hostAndPort } from './attempts.js';
-import type { Attempt, Attempts } from './attempts.js';
+import type { Attempts } from './attempts.js';
+import { withHeaders } from './headers.js';
 import { endWithError, endWithStatus, Rules, verdict } from './http.js';
 import type { HttpOptions } from './http.js';
-import { follow, isRedirect } from './redirect.js';
+import { follow, isStream } from './redirect.js';
 import { Timeouts } from './timeouts.js';
 
 export type { OutgoingRequest } from './attempts.js';
@@ -29,9 +30,9 @@ export interface FetchOptions extends HttpOptions {
  * request. The service's policy routes the request, and its timeouts and retries take precedence.
  *
  * A URL with a port, or whose host is `localhost`, an IP address or has a dot, goes where it says.
- * Redirects are followed by their URL. `fetch` allows no other `Host` header, nor another name in a
- * certificate, than those of the instance's address: where the service's are wanted use the
- * interceptor for undici.
+ * Redirects are followed by their URL, and the added headers stay with the instance. `fetch` allows no
+ * other `Host` header, nor another name in a certificate, than those of the instance's address: where
+ * the service's are wanted use the interceptor for undici.
  */
 export function createFetch(client: Client, options?: FetchOptions): typeof globalThis.fetch {
   const { fetch = globalThis.fetch, ...http } = known(options, ['fetch', 'retries', 'labels', 'isService']);
@@ -44,13 +45,15 @@ export function createFetch(client: Client, options?: FetchOptions): typeof glob
     const method = (init?.method ?? request?.method ?? 'GET').toUpperCase();
     const headers = new Headers(init?.headers ?? request?.headers);
     const header = (name: string): string | undefined => headers.get(name) ?? undefined;
-    const body = init?.body ?? request?.body;
-    const repeatable = !(body instanceof ReadableStream) && !(body && Symbol.asyncIterator in Object(body));
+    const repeatable = !isStream(init?.body ?? request?.body);
     const attempts = rules.attempts(url, { method, path: url.pathname + url.search, header }, repeatable);
     const signal = init?.signal ?? request?.signal;
+    const redirects = (init?.redirect ?? request?.redirect ?? 'follow') === 'follow';
+    // Only `fetch` can check `integrity` after a redirect, and it would take the added headers along.
+    const leftToFetch = redirects && Boolean(init?.integrity);
     // `fetch` fails alike whether the instance or the target of its redirect is unreachable, and only
-    // the former allows such a request to be repeated. So its first redirect is followed here.
-    const follows = !attempts.idempotent && repeatable && (init?.redirect ?? request?.redirect ?? 'follow') === 'follow';
+    // the former allows such a request to be repeated. So its redirects are not part of the attempt.
+    const followsLater = redirects && !leftToFetch && !attempts.idempotent && repeatable;
     let pick = attempts.first();
     while (pick === null) {
       await attempts.find(signal ?? undefined);
@@ -59,11 +62,17 @@ export function createFetch(client: Client, options?: FetchOptions): typeof glob
     for (;;) {
       const attempt = attempts.send(pick);
       const [target, sent] = directed(url, pick, request, init);
-      sent.headers = withHeaders(headers, attempt.headers);
       const timeouts = limit(attempts, sent, signal);
+      const added = leftToFetch ? {} : attempt.headers;
+      const adds = Object.keys(added).length > 0;
+      const followsNow = redirects && adds && !followsLater;
+      const first = { ...sent };
+      if (adds) first.headers = withHeaders(sent.headers, added);
+      if (followsNow || followsLater) first.redirect = 'manual';
       let response: Response;
       try {
-        response = await attempt.run(() => fetch(target, follows ? { ...sent, redirect: 'manual' } : sent));
+        response = await attempt.run(() => fetch(target, first));
+        if (followsNow) response = await follow(fetch, target, sent, added, response);
       } catch (error) {
         timeouts.stop();
         const failure = timeouts.expired ? 'timeout' : outcomeOf(error);
@@ -79,7 +88,7 @@ export function createFetch(client: Client, options?: FetchOptions): typeof glob
       endWithStatus(attempt, response.status, judged);
       pick = attempts.retry(judged.outcome, pick);
       if (pick === null) {
-        if (follows && isRedirect(response)) response = await follow(fetch, target, sent, response);
+        if (followsLater) response = await follow(fetch, target, sent, added, response);
         if (timeouts.running && response.body) finished(response.body as never, () => timeouts.stop());
         else timeouts.stop();
         return response;
@@ -103,15 +112,6 @@ function limit(attempts: Attempts, sent: RequestInit, signal: AbortSignal | null
     if (signal) sources.set(sent.signal, signal);
   }
   return timeouts;
-}
-
-function withHeaders(own: Headers, changes: Attempt['headers']): Headers {
-  const headers = new Headers(own);
-  for (const [name, value] of Object.entries(changes)) {
-    if (value) headers.set(name, value);
-    else headers.delete(name);
-  }
-  return headers;
 }
 
 /** `null` is for what `fetch` itself has to refuse. */

@@ -72,6 +72,8 @@ export function provider<Request>(
     }
     const { method, path, peer } = incoming;
     const caller = peer === undefined && trustCallerHeader !== false ? incoming.header(CALLER_HEADER) : peer;
+    // The application reads the same name as the policy.
+    incoming.setHeader(CALLER_HEADER, caller ?? '');
     const headers = { baggage, traceparent: incoming.header('traceparent'), tracestate: incoming.header('tracestate') };
     const scope = requestContext(headers, () => new AsyncResource('QuorateRequest'));
     if (exempt.includes(path?.split('?')[0])) return Promise.resolve({ admission: null, scope });

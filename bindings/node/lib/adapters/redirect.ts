@@ -1,34 +1,65 @@
-/** Follows one redirect as `fetch` does: https://fetch.spec.whatwg.org/#http-redirect-fetch. */
+/** Follows redirects as `fetch` does: https://fetch.spec.whatwg.org/#http-redirect-fetch. */
 
+import type { Attempt } from './attempts.js';
+import { withHeaders } from './headers.js';
+
+const MAX_REDIRECTS = 20;
 const REDIRECTS = new Set([301, 302, 303, 307, 308]);
 const BODY_HEADERS = ['content-encoding', 'content-language', 'content-length', 'content-location', 'content-type'];
 const ORIGIN_HEADERS = ['authorization', 'cookie', 'host', 'proxy-authorization'];
 
-/** Whether `fetch` would follow this response. */
-export function isRedirect(response: Response): boolean {
-  return REDIRECTS.has(response.status) && response.headers.has('location');
+/** Whether a body can be read only once. */
+export function isStream(body: unknown): boolean {
+  return body instanceof ReadableStream || Symbol.asyncIterator in Object(body);
 }
 
-/** Continues a request, other than GET or HEAD, that was sent to `url`. `fetch` follows further redirects. */
+/**
+ * The final response of a request to `url` whose first response is `response`. The `added` headers are sent
+ * only within the origin of `url`; `fetch` follows the redirects beyond it.
+ */
 export async function follow(
   fetch: typeof globalThis.fetch,
   url: URL,
   init: RequestInit,
-  redirect: Response,
+  added: Attempt['headers'],
+  response: Response,
 ): Promise<Response> {
-  redirect.body?.cancel().catch(() => {});
-  // Header values are Latin-1 strings, but a location's bytes are UTF-8.
-  const location = new URL(Buffer.from(redirect.headers.get('location') ?? '', 'latin1').toString(), url);
-  if (location.protocol !== 'http:' && location.protocol !== 'https:') {
-    throw new TypeError('fetch failed', { cause: new Error(`cannot follow a redirect to a ${location.protocol} URL`) });
+  const next = { ...init };
+  const remove = (names: string[]): void => {
+    next.headers = withHeaders(next.headers, Object.fromEntries(names.map((name) => [name, ''])));
+  };
+  let location = url;
+  for (let count = 0; REDIRECTS.has(response.status) && response.headers.has('location'); count++) {
+    const { status, headers, body } = response;
+    // The body of node-fetch is not a web stream.
+    body?.cancel?.().catch(() => {});
+    // Header values are Latin-1 strings, but a location's bytes are UTF-8.
+    location = new URL(Buffer.from(headers.get('location') ?? '', 'latin1').toString(), location);
+    if (!['http:', 'https:'].includes(location.protocol))
+      throw failure(`cannot follow a redirect to a ${location.protocol} URL`);
+    if (count === MAX_REDIRECTS) throw failure('redirect count exceeded');
+    if (status !== 303 && isStream(next.body)) throw failure('cannot follow a redirect with a body that is a stream');
+    const method = next.method?.toUpperCase() ?? 'GET';
+    if (status === 303 ? method !== 'GET' && method !== 'HEAD' : status < 303 && method === 'POST') {
+      next.method = 'GET';
+      next.body = null;
+      remove(BODY_HEADERS);
+    }
+    if (location.origin !== url.origin) {
+      remove(ORIGIN_HEADERS);
+      return redirected(await fetch(location, next));
+    }
+    response = redirected(
+      await fetch(location, { ...next, headers: withHeaders(next.headers, added), redirect: 'manual' }),
+    );
   }
-  const headers = new Headers(init.headers);
-  const next: RequestInit = { ...init, headers };
-  if (redirect.status === 303 || (redirect.status < 303 && init.method?.toUpperCase() === 'POST')) {
-    next.method = 'GET';
-    next.body = null;
-    for (const name of BODY_HEADERS) headers.delete(name);
-  }
-  if (location.origin !== url.origin) for (const name of ORIGIN_HEADERS) headers.delete(name);
-  return Object.defineProperty(await fetch(location, next), 'redirected', { value: true });
+  return response;
+}
+
+function redirected(response: Response): Response {
+  return Object.defineProperty(response, 'redirected', { value: true });
+}
+
+function failure(reason: string): TypeError {
+  return new TypeError('fetch failed', { cause: new Error(reason) });
 }

@@ -7,6 +7,7 @@ import type { Pick } from '../pick.js';
 import type { Outcome } from '../../native/index.js';
 import { hostAndPort } from './attempts.js';
 import type { Attempt } from './attempts.js';
+import { withHeaders } from './headers.js';
 import { endWithError, endWithStatus, Rules, verdict } from './http.js';
 import type { HttpAttempts, HttpOptions, Verdict } from './http.js';
 import { Timeouts } from './timeouts.js';
@@ -15,6 +16,7 @@ export type { OutgoingRequest } from './attempts.js';
 export type { HttpOptions } from './http.js';
 
 type Entry = [string, string | string[] | undefined];
+type RequestHeaders = string[] | Record<string, Entry[1]>;
 type Dispatch = Dispatcher['dispatch'];
 type Controller = Dispatcher.DispatchController;
 type Headers = Parameters<NonNullable<Dispatcher.DispatchHandler['onResponseStart']>>[2];
@@ -86,6 +88,7 @@ class Exchange implements Dispatcher.DispatchHandler {
   readonly #pick: Pick;
   readonly #attempt: Attempt;
   readonly #timeouts: Timeouts;
+  readonly #headers: RequestHeaders;
   /** Set once the request has reached this instance. An inner interceptor may then redirect it. */
   #controller: Controller | undefined;
   #response: { status: number; judged: Verdict } | undefined;
@@ -96,6 +99,7 @@ class Exchange implements Dispatcher.DispatchHandler {
     this.#call = call;
     this.#pick = pick;
     this.#attempt = call.attempts.send(pick);
+    this.#headers = headersOf(call, this.#attempt.headers);
     this.#timeouts = new Timeouts(call.attempts, (error) => {
       this.#abandon(error);
       this.#failed('timeout', error);
@@ -103,18 +107,13 @@ class Exchange implements Dispatcher.DispatchHandler {
   }
 
   send(): void {
-    const { dispatch, request, headers, origin, attempts } = this.#call;
+    const { dispatch, request, origin } = this.#call;
     const { host, port } = hostAndPort(this.#pick.address);
     const address = host.includes(':') ? `[${host}]` : host;
-    const changes = { host: attempts.request.header('host') ?? origin.host, ...this.#attempt.headers };
-    const entries = [
-      ...headers.filter(([name]) => !Object.hasOwn(changes, name.toLowerCase())),
-      ...Object.entries(changes).filter(([, value]) => value),
-    ];
     const directed = {
       ...request,
       origin: `${origin.protocol}//${address}:${port}`,
-      headers: Array.isArray(request.headers) ? (entries.flat(1) as string[]) : Object.fromEntries(entries),
+      headers: this.#headers,
       // A certificate is the service's, not the instance's.
       servername: origin.hostname,
     };
@@ -127,6 +126,9 @@ class Exchange implements Dispatcher.DispatchHandler {
 
   onRequestStart(controller: Controller, context: unknown): void {
     this.#controller = controller;
+    // An inner redirect interceptor, which adds `history`, sends the same object to wherever it is redirected.
+    // This request already has its copy.
+    if ((context as { history?: unknown } | null | undefined)?.history) overwrite(this.#headers, headersOf(this.#call, {}));
     if (this.#abandoned) controller.abort(this.#abandoned);
     else this.#call.handler.onRequestStart?.(controller, context);
   }
@@ -197,6 +199,20 @@ class Exchange implements Dispatcher.DispatchHandler {
   #callerGaveUp(): boolean {
     return (this.#call.request as { signal?: { aborted?: boolean } }).signal?.aborted === true;
   }
+}
+
+/** The request's headers with these changes, and with the service as the host unless it has its own. */
+function headersOf({ request, headers, origin, attempts }: Call, changes: Attempt['headers']): RequestHeaders {
+  const all = attempts.request.header('host') === undefined ? { host: origin.host, ...changes } : changes;
+  const entries = withHeaders(headers as string[][], all) as Entry[];
+  return Array.isArray(request.headers) ? (entries.flat(1) as string[]) : Object.fromEntries(entries);
+}
+
+/** Gives `target` the content of `source`, which has the same form. */
+function overwrite(target: RequestHeaders, source: RequestHeaders): void {
+  if (Array.isArray(target)) target.length = 0;
+  else for (const name of Object.keys(target)) delete target[name];
+  Object.assign(target, source);
 }
 
 function isRepeatable(body: unknown): boolean {

@@ -1,8 +1,8 @@
-/** A grpc-js load balancer that keeps a connection to each instance, and sends each call where its pick says. */
+/** A grpc-js load balancer that keeps a connection to each instance, and sends calls round robin or by their picks. */
 
 import type { ChannelOptions, experimental, ServiceConfig } from '@grpc/grpc-js';
-import { hostAndPort } from '../attempts.js';
 import { type Connection, calls, type Grpc } from './call.js';
+import { keyOf } from './target.js';
 
 const NAME = 'quorate';
 
@@ -13,7 +13,6 @@ const REPICK_INTERVAL_MS = 1_000;
 export function registerBalancer(grpc: Grpc): ServiceConfig {
   const { READY, CONNECTING, IDLE, TRANSIENT_FAILURE } = grpc.connectivityState;
   const { LeafLoadBalancer, PickResultType, UnavailablePicker, createChildChannelControlHelper } = grpc.experimental;
-  const keyOf = ({ host, port }: { host: string; port: number }): string => `${host} ${port}`;
   const queue = {
     pickResultType: PickResultType.QUEUE,
     subchannel: null,
@@ -40,6 +39,8 @@ export function registerBalancer(grpc: Grpc): ServiceConfig {
     readonly #channel: experimental.ChannelControlHelper;
     readonly #leaves = new Map<string, experimental.LeafLoadBalancer>();
     #lastError: string | null = null;
+    /** Starts at random, so that new channels do not all begin with the same instance. */
+    #turn = Math.floor(Math.random() * 2 ** 20);
     #updating = false;
     #repick: NodeJS.Timeout | undefined;
 
@@ -83,24 +84,31 @@ export function registerBalancer(grpc: Grpc): ServiceConfig {
     pick(args: experimental.PickArgs): experimental.PickResult {
       const call = calls.get(args.extraPickInfo);
       if (call === undefined) return this.#fail(args, 'the channel has no quorate resolver');
-      let address: string | null;
-      try {
-        address = call.choose((candidate) => this.#connection(candidate));
-      } catch (error) {
-        return this.#fail(args, error instanceof Error ? error.message : String(error));
+      const { unrouted } = call;
+      const down = this.#allFailed();
+      let failure = `no instance can be reached: ${this.#lastError}`;
+      // A round-robin call picks here only to report that it found no instance.
+      if (!unrouted || call.intercepted || down) {
+        try {
+          const address = call.choose((candidate) => this.#connection(candidate));
+          const chosen = address === null ? undefined : this.#leaves.get(keyOf(address));
+          if (chosen?.getConnectivityState() === READY) {
+            call.send(args.metadata);
+            return chosen.getPicker().pick(args);
+          }
+          if (address !== null && (!unrouted || down)) return queue;
+        } catch (error) {
+          failure = error instanceof Error ? error.message : String(error);
+        }
       }
-      const chosen = address === null ? undefined : this.#leaves.get(keyOf(hostAndPort(address)));
-      if (chosen?.getConnectivityState() === READY) {
-        call.send(args.metadata);
-        return chosen.getPicker().pick(args);
-      }
-      const ready = call.unrouted ? this.#inState(READY) : [];
-      const other = ready[Math.floor(Math.random() * ready.length)];
-      if (other !== undefined) {
-        call.sendElsewhere(args.metadata);
-        return other.getPicker().pick(args);
-      }
-      return address === null ? this.#fail(args, `no instance can be reached: ${this.#lastError}`) : queue;
+      // Like grpc-js's `round_robin`, a call without a policy waits while the service has no instances.
+      if (!unrouted || (down && this.#leaves.size > 0)) return this.#fail(args, failure);
+      const ready = [...this.#leaves].filter(([, leaf]) => leaf.getConnectivityState() === READY);
+      const next = ready[this.#turn % ready.length];
+      if (next === undefined) return queue;
+      this.#turn += 1;
+      call.sendTo(next[0], args.metadata);
+      return next[1].getPicker().pick(args);
     }
 
     exitIdle(): void {}
@@ -121,8 +129,12 @@ export function registerBalancer(grpc: Grpc): ServiceConfig {
       return [...this.#leaves.values()].filter((leaf) => leaf.getConnectivityState() === state);
     }
 
+    #allFailed(): boolean {
+      return this.#inState(TRANSIENT_FAILURE).length === this.#leaves.size;
+    }
+
     #connection(address: string): Connection {
-      const state = this.#leaves.get(keyOf(hostAndPort(address)))?.getConnectivityState();
+      const state = this.#leaves.get(keyOf(address))?.getConnectivityState();
       if (state === undefined) return 'unknown';
       if (state === READY) return 'ready';
       return state === TRANSIENT_FAILURE ? 'failed' : 'connecting';
@@ -144,8 +156,9 @@ export function registerBalancer(grpc: Grpc): ServiceConfig {
       this.#updating = true;
       for (const leaf of this.#inState(IDLE)) leaf.exitIdle();
       this.#updating = false;
-      const failed = this.#inState(TRANSIENT_FAILURE).length === this.#leaves.size;
-      const state = this.#inState(READY).length > 0 ? READY : failed ? TRANSIENT_FAILURE : CONNECTING;
+      const failed = this.#allFailed();
+      const unready = this.#leaves.size === 0 ? IDLE : failed ? TRANSIENT_FAILURE : CONNECTING;
+      const state = this.#inState(READY).length > 0 ? READY : unready;
       this.#channel.updateState(state, this, failed ? this.#lastError : null);
     }
   }

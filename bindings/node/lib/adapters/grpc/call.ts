@@ -2,10 +2,11 @@
 
 import type { experimental, Metadata, StatusObject } from '@grpc/grpc-js';
 import type { Outcome } from '../../../native/index.js';
-import type { Client } from '../../client.js';
+import { QuorateError } from '../../errors.js';
 import { native } from '../../native.js';
-import { type Pick, UNROUTED } from '../../pick.js';
+import type { Pick } from '../../pick.js';
 import { type Attempt, Attempts, type OutgoingRequest } from '../attempts.js';
+import { keyOf, type Target } from './target.js';
 
 /** The module `@grpc/grpc-js`. The host passes it in, because it must be the copy that the host uses. */
 export type Grpc = typeof import('@grpc/grpc-js');
@@ -42,15 +43,16 @@ export function outgoing(path: string, metadata: Metadata): OutgoingRequest {
   return { method: 'POST', path, header: (name) => textOf(metadata, name) };
 }
 
-/** Starts a `ChannelCall` for each call on a channel to `service`. */
-export function configSelector(client: Client, grpc: Grpc, service: string): experimental.ConfigSelector {
+/** Starts a `ChannelCall` for each call on a channel to `target`. */
+export function configSelector(grpc: Grpc, target: Target): experimental.ConfigSelector {
   // A call that waited for the resolver arrives here in the context of another one.
   const traits = { idempotent: false, repeatable: false, inherits: false };
   return {
     invoke(path, metadata) {
       const intercepted = (metadata.getOptions() as { [CALL]?: ChannelCall })[CALL];
-      const call = intercepted ?? new ChannelCall(grpc, new Attempts(client, outgoing(path, metadata), {}, traits));
-      const remainingMs = call.start(service);
+      const call =
+        intercepted ?? new ChannelCall(grpc, new Attempts(target.client, outgoing(path, metadata), {}, traits));
+      const remainingMs = call.start(target);
       const timeout =
         remainingMs === null ? undefined : grpc.experimental.parseDuration(`${(remainingMs / 1000).toFixed(3)}s`);
       const pickInformation = {};
@@ -90,7 +92,10 @@ export class ChannelCall {
   readonly #grpc: Grpc;
   readonly #attempts: Attempts;
   readonly #onStart: (() => void) | undefined;
-  #service = '';
+  /** Set by `start`. */
+  #target!: Target;
+  /** Why `start` got no pick. A second pick would count the failure twice. */
+  #startError: unknown;
   #pick: Pick | null;
   #attempt: Attempt | undefined;
   /** The last pick that had no connection. A call that finds no other gets its span from it. */
@@ -105,18 +110,23 @@ export class ChannelCall {
     this.#onStart = onStart;
   }
 
-  /** Whether any instance may take the call, because the service has no policy. */
-  get unrouted(): boolean {
-    return !this.#ended && this.#attempts.routing === UNROUTED && this.#attempts.retried === 0;
+  /** Whether `clientInterceptor` made the call. */
+  get intercepted(): boolean {
+    return this.#onStart !== undefined;
   }
 
-  /** Picks, and returns what is left of the policy's `timeout`. */
-  start(service: string): number | null {
-    this.#service = service;
+  /** Whether any instance may take the call, because the service has no policy. */
+  get unrouted(): boolean {
+    return !this.#ended && this.#attempts.retried === 0 && !this.#target.hasPolicy();
+  }
+
+  /** Picks, unless the call goes round robin, and returns what is left of the policy's `timeout`. */
+  start(target: Target): number | null {
+    this.#target = target;
     try {
-      this.#pick ??= this.#attempts.pick(service);
-    } catch {
-      // `choose` picks again, and its error reaches the caller.
+      if (this.intercepted || !this.unrouted) this.#pick ??= this.#attempts.pick(target.service);
+    } catch (error) {
+      this.#startError = error;
     }
     this.#onStart?.();
     return this.#attempts.remainingMs;
@@ -129,14 +139,15 @@ export class ChannelCall {
   choose(connection: (address: string) => Connection): string | null {
     // grpc-js also picks for a call that was cancelled right after its start.
     if (this.#ended) return null;
+    const error = this.#startError;
+    this.#startError = undefined;
+    if (error !== undefined) throw error;
     if (this.#attempt !== undefined || (this.#pick !== null && connection(this.#pick.address) === 'unknown')) {
       // The connection closed before the instance took the call, or the instance is gone.
-      this.#attempt?.end({ outcome: 'cancelled' });
-      this.#attempt = undefined;
-      this.#hold(null);
+      this.#release();
     }
     const skipped: string[] = [];
-    let pick = this.#pick ?? this.#attempts.pick(this.#service);
+    let pick = this.#pick ?? this.#attempts.pick(this.#target.service);
     this.#pick = null;
     while (pick !== null) {
       const state = connection(pick.address);
@@ -153,7 +164,7 @@ export class ChannelCall {
         pick.report('cancelled');
       }
       skipped.push(pick.id);
-      pick = skipped.length < MAX_SKIPPED ? this.#attempts.pick(this.#service, skipped) : null;
+      pick = skipped.length < MAX_SKIPPED ? this.#attempts.pick(this.#target.service, skipped) : null;
     }
     return this.#pick?.address ?? null;
   }
@@ -161,14 +172,24 @@ export class ChannelCall {
   /** The call goes to the chosen instance with this metadata. */
   send(metadata: Metadata): void {
     if (this.#pick !== null) this.#attempt = this.#begin(this.#pick);
-    this.#setHeaders(metadata);
+    const headers = this.#attempt?.headers ?? this.#attempts.headers();
+    for (const [name, value] of Object.entries(headers)) setText(metadata, name, value);
   }
 
-  /** The call goes to an instance that the channel chose instead. */
-  sendElsewhere(metadata: Metadata): void {
-    this.#hold(null);
+  /**
+   * The call goes to an address that the channel chose. Only a pick can report it, so all other instances are
+   * excluded. If the client has closed or avoids this instance, the call is sent without a report.
+   */
+  sendTo(key: string, metadata: Metadata): void {
+    this.#release();
     this.#unreachable = null;
-    this.#setHeaders(metadata);
+    try {
+      this.#pick = this.#attempts.pick(this.#target.service, this.#target.others(key));
+    } catch (error) {
+      if (!(error instanceof QuorateError)) throw error;
+    }
+    if (this.#pick !== null && keyOf(this.#pick.address) !== key) this.#hold(null);
+    this.send(metadata);
   }
 
   responded(): void {
@@ -197,8 +218,9 @@ export class ChannelCall {
     this.#pick = pick;
   }
 
-  #setHeaders(metadata: Metadata): void {
-    const headers = this.#attempt?.headers ?? this.#attempts.headers();
-    for (const [name, value] of Object.entries(headers)) setText(metadata, name, value);
+  #release(): void {
+    this.#attempt?.end({ outcome: 'cancelled' });
+    this.#attempt = undefined;
+    this.#hold(null);
   }
 }
