@@ -17,6 +17,8 @@ pub(super) const DAY: Duration = Duration::from_secs(86_400);
 /// The server sets these labels on alerts.
 const RESERVED_ALERT_LABELS: [&str; 4] = ["alertname", "cluster", "namespace", "service"];
 
+const METHODS: [&str; 7] = ["GET", "HEAD", "POST", "PUT", "PATCH", "DELETE", "OPTIONS"];
+
 /// A message and a fix.
 type Fault = (String, String);
 
@@ -103,6 +105,10 @@ impl Scalar {
                 let name = name.ok_or_else(|| (String::new(), suggest(text, names)))?;
                 Some((*name).into())
             }
+            Self::Name if text.contains('=') => {
+                let fix = "put quotes around a subset's filters, since a comma ends a value in {}";
+                return Err((String::new(), fix.to_owned()));
+            }
             Self::Name => text_if(is_text(MAX_NAME) && is_made_of("._-")),
             // Compared byte by byte with a call's label, so it is not trimmed.
             Self::Text => (1..=MAX_TEXT).contains(&given.len()).then(|| given.into()),
@@ -137,6 +143,9 @@ impl Scalar {
                 })?;
                 Some(scope.to_string().into())
             }
+            Self::Method if is_misspelled_method(text) => {
+                return Err((String::new(), suggest(text, &METHODS)));
+            }
             Self::Method => {
                 (is_text(MAX_NAME) && is_made_of("_-")).then(|| text.to_ascii_uppercase().into())
             }
@@ -146,6 +155,9 @@ impl Scalar {
             }
             Self::Path => {
                 text_if(is_text(MAX_TEXT) && text.starts_with('/') && !text.contains(['?', '#']))
+            }
+            Self::Selector if text.contains('*') => {
+                return Err(("there are no wildcards".to_owned(), String::new()));
             }
             Self::Selector => given.parse::<Selector>().ok().and_then(|selector| {
                 let is_filter = selector.subset.is_none() && selector.consumer.is_none();
@@ -226,6 +238,13 @@ fn is_misread(selector: &str) -> bool {
     };
     selector.contains(|c: char| c.is_control() || c == '"' || c == '\'')
         || selector.split(',').any(has_two)
+}
+
+/// Whether one edit turns it into a common method. No registered HTTP method is that close to one.
+fn is_misspelled_method(text: &str) -> bool {
+    let text = shown(text).to_ascii_uppercase();
+    let is_close = |method: &&str| strsim::osa_distance(&text, method) == 1;
+    METHODS.iter().any(is_close)
 }
 
 fn count(text: &str, min: u64, max: u64) -> Result<Option<Value>, Fault> {

@@ -144,6 +144,9 @@ impl<'a> Checker<'a> {
             Some((name, _)) if names.contains(&name) => {
                 format!("write \"{name}: VALUE\", with a colon and a space")
             }
+            _ if key == "retries" && names.contains(&"attempts") => {
+                "use \"attempts\", which also counts the first".to_owned()
+            }
             _ => suggest(key, &names),
         };
         self.report(path, "unknown field", fix)

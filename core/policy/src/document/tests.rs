@@ -170,6 +170,9 @@ fn a_value_that_would_match_nothing_is_rejected() {
         "subsets: {a: version=1.4 zone=eu-1}",
         "subsets: {a: version=1.4 && metadata.a=b}",
         "subsets: {a: subset=3}",
+        "subsets: {a: version=1.*}",
+        "subsets: {a: version=1.4,zone=eu-1}",
+        "routes: {name: r, match: {method: GTE}}",
     ] {
         assert!(
             problems(&format!("service: a\n{line}")).contains("invalid value"),
