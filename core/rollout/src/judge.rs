@@ -50,6 +50,12 @@ impl Judgement {
     pub(crate) fn of(callers: &[CallerCalls], worse: f64) -> Self {
         let mut all = CallerCalls::default();
         callers.iter().for_each(|one| all.add(one));
+        let has_both = |one: &&CallerCalls| one.canary.calls > 0 && one.stable.calls > 0;
+        let compared: f64 = callers
+            .iter()
+            .filter(has_both)
+            .map(CallerCalls::calls)
+            .sum();
         let score = |bad: fn(&RolloutCalls) -> u64| {
             callers.iter().fold(Score::default(), |sum, one| {
                 // Callers differ in their own error rates, so each is compared with itself where it can be. A sticky
@@ -57,7 +63,7 @@ impl Judgement {
                 let is_one_sided = one.stable.calls == 0;
                 let stable = if is_one_sided { all.stable } else { one.stable };
                 let own = log_ratio([one.canary, stable], bad, worse);
-                let is_capped = is_one_sided || one.calls() * 2.0 < all.calls();
+                let is_capped = is_one_sided || one.calls() * 2.0 < compared;
                 let cap = if is_capped { CALLER_CAP } else { f64::MAX };
                 Score {
                     total: sum.total + own.clamp(-cap, cap),
