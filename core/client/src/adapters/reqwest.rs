@@ -40,6 +40,9 @@ use crate::discovery::{PickOptions, ServiceHandle};
 /// A request's own timeout covers discovery and all attempts. The timeouts of the
 /// [`reqwest::Client`] apply to each attempt, and only a connect timeout leads to another. A traffic
 /// policy's `timeout` and `try_timeout` replace the client's total timeout, and include the body.
+///
+/// reqwest sends the added headers (`quorate-caller`, `baggage`, `traceparent`) to the target of a
+/// redirect too. If a service redirects to third parties, use [`reqwest::redirect::Policy::none`].
 #[derive(Clone)]
 pub struct Caller {
     client: Client,

@@ -192,7 +192,7 @@ async fn reqwest_retries_as_the_policy_says_and_within_the_subset() {
     let web = Governed::start(
         r#""breaker": {"consecutive_failures": 100}, "call": {"attempts": 2, "retry_on": ["fail", "timeout"]}, "routes": [
         {"name": "slow", "match": {"path": {"prefix": "/slow"}}, "to": [{"subset": "new"}], "call": {"try_timeout": "30ms"}},
-        {"name": "safe", "match": {"method": ["POST"], "path": {"prefix": "/safe"}}, "to": [{"subset": "old"}]},
+        {"name": "safe", "match": {"method": ["POST"], "path": {"prefix": "/safe"}}, "to": [{"subset": "old"}], "call": {"retry_on": ["fail"]}},
         {"name": "main", "to": [{"subset": "old"}]}]"#,
     )
     .await;

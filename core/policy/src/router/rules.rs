@@ -10,7 +10,7 @@ use crate::{CallSettings, RetryOn};
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub struct CallRules {
     pub(super) settings: CallSettings,
-    /// Whether the route matches by method, so that its author knew which calls `retry_on` repeats.
+    /// Whether the route matches by method and has its own `retry_on`, so that its author knew which calls it repeats.
     pub(super) names_method: bool,
 }
 
@@ -65,7 +65,7 @@ impl CallRules {
     /// Whether to retry a call whose last attempt ended with `outcome`. The retry budget is a separate check.
     ///
     /// Without `retry_on`, every failure is retried. A call that is not idempotent is retried only if it was never
-    /// sent, or if its route has both a `retry_on` with the outcome and a condition on the method.
+    /// sent, or if its route has both its own `retry_on` with the outcome and a condition on the method.
     #[must_use]
     pub fn should_retry(
         &self,
@@ -77,7 +77,7 @@ impl CallRules {
         let is_safe = match outcome {
             Outcome::Ok | Outcome::Cancelled => false,
             Outcome::ConnectFail => true,
-            _ => idempotent || (self.names_method && self.retry_on().is_some()),
+            _ => idempotent || self.names_method,
         };
         is_safe
             && self

@@ -147,7 +147,8 @@ impl<'a> Compiler<'a> {
         };
         let rules = CallRules {
             settings: route.map_or(self.policy.call, |route| route.call),
-            names_method: !condition.methods.is_empty(),
+            names_method: route.is_some_and(|route| route.has_own_retry_on)
+                && !condition.methods.is_empty(),
         };
         let tag = |subset: &str| tag(name.as_deref().unwrap_or_default(), subset);
         let leaf = |place, subset: Option<Arc<str>>, lane| Leaf {

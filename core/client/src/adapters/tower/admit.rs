@@ -54,6 +54,7 @@ pub struct AdmitLayer {
 
 impl AdmitLayer {
     /// Applies the policy of `service`. The caller is the one in the `quorate-caller` header, which anybody can set.
+    /// A layer cannot see the connection, so **under mutual TLS, also call [`certificate`](Self::certificate)**.
     pub fn new(client: Client, service: &str) -> Self {
         Self {
             client,

@@ -49,3 +49,14 @@ fn attempts_and_time_run_out() {
     assert_eq!(attempts(CallRules::default(), 1000), Some(6));
     assert_eq!(attempts(CallRules::default().or_retries(1), 0), Some(2));
 }
+
+#[test]
+fn an_inherited_retry_on_does_not_repeat_a_post() {
+    let route = json!({"name": "r", "match": {"method": ["POST"]}});
+    let mut fixture = Fixture::new(
+        json!({"call": {"retry_on": ["fail"]}, "routes": [route]}),
+        &[("a", 1)],
+    );
+    let rules = facts(&fixture.pick(&Call::new().method("POST"), &[])).rules();
+    assert!(retried(rules, false).is_empty());
+}
