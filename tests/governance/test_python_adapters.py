@@ -164,7 +164,12 @@ def test_the_policy_decides_on_retries(site, how):
         breaker={"consecutive_failures": 1000, "min_requests": 1000},
         call={"attempts": 3, "retry_on": ["fail"]},
         routes=[
-            {"name": "safe", "match": {"method": ["POST"], "path": {"exact": "/502"}}, "to": to},
+            {
+                "name": "safe",
+                "match": {"method": ["POST"], "path": {"exact": "/502"}},
+                "to": to,
+                "call": {"retry_on": ["fail"]},
+            },
             {"name": "main", "to": to},
         ],
     )
