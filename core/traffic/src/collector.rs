@@ -1,11 +1,12 @@
 //! A session node's part: adds up its clients' reports and demands, and makes a batch for each other node.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, HashMap, HashSet};
 
 use parking_lot::{Mutex, MutexGuard};
+use prost::Message;
 use quorate_proto::v1::{
-    FleetQuotas, InstanceEvidence, LimitShare, TrafficBatch, TrafficEvidence, TrafficLimit,
-    TrafficSubscribers,
+    FleetQuotas, InstanceEvidence, LimitShare, ServiceTraffic, TrafficBatch, TrafficEvidence,
+    TrafficLimit, TrafficSubscribers,
 };
 use quorate_types::ServiceKey;
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
@@ -26,6 +27,10 @@ const DEMAND_TTL: u64 = 5_000;
 /// Demands of one process, and of all.
 const MAX_LIMITS: usize = 256;
 const MAX_DEMANDS: usize = 100_000;
+
+/// Batches share a connection with Raft. Beyond this many bytes in a tick, the largest services keep only a few edges
+/// and their totals, and beyond twice as many they are left out. Subscribers have as many bytes again.
+pub(crate) const MAX_BYTES: usize = 4 << 20;
 
 /// The client that sends a report or a demand.
 #[derive(Clone, Copy, Debug)]
@@ -70,6 +75,7 @@ pub struct Collector {
 struct Pending {
     services: Collected,
     series: usize,
+    evidence: usize,
     clients: HashMap<u64, Pace>,
     /// Reports since the last flush that were taken whole, and those that were not.
     reports: [u64; 2],
@@ -118,7 +124,7 @@ impl Collector {
             return;
         };
         let (mut is_cut, mut room) = (report.is_cut, MAX_SERIES - pending.series);
-        let mut witnessed = Vec::new();
+        let (mut witnessed, mut evidence_room) = (Vec::new(), MAX_SERIES - pending.evidence);
         for (key, traffic) in report.services {
             if pending.services.len() >= MAX_SERVICES && !pending.services.contains_key(&key) {
                 is_cut = true;
@@ -129,19 +135,23 @@ impl Collector {
             if is_evidence && !witnessed.contains(&hash) {
                 witnessed.push(hash);
                 for (id, counts) in evidence::credible(&traffic.instances) {
-                    let sum = instances.entry(Some(id.to_owned()), MAX_INSTANCES, &mut room);
+                    let sum =
+                        instances.entry(Some(id.to_owned()), MAX_INSTANCES, &mut evidence_room);
                     evidence::testify(sum, source.client, counts);
                 }
             }
             sums.add(traffic, &mut room);
         }
-        pending.series = MAX_SERIES - room;
+        (pending.series, pending.evidence) = (MAX_SERIES - room, MAX_SERIES - evidence_room);
         pending.reports[usize::from(is_cut)] += 1;
     }
 
     /// Replaces a process's demands.
     pub fn demand(&self, now: u64, source: Source, demands: impl Iterator<Item = Demand>) {
-        let demands = demands.filter(|demand| demand.ratio >= 0.0);
+        let mut seen = HashSet::new();
+        let demands = demands.filter(|one| {
+            one.ratio >= 0.0 && seen.insert((one.service.clone(), one.limit.clone()))
+        });
         let demands: Vec<_> = demands.take(MAX_LIMITS).collect();
         let all = &mut *self.demands.lock();
         let before = all.by_client.remove(&source.client);
@@ -175,6 +185,7 @@ impl Collector {
         let (services, reports) = self.pending.lock().take(now, self.timing);
         let mut totals = self.totals.lock();
         totals.begin(now, reports);
+        let mut parts = Vec::new();
         for (key, (mut sums, instances)) in services {
             let mut traffic = sums.take();
             totals.add(now, &key, &traffic);
@@ -185,13 +196,36 @@ impl Collector {
                 service: traffic.service.clone(),
                 instances: instances.collect(),
             };
+            parts.push((
+                traffic.encoded_len() + evidence.encoded_len(),
+                key,
+                traffic,
+                evidence,
+            ));
+        }
+        drop(totals);
+        parts.sort_unstable_by_key(|(size, ..)| *size);
+        let mut bytes = 0;
+        for (size, key, mut traffic, mut evidence) in parts {
+            if bytes + size > MAX_BYTES {
+                traffic = condensed(traffic);
+                evidence.instances.clear();
+            }
+            bytes += traffic.encoded_len() + evidence.encoded_len();
+            if bytes > 2 * MAX_BYTES {
+                break;
+            }
             address(&key, &|batch| {
                 batch.services.push(traffic.clone());
                 batch.evidence.push(evidence.clone());
             });
         }
-        drop(totals);
+        let mut bytes = 0;
         for one in subscribers {
+            bytes += one.encoded_len();
+            if bytes > MAX_BYTES {
+                break;
+            }
             if let Some(key) = service_key(one.service.as_ref()) {
                 address(&key, &|batch| batch.subscribers.push(one.clone()));
             }
@@ -251,6 +285,16 @@ impl Collector {
     }
 }
 
+/// The same totals in as few series as on a full node.
+fn condensed(traffic: ServiceTraffic) -> ServiceTraffic {
+    let (service, mut sums) = (traffic.service.clone(), Sums::default());
+    sums.add(traffic, &mut 0);
+    ServiceTraffic {
+        service,
+        ..sums.take()
+    }
+}
+
 type Collected = HashMap<ServiceKey, (Sums, Table<String, InstanceEvidence>)>;
 
 impl Pending {
@@ -279,7 +323,7 @@ impl Pending {
         let memory = BURST * timing.interval;
         self.clients
             .retain(|_, pace| pace.due.abs_diff(now) < memory);
-        self.series = 0;
+        (self.series, self.evidence) = (0, 0);
         (
             std::mem::take(&mut self.services),
             std::mem::take(&mut self.reports),

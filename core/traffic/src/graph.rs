@@ -183,6 +183,7 @@ impl Graph {
         &self,
         slots: &[u32],
         start: Bound<&ServiceKey>,
+        is_in_scope: impl Fn(&ServiceKey) -> bool,
     ) -> impl Iterator<Item = (&ServiceKey, &Service)> {
         let mut is_wanted = vec![false; usize::from(SLOTS)];
         for slot in slots.iter().filter(|slot| **slot < u32::from(SLOTS)) {
@@ -191,6 +192,7 @@ impl Graph {
         let services = self
             .services
             .range::<ServiceKey, _>((start, Bound::Unbounded));
+        let services = services.take_while(move |(key, _)| is_in_scope(key));
         services.filter(move |(key, _)| is_wanted[index(key)])
     }
 
@@ -213,7 +215,7 @@ impl Graph {
         };
         let (after, mut bytes) = (service_key(request.after.as_ref()), 0);
         let start = after.as_ref().map_or(Bound::Unbounded, Bound::Excluded);
-        for (key, service) in self.services(&request.slots, start) {
+        for (key, service) in self.services(&request.slots, start, |_| true) {
             let wire = |frame: &Frame| frame.wire.clone();
             page.services.push(TrafficHistory {
                 service: Some(traffic_name(key)),

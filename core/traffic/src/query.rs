@@ -128,7 +128,9 @@ impl Query {
         }
     }
 
-    pub(crate) fn limit(&self) -> usize {
+    /// The most services that a page has.
+    #[must_use]
+    pub fn limit(&self) -> usize {
         match self.wire.limit {
             0 => DEFAULT_LIMIT,
             limit => MAX_LIMIT.min(limit as usize),
@@ -174,18 +176,23 @@ impl Query {
         };
         let center = self.service().filter(|_| self.wire.neighbours);
         let (center, mut bytes) = (center.map(traffic_name), 0);
-        let start = self
-            .after
-            .as_ref()
-            .map_or(Bound::Unbounded, Bound::Excluded);
-        for (key, service) in graph.services(slots, start) {
-            let only_caller = match &self.scope {
-                Scope::All => None,
-                Scope::Namespace(namespace) if namespace == key.namespace() => None,
-                Scope::Service(named) if named == key => None,
-                _ if center.is_some() => center.as_ref(),
-                _ => continue,
-            };
+        let first = match &self.scope {
+            // No name sorts before "0".
+            Scope::Namespace(namespace) => ServiceKey::new(namespace, "0").ok(),
+            Scope::Service(key) if center.is_none() => Some(key.clone()),
+            _ => None,
+        };
+        let start = match (&self.after, &first) {
+            (Some(after), _) if self.after >= first => Bound::Excluded(after),
+            (_, first) => first.as_ref().map_or(Bound::Unbounded, Bound::Included),
+        };
+        let is_in_scope = |key: &ServiceKey| match &self.scope {
+            Scope::All => true,
+            Scope::Namespace(namespace) => namespace == key.namespace(),
+            Scope::Service(named) => named == key || center.is_some(),
+        };
+        for (key, service) in graph.services(slots, start, is_in_scope) {
+            let only_caller = center.as_ref().filter(|_| self.service() != Some(key));
             let frames = service.history.frames.iter().filter(is_in_period);
             let frames = frames.filter(|one| only_caller.is_none_or(|name| one.may_have(name)));
             let frames: Vec<_> = frames.cloned().collect();

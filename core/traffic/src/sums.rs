@@ -18,6 +18,10 @@ pub(crate) const MAX_INSTANCES: usize = 5_000;
 const MAX_ADMISSIONS: usize = 500;
 /// Per node: series of all three kinds.
 pub(crate) const MAX_SERIES: usize = 100_000;
+/// The part of them that instances cannot take.
+const KEPT_FROM_INSTANCES: usize = MAX_SERIES / 4;
+/// The edges that a service has even on a full node, so that other services cannot hide its canary.
+const RESERVED_EDGES: usize = 8;
 /// Per node.
 pub(crate) const MAX_SERVICES: usize = 50_000;
 
@@ -79,12 +83,19 @@ impl Sums {
     pub(crate) fn add(&mut self, traffic: ServiceTraffic, room: &mut usize) {
         for edge in traffic.edges {
             let key = (!edge.overflow).then_some((edge.caller, edge.route, edge.subset));
+            let mut reserve = usize::from(self.edges.series.len() < RESERVED_EDGES);
+            let room = if *room > 0 { &mut *room } else { &mut reserve };
             let sum = self.edges.entry(key, MAX_EDGES, room);
             sum.add(&edge.counts.unwrap_or_default());
         }
         for instance in traffic.instances {
             let key = Some(instance.id).filter(|id| !id.is_empty());
-            let sum = self.instances.entry(key, MAX_INSTANCES, room);
+            let max = if *room > KEPT_FROM_INSTANCES {
+                MAX_INSTANCES
+            } else {
+                0
+            };
+            let sum = self.instances.entry(key, max, room);
             sum.add(&instance.counts.unwrap_or_default());
         }
         for one in traffic.admissions {

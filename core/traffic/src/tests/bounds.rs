@@ -131,3 +131,26 @@ fn the_largest_history_is_shortened_first_and_becomes_incomplete() {
     assert_eq!(since("small"), INTERVAL);
     assert!(since("large") >= 10 * INTERVAL);
 }
+
+#[test]
+fn a_flood_neither_swells_the_batch_nor_hides_a_small_service() {
+    let mut world = World::new();
+    for service in 0..52 {
+        let service = format!("flood{service}");
+        let routes =
+            (0..2_000).map(|route| calls_to(&service, &format!("{route:128}"), counts(1, 0, 1)));
+        world.report(3 * world.reports, "flood", routes.collect());
+    }
+    world.report(
+        0,
+        "web",
+        vec![calls_to("orders", "canary", counts(1, 0, 1))],
+    );
+    let collector = &world.nodes[0].collector;
+    let batch = &collector.flush(world.now, Vec::new(), &[0], |_| vec![0])[&0];
+    assert!(prost::Message::encoded_len(batch) < 2 * crate::collector::MAX_BYTES);
+    let edges = || batch.services.iter().flat_map(|one| &one.edges);
+    let calls = edges().map(|edge| edge.counts.as_ref().unwrap().calls());
+    assert_eq!(calls.sum::<u64>(), 104_001);
+    assert!(edges().any(|edge| edge.route == "canary"));
+}

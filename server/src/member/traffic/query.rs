@@ -26,15 +26,20 @@ impl Traffic {
         mut query: TrafficQuery,
         is_visible: impl Fn(&ServiceKey) -> bool,
     ) -> Result<TrafficResponse, Error> {
+        let limit = Query::new(query.clone())?.limit();
         loop {
             let mut page = Box::pin(self.page(Query::new(query.clone())?)).await?;
             page.services.retain(|one| {
                 service_key(one.service.as_ref()).is_some_and(|key| is_visible(&key))
             });
+            let is_cut = page.services.len() > limit;
+            page.services.truncate(limit);
             match (page.services.last(), page.next.take()) {
-                (None, Some(next)) => query.after = Some(next),
+                // Hidden services are skipped in the largest pages, however small the requested one is.
+                (None, Some(next)) => (query.after, query.limit) = (Some(next), u32::MAX),
                 (last, next) => {
-                    page.next = next.and(last).and_then(|last| last.service.clone());
+                    let last = last.filter(|_| is_cut || next.is_some());
+                    page.next = last.and_then(|last| last.service.clone());
                     page.interval_ms = self.interval().as_millis() as u32;
                     return Ok(page);
                 }
