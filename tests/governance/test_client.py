@@ -39,6 +39,11 @@ def picked(client, service):
     return addresses
 
 
+def subscribers(server, service):
+    listed = json.loads(server.http("/v1/services")[1])["services"]
+    return sum(one["subscribers"] for one in listed if one["name"] == service)
+
+
 def is_admitted(client, service, caller):
     try:
         client.admit(service, caller=caller).release()
@@ -126,6 +131,20 @@ def test_the_backup_cluster_provides_the_policy_while_the_primary_is_down(server
         with quorate.Client(servers.address(), backup_endpoints=server.client, request_timeout=TIMEOUT) as client:
             assert not is_admitted(client, "backed", "crawler")
             assert picked(client, "backed") == {CANARY}
+
+
+def test_both_clusters_receive_the_reports(server, servers):
+    backup = servers.start("serve", "--traffic-interval", "100ms")
+    with quorate.Client(server.client, backup_endpoints=backup.client, request_timeout=TIMEOUT) as client:
+        _instances = register(client, "both")
+        until("the backup has the instances", lambda: CANARY in backup.http("/v1/services/both")[1])
+        until("the backup has a subscriber", lambda: picked(client, "both") and subscribers(backup, "both"))
+
+    def has_calls(one):
+        lines = one.http("/metrics")[1].splitlines()
+        return any('service_name="both"' in line and 'outcome="ok"' in line for line in lines)
+
+    until("both clusters count the calls", lambda: has_calls(server) and has_calls(backup))
 
 
 def test_a_short_lived_program_reports_at_close_under_the_name_of_its_first_registration(server):

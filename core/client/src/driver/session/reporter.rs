@@ -8,7 +8,7 @@ use quorate_proto::v1;
 use quorate_types::ServiceKey;
 
 use super::Shared;
-use crate::engine::session::governance::Governance;
+use crate::engine::session::pair::Sessions;
 use crate::traffic::report;
 
 /// Until a server names an interval. Counts are discarded this often, so that the first report is no spike.
@@ -37,9 +37,9 @@ impl Reporter {
         }
     }
 
-    /// Hands what is due to the session that takes reports.
-    pub(super) fn advance(&mut self, shared: &Shared, now: Instant, session: &mut Governance) {
-        let interval = session.report_interval();
+    /// Hands what is due to the sessions.
+    pub(super) fn advance(&mut self, shared: &Shared, now: Instant, sessions: &mut Sessions) {
+        let interval = sessions.reporting().report_interval();
         if let Some(interval) = interval.filter(|interval| *interval != self.interval) {
             // A random phase spreads the reports of clients that started together.
             self.interval = interval;
@@ -54,13 +54,13 @@ impl Reporter {
             // The phase stays, because servers count a report in the interval in which it arrives.
             let late = (now - self.next_report).as_nanos() % self.interval.as_nanos();
             self.next_report = now + self.interval - Duration::from_nanos(late as u64);
-            self.report(shared, session);
+            self.report(shared, sessions);
         }
         if self.next_demand.is_some_and(|due| due <= now) {
             let demand = demand(shared, now - self.last_demand);
             self.last_demand = now;
             self.next_demand = demand.as_ref().map(|_| now + demand_interval);
-            session.demand(demand);
+            sessions.reporting().demand(demand);
         }
     }
 
@@ -70,7 +70,7 @@ impl Reporter {
     }
 
     /// Reports everything that was counted since the last report, if anything was.
-    pub(super) fn report(&mut self, shared: &Shared, session: &mut Governance) {
+    pub(super) fn report(&mut self, shared: &Shared, sessions: &mut Sessions) {
         let (services, providers) = (shared.services(), shared.providers.load_full());
         let mut traffic: BTreeMap<&ServiceKey, v1::ServiceTraffic> = BTreeMap::new();
         for service in services.values() {
@@ -109,7 +109,7 @@ impl Reporter {
         if !services.is_empty() {
             self.reports += 1;
             let number = self.reports;
-            session.report(v1::TrafficReport { number, services });
+            sessions.report(v1::TrafficReport { number, services });
         }
     }
 }

@@ -108,7 +108,7 @@ impl Task {
                 () = closing.cancelled(), if !told_to_close => {
                     told_to_close = true;
                     let mut core = self.shared.core.lock();
-                    self.reporter.report(&self.shared, core.engine.reporting());
+                    self.reporter.report(&self.shared, &mut core.engine);
                     core.engine.close(now(), patience(self.close_within));
                     core.settle();
                 }
@@ -139,7 +139,7 @@ impl Task {
             // A health check's result reaches the backup's session here.
             core.settle();
             shared.govern(&mut core, now);
-            self.reporter.advance(&shared, now, core.engine.reporting());
+            self.reporter.advance(&shared, now, &mut core.engine);
             self.primary.send(&mut core.engine, now);
             if let Some(backup) = &mut self.backup {
                 backup.send(&mut core.engine, now);

@@ -1,4 +1,5 @@
-//! Policies come from both clusters. Traffic reports, ejections and quotas use one: the backup while the primary is down.
+//! Policies come from both clusters, and traffic reports go to both. Ejections and quotas use one: the backup while the
+//! primary is down.
 
 use std::time::Instant;
 
@@ -72,7 +73,15 @@ impl Sessions {
         decisions
     }
 
-    /// The session that takes traffic reports.
+    /// Either cluster may be the promoted one, whose rollouts and alerts need the reports.
+    pub(crate) fn report(&mut self, report: v1::TrafficReport) {
+        if let Some(backup) = &mut self.backup {
+            backup.session.governance.report(report.clone());
+        }
+        self.primary.governance.report(report);
+    }
+
+    /// The session that sets the report interval, and takes the demand for fleet limits.
     pub(crate) fn reporting(&mut self) -> &mut Governance {
         &mut self.session(self.reporting_site()).governance
     }
