@@ -53,7 +53,9 @@ def server(module_servers):
 
 
 def test_apply_keeps_the_text_and_makes_a_revision_only_of_a_change(server):
-    [created] = apply(server, split("a/web", 10), "--why", "first")["changes"]
+    outcome = apply(server, split("a/web", 10), "--why", "first")
+    [created] = outcome["changes"]
+    assert "has no instance" in outcome["previews"][0]["warnings"][0]
     assert server.quorate("policy", "get", "a/web").stdout == split("a/web", 10)
     [again] = apply(server, "\ufeff---\n" + split("a/web", 10).replace("\n", "\r\n"))["changes"]
     assert (again["change"], again["revision"]) == ("unchanged", created["revision"])
@@ -124,6 +126,7 @@ def test_a_dry_run_shows_the_shift_of_traffic_and_empty_routes(server):
     )
     with quorate.Client(server.client, caller="web") as client:
         client.discover("shifted")
+        until("the policy arrives", lambda: revision_at(client, "shifted") == current)
 
         def previewed():
             for _ in range(20):
@@ -176,6 +179,7 @@ def test_every_route_responds_as_openapi_describes(server):
     described = {(method, path) for path, item in reference["paths"].items() for method in item}
     assert tried == {(method, path) for method, path in described if "/polic" in path and method != "parameters"}
 
+    assert server.http("/v1/policies/described/rollback", '{"to": 1}')[0] == 400
     assert server.http("/v1/policies/other", split("described", 1), method="PUT")[0] == 400
     assert server.http("/v1/policies?if_revision=1", split("described", 1))[0] == 409
     assert server.http("/v1/policies", "#" * 100_000 + "\n")[0] == 400

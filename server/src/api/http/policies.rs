@@ -157,7 +157,9 @@ async fn delete(
     Known(caller): Known,
     Names(name): Names<String>,
     Asked(mut changing): Asked<Changing>,
+    Text(body): File,
 ) -> Response {
+    require_no_body(&body)?;
     let request = v1::DeletePolicyRequest {
         service: Some(key(&changing.namespace, &name)),
         options: changing.options()?,
@@ -170,13 +172,25 @@ async fn rollback(
     Known(caller): Known,
     Names(name): Names<String>,
     Asked(mut changing): Asked<Changing>,
+    Text(body): File,
 ) -> Response {
+    require_no_body(&body)?;
     let request = v1::RollbackPolicyRequest {
         service: Some(key(&changing.namespace, &name)),
         to_revision: changing.to.take().unwrap_or(0),
         options: changing.options()?,
     };
     changed(service.rollback_policy(&caller, request).await?)
+}
+
+/// Options in a body must not be ignored: a rollback would restore another revision than the intended one.
+fn require_no_body(body: &str) -> Result<(), HttpError> {
+    match body.trim() {
+        "" | "{}" => Ok(()),
+        _ => Err(HttpError::invalid(
+            "this route takes no body; give its options as query parameters, such as ?why=TEXT",
+        )),
+    }
 }
 
 fn changed(outcome: v1::PolicyChanges) -> Response {

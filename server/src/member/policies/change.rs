@@ -322,7 +322,9 @@ fn split_warning(
         Some(_) => {
             format!("{scope}: a rollout keeps {held}, until the route's targets or weights change")
         }
-        None => format!("{scope}: this change ends the rollout's split, which had {held}"),
+        None => format!(
+            "{scope}: this change drops the rollout's split ({held}), and aborts the rollout if it is still running"
+        ),
     })
 }
 

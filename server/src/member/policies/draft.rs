@@ -21,6 +21,11 @@ impl Draft {
         }
     }
 
+    /// The same policies without the changes.
+    pub(crate) fn stored(&self) -> Self {
+        Self::new(&self.catalog)
+    }
+
     /// A scope's current revision, which may be a deletion.
     pub(crate) fn current(&self, scope: &Scope) -> Option<PolicyRevision> {
         let changed = self.changed.get(scope).cloned();

@@ -97,6 +97,9 @@ fn explain(
         .into_iter()
         .map(|one| step(one.stage, one.text))
         .collect();
+    if *policy == Policy::default() {
+        steps.insert(0, step("route", "the service has no policy".to_owned()));
+    }
     let (admitted, verdict) = admission(policy, call.get_caller());
     steps.push(step("callers", verdict));
     for limit in policy
@@ -109,9 +112,9 @@ fn explain(
                 per_second,
                 fleet: true,
                 ..
-            } => format!("{per_second} calls per second in the whole fleet"),
+            } => format!("{} in the whole fleet", rate_text(per_second)),
             LimitKind::Rate { per_second, .. } => {
-                format!("{per_second} calls per second in each provider process")
+                format!("{} in each provider process", rate_text(per_second))
             }
             LimitKind::Concurrency(calls) => {
                 format!("{calls} concurrent calls in each provider process")
@@ -151,6 +154,15 @@ fn explain(
         destinations: destinations.collect(),
         admitted,
     }
+}
+
+/// A rate in the shortest period that has a whole call.
+fn rate_text(per_second: f64) -> String {
+    let mut periods = [(1.0, "s"), (60.0, "min"), (3_600.0, "h")].into_iter();
+    let (seconds, unit): (f64, &str) = periods
+        .find(|(seconds, _)| per_second * seconds > 0.999)
+        .unwrap_or((86_400.0, "d"));
+    format!("{}/{unit}", (per_second * seconds * 100.0).round() / 100.0)
 }
 
 /// Whether the caller lists let a caller in, and that as a sentence.

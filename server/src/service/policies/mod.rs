@@ -8,6 +8,7 @@ mod preview;
 mod read;
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use quorate_auth::{ServiceRight, all_services};
 use quorate_policy::Scope;
@@ -26,6 +27,9 @@ use crate::status::from_error;
 use crate::version;
 
 pub(crate) use crate::member::policies::file::MAX_FILE_BYTES as MAX_POLICY_FILE_BYTES;
+
+/// How long the response to a change that is made waits for its preview.
+const PREVIEW_TIMEOUT: Duration = Duration::from_secs(2);
 
 impl Service {
     pub(crate) async fn apply_policy(
@@ -129,11 +133,10 @@ async fn change(
         for scope in &scopes {
             require_discover(user, scope).map_err(from_error)?;
         }
-        let catalog = admin.member.catalog();
-        let planned = plan(catalog.clone()).await?;
+        let planned = plan(admin.member.catalog()).await?;
         let mut outcome = planned.outcome;
         if wants_preview {
-            preview::add(admin, [Draft::new(&catalog), planned.after], &mut outcome).await?;
+            preview::add(admin, planned.after, true, &mut outcome).await?;
         }
         return Ok(outcome);
     }
@@ -148,9 +151,21 @@ async fn change(
         .await?;
     let amend = |catalog| {
         let planned = plan(catalog);
-        async move { planned.await.map(|plan| (plan.amendment, plan.outcome)) }
+        async move {
+            planned
+                .await
+                .map(|plan| (plan.amendment, (plan.outcome, plan.after)))
+        }
     };
-    admin.amend_all(user, scopes, amend).await
+    let (mut outcome, after) = admin.amend_all(user, scopes, amend).await?;
+    if wants_preview {
+        // The change is made, so a failure of the preview must not look like its failure.
+        let mut previewed = outcome.clone();
+        let adding = preview::add(admin, after, false, &mut previewed);
+        drop(tokio::time::timeout(PREVIEW_TIMEOUT, adding).await);
+        outcome.previews = previewed.previews;
+    }
+    Ok(outcome)
 }
 
 /// Validates a file against the stored defaults. With `only`, it must be one document for that scope.

@@ -24,9 +24,11 @@ const MAX_PREVIEWS: usize = 100;
 /// Adds a preview for each changed service, and for those with traffic in a namespace whose defaults change.
 pub(super) async fn add(
     admin: &Admin,
-    drafts: [Draft; 2],
+    after: Draft,
+    is_dry_run: bool,
     outcome: &mut v1::PolicyChanges,
 ) -> Result<(), Status> {
+    let drafts = [after.stored(), after];
     let changed = outcome
         .changes
         .iter()
@@ -81,7 +83,13 @@ pub(super) async fn add(
                 policy_of(&drafts[0], &scope)?,
                 policy_of(&drafts[1], &scope)?,
             );
-            Ok(estimate(service, [&before, &after], instances, statistics))
+            Ok(estimate(
+                service,
+                [&before, &after],
+                instances,
+                statistics,
+                is_dry_run,
+            ))
         });
         previews.collect()
     })
@@ -134,6 +142,7 @@ fn estimate(
     [before, after]: [&Policy; 2],
     instances: &[Instance],
     statistics: &v1::ServiceStatistics,
+    is_dry_run: bool,
 ) -> v1::PolicyPreview {
     let ejected: Vec<String> = statistics
         .ejections
@@ -141,12 +150,15 @@ fn estimate(
         .map(|one| one.id.clone())
         .collect();
     let (mut rates, mut warnings) = (BTreeMap::<(String, String), [f64; 2]>::new(), Vec::new());
+    if instances.is_empty() {
+        warnings.push("the service has no instance; check its name and namespace".to_owned());
+    }
     let has_traffic = !statistics.rows.is_empty();
     let mut shares = BTreeMap::new();
     for route in &after.routes {
         let found = shares_of(service, after, route, instances, &ejected);
         warnings.extend(emptiness(&route.name, &found));
-        if has_traffic && has_new_condition(route, before) {
+        if is_dry_run && has_traffic && has_new_condition(route, before) {
             warnings.push(format!(
                 "route {} has a new condition on method, path or labels; reports lack these, so the calls that it \
                  would gain or lose are not estimated",

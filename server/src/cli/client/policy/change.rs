@@ -57,7 +57,7 @@ impl Options {
         let options = v1::PolicyChangeOptions {
             if_revision: self.if_revision,
             dry_run: self.dry_run,
-            preview: self.dry_run,
+            preview: true,
             force: self.force,
             signature: Some(self.signing.into()),
         };
@@ -235,7 +235,15 @@ impl Report {
                 print(connection, &self.describe(change))?;
             }
             for preview in &outcome.previews {
-                print_preview(connection, preview)?;
+                if self.is_dry_run {
+                    print_preview(connection, preview)?;
+                } else {
+                    let name = name(preview.service.as_ref());
+                    preview
+                        .warnings
+                        .iter()
+                        .for_each(|warning| warn(format!("{name}: {warning}")));
+                }
             }
             outcome.warnings.iter().for_each(warn);
         }
