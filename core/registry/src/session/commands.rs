@@ -90,7 +90,6 @@ impl Session {
             Some(Command::Unsubscribe(unsubscribe)) => self.unsubscribe(&held, &unsubscribe),
             Some(Command::Identify(identity)) => self.identify(&identity),
             Some(Command::WatchPolicy(watch)) => self.watch_policy(&held, &watch),
-            Some(Command::UnwatchPolicy(unwatch)) => self.unwatch_policy(&held, &unwatch),
             Some(Command::ConfirmPolicy(confirm)) => self.confirm_policy(&confirm),
             Some(Command::Traffic(report)) => {
                 drop(held);

@@ -98,17 +98,6 @@ impl Session {
         Ok(v1::SessionAck::default())
     }
 
-    pub(super) fn unwatch_policy(
-        &self,
-        held: &Held,
-        unwatch: &v1::SessionUnwatchPolicy,
-    ) -> Result<v1::SessionAck, Error> {
-        let key = Arc::new(convert::service_key(unwatch.service.as_ref())?);
-        self.watched.lock().remove(&key);
-        self.update_roles(held, &key);
-        Ok(v1::SessionAck::default())
-    }
-
     pub(super) fn confirm_policy(
         &self,
         confirm: &v1::SessionConfirmPolicy,

@@ -164,7 +164,6 @@ fn session_commands() -> Vec<(&'static str, Rule, Command)> {
         ("deregister", Rule::User, Command::Deregister(message!(v1::SessionDeregister { service: service("web"), id: "i" }))),
         ("unsubscribe", Rule::User, Command::Unsubscribe(message!(v1::SessionUnsubscribe { service: service("web") }))),
         ("identify", Rule::User, Command::Identify(Default::default())),
-        ("unwatch_policy", Rule::User, Command::UnwatchPolicy(message!(v1::SessionUnwatchPolicy { service: service("web") }))),
         ("confirm_policy", Rule::User, Command::ConfirmPolicy(message!(v1::SessionConfirmPolicy { service: service("web") }))),
         // These are cut down to the services that the user has a right to.
         ("traffic", Rule::User, Command::Traffic(Default::default())),
