@@ -6,7 +6,7 @@ import jsonschema
 import pytest
 import quorate
 from canary import FAST, Service, apply, cli, leader_of, shown
-from servers import until
+from servers import QUORATE, run, until
 from webhook import Webhook
 
 ROLLED_BACK, PAUSED, TIMED_OUT, NOT_FOUND = 11, 12, 8, 6
@@ -183,3 +183,13 @@ def test_a_canary_with_an_ejected_instance_is_rolled_back_although_stable_fails_
         return status["state"] == "rolled_back" and status["reason"]
 
     assert "127.0.0.1:2 was ejected" in until("it is rolled back", call_and_look)
+
+
+def test_a_promoted_standby_can_abort_the_split_that_it_copied(servers):
+    primary, standby = (servers.start("serve") for _ in range(2))
+    with Service([primary], "shop") as service:
+        apply(primary, service.document())
+        service.rollout("start")
+    run(QUORATE, "mirror", "--from", primary.client, "--to", standby.client, "--once")
+    cli(standby, "standby", "promote")
+    assert shown(standby, "rollout", "abort", "shop")["percent"] == 0

@@ -103,7 +103,7 @@ pub fn release(rollout: &Rollout, now_ms: u64) -> Rollout {
     let mut rollout = rollout.clone();
     rollout.percent = None;
     let reason =
-        "the policy was deleted, or the route's targets or their subsets changed".to_owned();
+        "the route's targets, weights or subsets changed, or the policy was deleted or forced; see 'quorate policy history'".to_owned();
     if is_active(&rollout) {
         enter(&mut rollout, RolloutState::Aborted, reason, now_ms);
     } else {

@@ -134,7 +134,25 @@ fn changed(
         let why = "this cluster is a standby; change the rollout at the primary, or see 'quorate standby promote'";
         return Err(Error::new(ErrorCode::FailedPrecondition, why));
     }
-    let current = rollouts::get(catalog, service, signature.at_ms);
+    let mut current = rollouts::get(catalog, service, signature.at_ms);
+    // A mirror copies a split but not its rollout. After a failover, it must still be possible to abort.
+    if action == RolloutAction::Abort
+        && current.as_ref().is_none_or(|known| known.percent.is_none())
+        && let Some(split) = policies::split(catalog, service)
+    {
+        current = Some(Rollout {
+            service: Some(service.into()),
+            number: current.map_or(0, |known| known.number) + 1,
+            percent: Some(split.percent),
+            plan: Some(v1::RolloutPlan {
+                route: split.route,
+                subset: split.subset,
+                steps: vec![split.percent],
+                ..Default::default()
+            }),
+            ..Default::default()
+        });
+    }
     if action != RolloutAction::Start {
         return quorate_rollout::act(
             &current.ok_or_else(|| no_rollout(service))?,
