@@ -53,7 +53,7 @@ help: ## List the targets
 	@grep -hE '^[a-z0-9-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 20
 
 # With -j, npm downloads while cargo compiles.
-demo: ## Run discovery, a lock and an election in four languages, then kill processes and check the recovery
+demo: ## Run discovery, a lock and an election in four languages, kill processes, and roll out canaries
 	@$(MAKE) -s -j2 PROFILE=$(PROFILE) server candidate node c $(VENV)/quorate-installed-$(PROFILE)
 	$(STEP) "Compiling the demo's C program"
 	@$(CC_QUORATE) -o $(C_PREFIX)/bin/locker tests/demo/locker.c -lquorate

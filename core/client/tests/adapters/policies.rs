@@ -51,7 +51,7 @@ impl Governed {
         let policy = ServicePolicy {
             revision: self.revision,
             changed_at_ms: self.revision,
-            policy: Policy::from_json(&document).unwrap(),
+            policy: Policy::from_json(&document).unwrap().into(),
             document: document.into(),
         };
         let scope = Scope::Service(ServiceKey::new("", "web").unwrap());
