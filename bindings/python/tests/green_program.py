@@ -18,6 +18,7 @@ else:
     monkey.patch_all(thread=LIBRARY != "gevent-without-threads")
 
 import contextlib
+import itertools
 import logging
 import os
 import signal
@@ -25,6 +26,7 @@ import socket
 import threading
 
 import quorate
+from greenlet import getcurrent
 
 client = quorate.Client(SERVER, request_timeout=30)
 
@@ -148,6 +150,28 @@ def signal_handler():
     watch = client.watch(NAME, start_revision=client.put(NAME, "").revision + 1)
     print("waiting", flush=True)
     assert next(watch).events[0].kv.value == b"signalled"
+
+
+def nested_calls():
+    """Like a signal handler, makes a call at each line of another call's wait, one line at a time."""
+    caller = getcurrent()
+
+    def interrupt_at(number):
+        lines = itertools.count()
+
+        def trace(frame, event, _):
+            if not frame.f_code.co_filename.endswith("_green.py"):
+                return None
+            if event == "line" and getcurrent() is caller and next(lines) == number:
+                client.get(NAME)
+            return trace
+
+        sys.settrace(trace)
+        client.put(NAME, "outer")
+        sys.settrace(None)
+        return next(lines) > number
+
+    assert sum(1 for _ in itertools.takewhile(interrupt_at, itertools.count())) > 10
 
 
 globals()[FUNCTION]()

@@ -58,12 +58,12 @@ class Hub(ABC):
     def wait(self, operation: _quorate.Operation[T]) -> T:
         """Yields until the operation is done. A ``Timeout`` or ``kill`` cancels it."""
         key = os.getpid(), self._hub
-        waiters = _waiters.get(key)
-        if waiters is None:
-            waiters = _waiters[key] = _Waiters(self)
         ticket = next(_tickets)
+        wake, wait = self.event()
+        waiters = _waiters.get(key)
         try:
-            waiters.wake[ticket], wait = self.event()
+            if waiters is None or not waiters.join(ticket, wake):
+                waiters = _waiters[key] = _Waiters(self, key, {ticket: wake})
             operation.start(waiters.completions, ticket)
             wait()
             # Taken only now, so that a cancelled wait neither loses an item nor keeps a lock.
@@ -73,19 +73,43 @@ class Hub(ABC):
                 operation.cancel()
             raise
         finally:
-            waiters.wake.pop(ticket, None)
-            if not waiters.wake:
-                del _waiters[key]
-                waiters.close()
+            if waiters is not None:
+                waiters.leave(ticket)
 
 
 class _Waiters:
-    """The waiting greenlets of one hub. They share a descriptor, which is closed with the last."""
+    """The waiting greenlets of one hub. They share a descriptor, which is closed with the last.
 
-    def __init__(self, hub: Hub) -> None:
+    A signal handler can make a call of its own between any two lines here.
+    """
+
+    def __init__(self, hub: Hub, key: tuple[int, object], wake: dict[int, Callback]) -> None:
         self.completions = _quorate.Completions()
-        self.wake: dict[int, Callback] = {}
-        self.close = hub.add_reader(self.completions.fileno(), self._deliver)
+        self.wake = wake
+        self._key = key
+        self._is_retired = False
+        # An iterator, so that it is called once.
+        self._close = iter([hub.add_reader(self.completions.fileno(), self._deliver)])
+
+    def join(self, ticket: int, wake: Callback) -> bool:
+        """False if the descriptor is closed or about to be."""
+        self.wake[ticket] = wake
+        if self._is_retired:
+            self.leave(ticket)
+            return False
+        return True
+
+    def leave(self, ticket: int) -> None:
+        self.wake.pop(ticket, None)
+        if self.wake:
+            return
+        self._is_retired = True
+        if _waiters.get(self._key) is self:
+            _waiters.pop(self._key, None)
+        # A greenlet that has joined meanwhile closes it later.
+        if not self.wake:
+            for close in self._close:
+                close()
 
     def _deliver(self) -> None:
         try:
