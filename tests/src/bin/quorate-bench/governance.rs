@@ -86,19 +86,21 @@ pub(crate) async fn of_a_fleet(binary: &Path) -> Result<()> {
         .try_collect()
         .await?;
 
+    // The first `policy` call of a client sends a command, which must not count.
+    until_in_force(&clients, 0).await?;
     let mut times = Vec::new();
     for canary in 1..=CHANGES {
         // The confirmations of the previous change arrive meanwhile.
-        sleep(Duration::from_secs(2)).await;
-        let begin = Instant::now();
+        sleep(Duration::from_secs(4)).await;
+        let (begin, before) = (Instant::now(), server.usage()?.cpu);
         let revision = apply(&server, split(SERVICES[0], canary)).await?;
         timeout(PATIENCE, until_in_force(&clients, revision)).await??;
-        times.push(begin.elapsed());
+        times.push((begin.elapsed(), server.usage()?.cpu - before));
     }
     times.sort_unstable();
-    let (median, longest) = (times[times.len() / 2], times[times.len() - 1]);
+    let ((median, cpu), (longest, _)) = (times[times.len() / 2], times[times.len() - 1]);
     println!(
-        "  a change is in force at all after {median:.0?} (median of {CHANGES}; at most {longest:.0?})"
+        "  a change is in force at all after {median:.2?}, with {cpu:.2?} of server CPU (median of {CHANGES}; at most {longest:.2?})"
     );
 
     sleep(Duration::from_secs(2)).await;
