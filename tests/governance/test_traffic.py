@@ -5,7 +5,6 @@ import json
 import os
 import pty
 import re
-import signal
 import subprocess
 import time
 
@@ -132,7 +131,7 @@ def test_top_prints_once_into_a_pipe_and_refreshes_on_a_terminal(cluster, shop):
             assert output.readline().startswith(b"\x1b[H\x1b[JCalls of the last")
             assert any(line.startswith(b"shop/orders") for line in output)
         finally:
-            process.send_signal(signal.SIGINT)
+            process.kill()
 
 
 @pytest.mark.parametrize(

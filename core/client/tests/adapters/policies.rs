@@ -96,7 +96,7 @@ impl Governed {
         let http = reqwest::Client::builder().no_proxy().build().unwrap();
         let request = http.request(method.parse().unwrap(), format!("http://web{path}"));
         let caller = Caller::new(self.caller.clone(), http);
-        let response = soon(caller.send(request.build()?)).await?;
+        let response = soon(Box::pin(caller.send(request.build()?))).await?;
         Ok((response.status().as_u16(), response.text().await?))
     }
 
