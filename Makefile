@@ -147,7 +147,7 @@ lint-c: $(VENV)/created
 .PHONY: test-stored test-etcd test-governance upgrade-test chaos simulation
 
 test-rust: ## Run the unit, property, process and end-to-end tests in Rust
-	$(CARGO_TEST) $(RUST)
+	MAKEFLAGS= $(CARGO_TEST) $(RUST)
 
 test-python: debug python ## Test the Python SDK against a real server
 	$(VENV_PYTHON) -m mypy.stubtest quorate._quorate

@@ -39,7 +39,11 @@ fn uses(layer: &str, names: &str) -> Vec<String> {
     for path in sources(&server.join(layer)) {
         let source = std::fs::read_to_string(&path).unwrap();
         for (number, line) in (1..).zip(source.lines()) {
-            if identifiers(line).any(|used| names.split(' ').any(|name| name == used)) {
+            // These enum variants are not the service layer's types.
+            let code = line
+                .replace("Scope::Service", "")
+                .replace("Role::Caller", "");
+            if identifiers(&code).any(|used| names.split(' ').any(|name| name == used)) {
                 found.push(format!("{}:{number}: {line}", path.display()));
             }
         }
