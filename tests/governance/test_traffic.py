@@ -221,7 +221,6 @@ def test_history_and_a_fleet_limit_survive_the_loss_of_each_member(servers, conn
         return 180 < admitted / elapsed < 220
 
     until("the calls arrive", lambda: has_history(members[0]))
-    until("the limit holds", lambda: holds(providers))
     members[0].kill()
     members[1].kill()
     until("the last member has the history", lambda: has_history(members[2]))
@@ -231,6 +230,8 @@ def test_history_and_a_fleet_limit_survive_the_loss_of_each_member(servers, conn
     size = re.compile(r"^quorate_traffic_history_bytes [1-9]", re.MULTILINE)
     for member in members[:2]:
         until("a member has fetched the history", lambda member=member: size.search(member.http("/metrics")[1]))
+    # Only now: refusals add to the history too, and would pass for a fetched one.
+    until("the limit holds", lambda: holds(providers))
     members[2].kill()
     until("the restarted members have the history", lambda: has_history(members[0]))
     until("the only busy provider gets the whole limit", lambda: holds(providers[1:2]))
