@@ -23,6 +23,7 @@
 //! - `version`: the cluster version, which gates new commands and formats;
 //! - `executor`: proposes requests that arrive together as one batch;
 //! - `status`, `failure`, `logging`: gRPC errors, exit codes and logs; `printable`: escapes the text in them;
+//! - `readable`: times, durations and sizes as people read them;
 //! - `address`: recognizes addresses that other machines cannot reach.
 
 mod address;
@@ -48,6 +49,7 @@ mod peers;
 mod policy_json;
 mod printable;
 mod probe;
+mod readable;
 mod receivers;
 mod request_metrics;
 mod serve;

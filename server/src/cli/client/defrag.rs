@@ -8,10 +8,10 @@ use serde_json::Value;
 
 use super::output::Printer;
 use super::reach::{Channel, connect};
-use super::readable::size;
 use super::survey::{file_bytes, member_statuses};
 use super::{Connection, Ending, progress};
 use crate::failure::Exit;
+use crate::readable::size;
 
 pub(super) const EXAMPLES: &str = "\
 Examples:

@@ -11,10 +11,10 @@ use quorate_types::input;
 use serde_json::Value;
 
 use super::output::bytes;
-use super::readable::lease_id;
 use super::scan::Scan;
 use super::{Context, Ending};
 use crate::failure::{Exit, Failure, warn};
+use crate::readable::lease_id;
 
 pub(super) const EXAMPLES: &str = "\
 Examples:

@@ -27,7 +27,6 @@ mod persistent;
 mod policy;
 mod progress;
 mod reach;
-mod readable;
 mod register;
 mod registry_calls;
 mod resize;

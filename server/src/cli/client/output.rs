@@ -6,9 +6,9 @@ use clap::{Args, ValueEnum};
 use comfy_table::{Table, presets};
 use serde_json::{Map, Value};
 
-use super::readable::Column;
 use crate::failure::{Exit, Failure};
 use crate::printable::printable;
+use crate::readable::Column;
 
 /// The characters that are shown of a table's cell or a line's field.
 const MAX_CELL: usize = 1024;

@@ -7,9 +7,9 @@ use std::time::Duration;
 use rustix::termios::tcgetwinsize;
 use tokio::time::{Instant, sleep_until};
 
-use super::readable::duration;
 use crate::failure::MAX_MESSAGE;
 use crate::printable::printable;
+use crate::readable::duration;
 
 const ERASE_LINE: &str = "\r\x1b[K";
 

@@ -15,8 +15,9 @@ use serde_json::Value;
 use super::admin::{Signing, once, query, service_key};
 use super::auth::warn_if_filtered;
 use super::output::{Format, Printer};
-use super::{Connection, Ending, progress, readable, seconds};
+use super::{Connection, Ending, progress, seconds};
 use crate::failure::{Exit, Failure};
+use crate::readable;
 
 pub(super) const EXAMPLES: &str = "\
 Examples:

@@ -10,9 +10,9 @@ use serde_json::Value;
 
 use super::admin::{Signing, answer, reach};
 use super::output::Printer;
-use super::readable::duration;
 use super::{Connection, Ending, member, progress, seconds_or_zero};
 use crate::failure::{Exit, Failure};
+use crate::readable::duration;
 
 pub(super) const EXAMPLES: &str = "\
 Examples:

@@ -4,12 +4,12 @@ use quorate::ServerStatus;
 use serde_json::{Value, json};
 
 use super::output::Format;
-use super::readable::size;
 use super::survey::{ClusterView, Direct, MemberView, Survey, file_bytes, survey};
 use super::{Context, Ending, Nothing};
 use crate::failure::{Exit, MAX_MESSAGE};
 use crate::member::quota::{QUOTA_ADVICE, is_near_quota};
 use crate::printable::printable;
+use crate::readable::size;
 
 pub(super) const EXAMPLES: &str = "\
 Examples:

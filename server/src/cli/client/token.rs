@@ -12,12 +12,12 @@ use serde_json::{Value, json};
 use super::admin::answer;
 use super::cert::{call, reach};
 use super::output::{Format, Printer};
-use super::readable::duration;
 use super::{Connection, Ending, seconds};
 use crate::address;
 use crate::authority::JoinToken;
 use crate::config::{PeerUrl, Role};
 use crate::failure::warn;
+use crate::readable::duration;
 
 pub(super) const EXAMPLES: &str = "\
 Examples:

@@ -12,11 +12,11 @@ use quorate_proto::v1::{
 use serde_json::Value;
 
 use super::output::Printer;
-use super::readable::duration;
 use super::registry_calls::{OUT_OF_SERVICE, PENDING, explain};
 use super::{Connection, Ending};
 use crate::failure::{Exit, Failure};
 use crate::member::catalog::{effect_text, target_text};
+use crate::readable::duration;
 
 pub(super) const EXAMPLES: &str = "\
 Examples:

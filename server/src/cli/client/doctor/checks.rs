@@ -5,10 +5,10 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use super::super::readable::{duration, size};
 use super::super::survey::{ClusterView, MemberView, authority};
 use super::security;
 use crate::member::quota::{DISK_RESERVE, QUOTA_ADVICE, is_near_quota};
+use crate::readable::{duration, size};
 use crate::{address, voters};
 
 /// Every write waits for an fsync on a majority, so the median bounds the latency of all writes.

@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use quorate_proto::v1::{CertificateStatus, ListenerStatus, MemberReport};
 
-use super::super::readable::duration;
 use super::super::survey::{ClusterView, MemberView};
 use super::checks::{Finding, error, warning};
+use crate::readable::duration;
 
 const DAY: i64 = 24 * 3600;
 const CERTIFICATE_NOTICE: i64 = 30 * DAY;

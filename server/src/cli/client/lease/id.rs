@@ -3,8 +3,8 @@
 use quorate_types::input;
 
 use super::super::Context;
-use super::super::readable::lease_id;
 use crate::failure::{Exit, Failure};
+use crate::readable::lease_id;
 
 /// Generated IDs are longer than this. Shorter ones were chosen by a program, so both readings may well be in use.
 const SHORT: usize = 10;

@@ -24,9 +24,9 @@ pub(super) use self::id::LeaseId;
 use super::command::Signals;
 use super::output::{Format, bytes};
 use super::reach::{Channel, first};
-use super::readable::{duration, lease_id};
 use super::{Context, Ending, failure, seconds};
 use crate::failure::{Exit, Failure, warn};
+use crate::readable::{duration, lease_id};
 
 pub(super) const EXAMPLES: &str = "\
 Examples:

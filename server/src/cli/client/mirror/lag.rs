@@ -14,8 +14,8 @@ use quorate_proto::v1::MirrorReport;
 use tokio::net::TcpListener;
 use tokio::time::Instant;
 
-use crate::cli::client::readable::duration;
 use crate::failure::{Exit, Failure, warn};
+use crate::readable::duration;
 
 /// With more, the lag of a destination that is far behind is overestimated until it has caught up.
 const MAX_SAMPLES: usize = 4096;

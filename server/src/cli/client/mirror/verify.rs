@@ -18,9 +18,9 @@ use super::to_etcd::{POSITION_KEY, Position};
 use super::{counted, policies, registry};
 use crate::cli::client::output::{Format, Printer, bytes};
 use crate::cli::client::progress;
-use crate::cli::client::readable::lease_id;
 use crate::failure::Exit;
 use crate::member::catalog::{effect_text, target_text};
+use crate::readable::lease_id;
 
 /// How long a running mirror may take to make progress, or to mirror a lease.
 const SETTLE_TIMEOUT: Duration = Duration::from_secs(3);

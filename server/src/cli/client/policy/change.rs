@@ -13,11 +13,11 @@ use super::status::{self, Waiting};
 use super::{client, file_name, name, print, print_problems, read, read_file, revision, scope};
 use crate::cli::client::admin::{Signing, answer, reach_channel};
 use crate::cli::client::output::{Format, Printer};
-use crate::cli::client::readable::duration;
 use crate::cli::client::{Connection, Ending};
 use crate::failure::{Exit, Failure, warn};
 use crate::member::policies::{field_changes, key_of};
 use crate::policy_json;
+use crate::readable::duration;
 
 #[derive(Args, Debug)]
 pub(super) struct Options {

@@ -12,11 +12,11 @@ use tokio::time::Instant;
 use super::{client, name, print};
 use crate::cli::client::admin::query;
 use crate::cli::client::output::{Format, Printer};
-use crate::cli::client::readable::duration;
 use crate::cli::client::{Connection, Ending, progress, seconds};
 use crate::failure::{Exit, Failure};
 use crate::member::policies::DEFAULTS;
 use crate::policy_json;
+use crate::readable::duration;
 
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(30);
 const FIRST_POLL: Duration = Duration::from_millis(25);

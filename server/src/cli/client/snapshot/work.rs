@@ -9,10 +9,10 @@ use quorate_store::snapshot::{HashCheck, Progress, SnapshotSummary, inspect_snap
 use rustix::process::Signal;
 
 use super::super::command::Signals;
-use super::super::readable::size;
 use super::super::{Ending, progress};
 use super::failure;
 use crate::failure::{Exit, Failure};
+use crate::readable::size;
 
 /// Such as `saving: 40% of 2GiB`.
 pub(super) fn describe(action: &str, progress: Option<Progress>) -> String {

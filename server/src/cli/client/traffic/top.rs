@@ -12,10 +12,10 @@ use serde_json::Value;
 use super::{Scope, fetch, print_json};
 use crate::cli::client::auth::warn_if_filtered;
 use crate::cli::client::output::{Format, Printer, table};
-use crate::cli::client::readable::duration;
 use crate::cli::client::{Connection, Ending, failure};
 use crate::failure::{Failure, MAX_MESSAGE, warn};
 use crate::printable::printable;
+use crate::readable::duration;
 
 pub(crate) const EXAMPLES: &str = "\
 Examples:

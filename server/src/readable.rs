@@ -13,13 +13,13 @@ use serde_json::Value;
 /// | `interval_ms`, `ttl_seconds`, `seconds_ago` | `INTERVAL`, `TTL`, `AGE` | `1m30s` |
 /// | `bytes`, `bytes_before`, `quota_bytes` | `SIZE`, `SIZE BEFORE`, `QUOTA` | `1.5MiB` |
 /// | `lease` | `LEASE` | `694d7a1b2c3d4e5f` |
-pub(super) struct Column {
-    pub(super) heading: String,
+pub(crate) struct Column {
+    pub(crate) heading: String,
     format: fn(&Value) -> Option<String>,
 }
 
 impl Column {
-    pub(super) fn named(name: &str) -> Self {
+    pub(crate) fn named(name: &str) -> Self {
         let new = |heading: &str, format| Self {
             heading: heading.to_uppercase().replace('_', " "),
             format,
@@ -50,7 +50,7 @@ impl Column {
     }
 
     /// The value in this column's unit, or `None` if there is no unit or the value is not such a number.
-    pub(super) fn readable(&self, value: &Value) -> Option<String> {
+    pub(crate) fn readable(&self, value: &Value) -> Option<String> {
         (self.format)(value)
     }
 }
@@ -60,13 +60,13 @@ fn seconds_as_text(seconds: f64) -> Option<String> {
 }
 
 /// Unix time in milliseconds as an RFC 3339 date in UTC, or `None` if it is out of range.
-pub(super) fn time(millis: i64) -> Option<String> {
+pub(crate) fn time(millis: i64) -> Option<String> {
     let time = DateTime::from_timestamp_millis(millis)?;
     Some(time.to_rfc3339_opts(SecondsFormat::Millis, true))
 }
 
 /// A duration in its two largest units, spelt as flags accept it: `0.4ms`, `250ms`, `1.5s`, `1m30s`, `3d4h`.
-pub(super) fn duration(duration: Duration) -> String {
+pub(crate) fn duration(duration: Duration) -> String {
     let seconds = duration.as_secs_f64();
     let rounded = seconds.round() as u64;
     let two = |large: u64, large_unit: char, small: u64, small_unit: char| {
@@ -87,7 +87,7 @@ pub(super) fn duration(duration: Duration) -> String {
 }
 
 /// A size in powers of 1024, spelt as flags accept it: `512B`, `1.5MiB`, `8GiB`.
-pub(super) fn size(bytes: u64) -> String {
+pub(crate) fn size(bytes: u64) -> String {
     let (mut number, mut unit) = (bytes as f64, "B");
     for larger in ["KiB", "MiB", "GiB", "TiB"] {
         if number >= 1023.5 {
@@ -98,7 +98,7 @@ pub(super) fn size(bytes: u64) -> String {
 }
 
 /// A lease ID as etcdctl prints it.
-pub(super) fn lease_id(id: i64) -> String {
+pub(crate) fn lease_id(id: i64) -> String {
     match id {
         ..0 => format!("-{:015x}", id.unsigned_abs()),
         _ => format!("{id:016x}"),
