@@ -49,6 +49,7 @@ impl Plane {
                 Body::Follow(follow) => Answer::Followed(self.feed(from, &follow)),
                 Body::List(request) => Answer::List(self.list_here(&request).ok()?),
                 Body::Explain(request) => Answer::Explain(self.explain_here(&request).ok()?),
+                Body::Inspect(_) | Body::Preview(_) => return None,
             })
         });
         v1::RegistryAnswer {

@@ -156,7 +156,7 @@ impl Replicator {
                 }
                 plane.learnt.notify_waiters();
             }
-            Answer::List(_) | Answer::Explain(_) => {
+            Answer::List(_) | Answer::Explain(_) | Answer::Inspected(_) | Answer::Previewed(_) => {
                 if let Some(asker) = plane
                     .relay
                     .line(member)
