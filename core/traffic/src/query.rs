@@ -341,6 +341,7 @@ impl Selection {
                 counts: Some(row.counts),
                 subscribers: row.subscribers,
                 series: row.series,
+                ..TrafficRow::default()
             }
         }));
         statistics.rows.sort_by(|a, b| place(a).cmp(&place(b)));
@@ -367,5 +368,6 @@ fn point(frame: &Frame, counts: &TrafficCounts) -> TrafficPoint {
         p50_us: micros(counts.quantile(0.5)),
         p90_us: micros(counts.quantile(0.9)),
         p99_us: micros(counts.quantile(0.99)),
+        refused: 0,
     }
 }

@@ -117,13 +117,7 @@ impl Replica {
         };
         let demands = batch.demands.into_iter();
         let demands = demands.filter(|one| service_key(one.service.as_ref()).is_some_and(divides));
-        let ejections = self.ejections.services().filter(|key| is_primary(key));
-        let ejections = ejections.map(|key| FleetEjections {
-            service: Some(traffic_name(key)),
-            instances: self.ejections.of(key, now),
-        });
         TrafficDecisions {
-            ejections: ejections.collect(),
             shares: demands.filter_map(|one| self.quotas.divide(one)).collect(),
         }
     }
@@ -144,6 +138,17 @@ impl Replica {
     /// Begins a new interval of evidence, after the reviews.
     pub fn age_evidence(&mut self) {
         self.evidence.age();
+    }
+
+    /// The lists that the other nodes should [`adopt`](Self::adopt): of the services for which this node `is_primary`.
+    #[must_use]
+    pub fn decided(&self, is_primary: impl Fn(&ServiceKey) -> bool) -> Vec<FleetEjections> {
+        let services = self.ejections.services().filter(|key| is_primary(key));
+        let lists = services.map(|key| FleetEjections {
+            service: Some(traffic_name(key)),
+            instances: self.ejections(key),
+        });
+        lists.collect()
     }
 
     /// Copies the ejections that another node has decided, for the services of which `it_is_primary`.

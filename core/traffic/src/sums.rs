@@ -118,6 +118,7 @@ impl Sums {
                 counts: Some(counts),
                 caller,
                 overflow,
+                untrusted: false,
             }
         });
         let instances = self.instances.take().map(|(id, counts)| InstanceTraffic {
@@ -141,6 +142,7 @@ impl Sums {
             edges: edges.collect(),
             instances: instances.collect(),
             admissions: admissions.collect(),
+            admitted: 0,
         }
     }
 

@@ -10,7 +10,6 @@ use quorate_proto::v1::{DiscoverRequest, TrafficBatch, TrafficFetch, TrafficSubs
 use quorate_raft::{PeerAnswer, PeerRequest};
 use quorate_registry::Registry;
 use quorate_traffic::{Replica, traffic_name};
-use quorate_types::ServiceKey;
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
@@ -38,12 +37,18 @@ pub(crate) async fn exchange(traffic: Traffic, registry: Registry) {
         }
         let local = registry.clone();
         let batches = traffic.blocking(move |traffic| {
-            announce(traffic, &local, begins_interval);
+            traffic.announce(begins_interval);
             let nodes = traffic.update_slots();
             let subscribers = begins_interval.then(|| subscribers(&local));
             let subscribers = subscribers.unwrap_or_default();
             let collector = traffic.collector();
-            collector.flush(now_ms(), subscribers, &nodes, |slot| local.replicas(slot))
+            let mut batches =
+                collector.flush(now_ms(), subscribers, &nodes, |slot| local.replicas(slot));
+            let ejections = traffic.with_replica(|replica| replica.decided(|key| local.leads(key)));
+            for batch in batches.values_mut() {
+                batch.ejections.clone_from(&ejections);
+            }
+            batches
         });
         let batches = batches.await.unwrap_or_default();
         queues.retain(|node, _| batches.contains_key(node));
@@ -81,7 +86,7 @@ async fn send(
         let Some(PeerAnswer::TrafficDecisions(decisions)) = answer.await else {
             continue;
         };
-        if decisions.shares.is_empty() && decisions.ejections.is_empty() {
+        if decisions.shares.is_empty() {
             continue;
         }
         let registry = registry.clone();
@@ -90,25 +95,9 @@ async fn send(
             collector.distribute(&decisions.shares, |service, session, quotas| {
                 registry.send_quota(service, session, Event::Quotas(quotas))
             });
-            if node != traffic.id() {
-                let is_primary = |key: &ServiceKey| {
-                    registry.replicas(key.slot().number()).first() == Some(&node)
-                };
-                traffic.with_replica(|replica| replica.adopt(decisions.ejections, is_primary));
-                announce(traffic, &registry, false);
-            }
         });
         applying.await;
     }
-}
-
-fn announce(traffic: &Traffic, registry: &Registry, repeat: bool) {
-    // Under the lock, so that an older list cannot overtake a newer one.
-    traffic.with_replica(|replica| {
-        for (service, list) in replica.announce(repeat) {
-            registry.send_ejections(&service, Event::Ejections(list));
-        }
-    });
 }
 
 async fn review(traffic: &Traffic, registry: &Registry) {

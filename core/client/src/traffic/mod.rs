@@ -104,6 +104,7 @@ impl Recorder {
                 subset: name.map(|name| name.subset.to_string()).unwrap_or_default(),
                 counts: Some(counts),
                 caller: None,
+                untrusted: false,
                 overflow: number == usize::from(SeriesId::OVERFLOW.0),
             })
         });

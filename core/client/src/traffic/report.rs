@@ -97,7 +97,7 @@ mod tests {
             service: Some(name(&ServiceKey::new("", "web").unwrap())),
             edges: vec![v1::EdgeTraffic::default(); 2],
             instances: vec![instance; 100],
-            admissions: Vec::new(),
+            ..Default::default()
         };
         let mut services = vec![traffic; 100];
         services.push(v1::ServiceTraffic::default());

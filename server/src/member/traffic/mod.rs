@@ -10,6 +10,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use quorate_proto::v1::session_event::Body as Event;
 use quorate_proto::v1::{FleetEjection, Refusal, RefusalReason};
 use quorate_raft::{PeerAnswer, PeerRequest, Peers};
 use quorate_registry::Registry;
@@ -129,6 +130,17 @@ impl Traffic {
         ejections.await.unwrap_or_default()
     }
 
+    /// Sends this node's subscribers the lists of ejections that have changed, and with `repeat` all current ones.
+    pub(crate) fn announce(&self, repeat: bool) {
+        // Under the lock, so that an older list cannot overtake a newer one.
+        self.with_replica(|replica| {
+            for (service, list) in replica.announce(repeat) {
+                let registry = &self.0.registry;
+                registry.send_ejections(&service, Event::Ejections(list));
+            }
+        });
+    }
+
     /// Sends a request to any node, this one included. `None` without a response in time.
     pub(crate) async fn call(
         &self,
@@ -164,7 +176,15 @@ impl Traffic {
     fn answer_now(&self, from: u64, request: PeerRequest) -> Option<PeerAnswer> {
         let registry = &self.0.registry;
         Some(match request {
-            PeerRequest::TrafficBatch(batch) => {
+            PeerRequest::TrafficBatch(mut batch) => {
+                let ejections = std::mem::take(&mut batch.ejections);
+                if from != self.0.id && !ejections.is_empty() {
+                    let is_primary = |key: &ServiceKey| {
+                        registry.replicas(key.slot().number()).first() == Some(&from)
+                    };
+                    self.with_replica(|replica| replica.adopt(ejections, is_primary));
+                    self.announce(false);
+                }
                 let may_divide = !self.is_cut_off();
                 PeerAnswer::TrafficDecisions(self.with_replica(|replica| {
                     replica.receive(from, batch, |key| registry.leads(key), may_divide)
