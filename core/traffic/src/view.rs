@@ -1,4 +1,4 @@
-//! The JSON documents of the HTTP API and the command line. `openapi.json` describes their fields.
+//! The JSON documents of the HTTP API and the command line. The comments are their descriptions in OpenAPI.
 #![allow(missing_docs)]
 
 use std::collections::BTreeSet;
@@ -8,6 +8,7 @@ use std::time::Duration;
 use quorate_policy::qualified_name;
 use quorate_proto::v1;
 use serde::Serialize;
+use utoipa::ToSchema;
 
 use crate::counts::Counts;
 use crate::name::service_key;
@@ -16,29 +17,38 @@ use crate::name::service_key;
 pub const SEPARATOR: char = '~';
 
 /// What every page has beside its content.
-#[derive(Debug, Serialize)]
+#[derive(Debug, Serialize, ToSchema)]
+#[schema(as = TrafficPage)]
 pub struct Page {
+    /// The report interval.
     pub interval_ms: u32,
+    /// Why calls may be missing; empty if the page is complete.
     pub partial: Vec<String>,
+    /// Pass it as `after` for the next page. Absent on the last page.
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
     pub next: Option<String>,
+    /// Only the services that the user may discover are included.
     #[serde(skip_serializing_if = "Not::not")]
     pub filtered: bool,
 }
 
-#[derive(Debug, Serialize)]
+#[derive(Debug, Serialize, ToSchema)]
 pub struct Traffic {
+    /// Services without calls or subscribers are left out.
     pub services: Vec<Service>,
     #[serde(flatten)]
     pub page: Page,
 }
 
-#[derive(Debug, Serialize)]
+#[derive(Debug, Serialize, ToSchema)]
+#[schema(as = ServiceTraffic)]
 pub struct Service {
     #[serde(skip)]
     pub qualified_name: String,
     pub namespace: String,
     pub name: String,
+    /// Unix time at which the counts begin.
     pub from_ms: u64,
     pub to_ms: u64,
     pub rows: Vec<Row>,
@@ -46,11 +56,14 @@ pub struct Service {
     pub ejections: Vec<Ejection>,
 }
 
-#[derive(Debug, Serialize)]
+#[derive(Debug, Serialize, ToSchema)]
+#[schema(as = TrafficRow)]
 pub struct Row {
     /// `namespace/name` of the called service.
     pub service: String,
+    /// As `namespace/name`. Absent if it is unnamed or not grouped by.
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
     pub caller: Option<String>,
     #[serde(skip_serializing_if = "String::is_empty")]
     pub route: String,
@@ -58,37 +71,54 @@ pub struct Row {
     pub subset: String,
     #[serde(skip_serializing_if = "String::is_empty")]
     pub instance: String,
+    /// The sum of the series over the limit.
     #[serde(skip_serializing_if = "Not::not")]
     pub overflow: bool,
+    /// Sessions that subscribe now; 0 in rows by route, subset or instance.
     pub subscribers: u32,
     #[serde(flatten)]
     pub figures: Figures,
     pub outcomes: Outcomes,
     pub retries: u64,
+    /// Picks that left their target subset or lane.
     pub fallbacks: u64,
+    /// The oldest first. Periods without calls are left out, and older ones are longer.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub series: Vec<Point>,
 }
 
 /// Rate, errors and latency.
-#[derive(Debug, Serialize)]
+#[derive(Debug, Serialize, ToSchema)]
+#[schema(as = TrafficFigures)]
 pub struct Figures {
+    /// Attempts of every outcome.
     pub calls: u64,
+    /// Calls per second.
     pub rate: f64,
+    /// The outcomes fail, timeout, connect_fail and no_endpoints.
     pub errors: u64,
+    /// Errors as a part of the calls that were not cancelled. Absent in a series.
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
     pub error_ratio: Option<f64>,
+    /// Mean latency of the outcomes ok, fail and timeout.
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
     pub mean_ms: Option<f64>,
+    /// Within 4.4 %. Instances have no percentiles.
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
     pub p50_ms: Option<f64>,
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
     pub p90_ms: Option<f64>,
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
     pub p99_ms: Option<f64>,
 }
 
-#[derive(Debug, Serialize)]
+#[derive(Debug, Serialize, ToSchema)]
+#[schema(as = TrafficOutcomes)]
 pub struct Outcomes {
     pub ok: u64,
     pub fail: u64,
@@ -99,42 +129,55 @@ pub struct Outcomes {
     pub no_endpoints: u64,
 }
 
-#[derive(Debug, Serialize)]
+#[derive(Debug, Serialize, ToSchema)]
+#[schema(as = TrafficPoint)]
 pub struct Point {
+    /// Unix time.
     pub from_ms: u64,
     pub to_ms: u64,
     #[serde(flatten)]
     pub figures: Figures,
 }
 
-#[derive(Debug, Serialize)]
+#[derive(Debug, Serialize, ToSchema)]
+#[schema(as = TrafficRefusal)]
 pub struct Refusal {
+    /// As `admit` received it. Absent if it is unnamed.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub caller: String,
     #[serde(skip_serializing_if = "String::is_empty")]
     pub limit: String,
+    /// The sum of the series over the limit.
     #[serde(skip_serializing_if = "Not::not")]
     pub overflow: bool,
+    /// Refused by the caller lists.
     pub denied: u64,
+    /// Admitted only because the lists are in audit mode.
     pub audited: u64,
+    /// Refused by the limit.
     pub limited: u64,
 }
 
-#[derive(Debug, Serialize)]
+#[derive(Debug, Serialize, ToSchema)]
+#[schema(as = TrafficEjection)]
 pub struct Ejection {
     pub instance: String,
+    /// The subsets within which it was compared.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub subset: String,
+    /// Unix time.
     pub since_ms: u64,
     pub remaining_ms: u32,
+    /// 1 for a first ejection.
     pub times: u32,
+    /// Client processes that saw it fail, counted up to 16.
     pub callers: u32,
     pub error_ratio: f64,
     pub peer_error_ratio: f64,
 }
 
 /// The rows of a query by caller, as edges.
-#[derive(Debug, Serialize)]
+#[derive(Debug, Serialize, ToSchema)]
 pub struct Graph {
     /// The named ends of the edges, sorted.
     pub nodes: BTreeSet<String>,
