@@ -1,0 +1,49 @@
+// The session: the login, or the pages for the logged-in user.
+
+import { useQuery } from '@tanstack/react-query';
+import { Router } from 'wouter';
+import { type ApiError, api, call } from '../api/client';
+import { type Me, MeContext } from '../api/me';
+import { ME, POLL_MS, useSteadyError } from '../api/queries';
+import { mayLeave } from '../lib/unsaved';
+import { BASE } from '../lib/url';
+import { Dialog, ErrorNotice } from '../ui';
+import { StaleContext } from '../ui/Page';
+import { Toasts } from '../ui/Toasts';
+import { Banner } from './Banner';
+import { Layout } from './Layout';
+import { Entrance, LoginForm } from './Login';
+
+const HIDDEN_POLL_MS = 30_000;
+
+export function App() {
+  const session = useQuery<Me, ApiError>({
+    queryKey: ME,
+    queryFn: ({ signal }) => call(api.GET('/v1/me' as never, { signal } as never)) as Promise<Me>,
+    // Each request renews the login, so it lasts while the console is open in a tab.
+    refetchInterval: () => (document.hidden ? HIDDEN_POLL_MS : POLL_MS),
+    refetchIntervalInBackground: true,
+  });
+  const { data: me, error, dataUpdatedAt } = useSteadyError(ME, session);
+  const needsLogin = error?.status === 401 || error?.status === 403;
+
+  if (!me) return error && <Entrance>{needsLogin ? <LoginForm /> : <ErrorNotice error={error} />}</Entrance>;
+
+  const lost = needsLogin ? null : error;
+  return (
+    <MeContext value={me}>
+      <StaleContext value={!!error || !me.server.has_leader}>
+        <Router base={BASE} aroundNav={(go, to, options) => mayLeave() && go(to, options)}>
+          <Layout isConnected={!lost} banner={<Banner error={lost} since={dataUpdatedAt} />} />
+        </Router>
+      </StaleContext>
+      {needsLogin && (
+        <Dialog title={me.auth_enabled ? 'Your login has expired' : 'Authentication is now on'}>
+          <p className="muted">Log in to continue where you were.</p>
+          <LoginForm previousUser={me.user ?? ''} />
+        </Dialog>
+      )}
+      <Toasts />
+    </MeContext>
+  );
+}

@@ -1,0 +1,76 @@
+// Logging in with a password. The token is in a cookie that scripts cannot read.
+
+import { type FormEvent, type ReactNode, useState } from 'react';
+import { api, call, useAction } from '../api';
+import { Button, ErrorNotice, Field, Notice } from '../ui';
+import { Logo } from './Logo';
+
+/** What is shown before there is a session. */
+export function Entrance({ children }: { children: ReactNode }) {
+  return (
+    <main className="entrance">
+      <h1>
+        <Logo />
+      </h1>
+      <div className="card card-body">{children}</div>
+    </main>
+  );
+}
+
+/** `previousUser` is the user whose data is on the screen. */
+export function LoginForm({ previousUser }: { previousUser?: string }) {
+  const [user, setUser] = useState(previousUser ?? '');
+  const [password, setPassword] = useState('');
+  const login = useAction(
+    async () => {
+      await call(api.POST('/v1/login', { body: { user, password, cookie: true } }));
+      await call(api.GET('/v1/me' as never, {} as never)).catch(() => {
+        throw new Error('the password is right, but the browser did not keep the login; allow cookies for this site');
+      });
+    },
+    // Another user must not see the previous one's data.
+    { onSuccess: () => previousUser && user !== previousUser && location.reload() },
+  );
+
+  function submit(event: FormEvent) {
+    event.preventDefault();
+    login.mutate();
+  }
+
+  return (
+    <form className="stack" onSubmit={submit}>
+      <Field label="User">
+        <input
+          required
+          // biome-ignore lint/a11y/noAutofocus: the form is all that the page offers
+          autoFocus
+          autoComplete="username"
+          autoCapitalize="off"
+          spellCheck={false}
+          value={user}
+          onChange={(event) => setUser(event.target.value)}
+        />
+      </Field>
+      <Field label="Password">
+        <input
+          type="password"
+          autoComplete="current-password"
+          value={password}
+          onChange={(event) => setPassword(event.target.value)}
+        />
+      </Field>
+      {login.error?.status === 401 ? (
+        <Notice tone="bad" title="Wrong user or password" />
+      ) : (
+        <ErrorNotice error={login.error} />
+      )}
+      {!isSecureContext && (
+        <Notice tone="warn">This connection has no TLS, so others on the network can read the password.</Notice>
+      )}
+      <Button type="submit" variant="primary" busy={login.isPending}>
+        Log in
+      </Button>
+      <p className="small muted">To use a client certificate instead, add it to your browser and reload this page.</p>
+    </form>
+  );
+}

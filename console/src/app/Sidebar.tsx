@@ -1,0 +1,95 @@
+// The navigation, the server's state and the user. On a phone it is a menu.
+
+import { useState } from 'react';
+import { Link, useLocation } from 'wouter';
+import { api, call, useCan, useMe } from '../api';
+import { toggleTheme, useTheme } from '../lib/theme';
+import { mayLeave } from '../lib/unsaved';
+import { BASE } from '../lib/url';
+import { Badge, Button, Icon, Text, toast } from '../ui';
+import { Logo } from './Logo';
+import { pageAt, SECTIONS } from './pages';
+
+function logOut() {
+  if (!mayLeave()) return;
+  call(api.POST('/v1/logout')).then(
+    () => location.assign(`${BASE}/`),
+    (error: Error) => toast(`You are still logged in: ${error.message}`, 'bad'),
+  );
+}
+
+export function Sidebar({ isConnected }: { isConnected: boolean }) {
+  const { auth_enabled, user, login, server } = useMe();
+  const can = useCan();
+  const isDark = useTheme() === 'dark';
+  const current = pageAt(useLocation()[0]);
+  const [isOpen, setOpen] = useState(false);
+  const sections = SECTIONS.map(({ title, pages }) => ({
+    title,
+    pages: pages.filter(({ isOffered }) => isOffered?.(can) ?? true),
+  })).filter(({ pages }) => pages.length > 0);
+
+  return (
+    <header className={isOpen ? 'sidebar open' : 'sidebar'}>
+      <div className="sidebar-top">
+        <Link href="/">
+          <Logo />
+        </Link>
+        <button
+          type="button"
+          className="button ghost icon-only menu"
+          aria-label="Menu"
+          aria-expanded={isOpen}
+          onClick={() => setOpen(!isOpen)}
+        >
+          <Icon name={isOpen ? 'close' : 'menu'} />
+        </button>
+      </div>
+      <nav aria-label="Main">
+        {sections.map(({ title, pages }) => (
+          <div key={title ?? ''}>
+            {title && <div className="sidebar-section">{title}</div>}
+            {pages.map((page) => (
+              <Link
+                key={page.path}
+                href={page.path}
+                aria-current={page === current && 'page'}
+                onClick={() => setOpen(false)}
+              >
+                <Icon name={page.icon} />
+                {page.label}
+              </Link>
+            ))}
+          </div>
+        ))}
+      </nav>
+      <div className="sidebar-foot">
+        <div>
+          <span className="sidebar-name" title="The member that serves this console">
+            <Text truncate>{server.name}</Text>
+            <span className="small muted">v{server.version}</span>
+          </span>
+          {isConnected && server.has_leader ? (
+            <Badge tone="ok">Live</Badge>
+          ) : (
+            <Badge tone="warn">{isConnected ? 'No leader' : 'Offline'}</Badge>
+          )}
+        </div>
+        <div>
+          <span className="sidebar-name">
+            {auth_enabled ? <Text truncate>{user}</Text> : <span className="muted">Authentication off</span>}
+            {auth_enabled && login === 'certificate' && <span className="small muted">certificate</span>}
+          </span>
+          <Button
+            variant="ghost"
+            small
+            icon={isDark ? 'sun' : 'moon'}
+            label={isDark ? 'Use the light theme' : 'Use the dark theme'}
+            onClick={toggleTheme}
+          />
+          {login === 'password' && <Button variant="ghost" small icon="logout" label="Log out" onClick={logOut} />}
+        </div>
+      </div>
+    </header>
+  );
+}
