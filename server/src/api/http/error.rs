@@ -8,6 +8,7 @@ use http::{Method, StatusCode, header};
 use quorate_types::{Error, ErrorCode};
 use serde::Serialize;
 use tonic::Status;
+use utoipa::ToSchema;
 
 const LOGIN_ADVICE: &str =
     "get a token with POST /v1/login, and send it as 'Authorization: Bearer TOKEN'";
@@ -19,12 +20,18 @@ pub(super) struct HttpError {
     error: Error,
 }
 
-/// What a client reads.
-#[derive(Serialize)]
-pub(super) struct Told<'a> {
+/// An error.
+#[derive(Serialize, ToSchema)]
+#[schema(as = Error)]
+pub(super) struct ErrorDocument {
+    /// Stable, machine-readable error code.
+    #[schema(examples("not_found"))]
     code: &'static str,
-    message: &'a str,
+    /// Human-readable description of the error.
+    message: String,
+    /// Suggested next step.
     next_step: &'static str,
+    /// Whether the same request may succeed later.
     retryable: bool,
 }
 
@@ -71,12 +78,12 @@ impl HttpError {
         }
     }
 
-    /// As it stands in an answer.
-    pub(super) fn told(&self) -> Told<'_> {
+    /// The response's body.
+    pub(super) fn document(&self) -> ErrorDocument {
         let code = self.error.code();
-        Told {
+        ErrorDocument {
             code: code.name(),
-            message: self.error.message(),
+            message: self.error.message().to_owned(),
             next_step: match code {
                 ErrorCode::Unauthenticated => LOGIN_ADVICE,
                 _ => code.next_step(),
@@ -104,7 +111,7 @@ impl IntoResponse for HttpError {
         // Not `Basic`, for which a browser would prompt, and then send the password unasked.
         let challenge = [(header::WWW_AUTHENTICATE, "Bearer realm=\"quorate\"")];
         let challenge = (self.status == StatusCode::UNAUTHORIZED).then_some(challenge);
-        (self.status, challenge, Json(self.told())).into_response()
+        (self.status, challenge, Json(self.document())).into_response()
     }
 }
 

@@ -12,10 +12,13 @@ use futures::{Stream, stream};
 use http::request::Parts;
 use quorate_proto::v1;
 use serde::Deserialize;
+use utoipa::IntoParams;
+use utoipa_axum::routes;
 
 use super::error::HttpError;
 use super::extract::{Asked, Known, Names};
 use super::json::Event;
+use super::routing::Routes;
 use super::services::key;
 use super::{Api, index, wants_websocket, websocket};
 use crate::api::budget::{Paced, StreamKind};
@@ -25,17 +28,42 @@ use crate::service::ServiceWatch;
 /// How often an idle stream carries a comment or a ping.
 pub(super) const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(15);
 
+pub(super) fn routes() -> Routes<Api> {
+    vec![routes!(follow_service)]
+}
+
 /// Which service, and what its reader knows.
-#[derive(Default, Deserialize)]
+#[derive(Default, Deserialize, IntoParams)]
 #[serde(default, deny_unknown_fields)]
 pub(super) struct Following {
+    /// Namespace of the service.
+    #[param(default = "default")]
     namespace: String,
+    /// Selector: comma-separated conditions that an instance must all match, from `zone=Z`, `version=V` and
+    /// `metadata.KEY=VALUE`. Add `subset=K,consumer=NAME` for a stable subset of at most K instances per consumer name.
     select: String,
+    /// Resume after this index instead of starting with a snapshot.
     index: Option<String>,
 }
 
-/// Everything first, then each change; or only what has changed since an index.
-pub(super) async fn follow(
+/// Stream a service's changes
+///
+/// Streams server-sent events, each named after its `event` field. If the request is a WebSocket upgrade, the same JSON
+/// documents are sent as messages. The stream starts with a snapshot, followed by changes. Changes are coalesced for a
+/// slow reader.
+#[utoipa::path(
+    get,
+    path = "/v1/services/{service}/events",
+    params(
+        Following,
+        ("Last-Event-ID" = Option<String>, Header, description = "Same as `index`. Browsers send it when they reconnect."),
+    ),
+    responses(
+        (status = 200, description = "A stream of events", content_type = "text/event-stream", body = Event),
+        (status = 101, description = "Upgraded to a WebSocket"),
+    ),
+)]
+async fn follow_service(
     State(api): State<Api>,
     Known(caller): Known,
     Names(name): Names<String>,
@@ -72,12 +100,12 @@ fn events(watch: ServiceWatch) -> impl Stream<Item = Result<SentEvent, Infallibl
         let mut watch = watch?;
         Some(match watch.next().await {
             Ok(news) => (Ok(sent(&news.into())), Some(watch)),
-            Err(end) => (Ok(sent(&Event::End(HttpError::from(end).told()))), None),
+            Err(end) => (Ok(sent(&Event::End(HttpError::from(end).document()))), None),
         })
     })
 }
 
-fn sent(event: &Event<'_>) -> SentEvent {
+fn sent(event: &Event) -> SentEvent {
     let sent = SentEvent::default().event(event.name()).data(text(event));
     match event.index() {
         Some(index) => sent.id(index),
@@ -85,6 +113,6 @@ fn sent(event: &Event<'_>) -> SentEvent {
     }
 }
 
-pub(super) fn text(event: &Event<'_>) -> String {
+pub(super) fn text(event: &Event) -> String {
     serde_json::to_string(event).expect("a document without maps of odd keys is JSON")
 }

@@ -8,7 +8,9 @@ use axum::extract::rejection::{BytesRejection, FailedToBufferBody};
 use axum::extract::{FromRequest, FromRequestParts, Path, Query, Request};
 use http::request::Parts;
 use quorate_types::ErrorCode;
+use serde::Deserialize;
 use serde::de::DeserializeOwned;
+use utoipa::IntoParams;
 
 use super::error::HttpError;
 use super::{Api, LARGEST_BODY, login};
@@ -85,6 +87,20 @@ impl<T: DeserializeOwned, S: Sync> FromRequestParts<S> for Asked<T> {
             .map(|Query(asked)| Self(asked))
             .map_err(|error| HttpError::invalid(error.body_text()))
     }
+}
+
+/// The query of a route without parameters.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct NoQuery {}
+
+/// The query of a route that needs only the namespace of its service.
+#[derive(Default, Deserialize, IntoParams)]
+#[serde(default, deny_unknown_fields)]
+pub(super) struct InNamespace {
+    /// Namespace of the service.
+    #[param(default = "default")]
+    pub(super) namespace: String,
 }
 
 /// A body in JSON, whatever type it claims to have: curl says that all it sends are forms. None is an empty object.

@@ -1,4 +1,4 @@
-//! Instances of clients that say themselves that they live.
+//! Instances that their clients keep registered with heartbeats.
 
 use std::time::{Duration, SystemTime};
 
@@ -7,53 +7,76 @@ use axum::extract::State;
 use quorate_proto::v1;
 use quorate_types::{ErrorCode, RemovalReason};
 use serde::{Deserialize, Serialize};
+use utoipa::{IntoParams, ToSchema};
+use utoipa_axum::routes;
 
 use super::error::HttpError;
-use super::extract::{Asked, Given, Known, Names};
+use super::extract::{Asked, Given, InNamespace, Known, Names};
 use super::fields;
 use super::json::{Instance, Removal};
+use super::registration::Registration;
+use super::routing::Routes;
 use super::services::{key, snapshot};
 use super::{Api, registration};
 
-/// Where the service is.
-#[derive(Default, Deserialize)]
-#[serde(default, deny_unknown_fields)]
-pub(super) struct Place {
-    namespace: String,
+pub(super) fn routes() -> Routes<Api> {
+    vec![
+        routes!(get_instance, register_instance, deregister_instance),
+        routes!(heartbeat),
+    ]
 }
 
-/// The same, and whether to wait for most of its replicas.
-#[derive(Default, Deserialize)]
+#[derive(Default, Deserialize, IntoParams)]
 #[serde(default, deny_unknown_fields)]
-pub(super) struct Registering {
+struct Registering {
+    /// Namespace of the service.
+    #[param(default = "default")]
     namespace: String,
+    /// Respond after a majority of the service's replicas have the registration, instead of after the first.
     #[serde(deserialize_with = "fields::boolean")]
     majority: bool,
 }
 
-#[derive(Serialize)]
-pub(super) struct Registered {
+#[derive(Serialize, ToSchema)]
+struct Registered {
     id: String,
+    /// Increases with every change to the instance.
     revision: u64,
+    /// Time in milliseconds for which the instance stays registered without a heartbeat.
     ttl_ms: u32,
 }
 
-#[derive(Serialize)]
-pub(super) struct Alive {
+#[derive(Serialize, ToSchema)]
+#[schema(as = Heartbeat)]
+struct Alive {
+    /// Time in milliseconds for which the instance stays registered without a heartbeat.
     ttl_ms: u32,
 }
 
-#[derive(Serialize)]
-pub(super) struct Removed {
+#[derive(Serialize, ToSchema)]
+#[schema(as = Deregistered)]
+struct Removed {
+    /// False if the instance was not registered.
     removed: bool,
+    /// Present if the instance belonged to a session, whose client may miss the removal and register again.
     #[serde(skip_serializing_if = "String::is_empty")]
     warning: String,
 }
 
 type ServiceAndInstance = Names<(String, String)>;
 
-/// Registers an instance, or renews it: the same again changes nothing, and is a sign of life.
-pub(super) async fn register(
+/// Register, update or renew an instance
+///
+/// The instance ID is by convention its address. The instance expires `ttl_ms` after its last registration or heartbeat.
+/// Repeating an identical registration counts as a heartbeat and does not notify subscribers.
+#[utoipa::path(
+    put,
+    path = "/v1/services/{service}/instances/{instance}",
+    params(Registering),
+    request_body = Option<Registration>,
+    responses((status = 200, body = Registered)),
+)]
+async fn register_instance(
     State(api): State<Api>,
     Known(caller): Known,
     Names((service, id)): ServiceAndInstance,
@@ -78,11 +101,21 @@ pub(super) async fn register(
     }))
 }
 
-pub(super) async fn heartbeat(
+/// Send a heartbeat for an instance
+///
+/// Restarts the instance's TTL. On `not_found`, register the instance again. `conflict` means that a client with a
+/// session now owns the instance.
+#[utoipa::path(
+    post,
+    path = "/v1/services/{service}/instances/{instance}/heartbeat",
+    params(InNamespace),
+    responses((status = 200, body = Alive)),
+)]
+async fn heartbeat(
     State(api): State<Api>,
     Known(caller): Known,
     Names((service, id)): ServiceAndInstance,
-    Asked(place): Asked<Place>,
+    Asked(place): Asked<InNamespace>,
 ) -> Result<Json<Alive>, HttpError> {
     let service = Some(key(&place.namespace, &service));
     let request = v1::HeartbeatRequest { service, id };
@@ -90,11 +123,20 @@ pub(super) async fn heartbeat(
     Ok(Json(Alive { ttl_ms }))
 }
 
-pub(super) async fn deregister(
+/// Deregister an instance, regardless of which client registered it
+///
+/// Fails with `failed_precondition` for a persistent instance.
+#[utoipa::path(
+    delete,
+    path = "/v1/services/{service}/instances/{instance}",
+    params(InNamespace),
+    responses((status = 200, body = Removed)),
+)]
+async fn deregister_instance(
     State(api): State<Api>,
     Known(caller): Known,
     Names((service, id)): ServiceAndInstance,
-    Asked(place): Asked<Place>,
+    Asked(place): Asked<InNamespace>,
 ) -> Result<Json<Removed>, HttpError> {
     let service = Some(key(&place.namespace, &service));
     let request = v1::DeregisterRequest { service, id };
@@ -103,12 +145,18 @@ pub(super) async fn deregister(
     Ok(Json(Removed { removed, warning }))
 }
 
-/// One instance; of one that is gone, why.
-pub(super) async fn get(
+/// Get an instance, or an error with the reason for its removal
+#[utoipa::path(
+    get,
+    path = "/v1/services/{service}/instances/{instance}",
+    params(InNamespace),
+    responses((status = 200, body = Instance)),
+)]
+async fn get_instance(
     State(api): State<Api>,
     Known(caller): Known,
     Names((service, id)): ServiceAndInstance,
-    Asked(place): Asked<Place>,
+    Asked(place): Asked<InNamespace>,
 ) -> Result<Json<Instance>, HttpError> {
     let known = snapshot(
         &api,

@@ -4,43 +4,57 @@ use std::sync::Arc;
 
 use axum::extract::State;
 use axum::response::{IntoResponse, Response};
-use axum::routing::post;
-use axum::{Json, Router};
+use axum::{Extension, Json};
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use http::{HeaderMap, HeaderValue, Uri, header};
 use quorate_types::ErrorCode;
-use serde::Deserialize;
-use serde_json::{Map, Value, json};
+use serde::Serialize;
+use serde_json::{Map, Value};
 use tonic::{Code, Status};
+use utoipa::ToSchema;
+use utoipa_axum::routes;
 
 use super::BrowserPolicy;
 use super::error::HttpError;
-use super::extract::{Asked, Given};
+use super::extract::{Asked, Given, NoQuery};
+use super::routing::Routes;
 use crate::api::Scope;
 use crate::service::{Caller, Service};
 
-const COOKIE: &str = "quorate_token";
+pub(super) const COOKIE: &str = "quorate_token";
 const EXPECTED: &str = "send {\"user\": \"NAME\", \"password\": \"PASSWORD\"}, optionally with \"cookie\": true, or use \
                         Basic authentication as 'curl -u NAME -X POST' does";
 
-#[derive(Clone)]
-struct Login {
-    service: Service,
-    policy: Arc<BrowserPolicy>,
+/// A user and a password. Both may be sent as Basic authentication instead, on this route only.
+#[derive(ToSchema)]
+#[serde(deny_unknown_fields)]
+struct LoginRequest {
+    #[schema(required = false)]
+    user: String,
+    #[schema(required = false, format = Password)]
+    password: String,
+    /// Set an HttpOnly cookie instead of returning the token.
+    #[schema(required = false)]
+    cookie: bool,
 }
 
-/// A secret must not be in a URL, so there are no parameters.
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct NoQuery {}
+#[derive(Serialize, ToSchema)]
+struct LoginResponse {
+    user: String,
+    /// Absent if a cookie was set.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    token: Option<String>,
+    /// How long the token or the cookie is valid.
+    ttl_ms: u64,
+}
 
-pub(super) fn routes(service: &Service, policy: &Arc<BrowserPolicy>) -> Router {
-    let paths = [("/v1/login", post(log_in)), ("/v1/logout", post(log_out))];
-    super::router(paths, &policy.origins).with_state(Login {
-        service: service.clone(),
-        policy: Arc::clone(policy),
-    })
+#[derive(Serialize, ToSchema)]
+struct LoggedOut {}
+
+pub(super) fn routes() -> Routes<Service> {
+    vec![routes!(log_in), routes!(log_out)]
 }
 
 /// The token in a request's cookie.
@@ -48,8 +62,19 @@ pub(super) fn cookie(headers: &HeaderMap) -> Option<HeaderValue> {
     crate::api::caller::cookie(headers, COOKIE)
 }
 
+/// Exchange a password for a token or a cookie
+///
+/// Needs no quorum.
+#[utoipa::path(
+    post,
+    path = "/v1/login",
+    security(()),
+    request_body = Option<LoginRequest>,
+    responses((status = 200, body = LoginResponse)),
+)]
 async fn log_in(
-    State(login): State<Login>,
+    State(service): State<Service>,
+    Extension(policy): Extension<Arc<BrowserPolicy>>,
     caller: Caller,
     Asked(NoQuery {}): Asked<NoQuery>,
     uri: Uri,
@@ -61,30 +86,34 @@ async fn log_in(
         Value::Object(fields) => form(fields, &headers),
         _ => None,
     };
-    let (user, password, wants_cookie) =
-        form.ok_or_else(|| HttpError::invalid(format!("invalid login request: {EXPECTED}")))?;
-    if wants_cookie {
-        login.policy.check_host(&uri, &headers)?;
+    let LoginRequest {
+        user,
+        password,
+        cookie,
+    } = form.ok_or_else(|| HttpError::invalid(format!("invalid login request: {EXPECTED}")))?;
+    if cookie {
+        policy.check_host(&uri, &headers)?;
     }
-    let token = login.service.log_in(&caller, user.clone(), password).await;
-    let (token, ttl) = (token.map_err(failed)?, login.service.auth().token_ttl());
-    let mut document = json!({"user": user, "ttl_ms": ttl.as_millis() as u64});
+    let token = service.log_in(&caller, user.clone(), password).await;
+    let (token, ttl) = (token.map_err(failed)?, service.auth().token_ttl());
+    let cookie = cookie.then(|| set_cookie(&token, ttl.as_secs().max(1)));
+    let response = LoginResponse {
+        user,
+        token: cookie.is_none().then_some(token),
+        ttl_ms: ttl.as_millis() as u64,
+    };
     let no_store = [(header::CACHE_CONTROL, "no-store")];
-    if wants_cookie {
-        let cookie = set_cookie(&token, ttl.as_secs().max(1));
-        return Ok((no_store, cookie, Json(document)).into_response());
-    }
-    document["token"] = token.into();
-    Ok((no_store, Json(document)).into_response())
+    Ok((no_store, cookie, Json(response)).into_response())
 }
 
+/// Delete the login cookie
+#[utoipa::path(post, path = "/v1/logout", security(()), responses((status = 200, body = LoggedOut)))]
 async fn log_out(Asked(NoQuery {}): Asked<NoQuery>) -> impl IntoResponse {
-    (set_cookie("", 0), Json(json!({})))
+    (set_cookie("", 0), Json(LoggedOut {}))
 }
 
-/// The user, the password, and whether a cookie is wanted.
-fn form(mut fields: Map<String, Value>, headers: &HeaderMap) -> Option<(String, String, bool)> {
-    let wants_cookie = match fields.remove("cookie") {
+fn form(mut fields: Map<String, Value>, headers: &HeaderMap) -> Option<LoginRequest> {
+    let cookie = match fields.remove("cookie") {
         Some(value) => value.as_bool()?,
         None => false,
     };
@@ -95,7 +124,11 @@ fn form(mut fields: Map<String, Value>, headers: &HeaderMap) -> Option<(String, 
         (None, None) => basic(headers)?,
         _ => return None,
     };
-    fields.is_empty().then_some((user, password, wants_cookie))
+    fields.is_empty().then_some(LoginRequest {
+        user,
+        password,
+        cookie,
+    })
 }
 
 /// The user and the password of Basic authentication.

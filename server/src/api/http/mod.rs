@@ -1,15 +1,14 @@
-//! The registry for everybody with an HTTP client: the same calls as `quorate.v1.Registry`, on the same port, in JSON.
+//! The HTTP API below `/v1`: JSON on the client port, over the same operations as gRPC.
 //!
-//! `openapi.json` is the reference. From the outside in:
-//! - `cors`: which web pages may use it; `browsers`: what other pages must not do; `login`: tokens and cookies;
-//! - `extract`: what comes in, read strictly, so that a misspelt name is told and not ignored;
-//! - `fields`, `registration`: the values in a query or a body, in the spellings of every language;
-//! - `services`, `instances`, `events`, `websocket`: a module per subject, each a thin adapter over `RegistryService`;
-//! - `policies`: traffic policies, over `Service`;
-//! - `json`: the documents; `index`: where a reader stands; `error`: how refusals look.
+//! - `routing` builds the router from the handlers' annotations, and `document` builds the OpenAPI document from them;
+//! - `cors`: which web pages may use the API; `browsers`: what other pages must not do; `login`: tokens and cookies;
+//! - `extract`: strict extractors, which reject a misspelt name; `fields`, `registration`: the accepted spellings;
+//! - `json`: the registry's documents; `index`: a reader's position in a service; `error`: the error document;
+//! - every other module has the routes of one subject, as a thin adapter over `Service` or `RegistryService`.
 
 mod browsers;
 mod cors;
+mod document;
 mod error;
 mod events;
 mod extract;
@@ -21,6 +20,7 @@ mod login;
 mod policies;
 mod registration;
 mod rollouts;
+mod routing;
 mod services;
 #[cfg(test)]
 mod tests;
@@ -29,10 +29,10 @@ mod websocket;
 
 use std::sync::Arc;
 
-use axum::Router;
-use axum::extract::{DefaultBodyLimit, Request};
+use axum::extract::Request;
 use axum::response::{IntoResponse, Response};
-use axum::routing::{MethodRouter, get, post, put};
+use axum::routing::MethodRouter;
+use axum::{Extension, Router};
 use http::header::{CONTENT_SECURITY_POLICY, CONTENT_TYPE, UPGRADE, X_CONTENT_TYPE_OPTIONS};
 use http::{HeaderMap, HeaderValue};
 use quorate_types::ErrorCode;
@@ -44,6 +44,7 @@ pub(crate) use self::browsers::BrowserPolicy;
 pub(crate) use self::cors::Origins;
 use self::error::HttpError;
 pub(super) use self::login::basic;
+use self::routing::{Group, router};
 use crate::service::{RegistryService, Service};
 
 /// Largest body: an instance with all the metadata it may have, each character escaped.
@@ -55,59 +56,43 @@ struct Api {
     registry: RegistryService,
 }
 
+/// The routes that need only the registry, and so never wait for a quorum.
+fn registry_groups() -> Vec<Group<Api>> {
+    vec![
+        Group::without_host_check("Services", services::routes()),
+        Group::without_host_check("Services", events::routes()),
+        Group::without_host_check("Instances", instances::routes()),
+        Group::without_host_check("Traffic", traffic::routes()),
+        Group::without_host_check("Reference", document::routes()),
+    ]
+}
+
+/// All other routes.
+fn groups() -> Vec<Group<Service>> {
+    vec![Group::without_host_check("Login", login::routes())]
+}
+
 /// Adds the paths below `/v1` to the gRPC services of a listener.
 pub(super) fn add(service: &Service, policy: &Arc<BrowserPolicy>, routes: Routes) -> Routes {
     let routes = routes
         .into_axum_router()
         .merge(policies::routes(service, &policy.origins))
-        .merge(rollouts::routes(service, &policy.origins))
-        .merge(login::routes(service, policy));
-    add_registry(service.registry(), &policy.origins, routes.into())
+        .merge(rollouts::routes(service, &policy.origins));
+    let paths = routing::paths(groups(), service, policy);
+    add_with_registry(paths, service.registry(), policy, routes.into())
 }
 
-fn add_registry(registry: &RegistryService, origins: &Origins, routes: Routes) -> Routes {
-    let instance = put(instances::register)
-        .get(instances::get)
-        .delete(instances::deregister);
-    let paths = [
-        ("/v1/services", get(services::list)),
-        ("/v1/services/{service}", get(services::get)),
-        ("/v1/services/{service}/events", get(events::follow)),
-        ("/v1/services/{service}/instances/{instance}", instance),
-        (
-            "/v1/services/{service}/instances/{instance}/heartbeat",
-            post(instances::heartbeat),
-        ),
-        ("/v1/traffic", get(traffic::list)),
-        ("/v1/traffic/{service}", get(traffic::get)),
-        ("/v1/graph", get(traffic::graph)),
-        ("/v1/graph/{service}", get(traffic::neighbours)),
-        ("/v1/openapi.json", get(reference)),
-    ];
+fn add_with_registry(
+    mut paths: Vec<(String, MethodRouter)>,
+    registry: &RegistryService,
+    policy: &Arc<BrowserPolicy>,
+    routes: Routes,
+) -> Routes {
     let registry = registry.clone();
-    routes
-        .into_axum_router()
-        .merge(router(paths, origins).with_state(Api { registry }))
-        .fallback(nothing_here)
-        .into()
-}
-
-/// Routes each path, also with a trailing slash, through the layers that all of them share.
-fn router<S: Clone + Send + Sync + 'static>(
-    paths: impl IntoIterator<Item = (&'static str, MethodRouter<S>)>,
-    origins: &Origins,
-) -> Router<S> {
-    let router = paths
-        .into_iter()
-        .fold(Router::new(), |router, (path, handlers)| {
-            router
-                .route(&format!("{path}/"), handlers.clone())
-                .route(path, handlers)
-        })
-        .method_not_allowed_fallback(wrong_method)
-        .layer(DefaultBodyLimit::max(LARGEST_BODY))
-        .layer(MapResponseLayer::new(inert));
-    origins.allow(router)
+    paths.extend(routing::paths(registry_groups(), &Api { registry }, policy));
+    let router = router(paths, &policy.origins).layer(Extension(Arc::clone(policy)));
+    let routes = routes.into_axum_router().merge(router);
+    routes.fallback(nothing_here).into()
 }
 
 /// Gives another API's routes the same CORS and security headers.
@@ -135,15 +120,6 @@ fn is_grpc(headers: &HeaderMap) -> bool {
 pub(super) fn wants_websocket(headers: &HeaderMap) -> bool {
     let upgrade = headers.get(UPGRADE);
     upgrade.is_some_and(|to| to.as_bytes().eq_ignore_ascii_case(b"websocket"))
-}
-
-async fn reference() -> impl IntoResponse {
-    const JSON: &str = "application/json";
-    ([(CONTENT_TYPE, JSON)], include_str!("openapi.json"))
-}
-
-async fn wrong_method(request: Request) -> HttpError {
-    HttpError::wrong_method(request.method(), request.uri().path())
 }
 
 /// A path nobody has, answered in the language of who asks.

@@ -9,13 +9,49 @@ use quorate_types::{Error, ErrorCode, InstanceStatus, input};
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer};
 use serde_json::value::RawValue;
+use utoipa::ToSchema;
 
 use super::fields::{self, Fields};
+use super::json::status_schema;
 
 /// `id` and `revision` are accepted so that an instance from a response can be sent back.
 const FIELDS: [&str; 10] = [
     "id", "address", "weight", "zone", "version", "metadata", "status", "ttl_ms", "ttl", "revision",
 ];
+
+/// An instance to register. The server also accepts `null` for an omitted field, numbers as strings, and numbers and
+/// booleans in place of strings.
+#[derive(ToSchema)]
+#[serde(deny_unknown_fields)]
+#[expect(
+    dead_code,
+    reason = "only a schema: `Body` reads more spellings than serde would"
+)]
+pub(super) struct Registration {
+    /// If given, must match the ID in the path.
+    id: Option<String>,
+    /// Address as `host:port`, with an IPv6 host in brackets. Defaults to the instance ID.
+    #[schema(examples("10.0.0.5:8080"))]
+    address: Option<String>,
+    /// Relative load-balancing weight. 0 means no traffic.
+    #[schema(default = 100, maximum = 65535)]
+    weight: Option<u32>,
+    /// Zone of the instance, such as a rack or availability zone.
+    zone: Option<String>,
+    /// Version of the application.
+    version: Option<String>,
+    /// Free-form labels, usable in selectors.
+    metadata: Option<BTreeMap<String, String>>,
+    #[schema(schema_with = status_schema)]
+    status: Option<String>,
+    /// Time in milliseconds for which the instance stays registered without a heartbeat, from 1,000 to 3,600,000.
+    #[schema(default = 10000)]
+    ttl_ms: Option<u32>,
+    /// The same as a duration, such as `30s`.
+    ttl: Option<String>,
+    /// Ignored. Accepted so that an instance from a response can be sent back unchanged.
+    revision: Option<u64>,
+}
 
 /// The fields of a registration. Released clients may send them as an array, in the order of [`FIELDS`] without `ttl`.
 pub(super) struct Body(Fields);

@@ -6,10 +6,13 @@ use axum::Json;
 use axum::extract::State;
 use quorate_proto::v1;
 use serde::{Deserialize, Serialize};
+use utoipa::{IntoParams, ToSchema};
+use utoipa_axum::routes;
 
 use super::error::HttpError;
 use super::extract::{Asked, Known, Names};
 use super::json::{Service, Summary};
+use super::routing::Routes;
 use super::{Api, fields, index};
 use crate::api::budget;
 use crate::service::Caller;
@@ -19,30 +22,41 @@ const WAIT: Duration = Duration::from_secs(30);
 /// Longest wait. Proxies on the way may have less patience.
 const LONGEST_WAIT: Duration = Duration::from_secs(600);
 
+pub(super) fn routes() -> Routes<Api> {
+    vec![routes!(list_services), routes!(get_service)]
+}
+
 /// Which services to list.
-#[derive(Default, Deserialize)]
+#[derive(Default, Deserialize, IntoParams)]
 #[serde(default, deny_unknown_fields)]
 pub(super) struct Listing {
-    /// `*` for all.
+    /// Namespace to list, or `*` for all namespaces.
+    #[param(default = "default")]
     namespace: String,
+    /// Maximum number of services to return, up to 10,000.
+    #[param(default = 1000)]
     #[serde(deserialize_with = "fields::count")]
     limit: u32,
+    /// Pagination cursor: the `next` value of the previous page.
     after: Option<String>,
 }
 
-#[derive(Serialize)]
+/// One page of services.
+#[derive(Serialize, ToSchema)]
 pub(super) struct Services {
     services: Vec<Summary>,
-    /// What comes after, if there is more.
+    /// Present if there are more services. Pass it as `after` to get the next page.
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
     next: Option<String>,
-    /// The caller may not discover every service, and sees only those that it may.
+    /// Present and true if the user may not discover every service, and only those that it may are listed.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     filtered: bool,
 }
 
-/// One page of the services, in the order of their names.
-pub(super) async fn list(
+/// List services, sorted by name
+#[utoipa::path(get, path = "/v1/services", params(Listing), responses((status = 200, body = Services)))]
+async fn list_services(
     State(api): State<Api>,
     Known(caller): Known,
     Asked(listing): Asked<Listing>,
@@ -75,18 +89,31 @@ pub(super) fn after(namespace: &str, text: &str) -> v1::ServiceKey {
 }
 
 /// Which service, and what its reader knows.
-#[derive(Default, Deserialize)]
+#[derive(Default, Deserialize, IntoParams)]
 #[serde(default, deny_unknown_fields)]
 pub(super) struct Reading {
+    /// Namespace of the service.
+    #[param(default = "default")]
     namespace: String,
+    /// Selector: comma-separated conditions that an instance must all match, from `zone=Z`, `version=V` and
+    /// `metadata.KEY=VALUE`. Add `subset=K,consumer=NAME` for a stable subset of at most K instances per consumer name.
     select: String,
+    /// The `index` of the previous response, or `0` for none.
     index: Option<String>,
+    /// Maximum time to wait for a change, such as `1.5s` or `1m30s`, up to `10m`. Requires `index`. The server adds
+    /// random jitter of up to one sixteenth.
+    #[param(value_type = Option<String>, default = "30s")]
     #[serde(deserialize_with = "fields::duration")]
     wait: Option<Duration>,
 }
 
-/// A service as it is; with an index, as soon as it is no longer what the reader knows, or after some time.
-pub(super) async fn get(
+/// Get a service's instances, optionally waiting for a change
+///
+/// An unknown service has an empty instance list. With `index`, this is a long poll: the request blocks until the service
+/// changes or `wait` elapses. The response always contains the full instance list. An index from another server, or from
+/// before a restart, returns immediately.
+#[utoipa::path(get, path = "/v1/services/{service}", params(Reading), responses((status = 200, body = Service)))]
+async fn get_service(
     State(api): State<Api>,
     Known(caller): Known,
     Names(name): Names<String>,

@@ -23,14 +23,15 @@ fn registry() -> Registry {
 
 fn door(registry: &Registry, origins: &[&'static str]) -> Routes {
     let origins = origins.iter().copied().map(http::HeaderValue::from_static);
-    add_registry(
+    add_with_registry(
+        Vec::new(),
         &RegistryService::new(
             registry.clone(),
             crate::member::traffic::Traffic::alone(registry),
             crate::auth::Auth::disabled(),
             || true,
         ),
-        &Origins::new(origins),
+        &Arc::new(BrowserPolicy::new(Origins::new(origins), &[], [])),
         Routes::default(),
     )
 }

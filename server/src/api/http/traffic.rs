@@ -7,25 +7,46 @@ use axum::extract::State;
 use quorate_proto::v1;
 use quorate_traffic::view::{Graph, SEPARATOR, Traffic};
 use serde::Deserialize;
+use utoipa::IntoParams;
+use utoipa_axum::routes;
 
 use super::error::HttpError;
 use super::extract::{Asked, Known, Names};
+use super::routing::Routes;
 use super::{Api, fields};
 use crate::api::budget;
 use crate::service::Caller;
 
-#[derive(Default, Deserialize)]
+pub(super) fn routes() -> Routes<Api> {
+    vec![
+        routes!(list_traffic),
+        routes!(get_traffic),
+        routes!(get_graph),
+        routes!(get_neighbours),
+    ]
+}
+
+#[derive(Default, Deserialize, IntoParams)]
 #[serde(default, deny_unknown_fields)]
-pub(super) struct Parameters {
-    /// `*` for all.
+struct Parameters {
+    /// Namespace of the called services. Without a service in the path, `*` selects all namespaces.
+    #[param(default = "default")]
     namespace: String,
+    /// Splits each service's row: a comma-separated list of `caller`, `route` and `subset`, or `instance` alone. Not
+    /// for a graph.
     by: String,
+    /// How far to look back, such as `5m`; at most `1h`. By default, six report intervals.
+    #[param(value_type = Option<String>)]
     #[serde(deserialize_with = "fields::duration")]
     window: Option<Duration>,
+    /// Adds a time series to each row.
     #[serde(deserialize_with = "fields::boolean")]
     series: bool,
+    /// Maximum number of called services, up to 1,000. A page of large services has fewer.
+    #[param(default = 100)]
     #[serde(deserialize_with = "fields::count")]
     limit: u32,
+    /// Pagination cursor: the `next` value of the previous page.
     after: String,
 }
 
@@ -73,7 +94,9 @@ async fn page<T: From<v1::TrafficResponse>>(
     Ok(Json(page.send().into()))
 }
 
-pub(super) async fn list(
+/// Get the rate, errors and latency of the services of a namespace, sorted by name
+#[utoipa::path(get, path = "/v1/traffic", params(Parameters), responses((status = 200, body = Traffic)))]
+async fn list_traffic(
     State(api): State<Api>,
     Known(caller): Known,
     Asked(parameters): Asked<Parameters>,
@@ -81,7 +104,9 @@ pub(super) async fn list(
     page(&api, &caller, parameters.query(String::new())?).await
 }
 
-pub(super) async fn get(
+/// Get the rate, errors and latency of one service
+#[utoipa::path(get, path = "/v1/traffic/{service}", params(Parameters), responses((status = 200, body = Traffic)))]
+async fn get_traffic(
     State(api): State<Api>,
     Known(caller): Known,
     Names(service): Names<String>,
@@ -90,7 +115,9 @@ pub(super) async fn get(
     page(&api, &caller, parameters.query(service)?).await
 }
 
-pub(super) async fn graph(
+/// Get the callers of the services of a namespace
+#[utoipa::path(get, path = "/v1/graph", params(Parameters), responses((status = 200, body = Graph)))]
+async fn get_graph(
     State(api): State<Api>,
     Known(caller): Known,
     Asked(parameters): Asked<Parameters>,
@@ -98,7 +125,9 @@ pub(super) async fn graph(
     page(&api, &caller, parameters.graph_query(String::new())?).await
 }
 
-pub(super) async fn neighbours(
+/// Get one service's callers, and the services that it calls
+#[utoipa::path(get, path = "/v1/graph/{service}", params(Parameters), responses((status = 200, body = Graph)))]
+async fn get_neighbours(
     State(api): State<Api>,
     Known(caller): Known,
     Names(service): Names<String>,

@@ -44,7 +44,7 @@ async fn send_events(mut socket: Socket, mut watch: ServiceWatch) -> Result<(), 
             }
         }
     };
-    send(&mut socket, text(&Event::End(end.told())).into()).await?;
+    send(&mut socket, text(&Event::End(end.document())).into()).await?;
     close(socket, CloseCode::Away, "see the last message").await
 }
 

@@ -1,0 +1,161 @@
+//! The OpenAPI document: the handlers' annotations, completed with what all operations have in common.
+
+use std::sync::LazyLock;
+
+use axum::response::IntoResponse;
+use http::header::CONTENT_TYPE;
+use serde_json::{Map, Value, json};
+use utoipa::PartialSchema;
+use utoipa_axum::routes;
+
+use super::error::ErrorDocument;
+use super::routing::{Group, Routes};
+use super::{Api, groups, login, registry_groups};
+
+const DESCRIPTION: &str = "Quorate's HTTP API, on the client port of every member. Request bodies are parsed as JSON \
+    regardless of their content type. Unknown fields and query parameters are rejected. In a path, encode a slash in a \
+    name as `%2F`.";
+
+static TEXT: LazyLock<String> = LazyLock::new(|| format!("{:#}\n", document()));
+
+pub(super) fn routes() -> Routes<Api> {
+    vec![routes!(get_reference)]
+}
+
+/// Get this OpenAPI document
+#[utoipa::path(get, path = "/v1/openapi.json", security(()), responses((status = 200, body = Object)))]
+async fn get_reference() -> impl IntoResponse {
+    ([(CONTENT_TYPE, "application/json")], TEXT.as_str())
+}
+
+fn document() -> Value {
+    let error = json!({"$ref": "#/components/schemas/Error"});
+    let mut document = json!({
+        "openapi": "3.1.0",
+        "info": {
+            "title": "Quorate",
+            "version": "1",
+            "description": DESCRIPTION,
+            "license": {"name": "Apache-2.0", "identifier": "Apache-2.0"},
+        },
+        // With authentication off, a request needs no credentials.
+        "security": [{}, {"token": []}, {"cookie": []}, {"certificate": []}],
+        "components": {
+            "schemas": {"Error": ErrorDocument::schema()},
+            "responses": {"Refused": {
+                "description": "An error, with its code and a suggested next step",
+                "content": {"application/json": {"schema": error}},
+            }},
+            "securitySchemes": {
+                "token": {"type": "http", "scheme": "bearer"},
+                "cookie": {"type": "apiKey", "in": "cookie", "name": login::COOKIE},
+                "certificate": {"type": "mutualTLS"},
+            },
+        },
+    });
+    add(&mut document, registry_groups());
+    add(&mut document, groups());
+    document
+}
+
+fn add<S>(document: &mut Value, groups: Vec<Group<S>>) {
+    for group in groups {
+        for (schemas, paths, _) in group.routes {
+            for (name, schema) in schemas {
+                document["components"]["schemas"][name] = json!(schema);
+            }
+            for (path, item) in paths.paths {
+                for (method, operation) in json!(item).as_object().into_iter().flatten() {
+                    document["paths"][&path][method] =
+                        complete(operation.clone(), &path, group.tag);
+                }
+            }
+        }
+    }
+}
+
+fn complete(mut operation: Value, path: &str, tag: &str) -> Value {
+    operation["tags"] = json!([tag]);
+    operation["operationId"] = camel_case(text(&operation["operationId"])).into();
+    operation["parameters"] = parameters(path, &operation["parameters"]);
+    operation["responses"]["default"] = json!({"$ref": "#/components/responses/Refused"});
+    let responses = operation["responses"].as_object_mut();
+    for response in responses.into_iter().flat_map(Map::values_mut) {
+        if response.get("$ref").is_none() && text(&response["description"]).is_empty() {
+            response["description"] = "Success".into();
+        }
+    }
+    operation
+}
+
+/// The parameters in the path, and then the others. utoipa puts a struct's fields in the path unless told otherwise.
+fn parameters(path: &str, declared: &Value) -> Value {
+    let mut declared = declared.as_array().cloned().unwrap_or_default();
+    let names = path.split('/');
+    let names = names.filter_map(|segment| segment.strip_prefix('{')?.strip_suffix('}'));
+    let mut all = Vec::new();
+    for name in names {
+        all.push(match declared.iter().position(|one| one["name"] == name) {
+            Some(index) => declared.remove(index),
+            None => {
+                json!({"name": name, "in": "path", "required": true, "schema": {"type": "string"}})
+            }
+        });
+    }
+    for mut parameter in declared {
+        if parameter["in"] == "path" {
+            parameter["in"] = "query".into();
+        }
+        // An `Option` is a parameter that may be missing, not one that may be null.
+        let schema = &mut parameter["schema"];
+        if schema["type"][1] == "null" {
+            schema["type"] = schema["type"][0].take();
+        } else if schema["oneOf"][1]["type"] == "null" {
+            *schema = schema["oneOf"][0].take();
+        }
+        all.push(parameter);
+    }
+    all.into()
+}
+
+fn text(value: &Value) -> &str {
+    value.as_str().unwrap_or_default()
+}
+
+fn camel_case(name: &str) -> String {
+    let mut words = name.split('_');
+    let mut joined = words.next().unwrap_or_default().to_owned();
+    for mut letters in words.map(str::chars) {
+        joined.extend(letters.next().map(|first| first.to_ascii_uppercase()));
+        joined.extend(letters);
+    }
+    joined
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_reference_page_is_current() {
+        expect_test::expect_file!["../../../../docs/reference/openapi.json"].assert_eq(&TEXT);
+    }
+
+    /// Of two types with one name, the document would describe only the last.
+    #[test]
+    fn no_two_schemas_have_one_name() {
+        fn check<S>(document: &Value, groups: Vec<Group<S>>) {
+            let routes = groups.into_iter().flat_map(|group| group.routes);
+            for (name, schema) in routes.flat_map(|(schemas, ..)| schemas) {
+                assert_eq!(
+                    document["components"]["schemas"][&name],
+                    json!(schema),
+                    "{name}"
+                );
+            }
+        }
+        let document = document();
+        check(&document, registry_groups());
+        check(&document, groups());
+    }
+}

@@ -1,0 +1,94 @@
+//! Turns groups of documented handlers into one router, with the layers that all routes share.
+
+use std::sync::Arc;
+
+use axum::Router;
+use axum::extract::{DefaultBodyLimit, Request, State};
+use axum::middleware::map_request_with_state;
+use axum::routing::MethodRouter;
+use tower::util::MapResponseLayer;
+use utoipa_axum::router::UtoipaMethodRouter;
+
+use super::error::HttpError;
+use super::{BrowserPolicy, LARGEST_BODY, Origins, inert};
+
+/// A module's routes: one `routes!` for each path.
+pub(super) type Routes<S> = Vec<UtoipaMethodRouter<S>>;
+
+/// Routes under one tag of the OpenAPI document.
+pub(super) struct Group<S> {
+    pub(super) tag: &'static str,
+    pub(super) routes: Routes<S>,
+    checks_host: bool,
+}
+
+impl<S: Clone + Send + Sync + 'static> Group<S> {
+    /// Routes that reject a host name that is not this server's, which stops DNS rebinding.
+    pub(super) fn new(tag: &'static str, routes: Routes<S>) -> Self {
+        Self {
+            tag,
+            routes,
+            checks_host: true,
+        }
+    }
+
+    /// Routes that programs already call under any host name.
+    pub(super) fn without_host_check(tag: &'static str, routes: Routes<S>) -> Self {
+        Self {
+            checks_host: false,
+            ..Self::new(tag, routes)
+        }
+    }
+}
+
+/// The paths of `groups`, each with its handlers.
+pub(super) fn paths<S: Clone + Send + Sync + 'static>(
+    groups: Vec<Group<S>>,
+    state: &S,
+    policy: &Arc<BrowserPolicy>,
+) -> Vec<(String, MethodRouter)> {
+    let mut all = Vec::new();
+    for group in groups {
+        for (_, documented, mut handlers) in group.routes {
+            assert_eq!(documented.paths.len(), 1, "one routes! for each path");
+            if group.checks_host {
+                let check = map_request_with_state(Arc::clone(policy), check_host);
+                handlers = handlers.route_layer(check);
+            }
+            let handlers: MethodRouter = handlers.with_state(state.clone());
+            all.extend(documented.paths.into_keys().zip([handlers]));
+        }
+    }
+    all
+}
+
+/// Routes each path, also with a trailing slash.
+pub(super) fn router<S: Clone + Send + Sync + 'static>(
+    paths: impl IntoIterator<Item = (impl AsRef<str>, MethodRouter<S>)>,
+    origins: &Origins,
+) -> Router<S> {
+    let router = paths
+        .into_iter()
+        .fold(Router::new(), |router, (path, handlers)| {
+            let path = path.as_ref();
+            router
+                .route(&format!("{path}/"), handlers.clone())
+                .route(path, handlers)
+        })
+        .method_not_allowed_fallback(wrong_method)
+        .layer(DefaultBodyLimit::max(LARGEST_BODY))
+        .layer(MapResponseLayer::new(inert));
+    origins.allow(router)
+}
+
+async fn check_host(
+    State(policy): State<Arc<BrowserPolicy>>,
+    request: Request,
+) -> Result<Request, HttpError> {
+    policy.check_host(request.uri(), request.headers())?;
+    Ok(request)
+}
+
+async fn wrong_method(request: Request) -> HttpError {
+    HttpError::wrong_method(request.method(), request.uri().path())
+}
