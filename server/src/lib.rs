@@ -19,6 +19,7 @@
 //! - `job`: runs a command for `quorate lock`, `elect` and `register`, and ends all its processes;
 //! - `bootstrap`, `voters`: creating or joining a cluster; `data_dir`: the data directory's identity and lock;
 //! - `authority`: the certificate authority of `--secure`;
+//! - `diagnosis`: the state of a cluster and the checks of `quorate doctor`, for `cli` and `service`;
 //! - `group`: numbered groups of members, which `quorate resize` shrinks;
 //! - `version`: the cluster version, which gates new commands and formats;
 //! - `executor`: proposes requests that arrive together as one batch;
@@ -34,6 +35,7 @@ mod bootstrap;
 mod cli;
 mod config;
 mod data_dir;
+mod diagnosis;
 mod dial;
 mod executor;
 mod failure;

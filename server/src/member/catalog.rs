@@ -20,7 +20,7 @@ const MOST_OVERRIDES: usize = 1_000;
 const MAX_OVERRIDE_BYTES: usize = 16 << 20;
 const MAX_INSTANCE_BYTES: usize = 32 << 20;
 /// The oldest go.
-const AUDIT_RECORDS: usize = 1_000;
+pub(crate) const AUDIT_RECORDS: usize = 1_000;
 /// Of any text in a target or a signature, in bytes.
 const LONGEST_TEXT: usize = 512;
 
@@ -82,6 +82,14 @@ pub(crate) fn slots_or_overrides_changed(before: &Catalog, now: &Catalog) -> boo
 /// The oldest first.
 pub(crate) fn audit(catalog: &Catalog) -> Vec<v1::AuditRecord> {
     all(catalog, AUDIT)
+}
+
+/// As [`audit`], with each record's number, which is never reused.
+pub(crate) fn numbered_audit(catalog: &Catalog) -> impl Iterator<Item = (u64, v1::AuditRecord)> {
+    let documents = catalog.under(AUDIT);
+    documents.filter_map(|(name, content)| {
+        Some((name[AUDIT.len()..].parse().ok()?, decode(name, content)?))
+    })
 }
 
 /// An amendment that changes nothing yet.

@@ -13,8 +13,11 @@ use quorate_store::Catalog;
 use quorate_types::{Error, ErrorCode};
 use tonic::Status;
 
+use super::recent::Recent;
 use super::registry_admission::{ALL_NAMESPACES, User, scope_of};
+use super::top::Ranking;
 use super::{Caller, Service, audit};
+use crate::diagnosis::ClusterReport;
 use crate::member::{Member, catalog};
 use crate::status::{from_error, no_leader};
 
@@ -29,6 +32,8 @@ pub(super) struct Admin {
     pub(super) registry: Registry,
     /// Changes made here wait for each other, rather than all fail but one.
     turn: tokio::sync::Mutex<()>,
+    pub(super) report: Recent<ClusterReport>,
+    pub(super) ranking: Recent<Ranking>,
 }
 
 impl Admin {
@@ -37,6 +42,8 @@ impl Admin {
             member,
             registry,
             turn: tokio::sync::Mutex::default(),
+            report: Recent::new(),
+            ranking: Recent::new(),
         }
     }
 
@@ -93,7 +100,7 @@ impl Admin {
         )))
     }
 
-    fn placement(&self) -> v1::SlotsResponse {
+    pub(super) fn placement(&self) -> v1::SlotsResponse {
         let known = self.member.node().status().members;
         let mut members = self.registry.members();
         for member in &mut members {

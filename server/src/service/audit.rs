@@ -44,6 +44,7 @@ impl Service {
         let (admin, user) = self.admit_operator(caller).map_err(from_error)?;
         let member = &admin.member;
         let (action, signature) = (printable(&action, MAX_TEXT), signed(signature, &user));
+        catalog::check_signature(&signature).map_err(from_error)?;
         log(&action, &signature);
         let name = append(member, &action, &signature).await;
         let result = change.await;

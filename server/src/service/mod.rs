@@ -7,8 +7,9 @@
 //! - `v2`: those of etcd's v2 API;
 //! - `registry`, `session`: registration and discovery; `admin`: operators' changes to the registry;
 //! - `policies`: traffic policies;
-//! - `access`: rights on services; `audit`: the record of who changed what; `standby`: mirrors and promotion;
-//! - `traffic`: queries of traffic statistics;
+//! - `access`: rights on services; `audit`, `audit_log`: the record of who changed what; `standby`: mirrors and promotion;
+//! - `traffic`, `top`: queries of traffic statistics; the busiest and the failing services;
+//! - `diagnosis`: the cluster's state and findings; `recent`: shares a costly result among requests;
 //! - `rollouts`, `alerts`: canary rollouts; the list of alerts, and a test of their delivery;
 //! - `wait_queue`, `key_events`: the queue behind locks and elections.
 
@@ -17,10 +18,12 @@ mod admin;
 mod admission;
 mod alerts;
 mod audit;
+mod audit_log;
 mod auth;
 mod caller;
 mod certificates;
 mod cluster;
+mod diagnosis;
 mod election;
 mod key_events;
 mod kv;
@@ -29,11 +32,13 @@ mod lock;
 mod maintenance;
 mod policies;
 mod range_stream;
+mod recent;
 mod registry;
 mod registry_admission;
 mod rollouts;
 mod session;
 mod standby;
+mod top;
 mod traffic;
 mod v2;
 mod wait_queue;
@@ -44,10 +49,12 @@ use futures::stream::BoxStream;
 use tonic::Status;
 
 pub(crate) use self::admission::Service;
+pub(crate) use self::audit_log::{AuditFilter, AuditPage};
 pub(crate) use self::caller::Caller;
 pub(crate) use self::policies::MAX_POLICY_FILE_BYTES;
 pub(crate) use self::registry::ServiceWatch;
 pub(crate) use self::registry_admission::{RegistryService, User};
+pub(crate) use self::top::Top;
 pub(crate) use self::v2::{V2Cluster, V2Failure, V2Position, V2Service};
 
 /// The decoded requests of a stream, from any protocol.

@@ -7,6 +7,7 @@
 //! - every other module has the routes of one subject, as a thin adapter over `Service` or `RegistryService`.
 
 mod browsers;
+mod cluster;
 mod cors;
 mod document;
 mod error;
@@ -69,7 +70,10 @@ fn registry_groups() -> Vec<Group<Api>> {
 
 /// All other routes.
 fn groups() -> Vec<Group<Service>> {
-    vec![Group::without_host_check("Login", login::routes())]
+    vec![
+        Group::new("Cluster", cluster::routes()),
+        Group::without_host_check("Login", login::routes()),
+    ]
 }
 
 /// Adds the paths below `/v1` to the gRPC services of a listener.

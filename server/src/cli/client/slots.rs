@@ -6,11 +6,12 @@ use std::time::Duration;
 use clap::{Args, Subcommand};
 use quorate_proto::v1::change_slots_request::Change;
 use quorate_proto::v1::{ChangeSlotsRequest, NodeSighting, SlotTable, SlotsResponse};
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use super::admin::{Signing, answer, reach};
 use super::output::Printer;
 use super::{Connection, Ending, member, progress, seconds_or_zero};
+use crate::diagnosis::SlotNode;
 use crate::failure::{Exit, Failure};
 use crate::readable::duration;
 
@@ -208,34 +209,6 @@ const COLUMNS: [&str; 10] = [
 ];
 
 fn row(member: &NodeSighting, table: &SlotTable) -> Vec<Value> {
-    let data = table.nodes.iter().find(|node| node.id == member.id);
-    let (id, slots) = (&member.id, || table.slots.iter());
-    let holds = slots().filter(|slot| slot.holders.contains(id)).count();
-    let said = member.node.as_ref().filter(|_| member.down_ms == 0);
-    let state = match data {
-        _ if said.is_none() => "down",
-        Some(node) if node.draining && holds > 0 => "draining",
-        Some(node) if node.draining => "drained",
-        _ => "up",
-    };
-    vec![
-        member.name.as_str().into(),
-        format!("{id:x}").into(),
-        state.into(),
-        data.map(|node| &*node.zone)
-            .filter(|zone| !zone.is_empty())
-            .into(),
-        data.map(|node| node.capacity).into(),
-        holds.into(),
-        slots()
-            .filter(|slot| slot.holders.first() == Some(id))
-            .count()
-            .into(),
-        slots()
-            .filter(|slot| slot.joining.contains(id))
-            .count()
-            .into(),
-        said.map(|node| node.instances).into(),
-        said.map(|node| node.sessions).into(),
-    ]
+    let fields = json!(SlotNode::of(member, table));
+    COLUMNS.map(|column| fields[column].clone()).into()
 }

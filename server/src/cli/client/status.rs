@@ -4,8 +4,9 @@ use quorate::ServerStatus;
 use serde_json::{Value, json};
 
 use super::output::Format;
-use super::survey::{ClusterView, Direct, MemberView, Survey, file_bytes, survey};
+use super::survey::{Direct, Survey, file_bytes, survey};
 use super::{Context, Ending, Nothing};
+use crate::diagnosis::{ClusterView, MemberView};
 use crate::failure::{Exit, MAX_MESSAGE};
 use crate::member::quota::{QUOTA_ADVICE, is_near_quota};
 use crate::printable::printable;

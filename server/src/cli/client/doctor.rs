@@ -1,17 +1,12 @@
 //! `quorate doctor`: checks a cluster for common faults, and prints what to do about each.
 
-mod checks;
-mod security;
-#[cfg(test)]
-mod tests;
-
 use clap::Args;
 use serde_json::{Value, json};
 
-use self::checks::{Finding, Severity};
 use super::output::Format;
 use super::survey::{Direct, survey};
 use super::{Context, Ending, reach};
+use crate::diagnosis::{Finding, Severity, diagnose};
 use crate::failure::{Exit, Failure};
 
 pub(super) const EXAMPLES: &str = "\
@@ -46,12 +41,12 @@ pub(super) async fn run(context: &Context, arguments: DoctorArguments) -> Ending
         let last = failed.last().map(|(_, error)| *error);
         return Err(reach::no_server(last.unwrap_or("no member list in time")));
     }
-    let findings = checks::diagnose(&survey.clusters, &failed);
+    let findings = diagnose(&survey.clusters, &failed);
     let is_error = |finding: &&Finding| finding.severity == Severity::Error;
     let errors = findings.iter().filter(is_error).count();
     let warnings = findings.len() - errors;
     match context.printer.format() {
-        Format::Json => context.printer.json(&findings.iter().map(json).collect())?,
+        Format::Json => context.printer.json(&json!(findings))?,
         Format::Table => {
             for finding in &findings {
                 let (severity, code) = (finding.severity.name(), finding.code);
@@ -79,14 +74,4 @@ fn print(context: &Context, line: &str) -> Result<(), Failure> {
 
 fn count(number: usize, noun: &str) -> String {
     format!("{number} {noun}{}", if number == 1 { "" } else { "s" })
-}
-
-fn json(finding: &Finding) -> Value {
-    json!({
-        "severity": finding.severity.name(),
-        "code": finding.code,
-        "member": finding.member.map(|id| format!("{id:x}")),
-        "problem": finding.problem,
-        "advice": finding.advice,
-    })
 }

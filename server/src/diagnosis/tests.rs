@@ -3,8 +3,8 @@
 use quorate_proto::etcdserverpb::StatusResponse;
 use quorate_proto::v1::{CertificateStatus, ListenerStatus, MemberReport};
 
-use super::super::survey::{ClusterView, MemberView};
 use super::checks::{Finding, Severity, diagnose};
+use super::view::{ClusterView, MemberView};
 
 fn healthy(voters: u64) -> ClusterView {
     let members = (1..=voters).map(|id| MemberView {
@@ -38,7 +38,7 @@ fn healthy(voters: u64) -> ClusterView {
 
 /// The codes in one line, with `!` behind errors. The manual must explain each.
 fn codes(findings: &[Finding]) -> String {
-    let manual = include_str!("../../../../../docs/operations/health.md");
+    let manual = include_str!("../../../docs/operations/health.md");
     let codes = findings.iter().map(|finding| {
         let (code, severity) = (finding.code, finding.severity);
         assert!(

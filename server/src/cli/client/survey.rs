@@ -3,8 +3,6 @@
 //! A member relays the reports of the others, so their client addresses need not be reachable from here. After the
 //! endpoints' own status there are two rounds of half a request timeout each: the endpoints, then other members.
 
-mod view;
-
 use std::time::Duration;
 
 use futures::future::join_all;
@@ -17,10 +15,10 @@ use quorate_proto::v1::{ClusterStatusRequest, MemberReport, MemberStatus};
 use tokio::time::{Instant, timeout_at};
 use tonic::{Response, Status};
 
-pub(super) use self::view::{ClusterView, MemberView, Observation, Probe, authority};
 use super::reach::{Channel, connect, requiring_leader};
 use super::{Context, failure};
 use crate::address;
+use crate::diagnosis::{ClusterView, Observation, Probe, authority};
 use crate::failure::Failure;
 
 /// The most client addresses that are tried for one member.

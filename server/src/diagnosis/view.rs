@@ -55,9 +55,9 @@ pub(crate) struct MemberView {
     pub(crate) is_learner: bool,
     pub(crate) peer_urls: Vec<String>,
     pub(crate) client_urls: Vec<String>,
-    /// The first address at which it responded to this command, or else its first advertised one.
+    /// The first address at which it responded to the observer, or else its first advertised one.
     pub(crate) address: Option<String>,
-    /// Whether it responded to this command or to another member.
+    /// Whether it responded to the observer or to another member.
     pub(crate) is_up: bool,
     pub(crate) status: Option<StatusResponse>,
     /// Absent for a member of an older release, too.
@@ -66,7 +66,7 @@ pub(crate) struct MemberView {
     pub(crate) alarms: Vec<String>,
     /// The members that cannot reach it, each with its error.
     pub(crate) peer_errors: Vec<(String, String)>,
-    /// Its advertised client addresses that this command cannot reach, each with its error.
+    /// Its advertised client addresses that the observer cannot reach, each with its error.
     pub(crate) client_errors: Vec<(String, String)>,
     /// The lowest and highest possible offset of its clock from one member's, the same for all, in milliseconds.
     pub(crate) clock_offset_ms: Option<(i64, i64)>,
@@ -89,7 +89,7 @@ impl ClusterView {
         clusters
     }
 
-    fn merge(id: u64, probes: &[Probe]) -> Self {
+    pub(super) fn merge(id: u64, probes: &[Probe]) -> Self {
         let observations = probes.iter().filter_map(|probe| probe.result.as_ref().ok());
         let mut observations: Vec<_> = observations
             .filter(|seen| seen.cluster_id() == id)

@@ -5,8 +5,11 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use super::super::survey::{ClusterView, MemberView, authority};
+use serde::Serialize;
+use utoipa::ToSchema;
+
 use super::security;
+use super::view::{ClusterView, MemberView, authority};
 use crate::member::quota::{DISK_RESERVE, QUOTA_ADVICE, is_near_quota};
 use crate::readable::{duration, size};
 use crate::{address, voters};
@@ -25,8 +28,10 @@ const MAX_STANDBY_LAG: Duration = Duration::from_secs(60);
 /// Leaves time to act before the `NOSPACE` alarm.
 const MIN_DISK_FREE: u64 = 4 * DISK_RESERVE;
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Severity {
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, ToSchema)]
+#[serde(rename_all = "snake_case")]
+#[schema(as = ClusterFindingSeverity)]
+pub(crate) enum Severity {
     /// Something has failed.
     Error,
     /// Everything works, but with a risk.
@@ -34,7 +39,7 @@ pub(super) enum Severity {
 }
 
 impl Severity {
-    pub(super) fn name(self) -> &'static str {
+    pub(crate) fn name(self) -> &'static str {
         match self {
             Self::Error => "error",
             Self::Warning => "warning",
@@ -42,14 +47,18 @@ impl Severity {
     }
 }
 
-#[derive(Debug)]
-pub(super) struct Finding {
-    pub(super) severity: Severity,
-    pub(super) code: &'static str,
-    /// `None` if it concerns the whole cluster.
-    pub(super) member: Option<u64>,
-    pub(super) problem: String,
-    pub(super) advice: String,
+/// A fault or a risk, with its fix.
+#[derive(Debug, Serialize, ToSchema)]
+#[schema(as = ClusterFinding)]
+pub(crate) struct Finding {
+    pub(crate) severity: Severity,
+    /// Stable, unlike the texts; such as `member_down`.
+    pub(crate) code: &'static str,
+    /// The member's ID in hexadecimal; null if it concerns the whole cluster.
+    #[schema(required)]
+    pub(crate) member: Option<String>,
+    pub(crate) problem: String,
+    pub(crate) advice: String,
 }
 
 pub(super) fn warning(
@@ -78,7 +87,7 @@ pub(super) fn error(
 }
 
 /// All findings, errors first. `failed_endpoints` has the addresses that did not respond, each with its error.
-pub(super) fn diagnose(
+pub(crate) fn diagnose(
     clusters: &[ClusterView],
     failed_endpoints: &[(&str, &str)],
 ) -> Vec<Finding> {
@@ -105,7 +114,7 @@ pub(super) fn diagnose(
             let checks = [fsync, quota, disk, no_report];
             own.extend(checks.iter().filter_map(|check| check(member)));
             findings.extend(own.into_iter().map(|finding| Finding {
-                member: Some(member.id),
+                member: Some(format!("{:x}", member.id)),
                 problem: format!("member {} {}", member.label(), finding.problem),
                 ..finding
             }));

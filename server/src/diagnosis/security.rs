@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use quorate_proto::v1::{CertificateStatus, ListenerStatus, MemberReport};
 
-use super::super::survey::{ClusterView, MemberView};
 use super::checks::{Finding, error, warning};
+use super::view::{ClusterView, MemberView};
 use crate::readable::duration;
 
 const DAY: i64 = 24 * 3600;
