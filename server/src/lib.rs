@@ -41,6 +41,7 @@ mod executor;
 mod failure;
 mod group;
 mod http_client;
+mod instance_event;
 mod job;
 mod listener;
 mod log_output;

@@ -3,6 +3,7 @@
 
 mod lookup;
 mod pool;
+pub(crate) mod syntax;
 mod tls;
 
 use std::time::Duration;

@@ -141,7 +141,6 @@ impl Plane {
 
     /// Adds what only an instance's owner node knows: missed heartbeats and failed probes.
     pub(crate) async fn ask_owners(&self, stories: &mut [InstanceStory]) {
-        let others = self.nodes.others();
         for story in stories {
             let (key, owner) = (story.service.clone(), story.owner_member_id);
             let v1::ServiceKey { namespace, name } = key.unwrap_or_default();
@@ -152,12 +151,9 @@ impl Plane {
                 all_matches: false,
                 owned_only: true,
             };
-            let responds = others
-                .get(&owner)
-                .is_some_and(|node| !node.is_down && !node.has_failed);
             let response = if owner == self.options.member_id {
                 self.explain_here(&request).ok()
-            } else if responds {
+            } else if self.responds(owner) {
                 match self.relay.ask(owner, Question::Explain(request)).await {
                     Ok(Answer::Explain(response)) => Some(response),
                     _ => None,
@@ -251,11 +247,7 @@ impl Plane {
             story.overrides = rules.about(record).cloned().collect();
             story.owner_member_id = keeper.run.member;
             story.probe_failure = self.persistent.probe_failure(service.key(), id);
-            story.set_owner(if keeper.leased {
-                InstanceOwner::Lease
-            } else {
-                InstanceOwner::Session
-            });
+            story.set_owner(keeper.kind());
         }
         story
     }

@@ -5,7 +5,7 @@ use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 
 use quorate_proto::v1::r#override::Effect;
-use quorate_proto::v1::{Override, OverrideTarget};
+use quorate_proto::v1::{Override, OverrideTarget, RegistryPreview};
 use quorate_types::{SLOTS, ServiceKey, input};
 
 use crate::plane::{Plane, publish};
@@ -41,7 +41,7 @@ fn fits(wanted: &str, found: &[u8]) -> bool {
 }
 
 impl Overrides {
-    fn new(all: Vec<Override>) -> Self {
+    pub(crate) fn new(all: Vec<Override>) -> Self {
         let mut by_service: HashMap<String, Matches> = HashMap::new();
         for (index, one) in all.iter().enumerate() {
             let Some(target) = &one.target else { continue };
@@ -69,6 +69,12 @@ impl Overrides {
             target: Some(target),
             ..Override::default()
         }])
+    }
+
+    /// The overrides as they would be after a change.
+    pub(crate) fn changed(&self, change: &RegistryPreview) -> Self {
+        let kept = self.all.iter().filter(|one| !change.remove.contains(one));
+        Self::new(kept.chain(&change.add).cloned().collect())
     }
 
     fn without(&self, others: &Self) -> Self {
@@ -140,6 +146,20 @@ impl<'a> Rules<'a> {
     pub(crate) fn hides(&self, record: &Record) -> bool {
         self.about(record)
             .any(|one| one.effect == Some(Effect::OutOfService(true)))
+    }
+
+    /// An instance's weight after overrides.
+    pub(crate) fn weight(&self, record: &Record) -> u16 {
+        let given = self.about(record).filter_map(|one| match one.effect {
+            Some(Effect::Weight(given)) => u16::try_from(given).ok(),
+            _ => None,
+        });
+        given.last().unwrap_or(record.weight())
+    }
+
+    /// Whether a balancer would call an instance.
+    pub(crate) fn serves(&self, record: &Record) -> bool {
+        record.is_up() && !self.hides(record) && self.weight(record) > 0
     }
 
     /// An instance as consumers see it; `None` if it is out of service.

@@ -2,6 +2,8 @@
 
 use std::sync::{Arc, Weak};
 
+use quorate_proto::v1::InstanceOwner;
+
 use crate::replication::Run;
 use crate::session::SessionState;
 
@@ -40,6 +42,18 @@ pub(crate) struct Keeper {
 pub(crate) struct Taken {
     keeper: Keeper,
     from: Weak<SessionState>,
+}
+
+// === impl Keeper ===
+
+impl Keeper {
+    pub(crate) fn kind(&self) -> InstanceOwner {
+        if self.leased {
+            InstanceOwner::Lease
+        } else {
+            InstanceOwner::Session
+        }
+    }
 }
 
 // === impl Owner ===

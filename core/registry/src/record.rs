@@ -54,6 +54,14 @@ impl Record {
         self.ttl
     }
 
+    pub(crate) fn weight(&self) -> u16 {
+        self.weight
+    }
+
+    pub(crate) fn status(&self) -> InstanceStatus {
+        self.status
+    }
+
     pub(crate) fn is_up(&self) -> bool {
         self.status == InstanceStatus::Up
     }
@@ -76,6 +84,25 @@ impl Record {
         let address = self.address();
         let port = address.iter().rposition(|byte| *byte == b':');
         (&address[..port.unwrap_or(0)], zone)
+    }
+
+    pub(crate) fn version(&self) -> &[u8] {
+        let mut fields = Fields(&self.packed);
+        let [_id, _address, _zone, version] = [(); 4].map(|()| fields.text());
+        version
+    }
+
+    /// Appends its id and address, and its zone, version and metadata as `name=value`.
+    pub(crate) fn write_searchable(&self, text: &mut String) {
+        let mut fields = Fields(&self.packed);
+        let [id, address, zone, version] = [(); 4].map(|()| fields.text());
+        let own = [(&b"zone"[..], zone), (&b"version"[..], version)];
+        let own = own.into_iter().filter(|(_, value)| !value.is_empty());
+        let labels = own.chain(fields.labels());
+        let labels = labels.flat_map(|(name, value)| [&b" "[..], name, &b"="[..], value]);
+        for part in [id, &b" "[..], address].into_iter().chain(labels) {
+            text.push_str(&String::from_utf8_lossy(part));
+        }
     }
 
     pub(crate) fn passes(&self, selector: &Selector) -> bool {

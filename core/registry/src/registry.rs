@@ -33,7 +33,7 @@ const MAY_RETURN: &str = "the instance belongs to an SDK client, which registers
 /// The available plane of one node. Cloning is cheap; all clones are the same registry.
 #[derive(Clone)]
 pub struct Registry {
-    plane: Arc<Plane>,
+    pub(crate) plane: Arc<Plane>,
 }
 
 // === impl Registry ===

@@ -215,6 +215,21 @@ impl From<v1::TrafficResponse> for Graph {
     }
 }
 
+impl From<v1::FleetEjection> for Ejection {
+    fn from(wire: v1::FleetEjection) -> Self {
+        Self {
+            instance: wire.id,
+            subset: wire.subset,
+            since_ms: wire.since_ms,
+            remaining_ms: wire.remaining_ms,
+            times: wire.times,
+            callers: wire.callers,
+            error_ratio: wire.error_ratio,
+            peer_error_ratio: wire.peer_error_ratio,
+        }
+    }
+}
+
 impl Row {
     /// The caller's name, or words in parentheses, which no name has.
     #[must_use]

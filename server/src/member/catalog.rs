@@ -34,6 +34,37 @@ pub(crate) fn overrides(catalog: &Catalog) -> Vec<v1::Override> {
     all(catalog, OVERRIDES)
 }
 
+/// The overrides with their numbers, which order them; the oldest first.
+pub(crate) fn numbered_overrides(catalog: &Catalog) -> Vec<(u64, v1::Override)> {
+    let numbered = |(name, content): (&str, &[u8])| {
+        Some((
+            name[OVERRIDES.len()..].parse().ok()?,
+            decode(name, content)?,
+        ))
+    };
+    catalog.under(OVERRIDES).filter_map(numbered).collect()
+}
+
+/// The overrides that an amendment adds and removes.
+pub(crate) fn changed_overrides(catalog: &Catalog, amendment: &Amendment) -> v1::RegistryPreview {
+    let put = amendment
+        .put
+        .iter()
+        .filter(|one| one.name.starts_with(OVERRIDES));
+    let deleted = amendment
+        .delete
+        .iter()
+        .filter(|name| name.starts_with(OVERRIDES));
+    v1::RegistryPreview {
+        add: put
+            .filter_map(|one| decode(&one.name, &one.content))
+            .collect(),
+        remove: deleted
+            .filter_map(|name| decode(name, catalog.get(name)?))
+            .collect(),
+    }
+}
+
 pub(crate) fn persistent_instances(catalog: &Catalog) -> Vec<v1::PersistentInstance> {
     all(catalog, INSTANCES)
 }
@@ -120,18 +151,11 @@ pub(crate) fn decide(
     max_instances: usize,
 ) -> Result<Amendment, Error> {
     let (mut put, mut delete) = (Vec::new(), Vec::new());
-    let named = |wanted: &dyn Fn(v1::Override) -> bool| -> Vec<String> {
-        let found = catalog
-            .under(OVERRIDES)
-            .filter(|(_, content)| v1::Override::decode(*content).is_ok_and(wanted));
-        found.map(|(name, _)| name.to_owned()).collect()
-    };
     let action = match what {
         What::SetOverride(mut new) => {
             let target = new.target.get_or_insert_default().clone();
             check_override(&target, new.effect)?;
-            let kind = |one: &v1::Override| one.effect.as_ref().map(std::mem::discriminant);
-            delete = named(&|old| old.target == new.target && kind(&old) == kind(&new));
+            delete = override_names(catalog, |old| is_same_kind(&old, &new));
             if delete.is_empty() {
                 check_override_room(catalog)?;
             }
@@ -140,7 +164,7 @@ pub(crate) fn decide(
             format!("{}: {}", effect_text(new.effect), target_text(&target))
         }
         What::ClearOverrides(target) => {
-            delete = named(&|old| old.target.as_ref() == Some(&target));
+            delete = override_names(catalog, |old| old.target.as_ref() == Some(&target));
             let target = target_text(&target);
             if delete.is_empty() {
                 return Err(Error::new(
@@ -185,6 +209,44 @@ pub(crate) fn decide(
         action,
         signature,
     )
+}
+
+/// Clears the override with the target and the kind of effect of `like`, and leaves a record of it.
+///
+/// # Errors
+/// `InvalidArgument`; `NotFound`.
+pub(crate) fn clear_override(
+    catalog: &Catalog,
+    like: &v1::Override,
+    signature: &v1::Signature,
+) -> Result<Amendment, Error> {
+    let target = target_text(&like.target.clone().unwrap_or_default());
+    let found = overrides(catalog)
+        .into_iter()
+        .find(|old| is_same_kind(old, like));
+    let old = found.ok_or_else(|| {
+        let why = format!("no override has this effect and exactly this target: {target}; it may have been cleared already");
+        Error::new(ErrorCode::NotFound, why)
+    })?;
+    let amendment = Amendment {
+        delete: override_names(catalog, |one| one == old),
+        ..unchanged(catalog)
+    };
+    let action = format!("clear {}: {target}", effect_text(old.effect));
+    audited(catalog, amendment, action, signature)
+}
+
+/// Whether two overrides have the same target and kind of effect, so that one replaces the other.
+fn is_same_kind(one: &v1::Override, other: &v1::Override) -> bool {
+    let kind = |one: &v1::Override| one.effect.as_ref().map(std::mem::discriminant);
+    one.target == other.target && kind(one) == kind(other)
+}
+
+fn override_names(catalog: &Catalog, wanted: impl Fn(v1::Override) -> bool) -> Vec<String> {
+    let found = catalog
+        .under(OVERRIDES)
+        .filter(|(_, content)| v1::Override::decode(*content).is_ok_and(&wanted));
+    found.map(|(name, _)| name.to_owned()).collect()
 }
 
 /// Whether there is an override, a persistent instance or a policy.

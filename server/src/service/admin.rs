@@ -16,7 +16,7 @@ use tonic::Status;
 use super::recent::Recent;
 use super::registry_admission::{ALL_NAMESPACES, User, scope_of};
 use super::top::Ranking;
-use super::{Caller, Service, audit};
+use super::{Caller, RegistryChange, Service, audit};
 use crate::diagnosis::ClusterReport;
 use crate::member::{Member, catalog};
 use crate::status::{from_error, no_leader};
@@ -158,17 +158,11 @@ impl Service {
         caller: &Caller,
         request: v1::Decision,
     ) -> Result<v1::Decided, Status> {
-        let (admin, user) = self.admit_operator(caller).map_err(from_error)?;
+        self.admit_operator(caller).map_err(from_error)?;
         let v1::Decision { what, signature } = request;
         let what = what.ok_or_else(|| Status::invalid_argument("the request names no change"))?;
-        crate::probe::check_version(&what, admin.member.options().cluster_version.get())?;
-        let signature = audit::signed(signature, &user);
-        let max_instances = admin.member.options().limits.persistent_instances;
-        admin
-            .amend(&user, scope_of_change(&what), |catalog| {
-                catalog::decide(catalog, what.clone(), &signature, max_instances)
-            })
-            .await?;
+        let change = RegistryChange::Decision(what);
+        self.change_registry(caller, &change, signature).await?;
         Ok(v1::Decided {})
     }
 
@@ -228,7 +222,7 @@ impl Service {
 }
 
 /// The services that a change concerns.
-fn scope_of_change(what: &What) -> v1::ServiceScope {
+pub(super) fn scope_of_change(what: &What) -> v1::ServiceScope {
     let of_key = |key: &Option<v1::ServiceKey>| {
         let key = key.clone().unwrap_or_default();
         scope_of(&key.namespace, &key.name)
@@ -242,7 +236,7 @@ fn scope_of_change(what: &What) -> v1::ServiceScope {
 }
 
 /// In a target, an empty namespace or service matches all.
-fn scope_of_target(target: Option<&v1::OverrideTarget>) -> v1::ServiceScope {
+pub(super) fn scope_of_target(target: Option<&v1::OverrideTarget>) -> v1::ServiceScope {
     let (namespace, service) = target.map_or(("", ""), |one| (&*one.namespace, &*one.service));
     let namespace = Some(namespace).filter(|name| !name.is_empty());
     v1::ServiceScope {

@@ -6,6 +6,7 @@
 //! - `kv`, `range_stream`, `watch`, `lease`, `lock`, `election`, `cluster`, `maintenance`, `auth`: etcd's operations;
 //! - `v2`: those of etcd's v2 API;
 //! - `registry`, `session`: registration and discovery; `admin`: operators' changes to the registry;
+//! - `inventory`: services and instances with their health; `overrides`: those in force, and dry runs of changes;
 //! - `policies`: traffic policies;
 //! - `access`: rights on services; `audit`, `audit_log`: the record of who changed what; `standby`: mirrors and promotion;
 //! - `traffic`, `top`: queries of traffic statistics; the busiest and the failing services;
@@ -25,11 +26,13 @@ mod certificates;
 mod cluster;
 mod diagnosis;
 mod election;
+mod inventory;
 mod key_events;
 mod kv;
 mod lease;
 mod lock;
 mod maintenance;
+mod overrides;
 mod policies;
 mod range_stream;
 mod recent;
@@ -46,11 +49,16 @@ mod watch;
 
 use futures::Stream;
 use futures::stream::BoxStream;
+pub(crate) use quorate_registry::{InstanceDetails, InstanceQuery, InstanceState};
 use tonic::Status;
 
 pub(crate) use self::admission::Service;
 pub(crate) use self::audit_log::{AuditFilter, AuditPage};
 pub(crate) use self::caller::Caller;
+pub(crate) use self::inventory::{
+    InstanceListing, ListedService, ServiceCounts, ServiceFilter, ServiceHealth, ServiceTotals,
+};
+pub(crate) use self::overrides::RegistryChange;
 pub(crate) use self::policies::MAX_POLICY_FILE_BYTES;
 pub(crate) use self::registry::ServiceWatch;
 pub(crate) use self::registry_admission::{RegistryService, User};

@@ -309,7 +309,7 @@ pub(super) fn scope_of(namespace: &str, name: &str) -> v1::ServiceScope {
 }
 
 /// Whether a service can be in both scopes.
-fn overlap(a: &v1::ServiceScope, b: &v1::ServiceScope) -> bool {
+pub(super) fn overlap(a: &v1::ServiceScope, b: &v1::ServiceScope) -> bool {
     let namespaces = [a, b].map(|scope| or_default(&scope.namespace));
     (namespaces[0] == namespaces[1] || namespaces.contains(&ALL_NAMESPACES))
         && (a.name == b.name

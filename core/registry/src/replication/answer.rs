@@ -49,7 +49,8 @@ impl Plane {
                 Body::Follow(follow) => Answer::Followed(self.feed(from, &follow)),
                 Body::List(request) => Answer::List(self.list_here(&request).ok()?),
                 Body::Explain(request) => Answer::Explain(self.explain_here(&request).ok()?),
-                Body::Inspect(_) | Body::Preview(_) => return None,
+                Body::Inspect(request) => Answer::Inspected(self.inspect_here(&request)?),
+                Body::Preview(request) => Answer::Previewed(self.preview_here(&request)),
             })
         });
         v1::RegistryAnswer {

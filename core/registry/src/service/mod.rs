@@ -179,6 +179,12 @@ impl Service {
             .map(|(record, entry)| (&record.0, &entry.owner))
     }
 
+    /// The registered instances, in no order.
+    pub(crate) fn entries(&self) -> impl Iterator<Item = (&Arc<Record>, &Owner)> {
+        let live = self.live.iter();
+        live.map(|(record, entry)| (&record.0, &entry.owner))
+    }
+
     pub(crate) fn lease_mut(&mut self, id: &[u8]) -> Option<&mut Lease> {
         match &mut self.live.get_mut(id)?.owner {
             Owner::Lease(lease) => Some(lease),
@@ -284,6 +290,20 @@ impl Service {
         if !self.live.contains_key(id.as_bytes()) && !events.iter().any(Event::is_its_own) {
             return Vec::new();
         }
+        events.sort_by_key(Event::at);
+        events
+    }
+
+    /// What happened to all instances lately; the oldest first.
+    pub(crate) fn events(&self) -> Vec<Event> {
+        // Removals are remembered longer than other events.
+        let removals = self.removed.above(Unbounded);
+        let removals =
+            removals.map(|gone| Event::new(gone.at, &gone.id, What::Removed(gone.reason)));
+        let mut events: Vec<_> = removals
+            .filter(|event| !self.timeline.all().contains(event))
+            .collect();
+        events.extend(self.timeline.all().iter().cloned());
         events.sort_by_key(Event::at);
         events
     }

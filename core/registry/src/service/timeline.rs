@@ -16,7 +16,7 @@ pub(crate) struct Timeline {
 }
 
 /// Something that happened to an instance, or to all of them.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Event {
     /// Unix time.
     at: Duration,
@@ -52,6 +52,10 @@ impl Timeline {
         }
         let id = id.into();
         self.events.push_back(Event { at, id, what });
+    }
+
+    pub(crate) fn all(&self) -> &VecDeque<Event> {
+        &self.events
     }
 
     /// What is known of an instance, those events included that were common to all.
@@ -101,6 +105,15 @@ impl From<&Event> for v1::InstanceEvent {
             at_ms: event.at.as_millis() as u64,
             kind: kind.into(),
             reason: reason.map_or(0, |reason| v1::RemovalReason::from(reason).into()),
+        }
+    }
+}
+
+impl From<&Event> for v1::RegistryEvent {
+    fn from(event: &Event) -> Self {
+        Self {
+            id: event.id.to_string(),
+            event: Some(event.into()),
         }
     }
 }

@@ -86,6 +86,21 @@ pub(super) fn duration<'de, D: Deserializer<'de>>(
     })
 }
 
+/// A JSON field as [`text`]; `null` and an empty string are unset.
+pub(super) fn json_text<'de, D: Deserializer<'de>>(field: D) -> Result<Option<String>, D::Error> {
+    let value = Option::<Box<RawValue>>::deserialize(field)?;
+    let text = value.map(|value| text("value", &value)).transpose();
+    Ok(text
+        .map_err(de::Error::custom)?
+        .filter(|text| !text.is_empty()))
+}
+
+/// A JSON field that is a whole number, also as a string.
+pub(super) fn json_count<'de, D: Deserializer<'de>>(field: D) -> Result<Option<u32>, D::Error> {
+    let count = json_text(field)?.map(|text| input::named("number", &text, input::count));
+    count.transpose().map_err(de::Error::custom)
+}
+
 /// axum adds the parameter's name to the error.
 fn parse<'de, D: Deserializer<'de>, T>(
     parameter: D,

@@ -16,8 +16,10 @@ mod extract;
 mod fields;
 mod index;
 mod instances;
+mod inventory;
 mod json;
 mod login;
+mod page;
 mod policies;
 mod registration;
 mod rollouts;
@@ -72,6 +74,7 @@ fn registry_groups() -> Vec<Group<Api>> {
 fn groups() -> Vec<Group<Service>> {
     vec![
         Group::new("Cluster", cluster::routes()),
+        Group::new("Inventory", inventory::routes()),
         Group::without_host_check("Login", login::routes()),
     ]
 }

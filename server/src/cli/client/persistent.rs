@@ -5,8 +5,6 @@ use std::collections::HashMap;
 use clap::{Args, Subcommand};
 use futures::{StreamExt, TryStreamExt, stream};
 use quorate_proto::v1::decision::What;
-use quorate_proto::v1::probe::Kind;
-use quorate_proto::v1::tls_probe::Request;
 use quorate_proto::{convert, v1};
 use serde_json::Value;
 
@@ -17,6 +15,7 @@ use super::registry_calls::{OUT_OF_SERVICE, PENDING, discover, key, out_of_servi
 use super::{Connection, Ending};
 use crate::address;
 use crate::failure::{Failure, warn};
+use crate::probe::syntax::kind_text;
 
 pub(super) const EXAMPLES: &str = "\
 Examples:
@@ -176,19 +175,7 @@ fn row(one: v1::PersistentInstance) -> Vec<Value> {
         one.instance.unwrap_or_default(),
     );
     let interval = one.probe.as_ref().map(|probe| probe.interval_ms);
-    let probe = one
-        .probe
-        .and_then(|probe| probe.kind)
-        .map(|kind| match kind {
-            Kind::Tls(tls) => match tls.request {
-                Some(Request::HttpPath(path)) => format!("https:{path}"),
-                Some(Request::GrpcService(service)) => format!("grpcs:{service}"),
-                None => "tls".to_owned(),
-            },
-            Kind::Tcp(_) => "tcp".to_owned(),
-            Kind::HttpPath(path) => format!("http:{path}"),
-            Kind::GrpcService(service) => format!("grpc:{service}"),
-        });
+    let probe = one.probe.and_then(|probe| probe.kind).map(kind_text);
     vec![
         service.namespace.into(),
         service.name.into(),

@@ -6,8 +6,8 @@ use clap::Args;
 use quorate_proto::convert;
 use quorate_proto::v1::r#override::Effect;
 use quorate_proto::v1::{
-    FleetEjection, Instance, InstanceEvent, InstanceEventKind, InstanceOwner, InstanceStatus,
-    InstanceStory, ProbeFailure, Signature,
+    FleetEjection, Instance, InstanceEvent, InstanceOwner, InstanceStatus, InstanceStory,
+    ProbeFailure, Signature,
 };
 use serde_json::Value;
 
@@ -15,6 +15,7 @@ use super::output::Printer;
 use super::registry_calls::{OUT_OF_SERVICE, PENDING, explain};
 use super::{Connection, Ending};
 use crate::failure::{Exit, Failure};
+use crate::instance_event;
 use crate::member::catalog::{effect_text, target_text};
 use crate::readable::duration;
 
@@ -126,7 +127,7 @@ fn rows(stories: &[InstanceStory], now: u64) -> Vec<Vec<Value>> {
 }
 
 fn past(event: &InstanceEvent) -> Entry {
-    let (name, meaning) = told(event);
+    let (name, meaning) = instance_event::describe(event);
     Entry {
         at_ms: event.at_ms,
         event: name,
@@ -250,50 +251,9 @@ fn overrides(story: &InstanceStory) -> impl Iterator<Item = Entry> {
     })
 }
 
-fn told(event: &InstanceEvent) -> (&'static str, &'static str) {
-    use quorate_proto::v1::RemovalReason as Reason;
-    match event.kind() {
-        InstanceEventKind::Registered => ("registered", "the instance was registered"),
-        InstanceEventKind::Replaced => ("replaced", "another client registered the same ID"),
-        InstanceEventKind::Removed => {
-            let meaning = match event.reason() {
-                Reason::Deregistered => {
-                    "its client or an operator deregistered it, or its client closed the session"
-                }
-                Reason::LeaseExpired => "no heartbeat within the TTL",
-                Reason::SessionLost => "its client's session had no heartbeat within the TTL",
-                Reason::Operator => "removed because its user lost the right to register it",
-                Reason::Moved => "ownership moved to another server",
-                Reason::Replaced => "another client registered the same ID",
-                Reason::Unselected | Reason::Unspecified => "",
-            };
-            ("removed", meaning)
-        }
-        InstanceEventKind::Preserved => (
-            "preserved",
-            "eviction budget exhausted; expired instances are kept until they return or the budget refills",
-        ),
-        InstanceEventKind::Complete => (
-            "complete",
-            "the server finished its warm-up and has the full instance list",
-        ),
-        InstanceEventKind::SlotTaken => (
-            "slot_moved",
-            "the service's slot moved to the server reporting this",
-        ),
-        InstanceEventKind::Overridden => (
-            "overridden",
-            "an operator set an override; see 'quorate audit'",
-        ),
-        InstanceEventKind::Restored => ("restored", "an operator cleared an override"),
-        // Of a newer server.
-        InstanceEventKind::Unspecified => ("unknown", ""),
-    }
-}
-
 #[cfg(test)]
 mod tests {
-    use quorate_proto::v1::{RemovalReason, ServiceKey};
+    use quorate_proto::v1::{InstanceEventKind, RemovalReason, ServiceKey};
 
     use super::*;
 

@@ -8,13 +8,13 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use clap::Args;
 use quorate_proto::v1::probe::Kind;
-use quorate_proto::v1::tls_probe::Request;
 use quorate_proto::v1::{Probe, TlsProbe};
 use quorate_tls::{ClientOptions, Connector};
 use quorate_types::{Error, ErrorCode, input};
 
 use super::super::seconds;
 use crate::failure::warn;
+use crate::probe::syntax;
 
 #[derive(Args, Debug)]
 pub(crate) struct InstanceArguments {
@@ -76,19 +76,19 @@ impl InstanceArguments {
 pub(crate) struct ProbeArguments {
     /// Health check of the instance's address: tcp, http:/PATH, grpc or grpc:SERVICE; over TLS, https:/PATH, grpcs or
     /// grpcs:SERVICE [default: none, always up]
-    #[arg(long, value_name = "KIND", value_parser = kind)]
+    #[arg(long, value_name = "KIND", value_parser = syntax::parse_kind)]
     probe: Option<Kind>,
     /// Interval between probes, from 100ms to 1h
-    #[arg(long, value_name = "DURATION", default_value = "5", value_parser = seconds, requires = "probe")]
+    #[arg(long, value_name = "DURATION", default_value = syntax::DEFAULT_INTERVAL, value_parser = seconds, requires = "probe")]
     interval: Duration,
     /// Timeout of a probe, at most 1m
-    #[arg(long, value_name = "DURATION", default_value = "2", value_parser = seconds, requires = "probe")]
+    #[arg(long, value_name = "DURATION", default_value = syntax::DEFAULT_TIMEOUT, value_parser = seconds, requires = "probe")]
     timeout: Duration,
     /// Consecutive successes that mark the instance up, from 1 to 100
-    #[arg(long, value_name = "N", default_value_t = 2, value_parser = input::count::<u32>, requires = "probe")]
+    #[arg(long, value_name = "N", default_value_t = syntax::DEFAULT_RISE, value_parser = input::count::<u32>, requires = "probe")]
     rise: u32,
     /// Consecutive failures that mark the instance down, from 1 to 100
-    #[arg(long, value_name = "N", default_value_t = 3, value_parser = input::count::<u32>, requires = "probe")]
+    #[arg(long, value_name = "N", default_value_t = syntax::DEFAULT_FALL, value_parser = input::count::<u32>, requires = "probe")]
     fall: u32,
     /// PEM CAs that a probe over TLS trusts [default: those of the machine that probes]
     #[arg(long, value_name = "FILE", requires = "probe")]
@@ -110,29 +110,6 @@ pub(crate) struct ProbeCertificate {
     /// PEM key of --probe-cert [default: the same file]
     #[arg(long, value_name = "FILE", requires = "probe_cert")]
     probe_key: Option<PathBuf>,
-}
-
-fn kind(text: &str) -> Result<Kind, String> {
-    let (kind, rest) = text.split_once(':').unwrap_or((text, ""));
-    let is = |name| input::is_name(kind, name);
-    let tls = |request| {
-        Kind::Tls(TlsProbe {
-            request: Some(request),
-            ..TlsProbe::default()
-        })
-    };
-    match rest {
-        "" if is("tcp") => Ok(Kind::Tcp(true)),
-        path if is("http") && !path.starts_with("//") => Ok(Kind::HttpPath(path.to_owned())),
-        service if is("grpc") => Ok(Kind::GrpcService(service.to_owned())),
-        path if is("https") && !path.starts_with("//") => {
-            Ok(tls(Request::HttpPath(path.to_owned())))
-        }
-        service if is("grpcs") => Ok(tls(Request::GrpcService(service.to_owned()))),
-        _ => Err(
-            "expected tcp, http:/PATH, grpc or grpc:SERVICE, or https or grpcs for TLS".to_owned(),
-        ),
-    }
 }
 
 impl ProbeArguments {

@@ -1,0 +1,113 @@
+//! Counts the effect that an operator's change would have on each service, without making it.
+
+use std::collections::BTreeMap;
+
+use quorate_proto::v1::RegistryEffect;
+use quorate_proto::v1::registry_answer::Body as Answer;
+use quorate_proto::v1::registry_request::Body as Question;
+use quorate_proto::{convert, v1};
+use quorate_types::{Error, ErrorCode, Instance, SLOTS, ServiceKey};
+
+use crate::Registry;
+use crate::overrides::{Overrides, Rules};
+use crate::plane::Plane;
+use crate::record::{Draft, Record};
+use crate::service::Service;
+
+impl Registry {
+    /// The effect of a change of the overrides on the services with a matching instance, by name. Looks at every
+    /// instance that may match, so call it where that may take a moment. `may_ask` is whether all other nodes know
+    /// this request.
+    ///
+    /// # Errors
+    /// `Unavailable` if a slot has no replica that can be asked.
+    pub async fn preview_overrides(
+        &self,
+        change: v1::RegistryPreview,
+        may_ask: bool,
+    ) -> Result<Vec<RegistryEffect>, Error> {
+        let plane = &self.plane;
+        let mut responses = vec![plane.preview_here(&change)];
+        if may_ask {
+            for answer in plane.gather(Question::Preview(change)).await? {
+                if let Answer::Previewed(theirs) = answer {
+                    responses.push(theirs);
+                }
+            }
+        } else if (0..SLOTS).any(|slot| !plane.slots.lock_number(slot).is_kept()) {
+            return Err(Error::new(
+                ErrorCode::Unavailable,
+                "counting the instances of other data nodes needs cluster version 4; upgrade all members",
+            ));
+        }
+        // Of each service, the counts of the replica that knows the most instances.
+        let mut by_service: BTreeMap<ServiceKey, RegistryEffect> = BTreeMap::new();
+        for effect in responses.into_iter().flat_map(|one| one.services) {
+            let key = convert::service_key(effect.service.as_ref())?;
+            let known = by_service.entry(key).or_default();
+            if effect.instances > known.instances {
+                *known = effect;
+            }
+        }
+        Ok(by_service.into_values().collect())
+    }
+
+    /// The effect of replacing the instance `id`, if there is one, with `new`, or of removing it.
+    ///
+    /// # Errors
+    /// `ResourceExhausted` if this node mirrors too many services.
+    pub async fn preview_instance(
+        &self,
+        key: &ServiceKey,
+        id: &str,
+        new: Option<Instance>,
+    ) -> Result<RegistryEffect, Error> {
+        self.plane.learn(key).await?;
+        let new = new.map(|new| Draft::new(new).into_record(0));
+        let slot = self.plane.slots.lock(key);
+        let (service, rules) = (slot.get(key), Rules::of(&slot.overrides, key));
+        let old = service.and_then(|service| service.get(id.as_bytes()));
+        let serves = |one: Option<&Record>| u32::from(one.is_some_and(|one| rules.serves(one)));
+        let before = service.map_or(0, |service| serving(service, &rules));
+        Ok(RegistryEffect {
+            service: Some(key.into()),
+            instances: service.map_or(0, Service::len) as u32,
+            matching: old.is_some().into(),
+            serving_before: before,
+            serving_after: before + serves(new.as_ref()) - serves(old.map(|(old, _)| &**old)),
+        })
+    }
+}
+
+impl Plane {
+    /// The effect in the slots that this node keeps.
+    pub(crate) fn preview_here(&self, change: &v1::RegistryPreview) -> v1::RegistryPreviewed {
+        let before = self.slots.lock_number(0).overrides.clone();
+        let after = before.changed(change);
+        let changed = Overrides::new([&change.add[..], &change.remove[..]].concat());
+        let effect = |service: &Service| {
+            let key = &**service.key();
+            let matching = service.touched_by(&Rules::of(&changed, key)).count() as u32;
+            (matching > 0).then(|| RegistryEffect {
+                service: Some(key.into()),
+                instances: service.len() as u32,
+                matching,
+                serving_before: serving(service, &Rules::of(&before, key)),
+                serving_after: serving(service, &Rules::of(&after, key)),
+            })
+        };
+        let mut services = Vec::new();
+        for number in 0..SLOTS {
+            let slot = self.slots.lock_number(number);
+            if slot.is_kept() {
+                services.extend(slot.services().filter_map(effect));
+            }
+        }
+        v1::RegistryPreviewed { services }
+    }
+}
+
+fn serving(service: &Service, rules: &Rules<'_>) -> u32 {
+    let entries = service.entries();
+    entries.filter(|(record, _)| rules.serves(record)).count() as u32
+}

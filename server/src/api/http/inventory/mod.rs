@@ -1,0 +1,43 @@
+//! The registry for operators: services with their health, instances with their state, and the changes to them.
+//!
+//! - `services`, `instances`, `timeline`: the lists;
+//! - `overrides`, `persistent`: the changes; `change`: their dry runs and their response.
+
+mod change;
+mod instances;
+mod overrides;
+mod persistent;
+mod services;
+mod timeline;
+
+use super::error::HttpError;
+use super::routing::Routes;
+use crate::service::Service;
+
+pub(super) fn routes() -> Routes<Service> {
+    let modules = [
+        services::routes(),
+        instances::routes(),
+        timeline::routes(),
+        overrides::routes(),
+        persistent::routes(),
+    ];
+    modules.into_iter().flatten().collect()
+}
+
+/// An empty text is an absent one.
+fn given(text: String) -> Option<String> {
+    Some(text).filter(|text| !text.is_empty())
+}
+
+/// Each word is looked for in every service or instance.
+fn check_search(search: &str) -> Result<(), HttpError> {
+    const MAX_WORDS: usize = 16;
+    const MAX_BYTES: usize = 1_024;
+    if search.len() > MAX_BYTES || search.split_whitespace().count() > MAX_WORDS {
+        return Err(HttpError::invalid(format!(
+            "the search is too long; use at most {MAX_WORDS} words and {MAX_BYTES} bytes"
+        )));
+    }
+    Ok(())
+}

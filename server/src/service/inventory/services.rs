@@ -1,0 +1,170 @@
+//! Lists the services with their health and traffic, searched and filtered.
+
+use std::collections::{BTreeSet, HashMap};
+use std::time::Duration;
+
+use futures::{StreamExt, stream};
+use quorate_proto::{convert, v1};
+use quorate_types::ServiceKey;
+use tonic::Status;
+
+use super::{ServiceCounts, ServiceHealth, ServiceTotals};
+use crate::member::traffic::Traffic;
+use crate::service::registry_admission::ALL_NAMESPACES;
+use crate::service::{Caller, Service};
+use crate::status::from_error;
+
+/// The services that are read before the thread serves other requests again.
+const BATCH: u32 = 1_000;
+/// A page is returned without the traffic that has not arrived by then.
+const TRAFFIC_TIMEOUT: Duration = Duration::from_secs(1);
+const TRAFFIC_QUERIES_IN_FLIGHT: usize = 8;
+
+/// Which services to list.
+pub(crate) struct ServiceFilter {
+    /// `*` for all.
+    pub(crate) namespace: String,
+    /// Words that must all occur in `namespace/name`, in any case.
+    pub(crate) search: String,
+    /// Empty for any.
+    pub(crate) health: &'static [ServiceHealth],
+    pub(crate) after: Option<v1::ServiceKey>,
+    pub(crate) limit: usize,
+}
+
+pub(crate) struct ListedService {
+    pub(crate) key: ServiceKey,
+    pub(crate) counts: ServiceCounts,
+    pub(crate) traffic: Option<v1::TrafficResponse>,
+}
+
+#[derive(Default)]
+pub(crate) struct ServiceListing {
+    pub(crate) services: Vec<ListedService>,
+    pub(crate) more: bool,
+    pub(crate) matching: usize,
+    /// Of the namespace, whatever the other filters are.
+    pub(crate) totals: ServiceTotals,
+    /// All in which the user sees a service.
+    pub(crate) namespaces: BTreeSet<String>,
+    pub(crate) filtered: bool,
+}
+
+impl Service {
+    /// One page of the services that the caller may discover. Reads the counts of all services, and no instance.
+    pub(crate) async fn service_inventory(
+        &self,
+        caller: &Caller,
+        filter: &ServiceFilter,
+    ) -> Result<ServiceListing, Status> {
+        let traffic = self.admit_anyone(caller)?.traffic();
+        let (admin, user) = self.admit_operator(caller).map_err(from_error)?;
+        let scope = match &*filter.namespace {
+            ALL_NAMESPACES => None,
+            namespace => Some(ServiceKey::new(namespace, "any").map_err(from_error)?),
+        };
+        let after = filter
+            .after
+            .as_ref()
+            .map(|key| convert::service_key(Some(key)));
+        let after = after.transpose().map_err(from_error)?;
+        let mut listing = ServiceListing {
+            filtered: user.admit_listing(&filter.namespace).map_err(from_error)?,
+            ..ServiceListing::default()
+        };
+        let sees_all = !user.admit_listing(ALL_NAMESPACES).map_err(from_error)?;
+        let ejected = traffic.blocking(|traffic| traffic.with_replica(|replica| replica.ejected()));
+        let ejected: HashMap<_, _> = ejected.await.into_iter().flatten().collect();
+        let search = filter.search.to_ascii_lowercase();
+        let mut request = v1::ListServicesRequest {
+            namespace: ALL_NAMESPACES.to_owned(),
+            limit: BATCH,
+            ..Default::default()
+        };
+        loop {
+            let batch = admin
+                .registry
+                .list_services(&request)
+                .await
+                .map_err(from_error)?;
+            for summary in &batch.services {
+                if !sees_all && !user.may_discover(summary.service.as_ref()) {
+                    continue;
+                }
+                let key = convert::service_key(summary.service.as_ref()).map_err(from_error)?;
+                if !listing.namespaces.contains(key.namespace()) {
+                    listing.namespaces.insert(key.namespace().to_owned());
+                }
+                if scope
+                    .as_ref()
+                    .is_some_and(|scope| scope.namespace() != key.namespace())
+                {
+                    continue;
+                }
+                let counts = ServiceCounts {
+                    instances: summary.instances,
+                    up: summary.up,
+                    out_of_service: summary.out_of_service,
+                    ejected: ejected.get(&key).map_or(0, |count| *count as u32),
+                };
+                listing.totals.add(counts);
+                let has_health =
+                    filter.health.is_empty() || filter.health.contains(&counts.health());
+                if has_health && has_words(&key, &search) {
+                    listing.matching += 1;
+                    if after.as_ref().is_none_or(|after| key > *after) {
+                        listing.push(key, counts, filter.limit);
+                    }
+                }
+            }
+            request.after = batch.services.last().and_then(|last| last.service.clone());
+            if !batch.more || request.after.is_none() {
+                break;
+            }
+            tokio::task::yield_now().await;
+        }
+        let adding = add_traffic(traffic, &mut listing.services);
+        drop(tokio::time::timeout(TRAFFIC_TIMEOUT, adding).await);
+        Ok(listing)
+    }
+}
+
+impl ServiceListing {
+    fn push(&mut self, key: ServiceKey, counts: ServiceCounts, limit: usize) {
+        self.more = self.services.len() >= limit;
+        if !self.more {
+            self.services.push(ListedService {
+                key,
+                counts,
+                traffic: None,
+            });
+        }
+    }
+}
+
+/// `search` is in lower case.
+fn has_words(key: &ServiceKey, search: &str) -> bool {
+    search.is_empty() || {
+        let name = format!("{}/{}", key.namespace(), key.name()).to_ascii_lowercase();
+        search.split_whitespace().all(|word| name.contains(word))
+    }
+}
+
+/// The services stay valid if this is cancelled.
+async fn add_traffic(traffic: &Traffic, services: &mut [ListedService]) {
+    let mut queries = Vec::new();
+    for one in services {
+        queries.push(async move {
+            let query = v1::TrafficQuery {
+                namespace: one.key.namespace().to_owned(),
+                service: one.key.name().to_owned(),
+                ..Default::default()
+            };
+            one.traffic = traffic.query(query).await.ok();
+        });
+    }
+    stream::iter(queries)
+        .buffer_unordered(TRAFFIC_QUERIES_IN_FLIGHT)
+        .collect::<()>()
+        .await;
+}
