@@ -11,6 +11,6 @@ mod tests;
 mod tracker;
 
 pub use self::delivery::{is_due, is_settled, mark_delivered};
-pub use self::payload::{Source, test_alert, to_json};
+pub use self::payload::{AlertDocument, Source, test_alert, to_json};
 pub use self::rules::{Condition, Finding, eviction_budget, failed_rollout, instances, traffic};
 pub use self::tracker::{MAX_ALERTS, Tracker};

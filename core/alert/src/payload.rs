@@ -4,7 +4,9 @@ use std::collections::BTreeMap;
 
 use chrono::{DateTime, SecondsFormat};
 use quorate_proto::v1::Alert;
+use serde::Serialize;
 use serde_json::{Value, json};
+use utoipa::ToSchema;
 use xxhash_rust::xxh3::xxh3_64;
 
 /// The `endsAt` of a firing alert in a webhook: Go's zero time.
@@ -80,17 +82,42 @@ impl Source {
     }
 }
 
-/// The schema `Alert` of the HTTP API.
+/// An alert that is firing.
+#[derive(Debug, Serialize, ToSchema)]
+#[schema(as = Alert)]
+pub struct AlertDocument {
+    name: String,
+    /// Null if the alert concerns the cluster.
+    #[schema(required)]
+    namespace: Option<String>,
+    /// Null if the alert concerns the cluster.
+    #[schema(required)]
+    service: Option<String>,
+    /// The condition when the alert began.
+    summary: String,
+    /// Unix time.
+    starts_at_ms: u64,
+    /// The policy's `alerts.labels`.
+    labels: BTreeMap<String, String>,
+}
+
+impl From<Alert> for AlertDocument {
+    fn from(alert: Alert) -> Self {
+        let (namespace, service) = alert.service.map(|key| (key.namespace, key.name)).unzip();
+        Self {
+            name: alert.name,
+            namespace,
+            service,
+            summary: alert.summary,
+            starts_at_ms: alert.starts_at_ms,
+            labels: alert.labels,
+        }
+    }
+}
+
+/// The [`AlertDocument`] as a value.
 pub fn to_json(alert: &Alert) -> Value {
-    let service = alert.service.as_ref();
-    json!({
-        "name": alert.name,
-        "namespace": service.map(|key| &key.namespace),
-        "service": service.map(|key| &key.name),
-        "summary": alert.summary,
-        "starts_at_ms": alert.starts_at_ms,
-        "labels": alert.labels,
-    })
+    json!(AlertDocument::from(alert.clone()))
 }
 
 /// The alert of `quorate alerts test`.

@@ -1,9 +1,99 @@
-//! A rollout as the HTTP API and `quorate rollout --output json` show it.
+//! A rollout as the HTTP API and `quorate rollout --output json` show it. The comments on the types are their
+//! descriptions in OpenAPI.
 
 use quorate_proto::v1::{Rollout, RolloutCalls, RolloutState};
+use serde::Serialize;
 use serde_json::{Value, json};
+use utoipa::ToSchema;
+use utoipa::openapi::{Object, Type};
 
 use crate::ROLLBACK_SCORE;
+
+/// A service's latest rollout.
+#[derive(Debug, Serialize, ToSchema)]
+#[schema(as = Rollout)]
+pub struct RolloutDocument {
+    namespace: String,
+    service: String,
+    /// Counts the service's rollouts, from 1.
+    number: u64,
+    #[schema(schema_with = state_schema)]
+    state: &'static str,
+    /// From 1.
+    step: u32,
+    /// The canary's share of the route's calls; null once the policy's own weights apply again.
+    #[schema(required)]
+    percent: Option<u32>,
+    /// For people: why it is in this state, or what it waits for.
+    reason: String,
+    plan: Plan,
+    evidence: Evidence,
+    started: Start,
+    /// The oldest first; the last 50.
+    events: Vec<Event>,
+}
+
+/// The policy's `rollout` section when the rollout started.
+#[derive(Debug, Serialize, ToSchema)]
+#[schema(as = RolloutPlan)]
+struct Plan {
+    route: String,
+    subset: String,
+    /// Percentages, ascending.
+    steps: Vec<u32>,
+    hold_ms: u64,
+    min_calls: u64,
+    worse: f64,
+    /// Null if latency is not judged.
+    #[schema(required)]
+    slow_ms: Option<f64>,
+    max_wait_ms: u64,
+    slow_start_ms: u64,
+}
+
+/// The route's calls in one step.
+#[derive(Debug, Serialize, ToSchema)]
+#[schema(as = RolloutEvidence)]
+struct Evidence {
+    canary: Calls,
+    stable: Calls,
+    failure_score: f64,
+    slow_score: f64,
+    /// A score that reaches this rolls the canary back.
+    rollback_score: f64,
+}
+
+#[derive(Debug, Serialize, ToSchema)]
+#[schema(as = RolloutCalls)]
+struct Calls {
+    calls: u64,
+    failures: u64,
+    slow: u64,
+}
+
+#[derive(Debug, Serialize, ToSchema)]
+#[schema(as = RolloutStart)]
+struct Start {
+    /// Unix time.
+    at_ms: u64,
+    /// The authenticated user.
+    user: String,
+    by: String,
+    why: String,
+}
+
+#[derive(Debug, Serialize, ToSchema)]
+#[schema(as = RolloutEvent)]
+struct Event {
+    /// Unix time.
+    at_ms: u64,
+    #[schema(schema_with = state_schema)]
+    state: &'static str,
+    /// As in the rollout.
+    #[schema(required)]
+    percent: Option<u32>,
+    reason: String,
+}
 
 /// The stable name of a state.
 pub fn state_name(state: RolloutState) -> &'static str {
@@ -17,51 +107,69 @@ pub fn state_name(state: RolloutState) -> &'static str {
     }
 }
 
-/// The schema `Rollout` of the HTTP API. Steps count from 1.
+fn state_schema() -> Object {
+    use RolloutState::{Aborted, Paused, RolledBack, Running, Succeeded};
+    let names = [Running, Paused, Succeeded, RolledBack, Aborted].map(state_name);
+    let schema = Object::builder().schema_type(Type::String);
+    schema.enum_values(Some(names)).build()
+}
+
+/// The [`RolloutDocument`] as a value.
 pub fn to_json(rollout: &Rollout) -> Value {
-    let service = rollout.service.clone().unwrap_or_default();
-    let plan = rollout.plan.clone().unwrap_or_default();
-    let started = rollout.started.clone().unwrap_or_default();
-    let evidence = rollout.evidence.unwrap_or_default();
-    let side = |side: Option<RolloutCalls>| {
-        let side = side.unwrap_or_default();
-        json!({"calls": side.calls, "failures": side.failures, "slow": side.slow})
-    };
-    let events = rollout.events.iter().map(|event| {
-        json!({
-            "at_ms": event.at_ms,
-            "state": state_name(event.state()),
-            "percent": event.percent,
-            "reason": event.reason,
-        })
-    });
-    json!({
-        "namespace": service.namespace,
-        "service": service.name,
-        "number": rollout.number,
-        "state": state_name(rollout.state()),
-        "step": rollout.step + 1,
-        "percent": rollout.percent,
-        "reason": rollout.reason,
-        "plan": {
-            "route": plan.route,
-            "subset": plan.subset,
-            "steps": plan.steps,
-            "hold_ms": plan.hold_ms,
-            "min_calls": plan.min_calls,
-            "worse": plan.worse,
-            "slow_ms": (plan.slow_micros > 0).then_some(plan.slow_micros as f64 / 1e3),
-            "max_wait_ms": plan.max_wait_ms,
-            "slow_start_ms": plan.slow_start_ms,
-        },
-        "evidence": {
-            "canary": side(evidence.canary),
-            "stable": side(evidence.stable),
-            "failure_score": evidence.failure_score,
-            "slow_score": evidence.slow_score,
-            "rollback_score": ROLLBACK_SCORE,
-        },
-        "started": {"at_ms": started.at_ms, "user": started.user, "by": started.by, "why": started.why},
-        "events": events.collect::<Vec<_>>(),
-    })
+    json!(RolloutDocument::from(rollout.clone()))
+}
+
+impl From<Rollout> for RolloutDocument {
+    fn from(rollout: Rollout) -> Self {
+        let state = state_name(rollout.state());
+        let service = rollout.service.unwrap_or_default();
+        let plan = rollout.plan.unwrap_or_default();
+        let started = rollout.started.unwrap_or_default();
+        let evidence = rollout.evidence.unwrap_or_default();
+        let calls = |side: RolloutCalls| Calls {
+            calls: side.calls,
+            failures: side.failures,
+            slow: side.slow,
+        };
+        let events = rollout.events.into_iter().map(|event| Event {
+            at_ms: event.at_ms,
+            state: state_name(event.state()),
+            percent: event.percent,
+            reason: event.reason,
+        });
+        Self {
+            namespace: service.namespace,
+            service: service.name,
+            number: rollout.number,
+            state,
+            step: rollout.step + 1,
+            percent: rollout.percent,
+            reason: rollout.reason,
+            plan: Plan {
+                route: plan.route,
+                subset: plan.subset,
+                steps: plan.steps,
+                hold_ms: plan.hold_ms,
+                min_calls: plan.min_calls,
+                worse: plan.worse,
+                slow_ms: (plan.slow_micros > 0).then_some(plan.slow_micros as f64 / 1e3),
+                max_wait_ms: plan.max_wait_ms,
+                slow_start_ms: plan.slow_start_ms,
+            },
+            evidence: Evidence {
+                canary: calls(evidence.canary.unwrap_or_default()),
+                stable: calls(evidence.stable.unwrap_or_default()),
+                failure_score: evidence.failure_score,
+                slow_score: evidence.slow_score,
+                rollback_score: ROLLBACK_SCORE,
+            },
+            started: Start {
+                at_ms: started.at_ms,
+                user: started.user,
+                by: started.by,
+                why: started.why,
+            },
+            events: events.collect(),
+        }
+    }
 }

@@ -13,7 +13,7 @@ mod steps;
 mod tests;
 
 pub use self::actions::{act, start};
-pub use self::json::{state_name, to_json};
+pub use self::json::{RolloutDocument, state_name, to_json};
 pub use self::judge::{CallerCalls, ROLLBACK_SCORE};
 pub use self::split::{overlay, split_of};
 pub use self::steps::{Canary, Observation, Outcome, is_active, look, release};

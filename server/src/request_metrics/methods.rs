@@ -324,7 +324,7 @@ mod tests {
 
     #[test]
     fn the_list_has_every_route_of_the_openapi_document() {
-        let document = include_str!("../api/http/openapi.json");
+        let document = include_str!("../../../docs/reference/openapi.json");
         let document: serde_json::Value = serde_json::from_str(document).unwrap();
         for (template, operations) in document["paths"].as_object().unwrap() {
             let verbs = operations.as_object().unwrap().keys();

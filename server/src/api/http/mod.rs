@@ -6,6 +6,7 @@
 //! - `json`: the registry's documents; `index`: a reader's position in a service; `error`: the error document;
 //! - every other module has the routes of one subject, as a thin adapter over `Service` or `RegistryService`.
 
+mod alerts;
 mod browsers;
 mod cluster;
 mod cors;
@@ -75,18 +76,17 @@ fn groups() -> Vec<Group<Service>> {
     vec![
         Group::new("Cluster", cluster::routes()),
         Group::new("Inventory", inventory::routes()),
+        Group::with_host_check_for_pages("Policies", policies::routes()),
+        Group::with_host_check_for_pages("Rollouts", rollouts::routes()),
+        Group::with_host_check_for_pages("Alerts", alerts::routes()),
         Group::without_host_check("Login", login::routes()),
     ]
 }
 
 /// Adds the paths below `/v1` to the gRPC services of a listener.
 pub(super) fn add(service: &Service, policy: &Arc<BrowserPolicy>, routes: Routes) -> Routes {
-    let routes = routes
-        .into_axum_router()
-        .merge(policies::routes(service, &policy.origins))
-        .merge(rollouts::routes(service, &policy.origins));
     let paths = routing::paths(groups(), service, policy);
-    add_with_registry(paths, service.registry(), policy, routes.into())
+    add_with_registry(paths, service.registry(), policy, routes)
 }
 
 fn add_with_registry(

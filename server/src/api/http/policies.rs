@@ -1,56 +1,64 @@
 //! Traffic policies: the same calls as `quorate.v1.Policies`. A document is the request's body, as YAML or JSON.
 
+use axum::Json;
 use axum::extract::{DefaultBodyLimit, State};
 use axum::response::IntoResponse;
-use axum::routing::{get, post};
-use axum::{Json, Router};
 use http::header::CONTENT_TYPE;
 use quorate_proto::v1;
-use serde::Deserialize;
-use serde_json::{Value, json};
+use serde::{Deserialize, Serialize};
+use utoipa::{IntoParams, ToSchema};
+use utoipa_axum::router::UtoipaMethodRouterExt;
+use utoipa_axum::routes;
 
 use super::error::HttpError;
-use super::extract::{Asked, Known, Names, Text};
+use super::extract::{Asked, InNamespace, Known, Names, Text};
+use super::fields;
+use super::routing::Routes;
 use super::services::{SEPARATOR, key};
-use super::{Origins, fields};
 use crate::api::budget;
-use crate::policy_json;
+use crate::policy_json::{
+    self, Policy, PolicyChanges, PolicyExplanation, PolicyRevision, PolicyStatus,
+};
 use crate::service::{MAX_POLICY_FILE_BYTES, Service};
 
 type File = Text<MAX_POLICY_FILE_BYTES>;
-type Response = Result<Json<Value>, HttpError>;
+type Response<T> = Result<Json<T>, HttpError>;
 
-pub(super) fn routes(service: &Service, origins: &Origins) -> Router {
-    let paths = [
-        ("/v1/policies", get(list).post(apply)),
-        (
-            "/v1/policies/{service}",
-            get(read).put(replace).delete(delete),
-        ),
-        ("/v1/policies/{service}/history", get(history)),
-        ("/v1/policies/{service}/rollback", post(rollback)),
-        ("/v1/policies/{service}/status", get(status)),
-        ("/v1/policies/{service}/explain", get(explain).post(explain)),
-        ("/v1/policy.schema.json", get(schema)),
+pub(super) fn routes() -> Routes<Service> {
+    let routes: Routes<Service> = vec![
+        routes!(list_policies, apply_policies),
+        routes!(get_policy, put_policy, delete_policy),
+        routes!(get_policy_history),
+        routes!(rollback_policy),
+        routes!(get_policy_status),
+        routes!(explain_call, explain_call_with_policy),
+        routes!(get_policy_schema),
     ];
     let limit = DefaultBodyLimit::max(MAX_POLICY_FILE_BYTES);
-    let paths = paths.map(|(path, handlers)| (path, handlers.layer(limit)));
-    super::router(paths, origins).with_state(service.clone())
+    routes.into_iter().map(|one| one.layer(limit)).collect()
 }
 
 /// The parameters of a change.
-#[derive(Default, Deserialize)]
+#[derive(Default, Deserialize, IntoParams)]
 #[serde(default, deny_unknown_fields)]
 struct Changing {
+    /// Namespace of the service.
+    #[param(default = "default")]
     namespace: String,
+    /// Fail with 409 if a document has changed after this revision. With 0, none may exist.
     if_revision: Option<u64>,
+    /// Change nothing, and estimate the effect on recent traffic.
     #[serde(deserialize_with = "fields::boolean")]
     dry_run: bool,
+    /// Make a revision even of an unchanged document, and drop a rollout's split.
     #[serde(deserialize_with = "fields::boolean")]
     force: bool,
+    /// Author, for the audit log. Not verified.
     by: String,
+    /// Reason, for the audit log.
     why: String,
-    /// Only for a rollback.
+    /// Only for a rollback, which declares it.
+    #[param(ignore)]
     to: Option<u64>,
 }
 
@@ -86,51 +94,89 @@ impl Changing {
     }
 }
 
-#[derive(Default, Deserialize)]
+#[derive(Default, Deserialize, IntoParams)]
 #[serde(default, deny_unknown_fields)]
 struct Listing {
-    /// `*` for all.
+    /// Namespace to list, or `*` for all namespaces.
+    #[param(default = "default")]
     namespace: String,
+    /// Maximum number of policies to return.
+    #[param(default = 1000)]
     #[serde(deserialize_with = "fields::count")]
     limit: u32,
+    /// Pagination cursor: the `next` value of the previous page.
     after: Option<String>,
+    /// Include `text` and `document`.
     #[serde(deserialize_with = "fields::boolean")]
     contents: bool,
 }
 
-#[derive(Default, Deserialize)]
+#[derive(Default, Deserialize, IntoParams)]
 #[serde(default, deny_unknown_fields)]
 struct Reading {
+    /// Namespace of the service.
+    #[param(default = "default")]
     namespace: String,
+    /// Return this revision, without the effective policy.
     revision: u64,
 }
 
-#[derive(Default, Deserialize)]
-#[serde(default, deny_unknown_fields)]
-struct InNamespace {
-    namespace: String,
+/// One page of policies.
+#[derive(Serialize, ToSchema)]
+struct Policies {
+    policies: Vec<PolicyRevision>,
+    /// Pagination cursor, if there is another page.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    next: Option<String>,
+    /// The user may not discover every service, and sees only those that it may.
+    filtered: bool,
+}
+
+#[derive(Serialize, ToSchema)]
+struct PolicyHistory {
+    /// The newest first, without `text` and `document`.
+    revisions: Vec<PolicyRevision>,
 }
 
 /// The attributes of a call.
-#[derive(Default, Deserialize)]
+#[derive(Default, Deserialize, IntoParams)]
 #[serde(default, deny_unknown_fields)]
 struct Calling {
+    /// Namespace of the service.
+    #[param(default = "default")]
     namespace: String,
+    /// The calling service, as `NAMESPACE/NAME` or a name in the namespace.
     caller: String,
+    /// The caller's zone.
     zone: String,
+    /// The call's method.
     method: String,
+    /// The call's path.
     path: String,
-    /// `KEY=VALUE`, separated by commas.
+    /// `KEY=VALUE` pairs, separated by commas.
     labels: String,
+    /// The call's `baggage` header, such as `lane=blue`.
     baggage: String,
 }
 
-async fn apply(
+/// Store all documents of a file at one revision, or none
+///
+/// The body has YAML documents separated by `---`, a JSON document, or a JSON array of them; up to 256 KiB.
+/// `/v1/policy.schema.json` describes a document.
+#[utoipa::path(
+    post,
+    path = "/v1/policies",
+    params(Changing),
+    request_body(content = String, content_type = "application/yaml"),
+    responses((status = 200, body = PolicyChanges)),
+)]
+async fn apply_policies(
     State(service): State<Service>,
     Known(caller): Known,
     Asked(changing): Asked<Changing>,
     Text(text): File,
-) -> Response {
+) -> Response<PolicyChanges> {
     changed(
         service
             .apply_policy(&caller, changing.apply(None, text)?)
@@ -138,13 +184,23 @@ async fn apply(
     )
 }
 
-async fn replace(
+/// Store one document
+///
+/// The body is YAML or JSON, and its `service` must match the path. The service `*` is the namespace's defaults.
+#[utoipa::path(
+    put,
+    path = "/v1/policies/{service}",
+    params(Changing),
+    request_body(content = String, content_type = "application/yaml"),
+    responses((status = 200, body = PolicyChanges)),
+)]
+async fn put_policy(
     State(service): State<Service>,
     Known(caller): Known,
     Names(name): Names<String>,
     Asked(changing): Asked<Changing>,
     Text(text): File,
-) -> Response {
+) -> Response<PolicyChanges> {
     changed(
         service
             .apply_policy(&caller, changing.apply(Some(&name), text)?)
@@ -152,13 +208,20 @@ async fn replace(
     )
 }
 
-async fn delete(
+/// Delete a policy; its history stays
+#[utoipa::path(
+    delete,
+    path = "/v1/policies/{service}",
+    params(Changing),
+    responses((status = 200, body = PolicyChanges)),
+)]
+async fn delete_policy(
     State(service): State<Service>,
     Known(caller): Known,
     Names(name): Names<String>,
     Asked(mut changing): Asked<Changing>,
     Text(body): File,
-) -> Response {
+) -> Response<PolicyChanges> {
     require_no_body(&body)?;
     let request = v1::DeletePolicyRequest {
         service: Some(key(&changing.namespace, &name)),
@@ -167,13 +230,23 @@ async fn delete(
     changed(service.delete_policy(&caller, request).await?)
 }
 
-async fn rollback(
+/// Restore an earlier revision as a new one
+#[utoipa::path(
+    post,
+    path = "/v1/policies/{service}/rollback",
+    params(
+        Changing,
+        ("to" = Option<u64>, Query, description = "The revision. By default, the newest one with other settings."),
+    ),
+    responses((status = 200, body = PolicyChanges)),
+)]
+async fn rollback_policy(
     State(service): State<Service>,
     Known(caller): Known,
     Names(name): Names<String>,
     Asked(mut changing): Asked<Changing>,
     Text(body): File,
-) -> Response {
+) -> Response<PolicyChanges> {
     require_no_body(&body)?;
     let request = v1::RollbackPolicyRequest {
         service: Some(key(&changing.namespace, &name)),
@@ -193,17 +266,19 @@ fn require_no_body(body: &str) -> Result<(), HttpError> {
     }
 }
 
-fn changed(outcome: v1::PolicyChanges) -> Response {
+fn changed(outcome: v1::PolicyChanges) -> Response<PolicyChanges> {
     Ok(Json(policy_json::changes(
         &budget::written(outcome)?.send(),
     )))
 }
 
-async fn list(
+/// List policies, sorted by name
+#[utoipa::path(get, path = "/v1/policies", params(Listing), responses((status = 200, body = Policies)))]
+async fn list_policies(
     State(service): State<Service>,
     Known(caller): Known,
     Asked(listing): Asked<Listing>,
-) -> Response {
+) -> Response<Policies> {
     let request = v1::ListPoliciesRequest {
         after: listing
             .after
@@ -216,21 +291,25 @@ async fn list(
     let page = budget::read(|| service.list_policies(&caller, request.clone()))
         .await?
         .send();
-    let policies: Value = page.policies.iter().map(policy_json::revision).collect();
-    let mut body = json!({"policies": policies, "filtered": page.filtered});
     let last = page.policies.last().filter(|_| page.more);
-    if let Some(last) = last.and_then(|last| last.service.as_ref()) {
-        body["next"] = format!("{}{SEPARATOR}{}", last.namespace, last.name).into();
-    }
-    Ok(Json(body))
+    let last = last.and_then(|last| last.service.as_ref());
+    Ok(Json(Policies {
+        policies: page.policies.iter().map(policy_json::revision).collect(),
+        next: last.map(|last| format!("{}{SEPARATOR}{}", last.namespace, last.name)),
+        filtered: page.filtered,
+    }))
 }
 
-async fn read(
+/// Get a policy
+///
+/// The service `*` is the namespace's defaults.
+#[utoipa::path(get, path = "/v1/policies/{service}", params(Reading), responses((status = 200, body = Policy)))]
+async fn get_policy(
     State(service): State<Service>,
     Known(caller): Known,
     Names(name): Names<String>,
     Asked(reading): Asked<Reading>,
-) -> Response {
+) -> Response<Policy> {
     let key = key(&reading.namespace, &name);
     let request = v1::GetPolicyRequest {
         service: Some(key.clone()),
@@ -240,28 +319,42 @@ async fn read(
     Ok(Json(policy_json::policy(&key, &found.send())))
 }
 
-async fn history(
+/// List the revisions of a policy
+#[utoipa::path(
+    get,
+    path = "/v1/policies/{service}/history",
+    params(InNamespace),
+    responses((status = 200, body = PolicyHistory)),
+)]
+async fn get_policy_history(
     State(service): State<Service>,
     Known(caller): Known,
     Names(name): Names<String>,
     Asked(InNamespace { namespace }): Asked<InNamespace>,
-) -> Response {
+) -> Response<PolicyHistory> {
     let request = v1::PolicyHistoryRequest {
         service: Some(key(&namespace, &name)),
     };
     let found = budget::read(|| service.policy_history(&caller, request.clone()))
         .await?
         .send();
-    let revisions: Value = found.revisions.iter().map(policy_json::revision).collect();
-    Ok(Json(json!({ "revisions": revisions })))
+    let revisions = found.revisions.iter().map(policy_json::revision).collect();
+    Ok(Json(PolicyHistory { revisions }))
 }
 
-async fn status(
+/// Count the connected clients that have the policy in force, on all members
+#[utoipa::path(
+    get,
+    path = "/v1/policies/{service}/status",
+    params(InNamespace),
+    responses((status = 200, body = PolicyStatus)),
+)]
+async fn get_policy_status(
     State(service): State<Service>,
     Known(caller): Known,
     Names(name): Names<String>,
     Asked(InNamespace { namespace }): Asked<InNamespace>,
-) -> Response {
+) -> Response<PolicyStatus> {
     let key = key(&namespace, &name);
     let request = v1::PolicyStatusRequest {
         service: Some(key.clone()),
@@ -270,13 +363,38 @@ async fn status(
     Ok(Json(policy_json::status(&key, &found.send())))
 }
 
-async fn explain(
+/// Show how one call is routed
+#[utoipa::path(
+    get,
+    path = "/v1/policies/{service}/explain",
+    params(Calling),
+    responses((status = 200, body = PolicyExplanation)),
+)]
+async fn explain_call(
+    service: State<Service>,
+    caller: Known,
+    name: Names<String>,
+    call: Asked<Calling>,
+    file: File,
+) -> Response<PolicyExplanation> {
+    explain_call_with_policy(service, caller, name, call, file).await
+}
+
+/// Show how one call would be routed under a document that is not stored
+#[utoipa::path(
+    post,
+    path = "/v1/policies/{service}/explain",
+    params(Calling),
+    request_body(content = String, content_type = "application/yaml"),
+    responses((status = 200, body = PolicyExplanation)),
+)]
+async fn explain_call_with_policy(
     State(service): State<Service>,
     Known(caller): Known,
     Names(name): Names<String>,
     Asked(call): Asked<Calling>,
     Text(text): File,
-) -> Response {
+) -> Response<PolicyExplanation> {
     let label = |pair: &str| match pair.split_once('=') {
         Some((key, value)) => Ok((key.trim().to_owned(), value.trim().to_owned())),
         None => Err(HttpError::invalid(
@@ -298,10 +416,17 @@ async fn explain(
         text,
     };
     let way = budget::read(|| service.explain_policy(&caller, request.clone())).await?;
-    Ok(Json(policy_json::explanation(&way.send())))
+    Ok(Json(policy_json::explanation(way.send())))
 }
 
-async fn schema() -> impl IntoResponse {
+/// Get the JSON Schema of a policy document
+#[utoipa::path(
+    get,
+    path = "/v1/policy.schema.json",
+    security(()),
+    responses((status = 200, content_type = "application/schema+json", body = Object)),
+)]
+async fn get_policy_schema() -> impl IntoResponse {
     (
         [(CONTENT_TYPE, "application/schema+json")],
         quorate_policy::SCHEMA,

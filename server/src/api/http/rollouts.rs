@@ -1,97 +1,133 @@
-//! Rollouts and alerts: the calls of `quorate.v1.Rollouts` and `quorate.v1.Alerts`, in JSON.
+//! Rollouts: the calls of `quorate.v1.Rollouts`, in JSON.
 
+use axum::Json;
 use axum::extract::State;
-use axum::routing::{get, post};
-use axum::{Json, Router};
 use quorate_proto::v1::{self, RolloutAction};
-use serde::Deserialize;
-use serde_json::{Value, json};
+use quorate_rollout::RolloutDocument;
+use serde::{Deserialize, Serialize};
+use utoipa::{IntoParams, ToSchema};
+use utoipa_axum::routes;
 
-use super::Origins;
 use super::error::HttpError;
-use super::extract::{Asked, Given, Known, Names};
+use super::extract::{Asked, Given, InNamespace, Known, Names};
+use super::routing::Routes;
 use super::services::key;
 use crate::api::budget;
 use crate::service::Service;
 
-type Response = Result<Json<Value>, HttpError>;
+type Response<T> = Result<Json<T>, HttpError>;
 
-pub(super) fn routes(service: &Service, origins: &Origins) -> Router {
-    let paths = [
-        ("/v1/rollouts", get(list)),
-        ("/v1/rollouts/{service}", get(status)),
-        ("/v1/rollouts/{service}/{action}", post(change)),
-        ("/v1/alerts", get(alerts)),
-        ("/v1/alerts/test", post(test_alert)),
-    ];
-    super::router(paths, origins).with_state(service.clone())
+pub(super) fn routes() -> Routes<Service> {
+    vec![
+        routes!(list_rollouts),
+        routes!(get_rollout),
+        routes!(change_rollout),
+    ]
 }
 
-#[derive(Default, Deserialize)]
+#[derive(Default, Deserialize, IntoParams)]
 #[serde(default, deny_unknown_fields)]
-struct Place {
+struct Listing {
+    /// Namespace to list, or `*` for all namespaces.
+    #[param(default = "default")]
     namespace: String,
 }
 
-#[derive(Default, Deserialize)]
+#[derive(Default, Deserialize, ToSchema)]
 #[serde(default, deny_unknown_fields)]
+#[schema(as = RolloutChange)]
 struct Change {
+    /// With `promote`: go to the last step, and end the rollout.
     full: bool,
+    /// Author, for the audit log. Not verified.
     by: String,
+    /// Reason, for the audit log.
     why: String,
 }
 
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct Nothing {}
+#[derive(Deserialize, ToSchema)]
+#[serde(rename_all = "snake_case")]
+enum Action {
+    Start,
+    Pause,
+    Resume,
+    Promote,
+    Abort,
+}
 
-async fn list(
+#[derive(Serialize, ToSchema)]
+struct Rollouts {
+    rollouts: Vec<RolloutDocument>,
+    /// The user may not discover every service, and sees only those that it may.
+    filtered: bool,
+}
+
+/// List the latest rollout of each service
+///
+/// Without events, and with the evidence of the last transition.
+#[utoipa::path(get, path = "/v1/rollouts", params(Listing), responses((status = 200, body = Rollouts)))]
+async fn list_rollouts(
     State(service): State<Service>,
     Known(caller): Known,
-    Asked(Place { namespace }): Asked<Place>,
-) -> Response {
+    Asked(Listing { namespace }): Asked<Listing>,
+) -> Response<Rollouts> {
     let request = v1::ListRolloutsRequest { namespace };
     let listed = budget::read(|| service.list_rollouts(&caller, request.clone()))
         .await?
         .send();
-    let rollouts = Value::from_iter(listed.rollouts.iter().map(quorate_rollout::to_json));
-    Ok(Json(
-        json!({"rollouts": rollouts, "filtered": listed.filtered}),
-    ))
+    Ok(Json(Rollouts {
+        rollouts: listed.rollouts.into_iter().map(Into::into).collect(),
+        filtered: listed.filtered,
+    }))
 }
 
-async fn status(
+/// Get a service's latest rollout
+///
+/// While it is active, `evidence` and `reason` are current.
+#[utoipa::path(
+    get,
+    path = "/v1/rollouts/{service}",
+    params(InNamespace),
+    responses((status = 200, body = RolloutDocument)),
+)]
+async fn get_rollout(
     State(service): State<Service>,
     Known(caller): Known,
     Names(name): Names<String>,
-    Asked(place): Asked<Place>,
-) -> Response {
+    Asked(place): Asked<InNamespace>,
+) -> Response<RolloutDocument> {
     let request = v1::GetRolloutRequest {
         service: Some(key(&place.namespace, &name)),
     };
     let rollout = budget::read(|| service.get_rollout(&caller, request.clone())).await?;
-    Ok(Json(quorate_rollout::to_json(&rollout.send())))
+    Ok(Json(rollout.send().into()))
 }
 
-async fn change(
+/// Start, pause, resume, promote or abort a rollout
+///
+/// Needs a quorum and the right `operate`. 409 if the rollout's state does not allow the action.
+#[utoipa::path(
+    post,
+    path = "/v1/rollouts/{service}/{action}",
+    params(InNamespace, ("action" = inline(Action), Path, example = "pause")),
+    request_body = Option<Change>,
+    responses((status = 200, body = RolloutDocument)),
+)]
+async fn change_rollout(
     State(service): State<Service>,
     Known(caller): Known,
-    Names((name, action)): Names<(String, String)>,
-    Asked(place): Asked<Place>,
+    Names((name, action)): Names<(String, Action)>,
+    Asked(place): Asked<InNamespace>,
     Given(Change { full, by, why }): Given<Change>,
-) -> Response {
-    let action = match (action.as_str(), full) {
-        ("start", false) => RolloutAction::Start,
-        ("pause", false) => RolloutAction::Pause,
-        ("resume", false) => RolloutAction::Resume,
-        ("promote", false) => RolloutAction::Promote,
-        ("promote", true) => RolloutAction::PromoteFull,
-        ("abort", false) => RolloutAction::Abort,
-        _ => {
-            return Err(HttpError::invalid(
-                "the action must be start, pause, resume, promote or abort, and only promote takes 'full'",
-            ));
-        }
+) -> Response<RolloutDocument> {
+    let action = match (action, full) {
+        (Action::Start, false) => RolloutAction::Start,
+        (Action::Pause, false) => RolloutAction::Pause,
+        (Action::Resume, false) => RolloutAction::Resume,
+        (Action::Promote, false) => RolloutAction::Promote,
+        (Action::Promote, true) => RolloutAction::PromoteFull,
+        (Action::Abort, false) => RolloutAction::Abort,
+        (_, true) => return Err(HttpError::invalid("only promote takes 'full'")),
     };
     let request = v1::ChangeRolloutRequest {
         service: Some(key(&place.namespace, &name)),
@@ -103,31 +139,5 @@ async fn change(
         }),
     };
     let rollout = Box::pin(service.change_rollout(&caller, request)).await?;
-    Ok(Json(quorate_rollout::to_json(&rollout)))
-}
-
-async fn alerts(
-    State(service): State<Service>,
-    Known(caller): Known,
-    Asked(Place { namespace }): Asked<Place>,
-) -> Response {
-    let request = v1::ListAlertsRequest { namespace };
-    let listed = budget::read(|| service.list_alerts(&caller, request.clone()))
-        .await?
-        .send();
-    let alerts = Value::from_iter(listed.alerts.iter().map(quorate_alert::to_json));
-    Ok(Json(json!({"alerts": alerts, "filtered": listed.filtered})))
-}
-
-async fn test_alert(
-    State(service): State<Service>,
-    Known(caller): Known,
-    Asked(Nothing {}): Asked<Nothing>,
-) -> Response {
-    let tested = service.test_alert(&caller, v1::TestAlertRequest {}).await?;
-    let receivers = tested.receivers.into_iter().map(|one| {
-        let error = Some(one.error).filter(|error| !error.is_empty());
-        json!({"kind": one.kind, "origin": one.origin, "error": error})
-    });
-    Ok(Json(json!({"receivers": Value::from_iter(receivers)})))
+    Ok(Json(rollout.into()))
 }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use axum::Router;
 use axum::extract::{DefaultBodyLimit, Request, State};
 use axum::middleware::map_request_with_state;
+use axum::response::IntoResponse;
 use axum::routing::MethodRouter;
 use tower::util::MapResponseLayer;
 use utoipa_axum::router::UtoipaMethodRouter;
@@ -19,7 +20,14 @@ pub(super) type Routes<S> = Vec<UtoipaMethodRouter<S>>;
 pub(super) struct Group<S> {
     pub(super) tag: &'static str,
     pub(super) routes: Routes<S>,
-    checks_host: bool,
+    host_check: HostCheck,
+}
+
+/// Which requests must be addressed to one of this server's names.
+enum HostCheck {
+    All,
+    Pages,
+    None,
 }
 
 impl<S: Clone + Send + Sync + 'static> Group<S> {
@@ -28,14 +36,22 @@ impl<S: Clone + Send + Sync + 'static> Group<S> {
         Self {
             tag,
             routes,
-            checks_host: true,
+            host_check: HostCheck::All,
         }
     }
 
-    /// Routes that programs already call under any host name.
+    /// Routes that programs call under any host name, but a web page with an `Origin` may not. Every change has one.
+    pub(super) fn with_host_check_for_pages(tag: &'static str, routes: Routes<S>) -> Self {
+        Self {
+            host_check: HostCheck::Pages,
+            ..Self::new(tag, routes)
+        }
+    }
+
+    /// Routes that programs and web pages already call under any host name.
     pub(super) fn without_host_check(tag: &'static str, routes: Routes<S>) -> Self {
         Self {
-            checks_host: false,
+            host_check: HostCheck::None,
             ..Self::new(tag, routes)
         }
     }
@@ -49,12 +65,16 @@ pub(super) fn paths<S: Clone + Send + Sync + 'static>(
 ) -> Vec<(String, MethodRouter)> {
     let mut all = Vec::new();
     for group in groups {
-        for (_, documented, mut handlers) in group.routes {
+        for (_, documented, handlers) in group.routes {
             assert_eq!(documented.paths.len(), 1, "one routes! for each path");
-            if group.checks_host {
-                let check = map_request_with_state(Arc::clone(policy), check_host);
-                handlers = handlers.route_layer(check);
-            }
+            let policy = Arc::clone(policy);
+            let handlers = match group.host_check {
+                HostCheck::All => handlers.route_layer(map_request_with_state(policy, check_host)),
+                HostCheck::Pages => {
+                    handlers.route_layer(map_request_with_state(policy, check_host_of_page))
+                }
+                HostCheck::None => handlers,
+            };
             let handlers: MethodRouter = handlers.with_state(state.clone());
             all.extend(documented.paths.into_keys().zip([handlers]));
         }
@@ -63,17 +83,13 @@ pub(super) fn paths<S: Clone + Send + Sync + 'static>(
 }
 
 /// Routes each path, also with a trailing slash.
-pub(super) fn router<S: Clone + Send + Sync + 'static>(
-    paths: impl IntoIterator<Item = (impl AsRef<str>, MethodRouter<S>)>,
-    origins: &Origins,
-) -> Router<S> {
+pub(super) fn router(paths: Vec<(String, MethodRouter)>, origins: &Origins) -> Router {
     let router = paths
         .into_iter()
         .fold(Router::new(), |router, (path, handlers)| {
-            let path = path.as_ref();
             router
                 .route(&format!("{path}/"), handlers.clone())
-                .route(path, handlers)
+                .route(&path, handlers)
         })
         .method_not_allowed_fallback(wrong_method)
         .layer(DefaultBodyLimit::max(LARGEST_BODY))
@@ -87,6 +103,15 @@ async fn check_host(
 ) -> Result<Request, HttpError> {
     policy.check_host(request.uri(), request.headers())?;
     Ok(request)
+}
+
+async fn check_host_of_page(
+    State(policy): State<Arc<BrowserPolicy>>,
+    request: Request,
+) -> Result<Request, impl IntoResponse> {
+    policy
+        .rebinding_rejection(&request)
+        .map_or(Ok(request), Err)
 }
 
 async fn wrong_method(request: Request) -> HttpError {

@@ -6,7 +6,7 @@ use clap::Args;
 use quorate_policy::Change;
 use quorate_proto::v1::{self, PolicyChangeKind as Kind};
 use quorate_types::input;
-use serde_json::Value;
+use serde_json::{Value, json};
 use tonic::{Code, Response, Status};
 
 use super::status::{self, Waiting};
@@ -138,7 +138,7 @@ pub(super) async fn diff(connection: &Connection, arguments: DiffArguments) -> E
         .filter(|one| one.kind() != Kind::Unchanged);
     let printer = Printer::new(connection.output);
     if printer.format() == Format::Json {
-        printer.json(&policy_json::changes(&outcome))?;
+        printer.json(&json!(policy_json::changes(&outcome)))?;
     } else {
         for change in differing.clone() {
             print(
@@ -247,7 +247,7 @@ impl Report {
             }
             outcome.warnings.iter().for_each(warn);
         }
-        let mut json = policy_json::changes(outcome);
+        let mut json = json!(policy_json::changes(outcome));
         let mut ending = Ok(0.into());
         if self.waiting.is_wanted() {
             let services = outcome.changes.iter().filter_map(|one| one.service.clone());
@@ -255,7 +255,7 @@ impl Report {
             ending = found.and_then(|found| {
                 json["status"] = found
                     .iter()
-                    .map(|(key, one)| policy_json::status(key, one))
+                    .map(|(key, one)| json!(policy_json::status(key, one)))
                     .collect();
                 status::conclude(connection, &found, &self.waiting)
             });

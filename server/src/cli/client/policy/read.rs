@@ -90,7 +90,7 @@ pub(super) async fn get(
     let printer = Printer::new(connection.output);
     match &found.document {
         _ if printer.format() == Format::Json => {
-            printer.json(&policy_json::policy(&service, &found))?
+            printer.json(&json!(policy_json::policy(&service, &found)))?
         }
         _ if effective => print(
             connection,
@@ -162,7 +162,9 @@ fn print_revisions(
 ) -> Ending {
     let printer = Printer::new(connection.output);
     match printer.format() {
-        Format::Json => printer.json(&all.iter().map(policy_json::revision).collect())?,
+        Format::Json => printer.json(&json!(Vec::from_iter(
+            all.iter().map(policy_json::revision)
+        )))?,
         Format::Table => print_signed(
             connection,
             columns,
@@ -202,7 +204,7 @@ pub(super) async fn explain(connection: &Connection, arguments: ExplainArguments
     .await?;
     let printer = Printer::new(connection.output);
     if printer.format() == Format::Json {
-        printer.json(&policy_json::explanation(&way))?;
+        printer.json(&json!(policy_json::explanation(way)))?;
         return Ok(0.into());
     }
     for step in &way.steps {

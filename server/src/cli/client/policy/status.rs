@@ -6,7 +6,7 @@ use clap::Args;
 use futures::{StreamExt, TryStreamExt, stream};
 use parking_lot::Mutex;
 use quorate_proto::v1::{self, PolicyStatusResponse};
-use serde_json::Value;
+use serde_json::{Value, json};
 use tokio::time::Instant;
 
 use super::{client, name, print};
@@ -69,7 +69,7 @@ pub(super) async fn run(
     let found = wait(connection, vec![service], &waiting).await?;
     let printer = Printer::new(connection.output);
     for (service, status) in found.iter().filter(|_| printer.format() == Format::Json) {
-        printer.json(&policy_json::status(service, status))?;
+        printer.json(&json!(policy_json::status(service, status)))?;
     }
     conclude(connection, &found, &waiting)
 }
