@@ -78,7 +78,7 @@ export default function Plot({ chart, samples, onPoint }: Props) {
   const theme = useTheme();
   const initial = useEffectEvent(() => columns(chart, samples));
 
-  // biome-ignore lint/correctness/useExhaustiveDependencies: a canvas does not follow the theme's tokens by itself
+  // A canvas does not follow the tokens by itself, so a new theme makes a new plot.
   useEffect(() => {
     const element = host.current;
     if (!element) return;

@@ -40,6 +40,19 @@ function mount(host: HTMLElement, doc: string, attributes: Record<string, string
 const isCrlf = (text: string): boolean => text.includes('\r\n') && !/(?<!\r)\n/.test(text);
 const withLineFeeds = (text: string): string => text.replaceAll('\r\n', '\n');
 
+/** To replace selected text itself, Chromium adds an inline style, which violates the content security policy. */
+const replaceSelectionOnInput = EditorView.domEventHandlers({
+  beforeinput({ inputType, data }, view) {
+    if (inputType !== 'insertText' || !data) return false;
+    // Input can overtake the browser's own event, from which CodeMirror learns of a new selection.
+    document.dispatchEvent(new Event('selectionchange'));
+    const { state } = view;
+    if (state.readOnly || state.selection.main.empty) return false;
+    view.dispatch(state.replaceSelection(data), { userEvent: 'input.type', scrollIntoView: true });
+    return true;
+  },
+});
+
 function diagnostic(doc: Text, { line, message }: Problem): Diagnostic[] {
   if (line === null) return [];
   const { from, to, text } = doc.line(Math.max(1, Math.min(line, doc.lines)));
@@ -63,6 +76,7 @@ export function Editor({ label, value, onChange, language = 'text', problems }: 
       EditorView.updateListener.of(({ docChanged, transactions, state }) => {
         if (docChanged && !transactions.some((one) => one.annotation(fromProps))) report(state.doc.toString());
       }),
+      replaceSelectionOnInput,
       history(),
       keymap.of([...defaultKeymap, ...historyKeymap, ...searchKeymap]),
       hasProblems ? lintGutter() : [],
