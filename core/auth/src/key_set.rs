@@ -53,6 +53,15 @@ impl KeySet {
         Self(intervals)
     }
 
+    /// The first key and the end of each interval, as requests spell them.
+    pub(crate) fn into_ranges(self) -> Vec<(Vec<u8>, Vec<u8>)> {
+        let spelled = self.0.into_iter().map(|(start, end)| match end {
+            End::Before(end) => (start, end),
+            End::Open => (start, vec![0]),
+        });
+        spelled.collect()
+    }
+
     /// The end of the interval that contains the key.
     pub(crate) fn reach(&self, key: &[u8]) -> Option<End<&[u8]>> {
         let after = self.0.partition_point(|(start, _)| &start[..] <= key);

@@ -8,7 +8,7 @@ use quorate_proto::etcdserverpb::request_op::Request;
 use quorate_proto::etcdserverpb::{DeleteRangeRequest, PutRequest, TxnRequest};
 use quorate_proto::v1::ServiceScope;
 
-use crate::key_set::{Access, End};
+use crate::key_set::{Access, End, KeySet};
 use crate::services::Scope;
 use crate::{AuthError, AuthState, Role, ServiceRight, User};
 
@@ -111,6 +111,17 @@ impl<'a> Rights<'a> {
                 Some(_) => return true,
             }
         }
+    }
+
+    /// The allowed keys of all roles together, as ranges in ascending order that neither overlap nor touch. They are
+    /// spelled as in etcd's requests, and each has an end.
+    #[must_use]
+    pub fn key_ranges(&self, access: Access) -> Vec<(Vec<u8>, Vec<u8>)> {
+        if self.is_root() {
+            return vec![(vec![0], vec![0])];
+        }
+        let permissions = Vec::from_iter(self.roles().flat_map(Role::keys).cloned());
+        KeySet::new(&permissions, access).into_ranges()
     }
 
     /// Whether all of these keys are allowed. It skips the keys within one permission, so a large lease costs little.

@@ -13,6 +13,7 @@ mod tree;
 use bytes::Bytes;
 
 use self::queues::Queues;
+pub use self::queues::lock_name;
 pub(crate) use self::search::{Found, Query, Rank};
 pub(crate) use self::summary::Span;
 use self::summary::Summary;
@@ -103,6 +104,25 @@ impl Index {
         self.root
             .entries(range, false, |summary| summary.live > 0)
             .filter_map(|entry| Some((&*entry.key, entry.history.head()?)))
+    }
+
+    /// The first key of `range` that exists at `at`, and its version then.
+    pub(crate) fn first_at(&self, range: KeyRange, at: i64) -> Option<(&[u8], Revision)> {
+        let may_exist = |summary: &Summary| summary.live > 0 || summary.changed > at;
+        let mut entries = self.root.entries(range, false, may_exist);
+        entries.find_map(|entry| Some((&*entry.key, entry.history.seen_at(at)?.revision)))
+    }
+
+    /// The newest `limit` changes of a key up to revision `last` that survive a compaction, newest first.
+    pub(crate) fn newest_changes(&self, key: &[u8], compacted: i64, last: i64, limit: usize) -> Vec<Revision> {
+        let Some(history) = self.root.get(key) else {
+            return Vec::new();
+        };
+        let end = history.up_to(last);
+        let start = history.superseded(compacted).max(end.saturating_sub(limit));
+        let mut found = Vec::from_iter(history.revisions(start..end));
+        found.reverse();
+        found
     }
 
     /// The changes in `range` between two revisions, both included, unordered, if at most `keys` of

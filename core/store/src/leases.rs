@@ -1,5 +1,6 @@
 //! The leases from outside: renewals, questions, and what the leader's sweep needs.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -116,6 +117,11 @@ impl Leases<'_> {
             remaining,
             keys: Vec::new(),
         })
+    }
+
+    /// Looks at the keys of a lease without copying them; `None` if it does not exist here. The writer waits meanwhile.
+    pub fn with_keys<T>(&self, id: i64, look: impl FnOnce(&BTreeSet<Bytes>) -> T) -> Option<T> {
+        Some(look(&self.shared.leases.read().get(id)?.keys))
     }
 
     /// Whether the rights allow writing every key of a lease; `None` if it does not exist here.

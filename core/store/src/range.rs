@@ -138,7 +138,7 @@ impl Reader<'_> {
     }
 
     /// Reads the create revisions that the index does not know.
-    fn complete_creation(&self, found: &mut [Seen]) -> Result<(), StoreFault> {
+    pub(crate) fn complete_creation(&self, found: &mut [Seen]) -> Result<(), StoreFault> {
         for seen in found {
             if seen.create_revision == 0 {
                 seen.create_revision = self.key_value(seen.revision)?.create_revision;

@@ -434,7 +434,7 @@ impl Store {
         })
     }
 
-    fn read<R>(
+    pub(crate) fn read<R>(
         &self,
         only_once: bool,
         read: impl Fn(&Reader<'_>) -> Result<R, Stop>,

@@ -131,7 +131,7 @@ impl Reader<'_> {
     }
 
     /// Locks the index for a read at `at`; [`EtcdError::Compacted`] if a compaction has overtaken the read.
-    fn state_at(&self, at: i64) -> Result<RwLockReadGuard<'_, State>, EtcdError> {
+    pub(crate) fn state_at(&self, at: i64) -> Result<RwLockReadGuard<'_, State>, EtcdError> {
         let state = self.state.read();
         if state.view.standing.compacted > at {
             return Err(EtcdError::Compacted);

@@ -4,6 +4,7 @@
 //! then every subtree of the index has waiters from all over the queue, so that a search can skip none.
 
 use std::collections::{BTreeSet, HashMap};
+use std::ops::Bound::{Excluded, Included};
 use std::sync::Arc;
 
 use super::search::Query;
@@ -11,6 +12,7 @@ use super::summary::{Span, Summary};
 use super::tree::visit;
 use super::{Head, Index, Seen};
 use crate::key_range::{KeyRange, RangeEnd};
+use crate::revision::Revision;
 
 /// About the memory that a waiter takes here.
 const WAITER_BYTES: usize = 96;
@@ -23,12 +25,24 @@ pub(super) struct Queues {
     lengths: HashMap<Arc<[u8]>, usize>,
 }
 
+/// The end of a waiter's key. A negative id has a sign, as in Go.
+fn suffix(lease: i64) -> String {
+    let sign = if lease < 0 { "-" } else { "" };
+    format!("{sign}{:x}", lease.unsigned_abs())
+}
+
+/// The name of the lock or election that a key with this lease contends for, if it does.
+#[must_use]
+pub fn lock_name(key: &[u8], lease: i64) -> Option<&[u8]> {
+    prefix_of(key, lease)?.strip_suffix(b"/")
+}
+
 /// The queue's prefix, if this is a waiter's key.
 fn prefix_of(key: &[u8], lease: i64) -> Option<&[u8]> {
     if lease == 0 {
         return None;
     }
-    let prefix = key.strip_suffix(format!("{lease:x}").as_bytes())?;
+    let prefix = key.strip_suffix(suffix(lease).as_bytes())?;
     prefix.ends_with(b"/").then_some(prefix)
 }
 
@@ -69,6 +83,27 @@ impl Queues {
 }
 
 impl Index {
+    /// The first prefix in `range` that has a queue.
+    pub(crate) fn first_queue(&self, range: &KeyRange) -> Option<&[u8]> {
+        let first = (Arc::<[u8]>::from(&range.start[..]), i64::MIN, i64::MIN);
+        let (prefix, ..) = self.queues.waiters.range(first..).next()?;
+        range.ends_after(prefix).then_some(&**prefix)
+    }
+
+    /// A queue's length, and the versions at `at` of its first `limit` waiters after a create revision and a lease.
+    pub(crate) fn queue(&self, prefix: &[u8], (created, lease): (i64, i64), at: i64, limit: usize) -> (usize, Vec<Revision>) {
+        let Some((prefix, &length)) = self.queues.lengths.get_key_value(prefix) else {
+            return (0, Vec::new());
+        };
+        let after = Excluded((Arc::clone(prefix), created, lease));
+        let last = Included((Arc::clone(prefix), i64::MAX, i64::MAX));
+        let waiters = self.queues.waiters.range((after, last));
+        let versions = waiters
+            .take_while(|(_, created, _)| *created <= at)
+            .filter_map(|&(_, _, lease)| self.live_at(&[prefix, suffix(lease).as_bytes()].concat(), at));
+        (length, versions.map(|(revision, _)| revision).take(limit).collect())
+    }
+
     /// Versions in key order that include the `query.wanted` most recently created. `None` unless `range` is a queue
     /// that has only waiters, or if finding them takes more than `budget` visits.
     pub(crate) fn last_waiters(
@@ -114,7 +149,7 @@ impl Index {
                 return None;
             }
             visit();
-            let key = [prefix, format!("{lease:x}").as_bytes()].concat();
+            let key = [prefix, suffix(lease).as_bytes()].concat();
             let history = self.root.get(&key)?;
             if history.changed() <= query.at {
                 found.push((key, history.seen_at(query.at)?));
@@ -133,7 +168,6 @@ mod tests {
 
     use super::*;
     use crate::index::VISITED;
-    use crate::revision::Revision;
 
     fn key(lease: i64) -> Vec<u8> {
         format!("q/{lease:x}").into_bytes()

@@ -1,0 +1,113 @@
+//! The changes of one key back to the last compaction, and its value after any of them.
+
+use quorate_proto::mvccpb::KeyValue;
+
+use super::MAX_PAGE_BYTES;
+use crate::error::{EtcdError, StoreFault};
+use crate::record::Record;
+use crate::revision::Revision;
+use crate::store::Store;
+use crate::view::{Reader, read_row};
+
+/// A put or a delete of a key, without its value. A delete has only a revision.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct KeyVersion {
+    /// The revision of the change.
+    pub revision: i64,
+    /// The revision at which the key was created.
+    pub create_revision: i64,
+    /// The number of puts since then.
+    pub version: i64,
+    /// The key's lease, or 0.
+    pub lease: i64,
+    /// The value's length in bytes.
+    pub size: usize,
+}
+
+/// A page of a key's history.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct KeyHistory {
+    /// Newest first.
+    pub changes: Vec<KeyVersion>,
+    /// Whether older ones are kept.
+    pub more: bool,
+    /// The revision of the last compaction, or 0.
+    pub compacted: i64,
+}
+
+impl Store {
+    /// Up to `limit` changes of a key that are older than the revision `before`, in the local state.
+    ///
+    /// # Errors
+    /// The state cannot be read, or a standby's copy is incomplete.
+    pub fn key_history(
+        &self,
+        key: &[u8],
+        before: i64,
+        limit: usize,
+    ) -> Result<KeyHistory, EtcdError> {
+        self.read(false, |reader| {
+            let compacted = reader.if_complete()?.compacted;
+            let last = reader.revision.min(before.saturating_sub(1));
+            let revisions = {
+                let index = &reader.state_at(compacted)?.index;
+                index.newest_changes(key, compacted, last, limit + 1)
+            };
+            let (mut changes, mut bytes) = (Vec::new(), 0);
+            for &revision in revisions.iter().take(limit) {
+                let change = reader.key_version(revision)?;
+                changes.push(change);
+                bytes += key.len() + change.size;
+                if bytes > MAX_PAGE_BYTES {
+                    break;
+                }
+            }
+            Ok(KeyHistory {
+                more: changes.len() < revisions.len(),
+                changes,
+                compacted,
+            })
+        })
+    }
+
+    /// A key as of a revision, or now if that is 0. Unlike a range, it also finds a value that has outlived the
+    /// compaction of its revision.
+    ///
+    /// # Errors
+    /// The value is compacted, the revision is not there yet, or a standby's copy is incomplete.
+    pub fn key_at(&self, key: &[u8], revision: i64) -> Result<Option<KeyValue>, EtcdError> {
+        self.read(false, |reader| {
+            let is_compacted = (1..reader.if_complete()?.compacted).contains(&revision);
+            let at = reader.at(if is_compacted { reader.compacted } else { revision })?;
+            let found = reader.lookup(key, at)?.map(|(found, _)| found);
+            if is_compacted && found.is_none_or(|found| found.main > revision) {
+                return Err(EtcdError::Compacted.into());
+            }
+            Ok(found.map(|found| reader.key_value(found)).transpose()?)
+        })
+    }
+}
+
+impl Reader<'_> {
+    pub(super) fn key_version(&self, revision: Revision) -> Result<KeyVersion, StoreFault> {
+        read_row(self.layers, revision, |record| match record {
+            Record::Put {
+                value,
+                create_revision,
+                version,
+                lease,
+                ..
+            } => KeyVersion {
+                revision: revision.main,
+                create_revision,
+                version,
+                lease,
+                size: value.len(),
+            },
+            Record::Tombstone { .. } => KeyVersion {
+                revision: revision.main,
+                ..KeyVersion::default()
+            },
+        })
+    }
+}
