@@ -32,6 +32,7 @@ mod api;
 mod auth;
 mod authority;
 mod bootstrap;
+mod bytes_json;
 mod cli;
 mod config;
 mod data_dir;
@@ -55,6 +56,7 @@ mod probe;
 mod readable;
 mod receivers;
 mod request_metrics;
+mod role_json;
 mod serve;
 mod service;
 #[doc(hidden)]

@@ -114,7 +114,13 @@ impl Index {
     }
 
     /// The newest `limit` changes of a key up to revision `last` that survive a compaction, newest first.
-    pub(crate) fn newest_changes(&self, key: &[u8], compacted: i64, last: i64, limit: usize) -> Vec<Revision> {
+    pub(crate) fn newest_changes(
+        &self,
+        key: &[u8],
+        compacted: i64,
+        last: i64,
+        limit: usize,
+    ) -> Vec<Revision> {
         let Some(history) = self.root.get(key) else {
             return Vec::new();
         };

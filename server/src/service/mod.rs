@@ -7,6 +7,7 @@
 //! - `v2`: those of etcd's v2 API;
 //! - `registry`, `session`: registration and discovery; `admin`: operators' changes to the registry;
 //! - `inventory`: services and instances with their health; `overrides`: those in force, and dry runs of changes;
+//! - `browse`: keys, locks, users and roles for operators;
 //! - `policies`: traffic policies;
 //! - `access`: rights on services; `audit`, `audit_log`: the record of who changed what; `standby`: mirrors and promotion;
 //! - `traffic`, `top`: queries of traffic statistics; the busiest and the failing services;
@@ -21,6 +22,7 @@ mod alerts;
 mod audit;
 mod audit_log;
 mod auth;
+pub(crate) mod browse;
 mod caller;
 mod certificates;
 mod cluster;

@@ -78,7 +78,11 @@ impl Store {
     pub fn key_at(&self, key: &[u8], revision: i64) -> Result<Option<KeyValue>, EtcdError> {
         self.read(false, |reader| {
             let is_compacted = (1..reader.if_complete()?.compacted).contains(&revision);
-            let at = reader.at(if is_compacted { reader.compacted } else { revision })?;
+            let at = reader.at(if is_compacted {
+                reader.compacted
+            } else {
+                revision
+            })?;
             let found = reader.lookup(key, at)?.map(|(found, _)| found);
             if is_compacted && found.is_none_or(|found| found.main > revision) {
                 return Err(EtcdError::Compacted.into());

@@ -12,7 +12,7 @@ use crate::store::Store;
 use crate::view::Reader;
 
 /// A lock or an election that somebody holds or waits for.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, Default, PartialEq)]
 pub struct Lock {
     /// Without the final `/`.
     pub name: Vec<u8>,
@@ -90,7 +90,9 @@ impl Reader<'_> {
         visible: &VisibleKeys,
     ) -> Result<Option<Vec<u8>>, EtcdError> {
         let index = &self.state_at(self.revision)?.index;
-        let found = visible.within(range).find_map(|part| index.first_queue(&part));
+        let found = visible
+            .within(range)
+            .find_map(|part| index.first_queue(&part));
         Ok(found.map(<[u8]>::to_vec))
     }
 
@@ -143,6 +145,8 @@ impl Reader<'_> {
         let mut found = self.first_by(Rank::Created, &with_prefix(prefix, &[]), &query)?;
         self.complete_creation(&mut found)?;
         let oldest = found.iter().min_by_key(|seen| seen.create_revision);
-        Ok(oldest.map(|seen| self.key_value(seen.revision)).transpose()?)
+        Ok(oldest
+            .map(|seen| self.key_value(seen.revision))
+            .transpose()?)
     }
 }

@@ -94,7 +94,11 @@ fn folders_and_locks_are_found_without_visiting_other_keys() {
 fn contenders_are_in_order_of_arrival_also_with_a_negative_lease() {
     let fixture = Fixture::new();
     fixture.batch(vec![grant(-10, 60), grant(1, 60), grant(2, 60)]);
-    fixture.batch(vec![leased("q/2", 2), leased("q/-a", -10), leased("q/1", 1)]);
+    fixture.batch(vec![
+        leased("q/2", 2),
+        leased("q/-a", -10),
+        leased("q/1", 1),
+    ]);
     let (mut after, mut found) = ((0, 0), Vec::new());
     for more in [true, true, false] {
         let lock = fixture.store.lock(b"q", after, 1).unwrap().unwrap();

@@ -91,7 +91,13 @@ impl Index {
     }
 
     /// A queue's length, and the versions at `at` of its first `limit` waiters after a create revision and a lease.
-    pub(crate) fn queue(&self, prefix: &[u8], (created, lease): (i64, i64), at: i64, limit: usize) -> (usize, Vec<Revision>) {
+    pub(crate) fn queue(
+        &self,
+        prefix: &[u8],
+        (created, lease): (i64, i64),
+        at: i64,
+        limit: usize,
+    ) -> (usize, Vec<Revision>) {
         let Some((prefix, &length)) = self.queues.lengths.get_key_value(prefix) else {
             return (0, Vec::new());
         };
@@ -100,8 +106,13 @@ impl Index {
         let waiters = self.queues.waiters.range((after, last));
         let versions = waiters
             .take_while(|(_, created, _)| *created <= at)
-            .filter_map(|&(_, _, lease)| self.live_at(&[prefix, suffix(lease).as_bytes()].concat(), at));
-        (length, versions.map(|(revision, _)| revision).take(limit).collect())
+            .filter_map(|&(_, _, lease)| {
+                self.live_at(&[prefix, suffix(lease).as_bytes()].concat(), at)
+            });
+        (
+            length,
+            versions.map(|(revision, _)| revision).take(limit).collect(),
+        )
     }
 
     /// Versions in key order that include the `query.wanted` most recently created. `None` unless `range` is a queue

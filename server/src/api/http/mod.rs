@@ -19,16 +19,21 @@ mod index;
 mod instances;
 mod inventory;
 mod json;
+mod key_query;
+mod keys;
+mod locks;
 mod login;
 mod page;
 mod policies;
 mod registration;
+mod roles;
 mod rollouts;
 mod routing;
 mod services;
 #[cfg(test)]
 mod tests;
 mod traffic;
+mod users;
 mod websocket;
 
 use std::sync::Arc;
@@ -80,6 +85,10 @@ fn groups() -> Vec<Group<Service>> {
         Group::with_host_check_for_pages("Rollouts", rollouts::routes()),
         Group::with_host_check_for_pages("Alerts", alerts::routes()),
         Group::without_host_check("Login", login::routes()),
+        Group::new("Keys", keys::routes()),
+        Group::new("Locks", locks::routes()),
+        Group::new("Access", users::routes()),
+        Group::new("Access", roles::routes()),
     ]
 }
 

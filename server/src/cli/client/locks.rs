@@ -58,12 +58,7 @@ struct Key {
 impl Key {
     /// The name of the lock that this key contends for, if it does.
     fn lock_name(&self) -> Option<&[u8]> {
-        if self.lease == 0 {
-            return None;
-        }
-        let sign = if self.lease < 0 { "-" } else { "" };
-        let suffix = format!("/{sign}{:x}", self.lease.unsigned_abs());
-        self.key.strip_suffix(suffix.as_bytes())
+        quorate_store::lock_name(&self.key, self.lease)
     }
 }
 

@@ -161,13 +161,7 @@ fn object(columns: &[&str], row: Vec<Value>) -> Value {
 
 /// Bytes as JSON has them: text if it is UTF-8, else `{"hex": …}`.
 pub(crate) fn bytes(bytes: &[u8]) -> Value {
-    match std::str::from_utf8(bytes) {
-        Ok(text) => Value::from(text),
-        Err(_) => {
-            let hex: String = bytes.iter().map(|byte| format!("{byte:02x}")).collect();
-            serde_json::json!({ "hex": hex })
-        }
-    }
+    serde_json::json!(crate::bytes_json::AnyBytes::from(bytes))
 }
 
 #[cfg(test)]

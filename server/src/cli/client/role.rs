@@ -14,12 +14,14 @@ use quorate_proto::v1::{
     GrantServiceRequest, RevokeServiceRequest, RoleRights, ServicePermission, ServiceRightsRequest,
     ServiceScope,
 };
+use quorate_store::prefix_end;
 use serde_json::{Value, json};
 
 use super::auth::{ROOT, Server};
-use super::output::{Format, bytes};
+use super::output::Format;
 use super::{Connection, Ending};
 use crate::failure::{Exit, Failure};
+use crate::role_json::{self, UNBOUNDED};
 
 pub(super) const EXAMPLES: &str = "\
 Examples:
@@ -30,9 +32,6 @@ Examples:
       Discover and register the services whose names start with shop-
   quorate role grant-service operators discover,operate '*' --all-namespaces
       Set overrides and persistent instances for every service, and move slots";
-
-/// As a range's end: no end. As its start: the first key.
-const UNBOUNDED: &[u8] = &[0];
 
 #[derive(Args, Debug)]
 pub(crate) struct RoleArguments {
@@ -242,14 +241,7 @@ pub(super) async fn rights(server: &Server, name: String) -> Result<RoleRights, 
 }
 
 pub(super) fn document(role: &RoleRights) -> Value {
-    let keys = role.keys.iter().map(|one| {
-        json!({"rights": key_rights(one), "key": bytes(&one.key), "range_end": bytes(&one.range_end)})
-    });
-    let services = role.services.iter().map(|one| {
-        let scope = one.scope.clone().unwrap_or_default();
-        json!({"rights": names(one), "namespace": scope.namespace, "service": scope.name, "prefix": scope.prefix})
-    });
-    json!({"role": role.name, "keys": keys.collect::<Vec<_>>(), "services": services.collect::<Vec<_>>()})
+    json!(role_json::Role::from(role))
 }
 
 /// A row for each right; one for a role without any.
@@ -265,7 +257,7 @@ pub(super) fn print_table(server: &Server, roles: &[RoleRights]) -> Result<(), F
             rows.push(row(Value::Null, Value::Null));
         }
         for one in &role.keys {
-            rows.push(row(key_rights(one).into(), key_text(one).into()));
+            rows.push(row(json!(role_json::key_rights(one)), key_text(one).into()));
         }
         for one in &role.services {
             let scope = one.scope.clone().unwrap_or_default();
@@ -274,18 +266,10 @@ pub(super) fn print_table(server: &Server, roles: &[RoleRights]) -> Result<(), F
                 "service {}{star} in namespace {}",
                 scope.name, scope.namespace
             );
-            rows.push(row(names(one).into(), on.into()));
+            rows.push(row(json!(role_json::service_rights(one)), on.into()));
         }
     }
     server.printer.rows(&["role", "rights", "on"], rows)
-}
-
-fn key_rights(permission: &Permission) -> Vec<&'static str> {
-    match permission.perm_type() {
-        Type::Read => vec!["read"],
-        Type::Write => vec!["write"],
-        Type::Readwrite => vec!["read", "write"],
-    }
 }
 
 fn key_text(Permission { key, range_end, .. }: &Permission) -> String {
@@ -302,16 +286,6 @@ fn key_text(Permission { key, range_end, .. }: &Permission) -> String {
     }
 }
 
-fn names(permission: &ServicePermission) -> Vec<&'static str> {
-    let all = [
-        (permission.discover, "discover"),
-        (permission.register, "register"),
-        (permission.operate, "operate"),
-    ];
-    let held = all.into_iter().filter(|(is_held, _)| *is_held);
-    held.map(|(_, name)| name).collect()
-}
-
 fn service_rights(text: &str) -> Result<ServicePermission, String> {
     let mut rights = ServicePermission::default();
     let expected = || "expected discover, register or operate, or several with commas".to_owned();
@@ -323,18 +297,10 @@ fn service_rights(text: &str) -> Result<ServicePermission, String> {
             _ => return Err(expected()),
         }
     }
-    if names(&rights).is_empty() {
+    if role_json::service_rights(&rights).is_empty() {
         return Err(expected());
     }
     Ok(rights)
-}
-
-/// The first key after all that have this prefix.
-fn prefix_end(prefix: &[u8]) -> Vec<u8> {
-    match prefix.iter().rposition(|byte| *byte < u8::MAX) {
-        Some(last) => [&prefix[..last], &[prefix[last] + 1]].concat(),
-        None => UNBOUNDED.to_vec(),
-    }
 }
 
 impl Keys {
@@ -360,16 +326,11 @@ impl Keys {
 
 impl Services {
     fn scope(&self, connection: &Connection) -> ServiceScope {
-        let stem = self.service.strip_suffix('*');
         let namespace = if self.all_namespaces {
             "*"
         } else {
             &connection.namespace
         };
-        ServiceScope {
-            namespace: namespace.to_owned(),
-            name: stem.unwrap_or(&self.service).to_owned(),
-            prefix: self.prefix || stem.is_some(),
-        }
+        role_json::service_scope(namespace, &self.service, self.prefix)
     }
 }

@@ -1,0 +1,95 @@
+//! Keys, leases, locks, users and roles for operators: paged reads that need no quorum, and audited changes.
+//!
+//! These operations return the documents of the HTTP API, which has no gRPC counterpart for them.
+
+pub(crate) mod key_changes;
+pub(crate) mod keys;
+pub(crate) mod leases;
+pub(crate) mod locks;
+pub(crate) mod users;
+
+use quorate_auth::{Access, Rights};
+use quorate_proto::v1::Signature;
+use quorate_store::{EtcdError, Store, VisibleKeys};
+use tonic::Status;
+
+use super::{Caller, Service};
+use crate::auth::Identity;
+use crate::member::Member;
+use crate::member::blocking::away;
+use crate::status::{denied, refused};
+
+/// The circumstances of a read.
+struct Reading<'a> {
+    member: &'a Member,
+    identity: Identity,
+    /// No quorum has confirmed this member's copy.
+    stale: bool,
+}
+
+impl Service {
+    /// Reads the newest state, or this member's copy if there is no quorum. The rights hold for the state that was read.
+    async fn browse<T: Send + 'static>(
+        &self,
+        caller: &Caller,
+        is_allowed: impl Fn(&Rights<'_>) -> bool,
+        read: impl FnOnce(&Store, &VisibleKeys) -> Result<T, EtcdError> + Send + 'static,
+    ) -> Result<(T, Reading<'_>), Status> {
+        let (member, identity) = self.admit_keys(caller, &is_allowed).await?;
+        let stale = is_stale(caller, member).await?;
+        let readable = || self.rights_of(&identity, |rights| rights.key_ranges(Access::Read));
+        let (ranges, store) = (readable()?, member.store().clone());
+        let visible = VisibleKeys::new(ranges.clone());
+        let found = away(move || read(&store, &visible).map_err(refused)).await?;
+        self.auth().recheck(&identity, is_allowed).map_err(denied)?;
+        if readable()? != ranges {
+            return Err(Status::unavailable(
+                "the user's rights changed during the request",
+            ));
+        }
+        let reading = Reading {
+            member,
+            identity,
+            stale,
+        };
+        Ok((found, reading))
+    }
+
+    fn rights_of<T>(
+        &self,
+        identity: &Identity,
+        look: impl FnOnce(&Rights<'_>) -> T,
+    ) -> Result<T, Status> {
+        self.auth().with_rights(identity, look).map_err(denied)
+    }
+}
+
+/// Waits briefly for the newest state. A caller that requires a leader gets no stale response.
+async fn is_stale(caller: &Caller, member: &Member) -> Result<bool, Status> {
+    if caller.requires_leader {
+        return member.require_quorum().await.map(|()| false);
+    }
+    Ok(!member.catch_up().await)
+}
+
+/// Fails before anything is proposed, so that the outcome is certain.
+async fn require_quorum(member: &Member) -> Result<(), Status> {
+    member.require_quorum().await.map_err(|_| {
+        Status::unavailable("nothing was changed, because this member cannot reach a quorum")
+    })
+}
+
+fn may_read_some(rights: &Rights<'_>) -> bool {
+    !rights.key_ranges(Access::Read).is_empty()
+}
+
+fn reason(why: String) -> Option<Signature> {
+    Some(Signature {
+        why,
+        ..Signature::default()
+    })
+}
+
+fn key_count(count: usize) -> String {
+    format!("{count} key{}", if count == 1 { "" } else { "s" })
+}
