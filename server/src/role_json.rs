@@ -14,6 +14,7 @@ pub(crate) const UNBOUNDED: &[u8] = &[0];
 
 /// A role and its permissions. The role `root` may do everything, whatever is listed.
 #[derive(Serialize, ToSchema)]
+#[schema(as = RoleRights)]
 pub(crate) struct Role {
     /// Its name.
     role: String,
