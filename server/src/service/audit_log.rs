@@ -10,9 +10,6 @@ use super::{Caller, Service};
 use crate::member::catalog;
 use crate::status::from_error;
 
-const DEFAULT_LIMIT: usize = 50;
-const MAX_LIMIT: usize = 200;
-
 /// Selects a page of records.
 pub(crate) struct AuditFilter {
     /// Words that must all occur in a record, in any case.
@@ -21,8 +18,7 @@ pub(crate) struct AuditFilter {
     pub(crate) user: String,
     /// Only records older than this one.
     pub(crate) after: Option<u64>,
-    /// 0 for the default.
-    pub(crate) limit: u32,
+    pub(crate) limit: usize,
 }
 
 /// A page of the audit log.
@@ -63,7 +59,7 @@ impl Service {
     pub(crate) async fn audit_log(
         &self,
         caller: &Caller,
-        filter: AuditFilter,
+        filter: &AuditFilter,
     ) -> Result<AuditPage, Status> {
         let member = self.admit_anyone(caller)?;
         let (_, user) = self.admit_operator(caller).map_err(from_error)?;
@@ -84,12 +80,12 @@ impl Service {
         let total = records.len();
         records.retain(|one| filter.after.is_none_or(|after| one.id < after));
         records.reverse();
-        let limit = match filter.limit {
-            0 => DEFAULT_LIMIT,
-            limit => MAX_LIMIT.min(limit as usize),
-        };
-        let next = (records.len() > limit).then(|| records[limit - 1].id.to_string());
-        records.truncate(limit);
+        let is_cut = records.len() > filter.limit;
+        records.truncate(filter.limit);
+        let next = records
+            .last()
+            .filter(|_| is_cut)
+            .map(|last| last.id.to_string());
         Ok(AuditPage {
             records,
             next,

@@ -9,8 +9,8 @@ use utoipa_axum::routes;
 
 use super::error::HttpError;
 use super::extract::{Asked, Known, NoQuery};
-use super::fields;
 use super::routing::Routes;
+use super::{fields, page};
 use crate::diagnosis::{ClusterReport, SlotReport};
 use crate::service::{AuditFilter, AuditPage, Service, Top};
 
@@ -67,8 +67,8 @@ async fn get_slots(
     State(service): State<Service>,
     Known(caller): Known,
     Asked(NoQuery {}): Asked<NoQuery>,
-) -> Result<Json<SlotReport>, HttpError> {
-    Ok(Json(service.slot_report(&caller)?))
+) -> Result<Response, HttpError> {
+    page::read(|| async { Ok(service.slot_report(&caller)?) }).await
 }
 
 /// Lists the busiest and the failing services of all namespaces.
@@ -92,7 +92,7 @@ async fn list_audit_records(
     State(service): State<Service>,
     Known(caller): Known,
     Asked(parameters): Asked<AuditParameters>,
-) -> Result<Json<AuditPage>, HttpError> {
+) -> Result<Response, HttpError> {
     const MAX_SEARCH: usize = 512;
     if parameters.search.len() > MAX_SEARCH {
         let message = format!("'search' is longer than {MAX_SEARCH} bytes; use fewer words");
@@ -105,7 +105,7 @@ async fn list_audit_records(
         after: after.map_err(invalid)?,
         search: parameters.search,
         user: parameters.user,
-        limit: parameters.limit,
+        limit: page::size(parameters.limit),
     };
-    Ok(Json(service.audit_log(&caller, filter).await?))
+    page::read(|| async { Ok(service.audit_log(&caller, &filter).await?) }).await
 }
