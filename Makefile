@@ -110,7 +110,7 @@ lint-clippy: NAPI_TYPES := $(CURDIR)/target/lint/napi-types
 lint-clippy:
 	$(call need,cargo clippy --version,install Clippy with 'rustup component add clippy')
 	@mkdir -p $(NAPI_TYPES)
-	$(BINDINGS_ENV) cargo clippy -q --locked --target-dir target/lint $(WITH_BINDINGS) --all-targets -- -D warnings
+	QUORATE_CONSOLE=skip $(BINDINGS_ENV) cargo clippy -q --locked --target-dir target/lint $(WITH_BINDINGS) --all-targets -- -D warnings
 
 features = cargo tree --locked $(1) --prefix none --format '{p} [{f}]' | sed 's/ (\*)$$//' | sort -u
 lint-features:

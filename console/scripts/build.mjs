@@ -1,13 +1,15 @@
-// Bundles the console into dist/, or into the directory that the first argument names.
+// Bundles the console into dist/.
 //
 // The result is index.html, licenses.txt and assets/, in which every file has a hash of its content in its name.
+// Beside each file is a copy in gzip.
 
 import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { basename, join, resolve } from 'node:path';
+import { gzipSync } from 'node:zlib';
 import { build } from 'esbuild';
 
 const root = resolve(import.meta.dirname, '..');
-const out = resolve(process.argv[2] ?? join(root, 'dist'));
+const out = join(root, 'dist');
 
 const { metafile, outputFiles } = await build({
   absWorkingDir: root,
@@ -53,12 +55,17 @@ function licenses() {
   return ["Quorate's web console includes the following software.\n", ...notices].join(`\n${'-'.repeat(80)}\n\n`);
 }
 
-rmSync(join(out, 'assets'), { recursive: true, force: true });
+function write(path, contents) {
+  writeFileSync(path, contents);
+  writeFileSync(`${path}.gz`, gzipSync(contents, { level: 9 }));
+}
+
+rmSync(out, { recursive: true, force: true });
 mkdirSync(join(out, 'assets'), { recursive: true });
 for (const { path, contents } of outputFiles) {
   // The main style sheet includes those of the lazy chunks.
-  if (!path.endsWith('.css') || basename(path) === basename(main.cssBundle)) writeFileSync(path, contents);
+  if (!path.endsWith('.css') || basename(path) === basename(main.cssBundle)) write(path, contents);
 }
-writeFileSync(join(out, 'licenses.txt'), licenses());
+write(join(out, 'licenses.txt'), licenses());
 const page = readFileSync(join(root, 'src/index.html'), 'utf8');
-writeFileSync(join(out, 'index.html'), page.replace('<!-- assets -->', head.join('\n    ')));
+write(join(out, 'index.html'), page.replace('<!-- assets -->', head.join('\n    ')));

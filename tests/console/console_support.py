@@ -84,6 +84,7 @@ class Traffic:
     def stop(self):
         self.stopped.set()
         self.thread.join()
+        self.client.close()
 
 
 def check_accessibility(page):

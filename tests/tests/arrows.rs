@@ -70,6 +70,7 @@ fn the_client_side_does_not_reach_the_server_side() {
                 "quorate-raft",
                 "quorate-registry",
                 "quorate-server",
+                "quorate-console",
                 "quorate-traffic",
                 "yaml-rust2",
             ],

@@ -6,7 +6,7 @@ import { fromBase64, utf8 } from '../lib/bytes';
 export interface Me {
   auth_enabled: boolean;
   user: string | null;
-  login: 'none' | 'password' | 'certificate';
+  login: 'none' | 'token' | 'certificate';
   root: boolean;
   roles: string[];
   keys: { read: boolean; write: boolean; key_base64: string; range_end_base64: string }[];

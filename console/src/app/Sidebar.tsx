@@ -87,7 +87,7 @@ export function Sidebar({ isConnected }: { isConnected: boolean }) {
             label={isDark ? 'Use the light theme' : 'Use the dark theme'}
             onClick={toggleTheme}
           />
-          {login === 'password' && <Button variant="ghost" small icon="logout" label="Log out" onClick={logOut} />}
+          {login === 'token' && <Button variant="ghost" small icon="logout" label="Log out" onClick={logOut} />}
         </div>
       </div>
     </header>

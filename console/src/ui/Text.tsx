@@ -19,7 +19,6 @@ export function marked(text: string, kept = '') {
     index % 2 === 0 || kept.includes(part) ? (
       part
     ) : (
-      // biome-ignore lint/suspicious/noArrayIndexKey: a part has no identity but its position
       <span key={index} className="escape">
         {escaped(part)}
       </span>

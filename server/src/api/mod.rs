@@ -29,7 +29,7 @@ use tonic::service::Routes;
 use self::budget::Budget;
 pub(crate) use self::budget::Scope;
 use self::grpc::{Grpc, always, handlers};
-pub(crate) use self::http::{BrowserPolicy, Origins};
+pub(crate) use self::http::{BrowserPolicy, Origins, console};
 use self::quorate::{
     access, admin, calls, certificates, policies, registry, rollouts, standby, traffic,
 };

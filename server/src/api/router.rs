@@ -14,6 +14,7 @@ use tower::Service;
 
 use super::gateway::Gateway;
 use super::gzip::GzipBudget;
+use super::http::dot_names;
 use super::request_body::RequestBody;
 use super::{BrowserPolicy, Budget, grpc_size, grpc_stream};
 
@@ -98,7 +99,11 @@ impl Router {
                 Some(gateway) if quorate_gateway::relative_path(request.uri().path()).is_some() => {
                     Arc::clone(gateway).handle(request)
                 }
-                _ => self.others.clone().call(request).boxed(),
+                _ => self
+                    .others
+                    .clone()
+                    .call(dot_names::unescape(request))
+                    .boxed(),
             },
         }
     }

@@ -109,7 +109,7 @@ settings! {
     cors: Vec<Origin>,
 
     /// Comma-separated host names that HTTP requests may address; others get 421. IP addresses, localhost and the
-    /// advertised names are always allowed, and gRPC is not affected [default: any, except for cookie logins]
+    /// advertised names are always allowed, and gRPC is not affected [default: any, except for cookie logins, the console and its routes]
     #[arg(long, env = "QUORATE_HOST_WHITELIST", value_name = "HOST", value_delimiter = ',',
           help_heading = "Addresses", hide_env_values = true)]
     host_whitelist: Vec<AllowedHost>,
@@ -123,6 +123,11 @@ settings! {
     #[arg(long, env = "QUORATE_ENABLE_GRPC_GATEWAY", value_name = "BOOL", num_args = 0..=1,
           default_missing_value = "true", help_heading = "Addresses", hide_env_values = true)]
     enable_grpc_gateway: bool,
+
+    /// Serve the web console under /ui/ [default: true]
+    #[arg(long, env = "QUORATE_ENABLE_CONSOLE", value_name = "BOOL", num_args = 0..=1,
+          default_missing_value = "true", help_heading = "Addresses", hide_env_values = true)]
+    enable_console: bool,
 
     /// Write the listen addresses to this file as JSON once the server is ready. The file is removed at shutdown
     #[arg(long, env = "QUORATE_READY_FILE", value_name = "FILE",

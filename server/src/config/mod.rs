@@ -65,6 +65,7 @@ pub(crate) struct Config {
     pub(crate) etcd: EtcdOptions,
     pub(crate) enable_v2: bool,
     pub(crate) enable_grpc_gateway: bool,
+    pub(crate) enable_console: bool,
     /// Empty: made of the addresses actually listened on.
     pub(crate) advertise_client: Vec<String>,
     /// Empty: those of the initial cluster, or made of the address actually listened on.
@@ -173,6 +174,7 @@ impl Config {
             etcd: settings.etcd,
             enable_v2: settings.enable_v2.unwrap_or_default(),
             enable_grpc_gateway: settings.enable_grpc_gateway.unwrap_or(true),
+            enable_console: settings.enable_console.unwrap_or(true),
             advertise_client: settings.advertise_client.unwrap_or_default(),
             advertise_peer: settings.advertise_peer.unwrap_or_default(),
             cors: settings.cors.unwrap_or_default(),

@@ -154,6 +154,8 @@ const ROUTES: &[&str] = &[
     "POST /v1/alerts/test",
     "POST /v1/login",
     "POST /v1/logout",
+    "GET /v1/me",
+    "GET /ui/{*path}",
     "GET /v2/keys/{*key}?wait",
     "GET /v2/keys/{*key}",
     "PUT /v2/keys/{*key}",

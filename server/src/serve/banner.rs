@@ -38,9 +38,17 @@ fn text(config: &Config, client: &[SocketAddr], peers: &[SocketAddr]) -> String 
              \n  curl http://{one}/v1/services\n"
         )
     };
+    let console = if config.enable_console && !quorate_console::FILES.is_empty() {
+        let is_tls = config.secure.enabled || config.listen_client[0].transport() == Transport::Tls;
+        let scheme = if is_tls { "https" } else { "http" };
+        format!("\n  console  {scheme}://{}/ui/", reachable(one))
+    } else {
+        String::new()
+    };
     format!(
         "\nQuorate {version} is ready.\n\
          \n  clients  {clients}   gRPC (etcd v3, quorate.v1) and HTTP\
+         {console}\
          \n  peers    {peers}\
          \n  data     {data}\n\
          \nTry it in another terminal:\n\
@@ -74,18 +82,24 @@ fn tls_examples(config: &Config, one: SocketAddr) -> String {
     )
 }
 
-fn secure_examples(config: &Config, mut one: SocketAddr, flag: &str) -> String {
+/// Replaces a wildcard address with the loopback address.
+fn reachable(mut address: SocketAddr) -> SocketAddr {
+    match address.ip() {
+        IpAddr::V4(ip) if ip.is_unspecified() => address.set_ip(Ipv4Addr::LOCALHOST.into()),
+        IpAddr::V6(ip) if ip.is_unspecified() => address.set_ip(Ipv6Addr::LOCALHOST.into()),
+        _ => {}
+    }
+    address
+}
+
+fn secure_examples(config: &Config, one: SocketAddr, flag: &str) -> String {
     let files = Files::in_directory(&config.data_dir);
     let [root, ca] = [files.root, files.ca].map(|path| {
         let path = std::path::absolute(&path).unwrap_or(path);
         format!("'{}'", path.display().to_string().replace('\'', r"'\''"))
     });
     // A wildcard address is not in the certificate.
-    match one.ip() {
-        IpAddr::V4(ip) if ip.is_unspecified() => one.set_ip(Ipv4Addr::LOCALHOST.into()),
-        IpAddr::V6(ip) if ip.is_unspecified() => one.set_ip(Ipv6Addr::LOCALHOST.into()),
-        _ => {}
-    }
+    let one = reachable(one);
     let endpoints = if flag.is_empty() {
         String::new()
     } else {

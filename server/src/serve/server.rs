@@ -215,6 +215,9 @@ impl Server {
             keepers.spawn(task);
             monitored = api::v2::add(v2, &browsers, monitored);
         }
+        if config.enable_console {
+            monitored = api::console::add(&browsers, monitored);
+        }
         let mut client_routes = api::router(&service, &browsers, monitored);
         if config.enable_grpc_gateway {
             client_routes = client_routes.with_gateway(&service);

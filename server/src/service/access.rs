@@ -32,6 +32,13 @@ impl Service {
         })
     }
 
+    /// This member's name, and whether it has a leader.
+    pub(crate) fn name_and_has_leader(&self, caller: &Caller) -> Result<(String, bool), Status> {
+        self.registry().user(caller).map_err(from_error)?;
+        let member = self.admit_anyone(caller)?;
+        Ok((member.options().name.clone(), member.has_leader()))
+    }
+
     pub(crate) async fn service_rights(
         &self,
         caller: &Caller,

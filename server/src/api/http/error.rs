@@ -70,6 +70,10 @@ impl HttpError {
         }
     }
 
+    pub(super) fn message(&self) -> &str {
+        self.error.message()
+    }
+
     /// The request is addressed to a host name that is not this server's.
     pub(super) fn misdirected(message: String) -> Self {
         Self {

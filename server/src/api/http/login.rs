@@ -46,7 +46,7 @@ struct LoginResponse {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     token: Option<String>,
-    /// How long the token or the cookie is valid.
+    /// How long the token is valid. Each use extends a simple token, but not a JWT.
     ttl_ms: u64,
 }
 
@@ -96,7 +96,8 @@ async fn log_in(
     }
     let token = service.log_in(&caller, user.clone(), password).await;
     let (token, ttl) = (token.map_err(failed)?, service.auth().token_ttl());
-    let cookie = cookie.then(|| set_cookie(&token, ttl.as_secs().max(1)));
+    // Without a lifetime of its own, because each use extends a simple token.
+    let cookie = cookie.then(|| set_cookie(&token, ""));
     let response = LoginResponse {
         user,
         token: cookie.is_none().then_some(token),
@@ -109,7 +110,7 @@ async fn log_in(
 /// Delete the login cookie
 #[utoipa::path(post, path = "/v1/logout", security(()), responses((status = 200, body = LoggedOut)))]
 async fn log_out(Asked(NoQuery {}): Asked<NoQuery>) -> impl IntoResponse {
-    (set_cookie("", 0), Json(LoggedOut {}))
+    (set_cookie("", "; Max-Age=0"), Json(LoggedOut {}))
 }
 
 fn form(mut fields: Map<String, Value>, headers: &HeaderMap) -> Option<LoginRequest> {
@@ -141,10 +142,9 @@ pub(in crate::api) fn basic(headers: &HeaderMap) -> Option<(String, String)> {
     is_basic.then(|| (user.to_owned(), password.to_owned()))
 }
 
-fn set_cookie(token: &str, seconds: u64) -> [(header::HeaderName, String); 1] {
+fn set_cookie(token: &str, lifetime: &str) -> [(header::HeaderName, String); 1] {
     let secure = if Scope::is_tls() { "; Secure" } else { "" };
-    let cookie =
-        format!("{COOKIE}={token}; Path=/v1; Max-Age={seconds}; HttpOnly; SameSite=Strict{secure}");
+    let cookie = format!("{COOKIE}={token}; Path=/v1{lifetime}; HttpOnly; SameSite=Strict{secure}");
     [(header::SET_COOKIE, cookie)]
 }
 

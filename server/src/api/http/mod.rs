@@ -4,13 +4,16 @@
 //! - `cors`: which web pages may use the API; `browsers`: what other pages must not do; `login`: tokens and cookies;
 //! - `extract`: strict extractors, which reject a misspelt name; `fields`, `registration`: the accepted spellings;
 //! - `json`: the registry's documents; `index`: a reader's position in a service; `error`: the error document;
+//! - `console` serves the web console, below `/ui/`; `dot_names`: the names `.` and `..` in a path;
 //! - every other module has the routes of one subject, as a thin adapter over `Service` or `RegistryService`.
 
 mod alerts;
 mod browsers;
 mod cluster;
+pub(crate) mod console;
 mod cors;
 mod document;
+pub(super) mod dot_names;
 mod error;
 mod events;
 mod extract;
@@ -23,6 +26,7 @@ mod key_query;
 mod keys;
 mod locks;
 mod login;
+mod me;
 mod page;
 mod policies;
 mod registration;
@@ -85,6 +89,7 @@ fn groups() -> Vec<Group<Service>> {
         Group::with_host_check_for_pages("Rollouts", rollouts::routes()),
         Group::with_host_check_for_pages("Alerts", alerts::routes()),
         Group::without_host_check("Login", login::routes()),
+        Group::new("Login", me::routes()),
         Group::new("Keys", keys::routes()),
         Group::new("Locks", locks::routes()),
         Group::new("Access", users::routes()),
@@ -146,6 +151,7 @@ async fn nothing_here(request: Request) -> Response {
     let path = request.uri().path();
     let advice = match path.split('/').nth(1) {
         Some("v2") => "the v2 API needs --enable-v2, and has keys, members, machines and stats",
+        Some("ui") => "the web console is turned off by --enable-console=false",
         _ => "/v1/openapi.json lists the routes",
     };
     let message = format!("no route for {path}; {advice}");
