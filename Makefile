@@ -35,6 +35,7 @@ NODE_SOURCES := $(shell find core/types core/proto core/balance core/policy core
 	-o \( -name '*.rs' -o -name '*.proto' -o -name '*.ts' -o -name '*.mts' -o -name '*.js' -o -name '*.mjs' \
 	-o -name '*.toml' -o -name '*.json' \) -print 2>/dev/null)
 NODE_MODULES := $(NODE)/node_modules/.installed
+CONSOLE_MODULES := console/node_modules/.installed
 # Not `npm ci`: it fails on a registry that lacks the tools' packages for other platforms.
 NPM_INSTALL := npm install --no-save --ignore-scripts --no-audit --no-fund --loglevel=error
 
@@ -49,23 +50,27 @@ STEP := @printf '==> %s\n'
 
 .PHONY: help demo check test docs clean
 
+# A server that is shipped or shown must have its web console. Elsewhere, a missing Node.js is only a warning.
+demo test test-console server release dist package test-packages-quick: \
+	export QUORATE_CONSOLE := $(or $(QUORATE_CONSOLE),require)
+
 help: ## List the targets
 	@grep -hE '^[a-z0-9-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 20
 
 # With -j, npm downloads while cargo compiles.
-demo: ## Run discovery, a lock and an election in four languages, kill processes, and roll out canaries
+demo: ## Run discovery, a lock and an election in four languages, kill processes, and roll out canaries; KEEP=1 then keeps the console up with traffic
 	@$(MAKE) -s -j2 PROFILE=$(PROFILE) server candidate node c $(VENV)/quorate-installed-$(PROFILE)
 	$(STEP) "Compiling the demo's C program"
 	@$(CC_QUORATE) -o $(C_PREFIX)/bin/locker tests/demo/locker.c -lquorate
 	$(STEP) "Running the demo"
 	@$(VENV_PYTHON) tests/demo/demo.py --quorate $(TARGET)/quorate \
-		--locker $(C_PREFIX)/bin/locker --candidate $(TARGET)/quorate-candidate
+		--locker $(C_PREFIX)/bin/locker --candidate $(TARGET)/quorate-candidate $(if $(filter-out 0 no false,$(KEEP)),--keep)
 
 check: lint ## Run the lints and the fast tests, before each commit
 	$(CARGO_TEST) -q $(RUST) --lib --test arrows --test layers
 
 # The suites run one after another and mostly wait, so the remaining compilation runs beside them at the lowest priority.
-test: ## Run everything that CI runs
+test: chromium ## Run everything that CI runs
 	$(MAKE) -j2 PROFILE=$(PROFILE) debug lint-sources python node performer $(VENV)/etcdctl
 	$(MAKE) demo PROFILE=$(PROFILE)
 	$(MAKE) -j2 PROFILE=$(PROFILE) suites idle-work
@@ -76,7 +81,8 @@ test: ## Run everything that CI runs
 .PHONY: suites other-suites idle-work
 suites:
 	MAKEFLAGS= $(MAKE) PROFILE=$(PROFILE) -o workspace -o debug \
-		test-python test-node test-parity test-conformance test-stored test-etcd test-governance test-packages-quick
+		test-python test-node test-parity test-conformance test-stored test-etcd test-governance test-console \
+		test-packages-quick
 	MAKEFLAGS= $(MAKE) PROFILE=$(PROFILE) -j2 -o workspace -o debug test-rust other-suites
 
 other-suites:
@@ -133,10 +139,11 @@ lint-python: $(VENV)/created
 			sed -E 's|^(./bindings/python/python/quorate)/.*|\1|' | sort -u)
 
 BIOME_VERSION := 2.6.11
-lint-node: node_modules/.biome-$(BIOME_VERSION) $(NODE_MODULES)
+lint-node: node_modules/.biome-$(BIOME_VERSION) $(NODE_MODULES) $(CONSOLE_MODULES)
 	node_modules/.bin/biome check --error-on-warnings
 	$(NODE)/node_modules/.bin/tsc --project $(NODE) --noEmit
 	$(NODE)/node_modules/.bin/tsc --project packages/npm --noEmit
+	cd console && npm run --silent check
 
 lint-c: $(VENV)/created
 	$(call sources,-regex '.*\.[ch]\(pp\)?') | xargs $(VENV)/bin/clang-format --dry-run --Werror
@@ -144,7 +151,7 @@ lint-c: $(VENV)/created
 # Tests
 
 .PHONY: test-rust test-python test-node test-c test-foreign test-conformance test-parity test-docs
-.PHONY: test-stored test-etcd test-governance upgrade-test chaos simulation
+.PHONY: test-stored test-etcd test-governance test-console chromium upgrade-test chaos simulation
 
 test-rust: ## Run the unit, property, process and end-to-end tests in Rust
 	MAKEFLAGS= $(CARGO_TEST) $(RUST)
@@ -196,6 +203,9 @@ test-etcd: debug python $(VENV)/etcdctl ## Test etcd's HTTP APIs, flags and endp
 
 test-governance: debug python ## Test policies, traffic monitoring, rollouts and alerts with real servers and SDK traffic
 	$(VENV_PYTHON) -m pytest -q tests/governance
+
+test-console: chromium debug python $(CONSOLE_MODULES) ## Drive the web console in headless Chromium against real servers and SDK traffic
+	$(VENV_PYTHON) -m pytest -q tests/console
 
 include tests/interop/interop.mk
 
@@ -383,6 +393,16 @@ $(NODE_MODULES): $(NODE)/package.json $(NODE)/package-lock.json
 	@cd $(NODE) && $(NPM_INSTALL)
 	@touch $@
 
+# For the type check and the tests. The crate's build script installs its own copy below target/.
+$(CONSOLE_MODULES): console/package.json console/package-lock.json
+	$(call need,npm --version,install Node.js 20 or newer with npm)
+	$(STEP) "Installing the console's tools into $(@D)"
+	@cd console && $(NPM_INSTALL)
+	@touch $@
+
+chromium:
+	@$(PYTHON) tests/console/chromium.py
+
 # Not a dependency of the Node SDK, whose users would have to download it.
 node_modules/.biome-$(BIOME_VERSION):
 	$(call need,npm --version,install Node.js 20 or newer with npm)
@@ -418,4 +438,5 @@ include packages/packages.mk
 
 clean: ## Remove everything that was built or installed
 	cargo clean
-	rm -rf dist $(VENV) node_modules $(NODE)/dist $(NODE)/node_modules $(NODE)/native/*.node tests/foreign/node/node_modules
+	rm -rf dist $(VENV) node_modules $(NODE)/dist $(NODE)/node_modules $(NODE)/native/*.node tests/foreign/node/node_modules \
+		console/dist console/generated console/node_modules

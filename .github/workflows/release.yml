@@ -17,6 +17,7 @@ defaults:
 
 env:
   CARGO_INCREMENTAL: "0"
+  QUORATE_CONSOLE: require
 
 jobs:
   version:

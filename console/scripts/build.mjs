@@ -22,7 +22,7 @@ const { metafile, outputFiles } = await build({
   splitting: true,
   minify: true,
   format: 'esm',
-  target: ['chrome111', 'firefox115', 'safari16.4'],
+  target: ['chrome116', 'firefox124', 'safari17.4'],
   legalComments: 'none',
   metafile: true,
   write: false,

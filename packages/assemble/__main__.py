@@ -7,7 +7,7 @@ import tempfile
 from pathlib import Path
 
 from . import c_archive, chart, image, linux_packages, npm, server_archive, wheels
-from .build import Binaries, Build, workspace_version
+from .build import Binaries, Build, require_console, workspace_version
 
 KINDS = {
     "wheels": wheels.assemble,
@@ -47,6 +47,9 @@ def main() -> None:
     out: Path = options.out.resolve()
     if out.exists() and any(out.iterdir()) and not (out / "SHA256SUMS").exists():
         parser.error(f"{out} has files that this command did not write; name another directory")
+
+    for each in options.binaries:
+        require_console(each.server)
 
     # The previous packages stay until all new ones exist.
     out.parent.mkdir(parents=True, exist_ok=True)

@@ -14,6 +14,12 @@ def workspace_version() -> str:
     return found[1]
 
 
+def require_console(server: Path) -> None:
+    """Stops if a server binary lacks the web console. The text is the first line of the console's licence notices."""
+    if b"Quorate's web console includes the following software." not in server.read_bytes():
+        raise SystemExit(f"{server} was built without the web console; build it again with QUORATE_CONSOLE=require")
+
+
 @dataclass(frozen=True)
 class Binaries:
     """The compiled files for one Linux architecture."""

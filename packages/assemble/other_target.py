@@ -4,7 +4,7 @@ import argparse
 from pathlib import Path
 
 from . import c_archive, npm, server_archive, wheels
-from .build import Build, workspace_version
+from .build import Build, require_console, workspace_version
 
 TARGETS = [f"{arch}-{system}" for system in ("apple-darwin", "unknown-linux-musl") for arch in npm.CPUS]
 
@@ -17,6 +17,7 @@ def main() -> None:
     options = parser.parse_args()
     if options.out.exists():
         parser.error(f"{options.out} exists; name a new directory")
+    require_console(options.binaries / "quorate")
     options.out.mkdir(parents=True)
     build = Build(workspace_version(), binaries=(), glibc=None, quick=False, out=options.out.resolve())
     directory: Path = options.binaries.resolve()

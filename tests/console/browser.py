@@ -1,21 +1,14 @@
 """Starts headless Chromium, and opens pages that record whatever must not happen in the console."""
 
 import os
-import shutil
-import sys
 from urllib.parse import urlsplit
 
+from chromium import find_chromium
 from servers import ROOT, TIMEOUT
 
 #: A directory with a bundle to test instead of the embedded one, so that a change needs no build of the server.
 DIST = os.environ.get("QUORATE_CONSOLE_DIST")
 POLICY = (ROOT / "console/src/content-security-policy.txt").read_text().strip()
-NAMES = [
-    "chromium",
-    "chromium-browser",
-    "google-chrome",
-    "/Applications/Google Chrome.app/Contents/MacOS/Google Chrome",
-]
 FLAGS = [
     "--disable-background-networking",
     "--disable-component-update",
@@ -26,11 +19,6 @@ FLAGS = [
     "--no-proxy-server",
     "--host-resolver-rules=MAP *.test 127.0.0.1, MAP * ~NOTFOUND, EXCLUDE 127.0.0.1",
 ]
-
-
-def find_chromium():
-    setting = os.environ.get("QUORATE_CHROMIUM")
-    return next(filter(None, map(shutil.which, [setting] if setting else NAMES)), None)
 
 
 def launch(playwright):
@@ -67,7 +55,3 @@ def new_page(context, origin):
     page.on("request", on_request)
     page.on("pageerror", lambda error: page.problems.append(error.stack or error.message))
     return page
-
-
-if __name__ == "__main__":
-    sys.exit(0 if find_chromium() else 1)

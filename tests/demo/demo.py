@@ -19,6 +19,7 @@ import time
 from pathlib import Path
 
 import quorate
+import showcase
 from programs import PATIENCE, Clock, Event, Failed, Program, Server
 
 HERE = Path(__file__).parent
@@ -83,6 +84,7 @@ class Demo:
     def run(self) -> None:
         print("Quorate demo: discovery, a lock, an election and canary rollouts in four languages", flush=True)
         self.server.start()
+        print(f"Watch it in the web console: {self.server.console}", flush=True)
         consumer = self.begin()
         self.shares(consumer)
         self.lock()
@@ -90,6 +92,14 @@ class Demo:
         self.kill_provider(consumer)
         self.kill_and_restart_server(consumer)
         self.rollouts(consumer)
+
+    def keep(self) -> None:
+        """Replaces the demo's programs with a simulated shop, until the demo is interrupted."""
+        self.end()
+        self.server.start(traffic_interval="2s")
+        self.server.command("policy", "delete", "shop")
+        print("\nAll checks passed.", flush=True)
+        showcase.run(self.server)
 
     def begin(self) -> Program:
         print(
@@ -342,6 +352,7 @@ def main() -> int:
     parser.add_argument("--locker", required=True, type=executable, help="path of the program built from locker.c")
     parser.add_argument("--candidate", required=True, type=executable, help="path of the program built from candidate.rs")
     parser.add_argument("--node", default="node", type=executable, help="Node.js, 20 or newer")
+    parser.add_argument("--keep", action="store_true", help="then keep the server running with traffic, until Ctrl-C")
     arguments = parser.parse_args()
     # A terminated demo cleans up, too.
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))
@@ -349,6 +360,9 @@ def main() -> int:
         demo = Demo(arguments, Path(directory))
         try:
             demo.run()
+            if arguments.keep and not demo.failures:
+                demo.keep()
+                return 0
         except Failed as error:
             demo.failures.append(str(error))
         except KeyboardInterrupt:
@@ -360,7 +374,7 @@ def main() -> int:
         for failure in demo.failures:
             print(f"  {failure}")
         return 1
-    print("\nAll checks passed.")
+    print("\nAll checks passed. To explore the web console with live traffic, run 'make demo KEEP=1'.")
     return 0
 
 

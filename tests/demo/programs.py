@@ -139,7 +139,11 @@ class Server:
         self.address = "127.0.0.1:0"
         self.process: subprocess.Popen[bytes] | None = None
 
-    def start(self) -> None:
+    @property
+    def console(self) -> str:
+        return f"http://{self.address}/ui/"
+
+    def start(self, traffic_interval: str = "200ms") -> None:
         ready = self.directory / "ready.json"
         ready.unlink(missing_ok=True)
         log = self.directory / "server.log"
@@ -152,7 +156,7 @@ class Server:
                     *("--listen-client", self.address),
                     *("--listen-peer", "127.0.0.1:0"),
                     *("--ready-file", str(ready)),
-                    *("--traffic-interval", "200ms"),
+                    *("--traffic-interval", traffic_interval),
                 ],
                 stdin=subprocess.DEVNULL,
                 stdout=subprocess.DEVNULL,

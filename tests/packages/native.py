@@ -4,6 +4,7 @@ import contextlib
 import json
 import re
 import subprocess
+import urllib.request
 
 from sdk_user import wait_until
 
@@ -37,6 +38,13 @@ def serving(command, directory):
             yield json.loads(ready.read_text())["client"][0]
         finally:
             server.kill()
+
+
+def assert_serves_console(address):
+    opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+    for path, text in [("", b'<script type="module"'), ("licenses.txt", b"\nreact-dom ")]:
+        with opener.open(f"http://{address}/ui/{path}", timeout=60) as response:
+            assert text in response.read()
 
 
 def readme_block(readme, language, address="127.0.0.1:2379"):

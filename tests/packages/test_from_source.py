@@ -10,7 +10,7 @@ import tarfile
 from pathlib import Path
 
 import pytest
-from native import assert_example_ran, readme_block, run, serving, unpack
+from native import assert_example_ran, assert_serves_console, readme_block, run, serving, unpack
 
 pytestmark = pytest.mark.full
 
@@ -40,6 +40,7 @@ def test_cargo_install_gives_the_server(cargo, repository, tmp_path):
     with serving([quorate], tmp_path) as address:
         run(quorate, "put", "greeting", "hello", "--endpoints", address)
         assert "hello" in run(quorate, "get", "greeting", "--endpoints", address).split()
+        assert_serves_console(address)
 
 
 def test_the_sdk_crates_pass_cargo_package(cargo, target, tmp_path):
