@@ -62,15 +62,16 @@ pub fn instances(service: &ServiceKey, rules: &Alerts, up: Option<u32>) -> Optio
     Some(finding("ServiceTooFewInstances", service, rules, condition))
 }
 
-/// `error_rate` and `latency`. Too few calls are no fault, unless calls `may_be_missing` from the counts.
+/// `error_rate`, `refusal_rate` and `latency`. Too few calls are no fault, unless calls `may_be_missing` from the total.
 pub fn traffic(
     service: &ServiceKey,
     rules: &Alerts,
-    counts: &v1::TrafficCounts,
+    total: v1::TrafficRow,
     may_be_missing: bool,
 ) -> impl Iterator<Item = Finding> + use<> {
+    let counts = total.counts.unwrap_or_default();
     let calls = counts.calls();
-    let check = |name, summary: Option<String>| {
+    let check = |name, calls: u64, summary: Option<String>| {
         let condition = if calls >= rules.min_calls.unwrap_or(DEFAULT_MIN_CALLS) {
             summary.map(Condition::Holds)
         } else {
@@ -84,7 +85,22 @@ pub fn traffic(
             let (ratio, max) = (percent(ratio), percent(max));
             format!("{ratio}% of {calls} calls to {service} failed, and the maximum is {max}%")
         });
-        check("ServiceHighErrorRate", summary)
+        check("ServiceHighErrorRate", calls, summary)
+    });
+    let refusals = rules.refusal_rate.and_then(|max| {
+        // Providers count these, so callers without an SDK are included.
+        let (denied, limited) = (total.denied, total.limited);
+        let refused = denied.saturating_add(limited);
+        let calls = refused.saturating_add(total.admitted);
+        let ratio = refused as f64 / calls.max(1) as f64;
+        let summary = (ratio > max).then(|| {
+            let (ratio, max) = (percent(ratio), percent(max));
+            format!(
+                "the policy of {service} refused {ratio}% of {calls} calls ({denied} by caller lists, {limited} by \
+                 limits), and the maximum is {max}%"
+            )
+        });
+        check("ServiceHighRefusalRate", calls, summary)
     });
     let latency = rules.latency.and_then(|max| {
         let part = rules.percentile.unwrap_or(DEFAULT_PERCENTILE);
@@ -97,9 +113,9 @@ pub fn traffic(
                     "the p{part} latency of {service} is {time:.1?}, and the maximum is {max:?}"
                 )
             });
-        check("ServiceHighLatency", summary)
+        check("ServiceHighLatency", calls, summary)
     });
-    errors.into_iter().chain(latency)
+    errors.into_iter().chain(refusals).chain(latency)
 }
 
 /// Holds from a rollback until the next rollout, an abort, or a change of the route.

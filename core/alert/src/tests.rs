@@ -1,7 +1,7 @@
 use std::time::Duration;
 
 use quorate_policy::Alerts;
-use quorate_proto::v1::{Alert, TrafficCounts};
+use quorate_proto::v1::{Alert, TrafficCounts, TrafficRow};
 use quorate_types::{ServiceKey, latency};
 use serde_json::json;
 
@@ -77,7 +77,11 @@ fn traffic_rules_need_enough_calls() {
             latency: vec![ok + fail],
             ..TrafficCounts::default()
         };
-        let findings = traffic(&shop(), &rules(), &counts, may_be_missing);
+        let total = TrafficRow {
+            counts: Some(counts),
+            ..TrafficRow::default()
+        };
+        let findings = traffic(&shop(), &rules(), total, may_be_missing);
         Vec::from_iter(findings.map(|one| (one.name, one.condition == Condition::Unknown)))
     };
     assert_eq!(found(95, 5, 80, false), []);
@@ -86,6 +90,25 @@ fn traffic_rules_need_enough_calls() {
     assert_eq!(found(0, 19, 120, false), []);
     let unknown = [("ServiceHighErrorRate", true), ("ServiceHighLatency", true)];
     assert_eq!(found(0, 0, 1, true), unknown);
+}
+
+#[test]
+fn refusals_are_a_part_of_the_calls_that_providers_count() {
+    let fires = |admitted, denied, limited| {
+        let rules = Alerts {
+            refusal_rate: Some(0.1),
+            ..Alerts::default()
+        };
+        let total = TrafficRow {
+            admitted,
+            denied,
+            limited,
+            ..TrafficRow::default()
+        };
+        traffic(&shop(), &rules, total, false).count() == 1
+    };
+    assert!(fires(89, 5, 6) && fires(0, 20, 0));
+    assert!(!fires(90, 5, 5) && !fires(0, 0, 19) && !fires(0, 0, 0));
 }
 
 #[test]

@@ -281,13 +281,15 @@ pub struct Alerts {
     pub min_healthy: Option<u32>,
     /// Fires above this fraction of failed calls.
     pub error_rate: Option<f64>,
+    /// Fires above this fraction of calls that caller lists and limits refuse.
+    pub refusal_rate: Option<f64>,
     /// Fires when the latency at `percentile` is above this.
     pub latency: Option<Duration>,
     /// From 0 to 1.
     pub percentile: Option<f64>,
-    /// The calls that `window` must have for error rate and latency to count.
+    /// The calls that `window` must have for the rates and the latency to count.
     pub min_calls: Option<u64>,
-    /// The period over which error rate and latency are measured.
+    /// The period over which the rates and the latency are measured.
     pub window: Option<Duration>,
     /// `for`: how long a condition must hold before its alert fires.
     pub pending: Option<Duration>,

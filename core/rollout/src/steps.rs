@@ -33,6 +33,8 @@ pub enum Canary {
 pub struct Observation {
     /// The calls since the rollout's `judged_from_ms`.
     pub callers: Vec<CallerCalls>,
+    /// Further calls to the service, which are no evidence.
+    pub untrusted_calls: u64,
     /// The canary's instances.
     pub canary: Canary,
     /// Since when this leader has been looking. An outage of the servers does not use up `max_wait`.
@@ -74,7 +76,15 @@ pub fn look(rollout: &Rollout, observation: &Observation, now_ms: u64) -> Outcom
     let waiting_since = held_until.max(observation.looking_since_ms);
     let remaining = |until: u64| time(until.saturating_sub(now_ms).div_ceil(1_000) * 1_000);
     let percent = rollout.percent();
-    rollout.reason = match doubt(&plan, percent, &judgement, &observation.canary) {
+    let doubt = doubt(&plan, percent, &judgement, &observation.canary);
+    let doubt = doubt.map(|doubt| match observation.untrusted_calls {
+        0 => doubt,
+        calls => format!(
+            "{doubt}; {calls} calls from untrusted callers do not count (a caller's user needs the right to register \
+             the caller's name, and the policy's caller lists must permit that name)"
+        ),
+    });
+    rollout.reason = match doubt {
         _ if now_ms < rollout.judged_from_ms => {
             format!("slow start ends in {}", remaining(rollout.judged_from_ms))
         }

@@ -49,6 +49,7 @@ fn caller(canary: (u64, u64), stable: (u64, u64)) -> CallerCalls {
 
 fn seen(callers: &[CallerCalls]) -> Observation {
     Observation {
+        untrusted_calls: 0,
         callers: callers.to_vec(),
         canary: Canary::Up,
         looking_since_ms: 0,

@@ -1,20 +1,22 @@
 //! A session node's part: adds up its clients' reports and demands, and makes a batch for each other node.
 
-use std::collections::{BTreeMap, HashMap, HashSet};
+use std::collections::{BTreeMap, HashMap};
 
 use parking_lot::{Mutex, MutexGuard};
 use prost::Message;
 use quorate_proto::v1::{
-    FleetQuotas, InstanceEvidence, LimitShare, ServiceTraffic, TrafficBatch, TrafficEvidence,
+    FleetEjections, FleetQuotas, LimitShare, ServiceTraffic, TrafficBatch, TrafficEvidence,
     TrafficLimit, TrafficSubscribers,
 };
 use quorate_types::ServiceKey;
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
-use crate::evidence;
+use crate::demands::{self, Demand, Demands};
+use crate::evidence::Testimony;
+use crate::link::Link;
 use crate::name::{service_key, traffic_name};
 use crate::report::Report;
-use crate::sums::{MAX_INSTANCES, MAX_SERIES, MAX_SERVICES, Sums, Table};
+use crate::sums::{MAX_SERIES, MAX_SERVICES, Sums};
 use crate::timing::Timing;
 use crate::totals::Totals;
 
@@ -22,11 +24,6 @@ use crate::totals::Totals;
 const BURST: u64 = 32;
 /// Clients whose reports are numbered and paced.
 const MAX_CLIENTS: usize = 500_000;
-/// How long a process's demand counts without being repeated, in milliseconds.
-const DEMAND_TTL: u64 = 5_000;
-/// Demands of one process, and of all.
-const MAX_LIMITS: usize = 256;
-const MAX_DEMANDS: usize = 100_000;
 
 /// Batches share a connection with Raft. Beyond this many bytes in a tick, the largest services keep only a few edges
 /// and their totals, and beyond twice as many they are left out. Subscribers have as many bytes again.
@@ -36,8 +33,8 @@ pub(crate) const MAX_BYTES: usize = 4 << 20;
 #[derive(Clone, Copy, Debug)]
 pub struct Source {
     /// The same on every node.
-    client: u64,
-    session: u64,
+    pub(crate) client: u64,
+    pub(crate) session: u64,
 }
 
 impl Source {
@@ -49,15 +46,15 @@ impl Source {
     }
 }
 
-/// A process's demand for one fleet limit.
-#[derive(Clone, Debug)]
-pub struct Demand {
-    /// The service that has the limit.
-    pub service: ServiceKey,
-    /// The limit's name.
-    pub limit: String,
-    /// The demand divided by the limit's rate.
-    pub ratio: f64,
+/// What a node's batches depend on, besides its clients' reports and demands.
+#[derive(Debug, Default)]
+pub struct NodeState {
+    /// Whether replicas await its batches.
+    pub has_sessions: bool,
+    /// Once per report interval.
+    pub subscribers: Vec<TrafficSubscribers>,
+    /// Those that it has [decided](crate::Replica::decided).
+    pub ejections: Vec<FleetEjections>,
 }
 
 /// Collects from the clients of one node.
@@ -66,8 +63,8 @@ pub struct Collector {
     epoch: u64,
     pending: Mutex<Pending>,
     demands: Mutex<Demands>,
-    /// By node: how many batches with statistics were made for it.
-    sent: Mutex<HashMap<u64, u64>>,
+    /// By node.
+    links: Mutex<HashMap<u64, Link>>,
     totals: Mutex<Totals>,
 }
 
@@ -90,18 +87,6 @@ struct Pace {
     witnesses_at: u64,
 }
 
-#[derive(Default)]
-struct Demands {
-    by_client: HashMap<u64, Process>,
-    count: usize,
-}
-
-struct Process {
-    session: u64,
-    seen: u64,
-    demands: Vec<Demand>,
-}
-
 impl Collector {
     /// A collector that starts now.
     #[must_use]
@@ -111,7 +96,7 @@ impl Collector {
             epoch: now,
             pending: Mutex::default(),
             demands: Mutex::default(),
-            sent: Mutex::default(),
+            links: Mutex::default(),
             totals: Mutex::default(),
         }
     }
@@ -124,21 +109,15 @@ impl Collector {
             return;
         };
         let (mut is_cut, mut room) = (report.is_cut, MAX_SERIES - pending.series);
-        let (mut witnessed, mut evidence_room) = (Vec::new(), MAX_SERIES - pending.evidence);
-        for (key, traffic) in report.services {
+        let mut evidence_room = MAX_SERIES - pending.evidence;
+        for (key, traffic, is_witness) in report.services {
             if pending.services.len() >= MAX_SERVICES && !pending.services.contains_key(&key) {
                 is_cut = true;
                 continue;
             }
-            let hash = key.stable_hash();
-            let (sums, instances) = pending.services.entry(key).or_default();
-            if is_evidence && !witnessed.contains(&hash) {
-                witnessed.push(hash);
-                for (id, counts) in evidence::credible(&traffic.instances) {
-                    let sum =
-                        instances.entry(Some(id.to_owned()), MAX_INSTANCES, &mut evidence_room);
-                    evidence::testify(sum, source.client, counts);
-                }
+            let (sums, testimony) = pending.services.entry(key).or_default();
+            if is_evidence && is_witness {
+                testimony.add(source.client, &traffic.instances, &mut evidence_room);
             }
             sums.add(traffic, &mut room);
         }
@@ -148,35 +127,46 @@ impl Collector {
 
     /// Replaces a process's demands.
     pub fn demand(&self, now: u64, source: Source, demands: impl Iterator<Item = Demand>) {
-        let mut seen = HashSet::new();
-        let demands = demands.filter(|one| {
-            one.ratio >= 0.0 && seen.insert((one.service.clone(), one.limit.clone()))
-        });
-        let demands: Vec<_> = demands.take(MAX_LIMITS).collect();
-        let all = &mut *self.demands.lock();
-        let before = all.by_client.remove(&source.client);
-        all.count -= before.map_or(0, |process| process.demands.len());
-        if !demands.is_empty() && all.count + demands.len() <= MAX_DEMANDS {
-            all.count += demands.len();
-            let process = Process {
-                session: source.session,
-                seen: now,
-                demands,
-            };
-            all.by_client.insert(source.client, process);
-        }
+        let demands = demands::valid(demands);
+        self.demands.lock().replace(now, source, demands);
     }
 
-    /// Takes what was collected, as a batch for each of `nodes`. `replicas` gives the nodes that keep a slot.
+    /// Whether a process has just begun to enforce a limit. Until it has a share, it admits the whole rate.
+    pub fn has_newcomers(&self, now: u64) -> bool {
+        self.demands.lock().has_newcomers(now)
+    }
+
+    /// Batches with the demands of those processes alone, to be sent between ticks.
+    pub fn newcomers(
+        &self,
+        now: u64,
+        replicas: impl Fn(u16) -> Vec<u64>,
+    ) -> BTreeMap<u64, TrafficBatch> {
+        let mut batches = BTreeMap::<_, TrafficBatch>::new();
+        for (key, limit) in self.demands.lock().current(now, true) {
+            for node in replicas(key.slot().number()) {
+                let batch = batches.entry(node).or_default();
+                batch.newcomers_only = true;
+                batch.demands.push(limit.clone());
+            }
+        }
+        batches
+    }
+
+    /// Takes what was collected, as a batch for each of `nodes` that needs one. `replicas` gives the nodes that keep a slot.
     pub fn flush(
         &self,
         now: u64,
-        subscribers: Vec<TrafficSubscribers>,
+        state: NodeState,
         nodes: &[u64],
         replicas: impl Fn(u16) -> Vec<u64>,
     ) -> BTreeMap<u64, TrafficBatch> {
-        let empty = nodes.iter().map(|node| (*node, TrafficBatch::default()));
-        let mut batches: BTreeMap<_, _> = empty.collect();
+        let common = TrafficBatch {
+            ejections: state.ejections,
+            ..TrafficBatch::default()
+        };
+        let mut batches: BTreeMap<_, _> =
+            nodes.iter().map(|node| (*node, common.clone())).collect();
         let mut address = |key: &ServiceKey, add: &dyn Fn(&mut TrafficBatch)| {
             for node in replicas(key.slot().number()) {
                 batches.entry(node).and_modify(add);
@@ -186,15 +176,13 @@ impl Collector {
         let mut totals = self.totals.lock();
         totals.begin(now, reports);
         let mut parts = Vec::new();
-        for (key, (mut sums, instances)) in services {
+        for (key, (mut sums, testimony)) in services {
             let mut traffic = sums.take();
             totals.add(now, &key, &traffic);
             traffic.service = Some(traffic_name(&key));
-            let instances = instances.series.into_iter();
-            let instances = instances.map(|(id, sum)| InstanceEvidence { id, ..sum });
             let evidence = TrafficEvidence {
                 service: traffic.service.clone(),
-                instances: instances.collect(),
+                instances: testimony.into_instances(),
             };
             parts.push((
                 traffic.encoded_len() + evidence.encoded_len(),
@@ -206,12 +194,13 @@ impl Collector {
         drop(totals);
         parts.sort_unstable_by_key(|(size, ..)| *size);
         let mut bytes = 0;
-        for (size, key, mut traffic, mut evidence) in parts {
+        for (mut size, key, mut traffic, mut evidence) in parts {
             if bytes + size > MAX_BYTES {
                 traffic = condensed(traffic);
                 evidence.instances.clear();
+                size = traffic.encoded_len() + evidence.encoded_len();
             }
-            bytes += traffic.encoded_len() + evidence.encoded_len();
+            bytes += size;
             if bytes > 2 * MAX_BYTES {
                 break;
             }
@@ -221,7 +210,7 @@ impl Collector {
             });
         }
         let mut bytes = 0;
-        for one in subscribers {
+        for one in state.subscribers {
             bytes += one.encoded_len();
             if bytes > MAX_BYTES {
                 break;
@@ -230,16 +219,17 @@ impl Collector {
                 address(&key, &|batch| batch.subscribers.push(one.clone()));
             }
         }
-        for (key, limit) in self.demands.lock().current(now) {
+        for (key, limit) in self.demands.lock().current(now, false) {
             address(&key, &|batch| batch.demands.push(limit.clone()));
         }
-        let mut sent = self.sent.lock();
-        sent.retain(|node, _| nodes.contains(node));
-        for (node, batch) in &mut batches {
-            let sent = sent.entry(*node).or_default();
-            (batch.epoch, batch.sent_before) = (self.epoch, *sent);
-            *sent += u64::from(!batch.services.is_empty());
-        }
+        let mut links = self.links.lock();
+        links.retain(|node, _| nodes.contains(node));
+        batches.retain(|node, batch| {
+            let link = links.entry(*node).or_default();
+            let is_sent = link.admit(now, batch, state.has_sessions, self.timing);
+            batch.epoch = self.epoch;
+            is_sent
+        });
         batches
     }
 
@@ -265,16 +255,9 @@ impl Collector {
             }
         }
         for ((key, client), quota) in quotas {
-            let session = |all: &Demands| all.by_client.get(&client).map(|one| one.session);
-            let Some(to) = session(&self.demands.lock()) else {
-                continue;
-            };
-            if !send(&key, to, quota) {
-                let mut all = self.demands.lock();
-                if session(&all) == Some(to) {
-                    let gone = all.by_client.remove(&client);
-                    all.count -= gone.map_or(0, |process| process.demands.len());
-                }
+            let session = self.demands.lock().session(client);
+            if let Some(session) = session.filter(|session| !send(&key, *session, quota)) {
+                self.demands.lock().forget(client, session);
             }
         }
     }
@@ -295,7 +278,7 @@ fn condensed(traffic: ServiceTraffic) -> ServiceTraffic {
     }
 }
 
-type Collected = HashMap<ServiceKey, (Sums, Table<String, InstanceEvidence>)>;
+type Collected = HashMap<ServiceKey, (Sums, Testimony)>;
 
 impl Pending {
     /// `None` if a report is rejected; else whether it counts as evidence, which reporting often must not multiply.
@@ -328,26 +311,5 @@ impl Pending {
             std::mem::take(&mut self.services),
             std::mem::take(&mut self.reports),
         )
-    }
-}
-
-impl Demands {
-    fn current(&mut self, now: u64) -> Vec<(ServiceKey, TrafficLimit)> {
-        let processes = &mut self.by_client;
-        processes.retain(|_, process| process.seen.abs_diff(now) < DEMAND_TTL);
-        self.count = processes.values().map(|one| one.demands.len()).sum();
-        let mut limits: HashMap<(&ServiceKey, &str), TrafficLimit> = HashMap::new();
-        for (client, process) in processes.iter() {
-            for demand in &process.demands {
-                let limit = limits.entry((&demand.service, &demand.limit)).or_default();
-                limit.clients.push(*client);
-                limit.values.push(demand.ratio);
-            }
-        }
-        let limits = limits.into_iter().map(|((key, name), mut limit)| {
-            (limit.service, limit.limit) = (Some(traffic_name(key)), name.to_owned());
-            (key.clone(), limit)
-        });
-        limits.collect()
     }
 }

@@ -49,20 +49,25 @@ impl Counts for TrafficCounts {
         ] {
             *sum = sum.saturating_add(more);
         }
-        for (bucket, count) in buckets(other) {
-            if self.latency.is_empty() {
-                self.first_bucket = bucket as u32;
-            }
-            let first = self.first_bucket as usize;
-            if bucket < first {
-                self.latency.splice(..0, vec![0; first - bucket]);
-                self.first_bucket = bucket as u32;
-            }
-            let index = bucket.saturating_sub(first);
-            if index >= self.latency.len() {
-                self.latency.resize(index + 1, 0);
-            }
-            self.latency[index] = self.latency[index].saturating_add(count);
+        let Some((low, _)) = buckets(other).next() else {
+            return;
+        };
+        let high = buckets(other).next_back().map_or(low, |(high, _)| high);
+        if self.latency.is_empty() {
+            self.first_bucket = low as u32;
+        }
+        let first = low.min(self.first_bucket as usize);
+        let below = self.first_bucket as usize - first;
+        let length = (self.latency.len() + below).max(high + 1 - first);
+        self.latency.resize(length, 0);
+        self.latency.rotate_right(below);
+        self.first_bucket = first as u32;
+        let more = &other.latency[low - other.first_bucket as usize..];
+        for (sum, count) in self.latency[low - first..=high - first]
+            .iter_mut()
+            .zip(more)
+        {
+            *sum = sum.saturating_add(*count);
         }
     }
 
@@ -119,7 +124,7 @@ impl Counts for TrafficCounts {
 }
 
 /// The buckets that exist and are not empty, with their counts.
-fn buckets(counts: &TrafficCounts) -> impl Iterator<Item = (usize, u64)> {
+fn buckets(counts: &TrafficCounts) -> impl DoubleEndedIterator<Item = (usize, u64)> {
     let buckets = (counts.first_bucket as usize..BUCKETS).zip(counts.latency.iter().copied());
     buckets.filter(|(_, count)| *count > 0)
 }

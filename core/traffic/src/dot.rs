@@ -4,7 +4,7 @@ use std::fmt::Write;
 
 use crate::view::Graph;
 
-/// Edges with at least this error ratio are red.
+/// Edges on which at least this part of the calls fails or is refused are red.
 const FAILING: f64 = 0.05;
 
 /// A digraph with an edge per caller and service. Edges without calls are dashed.
@@ -12,13 +12,15 @@ const FAILING: f64 = 0.05;
 pub fn render(graph: &Graph) -> String {
     let mut text = "digraph calls {\n  rankdir=LR;\n  node [shape=box];\n".to_owned();
     for edge in &graph.edges {
-        let style = match edge.figures.error_ratio {
-            _ if edge.figures.calls == 0 => ", style=dashed",
-            Some(FAILING..) => ", color=red",
+        let figures = &edge.figures;
+        let style = match (figures.error_ratio, figures.refusal_ratio) {
+            (Some(FAILING..), _) | (_, Some(FAILING..)) => ", color=red",
+            (_, None) if figures.refused > 0 => ", color=red",
+            _ if figures.calls == 0 => ", style=dashed",
             _ => "",
         };
         let [from, to, label] =
-            [edge.caller_label(), &edge.service, &edge.figures.summary()].map(quoted);
+            [edge.caller_label(), &edge.service, &figures.summary()].map(quoted);
         let _ = writeln!(text, "  {from} -> {to} [label={label}{style}];");
     }
     text + "}"

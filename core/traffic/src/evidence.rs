@@ -2,11 +2,12 @@
 //!
 //! An instance is an outlier if, over any of the last one to six intervals, three client processes saw it fail, and its
 //! error ratio exceeds that of its peers both by a margin and significantly. The short windows matter because callers'
-//! own circuit breakers leave a broken instance few calls beside its long healthy past.
+//! own circuit breakers leave a broken instance few calls beside its long healthy past. Only the reports of a
+//! [`Role::Witness`](crate::Role::Witness) count.
 
-use std::collections::{HashMap, HashSet};
+use std::collections::HashMap;
 
-use quorate_proto::v1::{InstanceEvidence, InstanceTraffic, TrafficCounts, TrafficEvidence};
+use quorate_proto::v1::{InstanceEvidence, InstanceTraffic, TrafficEvidence};
 use quorate_types::ServiceKey;
 
 use crate::counts::Counts;
@@ -22,33 +23,50 @@ const SIGNIFICANCE: f64 = 13.8;
 /// One report weighs at most as much as this many calls to an instance.
 const MAX_WEIGHT: f64 = 20.0;
 
-/// The instances of a report, each once. None if most of them failed: then the caller itself is the outlier.
-pub(crate) fn credible(instances: &[InstanceTraffic]) -> Vec<(&str, &TrafficCounts)> {
-    let mut seen = HashSet::with_capacity(instances.len());
-    let called = instances.iter().filter_map(|one| {
-        let counts = one.counts.as_ref()?;
-        (counts.error_ratio().is_some() && seen.insert(&one.id)).then_some((&*one.id, counts))
-    });
-    let mut called: Vec<_> = called.collect();
-    let failing = called.iter().filter(|(_, counts)| is_failing(counts));
-    if called.len() > 1 && 2 * failing.count() > called.len() {
-        called.clear();
+/// What a node's clients have seen of one service's instances since the last batch.
+#[derive(Default)]
+pub(crate) struct Testimony {
+    /// With the client that was added last.
+    instances: Table<String, (InstanceEvidence, Option<u64>)>,
+}
+
+impl Testimony {
+    /// Adds one client's report, each instance once. A client that fails at most instances is itself the outlier.
+    pub(crate) fn add(&mut self, client: u64, instances: &[InstanceTraffic], room: &mut usize) {
+        let called = instances.iter().filter_map(|one| {
+            let counts = one.counts.as_ref()?;
+            Some((&one.id, counts, counts.error_ratio()?))
+        });
+        let failing = called
+            .clone()
+            .filter(|(.., ratio)| *ratio >= MARGIN)
+            .count();
+        if failing > 1 && 2 * failing > called.clone().count() {
+            return;
+        }
+        for (id, counts, ratio) in called {
+            let table = &mut self.instances;
+            let (sum, last) = match table.series.get_mut(id) {
+                Some(known) => known,
+                None => table.entry(Some(id.clone()), MAX_INSTANCES, room),
+            };
+            if last.replace(client) == Some(client) {
+                continue;
+            }
+            let weight = ((counts.calls() - counts.cancelled) as f64).min(MAX_WEIGHT);
+            sum.calls += weight;
+            sum.errors += weight * ratio;
+            let witnesses = &mut sum.witnesses;
+            if ratio >= MARGIN && witnesses.len() < MAX_WITNESSES && !witnesses.contains(&client) {
+                witnesses.push(client);
+            }
+        }
     }
-    called
-}
 
-fn is_failing(counts: &TrafficCounts) -> bool {
-    counts.error_ratio().is_some_and(|ratio| ratio >= MARGIN)
-}
-
-/// Adds one client's experience of an instance.
-pub(crate) fn testify(sum: &mut InstanceEvidence, client: u64, counts: &TrafficCounts) {
-    let weight = ((counts.calls() - counts.cancelled) as f64).min(MAX_WEIGHT);
-    sum.calls += weight;
-    sum.errors += weight * counts.error_ratio().unwrap_or(0.0);
-    let witnesses = &mut sum.witnesses;
-    if is_failing(counts) && witnesses.len() < MAX_WITNESSES && !witnesses.contains(&client) {
-        witnesses.push(client);
+    pub(crate) fn into_instances(self) -> Vec<InstanceEvidence> {
+        let instances = self.instances.series.into_iter();
+        let instances = instances.map(|(id, (sum, _))| InstanceEvidence { id, ..sum });
+        instances.collect()
     }
 }
 

@@ -6,6 +6,7 @@ use prost::Message;
 use quorate_proto::v1::{ServiceTraffic, TrafficFrame, TrafficName};
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
+use crate::name::refused_caller;
 use crate::sums::Sums;
 use crate::timing::{RETENTION, Timing};
 
@@ -25,8 +26,10 @@ pub(crate) struct Frame {
 impl Frame {
     fn new(from_ms: u64, to_ms: u64, traffic: &ServiceTraffic) -> Self {
         let callers = traffic.edges.iter().filter_map(|edge| edge.caller.as_ref());
+        let refused = traffic.admissions.iter().filter_map(refused_caller);
+        let callers = callers.map(bits).chain(refused.map(|caller| bits(&caller)));
         Self {
-            callers: callers.fold(0, |filter, caller| filter | bits(caller)),
+            callers: callers.fold(0, |filter, bits| filter | bits),
             wire: TrafficFrame {
                 from_ms,
                 to_ms,

@@ -3,23 +3,26 @@
 //!
 //! ```text
 //! SDK ──report, demand──► Collector ──batch, each tick──► Replica (every replica of the service's slot)
-//!     ◄─ejections, share─ (session node) ◄──decisions──── (its primary)      ▲ queries, from any node
+//!     ◄─ejections, share─ (session node) ◄──shares─────── (its primary)      ▲ queries, from any node
 //! ```
 //!
 //! - `counts`: arithmetic on outcomes and histograms; `sums`: bounded tables of them; `name`, `timing`: names and periods;
 //! - `report`: checks what a client sends; `collector`: adds it up; `totals`: the counters for Prometheus;
+//! - `demands`: the clients' demand for fleet limits; `link`: which batches are sent;
 //! - `replica`: receives batches; `graph`: the services of its slots; `history`: one service's frames;
 //! - `evidence`, `ejection`: who fails for many callers, and the list of ejected instances; `quota`: fleet limits;
 //! - `query`: a query's rows; `gather`: one response from many replicas; [`view`], [`dot`]: JSON and Graphviz.
 
 mod collector;
 mod counts;
+mod demands;
 pub mod dot;
 mod ejection;
 mod evidence;
 mod gather;
 mod graph;
 mod history;
+mod link;
 mod name;
 mod query;
 mod quota;
@@ -32,8 +35,9 @@ mod timing;
 mod totals;
 pub mod view;
 
-pub use collector::{Collector, Demand, Source};
+pub use collector::{Collector, NodeState, Source};
 pub use counts::Counts;
+pub use demands::Demand;
 pub use gather::Gather;
 pub use name::{service_key, traffic_name};
 pub use query::{Period, Query, Selected, group_by, set_window};

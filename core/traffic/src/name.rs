@@ -1,7 +1,7 @@
 //! Service names on the wire.
 
-use quorate_proto::v1::TrafficName;
-use quorate_types::ServiceKey;
+use quorate_proto::v1::{AdmissionTraffic, TrafficName};
+use quorate_types::{DEFAULT_NAMESPACE, ServiceKey};
 
 /// A name's key; `None` if it is absent or invalid.
 #[must_use]
@@ -16,6 +16,12 @@ pub fn traffic_name(key: &ServiceKey) -> TrafficName {
         namespace: key.namespace().to_owned(),
         name: key.name().to_owned(),
     }
+}
+
+/// The caller of refused calls; `None` if what `admit` received is not a service's name.
+pub(crate) fn refused_caller(refusals: &AdmissionTraffic) -> Option<TrafficName> {
+    let key = quorate_policy::parse_service(&refusals.caller, DEFAULT_NAMESPACE);
+    key.ok().as_ref().map(traffic_name)
 }
 
 /// Sorts as a [`ServiceKey`] does, with absent names first.

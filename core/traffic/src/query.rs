@@ -4,15 +4,15 @@ use std::ops::Bound;
 use std::time::Duration;
 
 use quorate_proto::v1::{
-    FleetEjection, ServiceStatistics, ServiceTraffic, TrafficCounts, TrafficName, TrafficPoint,
-    TrafficQuery, TrafficRow, TrafficSlotAnswer,
+    AdmissionTraffic, FleetEjection, ServiceStatistics, ServiceTraffic, TrafficCounts, TrafficName,
+    TrafficPoint, TrafficQuery, TrafficRow, TrafficSlotAnswer,
 };
 use quorate_types::{Error, ErrorCode, SLOTS, ServiceKey, input};
 
 use crate::counts::Counts;
 use crate::graph::{Graph, NOT_KEPT, PAGE_BYTES, Subscribers};
 use crate::history::Frame;
-use crate::name::{order, traffic_name};
+use crate::name::{order, refused_caller, traffic_name};
 use crate::sums::{MAX_EDGES, MAX_INSTANCES, Sums, Table};
 use crate::timing::{RETENTION, Timing};
 
@@ -263,10 +263,22 @@ type RowKey = (Option<TrafficName>, String, String, String);
 #[derive(Default, PartialEq)]
 struct Row {
     counts: TrafficCounts,
-    /// Of the frame that is being read.
-    current: TrafficCounts,
+    /// The counts and the refused calls of the frame that is being read.
+    current: (TrafficCounts, u64),
+    denied: u64,
+    limited: u64,
+    admitted: u64,
     subscribers: u32,
     series: Vec<TrafficPoint>,
+}
+
+impl Row {
+    fn refuse(&mut self, refusals: &AdmissionTraffic) {
+        let refused = refusals.denied.saturating_add(refusals.limited);
+        self.current.1 = self.current.1.saturating_add(refused);
+        self.denied = self.denied.saturating_add(refusals.denied);
+        self.limited = self.limited.saturating_add(refusals.limited);
+    }
 }
 
 impl Selection {
@@ -285,15 +297,28 @@ impl Selection {
             )
         };
         let is_total = !(query.by_caller || query.by_route || query.by_subset);
+        // Providers and subscriptions know neither routes nor subsets.
+        let is_coarse = !(query.by_route || query.by_subset || query.by_instance);
+        let caller_key = |caller| key(caller, String::new(), String::new());
+        let mut statistics = self.statistics;
         for frame in &self.frames {
             let mut traffic = frame.decode();
             if self.only_caller.is_some() {
                 traffic.edges.retain(|edge| edge.caller == self.only_caller);
-                traffic.admissions.clear();
+                let admissions = &mut traffic.admissions;
+                admissions.retain(|one| refused_caller(one) == self.only_caller);
+                traffic.admitted = 0;
+            }
+            let untrusted = traffic.edges.iter().filter(|edge| edge.untrusted);
+            let untrusted = untrusted.flat_map(|edge| &edge.counts).map(Counts::calls);
+            statistics.untrusted_calls =
+                untrusted.fold(statistics.untrusted_calls, u64::saturating_add);
+            if query.trusted_only {
+                traffic.edges.retain(|edge| !edge.untrusted);
             }
             let mut add = |key, max, counts: Option<TrafficCounts>| {
                 let row: &mut Row = rows.entry(key, max, &mut room);
-                row.current.add(&counts.unwrap_or_default());
+                row.current.0.add(&counts.unwrap_or_default());
             };
             if query.by_instance {
                 for one in traffic.instances {
@@ -308,11 +333,21 @@ impl Selection {
                     add(key, MAX_EDGES, edge.counts);
                 }
             }
+            for one in &traffic.admissions {
+                if is_coarse && (one.denied > 0 || one.limited > 0) {
+                    let key = (is_total || !one.overflow).then(|| caller_key(refused_caller(one)));
+                    rows.entry(key, MAX_EDGES, &mut room).refuse(one);
+                }
+            }
+            if is_coarse && is_total && traffic.admitted > 0 {
+                let row = rows.entry(Some(caller_key(None)), MAX_EDGES, &mut room);
+                row.admitted = row.admitted.saturating_add(traffic.admitted);
+            }
             for row in rows.series.values_mut().chain([&mut rows.overflow]) {
-                let current = std::mem::take(&mut row.current);
+                let (current, refused) = std::mem::take(&mut row.current);
                 row.counts.add(&current);
-                if query.series && current.calls() > 0 {
-                    row.series.push(point(frame, &current));
+                if query.series && (current.calls() > 0 || refused > 0) {
+                    row.series.push(point(frame, &current, refused));
                 }
             }
             let admissions = ServiceTraffic {
@@ -321,14 +356,12 @@ impl Selection {
             };
             refusals.add(admissions, &mut room);
         }
-        if !(query.by_route || query.by_subset || query.by_instance) {
+        if is_coarse {
             for (caller, sessions) in self.subscribers {
-                let key = key(caller, String::new(), String::new());
-                let row = rows.entry(Some(key), MAX_EDGES, &mut room);
+                let row = rows.entry(Some(caller_key(caller)), MAX_EDGES, &mut room);
                 row.subscribers = row.subscribers.saturating_add(sessions);
             }
         }
-        let mut statistics = self.statistics;
         statistics.rows.extend(rows.take().map(|(key, row)| {
             let overflow = key.is_none();
             let (caller, route, subset, instance) = key.unwrap_or_default();
@@ -341,7 +374,9 @@ impl Selection {
                 counts: Some(row.counts),
                 subscribers: row.subscribers,
                 series: row.series,
-                ..TrafficRow::default()
+                denied: row.denied,
+                limited: row.limited,
+                admitted: row.admitted,
             }
         }));
         statistics.rows.sort_by(|a, b| place(a).cmp(&place(b)));
@@ -357,7 +392,7 @@ fn place(row: &TrafficRow) -> impl Ord {
     (row.overflow, caller, &row.route, &row.subset, &row.instance)
 }
 
-fn point(frame: &Frame, counts: &TrafficCounts) -> TrafficPoint {
+fn point(frame: &Frame, counts: &TrafficCounts, refused: u64) -> TrafficPoint {
     let micros = |latency: Option<Duration>| latency.unwrap_or_default().as_micros() as u64;
     TrafficPoint {
         from_ms: frame.wire.from_ms,
@@ -368,6 +403,6 @@ fn point(frame: &Frame, counts: &TrafficCounts) -> TrafficPoint {
         p50_us: micros(counts.quantile(0.5)),
         p90_us: micros(counts.quantile(0.9)),
         p99_us: micros(counts.quantile(0.99)),
-        refused: 0,
+        refused,
     }
 }

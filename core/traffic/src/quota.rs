@@ -28,12 +28,15 @@ struct Claim {
 }
 
 impl Quotas {
-    /// Replaces the demands of a node's clients.
-    pub(crate) fn update(&mut self, now: u64, node: u64, demands: &[TrafficLimit]) {
+    /// Forgets the demands of a node's clients, and those that have expired.
+    pub(crate) fn withdraw(&mut self, now: u64, node: u64) {
         self.limits.retain(|_, claims| {
             claims.retain(|_, claim| claim.node != node && now < claim.seen + NODE_TTL);
             !claims.is_empty()
         });
+    }
+
+    pub(crate) fn add(&mut self, now: u64, node: u64, demands: &[TrafficLimit]) {
         for limit in demands {
             let key = (limit.service.clone(), limit.limit.clone());
             let claims = self.limits.entry(key).or_default();

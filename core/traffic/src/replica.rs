@@ -92,12 +92,15 @@ impl Replica {
         may_divide: bool,
     ) -> TrafficDecisions {
         let now = self.now;
-        self.silent_ticks.remove(&from);
-        let sent = batch.sent_before + u64::from(!batch.services.is_empty());
-        let known = self.senders.insert(from, (batch.epoch, sent));
-        let known = known.filter(|(epoch, _)| *epoch == batch.epoch);
-        if batch.sent_before > known.map_or(0, |(_, sent)| sent) {
-            self.graph.missed(now);
+        if !batch.newcomers_only {
+            self.silent_ticks.remove(&from);
+            let sent = batch.sent_before + u64::from(!batch.services.is_empty());
+            let known = self.senders.insert(from, (batch.epoch, sent));
+            let known = known.filter(|(epoch, _)| *epoch == batch.epoch);
+            if batch.sent_before > known.map_or(0, |(_, sent)| sent) {
+                self.graph.missed(now);
+            }
+            self.quotas.withdraw(now, from);
         }
         for traffic in batch.services {
             self.graph.add(now, traffic);
@@ -108,7 +111,7 @@ impl Replica {
                 self.evidence.add(key, evidence);
             }
         }
-        self.quotas.update(now, from, &batch.demands);
+        self.quotas.add(now, from, &batch.demands);
         // Until every session node has sent its demands, the first would get the whole limit.
         let warm_up = 2 * self.timing.tick + 1_000;
         let divides = |key: ServiceKey| {

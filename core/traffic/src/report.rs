@@ -21,6 +21,8 @@ const MAX_LABEL: usize = 128;
 pub enum Role {
     /// It may report calls.
     Caller,
+    /// The calls that it reports are evidence for ejections and rollouts.
+    Witness,
     /// It may report refusals.
     Provider,
 }
@@ -29,7 +31,8 @@ pub enum Role {
 #[derive(Debug)]
 pub struct Report {
     pub(crate) number: u64,
-    pub(crate) services: Vec<(ServiceKey, ServiceTraffic)>,
+    /// Each with whether the client is a [`Role::Witness`].
+    pub(crate) services: Vec<(ServiceKey, ServiceTraffic, bool)>,
     /// Whether a part of it was left out.
     pub(crate) is_cut: bool,
 }
@@ -57,10 +60,13 @@ impl Report {
                 continue;
             };
             let is_caller = has_role(&key, Role::Caller);
-            let is_provider = !traffic.admissions.is_empty() && has_role(&key, Role::Provider);
+            let is_witness = is_caller && has_role(&key, Role::Witness);
+            let is_admitting = traffic.admitted > 0 || !traffic.admissions.is_empty();
+            let is_provider = is_admitting && has_role(&key, Role::Provider);
             traffic.edges.retain_mut(|edge| {
                 let is_kept = budget.take(0, is_caller, size(&mut edge.counts));
                 edge.caller = caller.filter(|_| is_kept).map(traffic_name);
+                edge.untrusted = !is_witness;
                 edge.overflow |= !fits(&edge.route, MAX_LABEL) || !fits(&edge.subset, MAX_LABEL);
                 is_kept
             });
@@ -76,8 +82,12 @@ impl Report {
                     !fits(&one.caller, 2 * MAX_NAME + 1) || !fits(&one.limit, MAX_LABEL);
                 budget.take(2, is_provider, one.denied.max(one.audited).max(one.limited))
             });
-            if traffic.edges.len() + traffic.instances.len() + traffic.admissions.len() > 0 {
-                services.push((key, traffic));
+            if traffic.admitted > 0 && !budget.take(2, is_provider, traffic.admitted) {
+                traffic.admitted = 0;
+            }
+            let series = traffic.edges.len() + traffic.instances.len() + traffic.admissions.len();
+            if series > 0 || traffic.admitted > 0 {
+                services.push((key, traffic, is_witness));
             }
         }
         Self {

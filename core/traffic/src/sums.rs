@@ -18,8 +18,10 @@ pub(crate) const MAX_INSTANCES: usize = 5_000;
 const MAX_ADMISSIONS: usize = 500;
 /// Per node: series of all three kinds.
 pub(crate) const MAX_SERIES: usize = 100_000;
-/// The part of them that instances cannot take.
-const KEPT_FROM_INSTANCES: usize = MAX_SERIES / 4;
+/// The part of them that instances and untrusted edges cannot take.
+const KEPT_FOR_EVIDENCE: usize = MAX_SERIES / 4;
+/// Untrusted edges cannot fill a service's table, which would hide its canary.
+const MAX_UNTRUSTED_EDGES: usize = MAX_EDGES * 3 / 4;
 /// The edges that a service has even on a full node, so that other services cannot hide its canary.
 const RESERVED_EDGES: usize = 8;
 /// Per node.
@@ -67,8 +69,8 @@ impl<K: Clone + Eq + Hash, V: Default + PartialEq> Table<K, V> {
     }
 }
 
-/// Caller, route and subset.
-pub(crate) type EdgeKey = (Option<TrafficName>, String, String);
+/// Caller, route, subset, and whether it is untrusted.
+type EdgeKey = (Option<TrafficName>, String, String, bool);
 
 /// The series of one called service.
 #[derive(Default)]
@@ -77,24 +79,27 @@ pub(crate) struct Sums {
     instances: Table<String, TrafficCounts>,
     /// By caller and limit: denied, audited and limited calls.
     admissions: Table<(String, String), [u64; 3]>,
+    admitted: u64,
 }
 
 impl Sums {
     pub(crate) fn add(&mut self, traffic: ServiceTraffic, room: &mut usize) {
+        let if_spare = |room: usize, max| if room > KEPT_FOR_EVIDENCE { max } else { 0 };
         for edge in traffic.edges {
-            let key = (!edge.overflow).then_some((edge.caller, edge.route, edge.subset));
+            let max = match edge.untrusted {
+                true => if_spare(*room, MAX_UNTRUSTED_EDGES),
+                false => MAX_EDGES,
+            };
+            let key = (edge.caller, edge.route, edge.subset, edge.untrusted);
+            let key = (!edge.overflow).then_some(key);
             let mut reserve = usize::from(self.edges.series.len() < RESERVED_EDGES);
             let room = if *room > 0 { &mut *room } else { &mut reserve };
-            let sum = self.edges.entry(key, MAX_EDGES, room);
+            let sum = self.edges.entry(key, max, room);
             sum.add(&edge.counts.unwrap_or_default());
         }
         for instance in traffic.instances {
             let key = Some(instance.id).filter(|id| !id.is_empty());
-            let max = if *room > KEPT_FROM_INSTANCES {
-                MAX_INSTANCES
-            } else {
-                0
-            };
+            let max = if_spare(*room, MAX_INSTANCES);
             let sum = self.instances.entry(key, max, room);
             sum.add(&instance.counts.unwrap_or_default());
         }
@@ -105,20 +110,21 @@ impl Sums {
                 *sum = sum.saturating_add(more);
             }
         }
+        self.admitted = self.admitted.saturating_add(traffic.admitted);
     }
 
     /// Takes what was added, without the service's name.
     pub(crate) fn take(&mut self) -> ServiceTraffic {
         let edges = self.edges.take().map(|(key, counts)| {
             let overflow = key.is_none();
-            let (caller, route, subset) = key.unwrap_or_default();
+            let (caller, route, subset, untrusted) = key.unwrap_or_default();
             EdgeTraffic {
                 route,
                 subset,
                 counts: Some(counts),
                 caller,
                 overflow,
-                untrusted: false,
+                untrusted,
             }
         });
         let instances = self.instances.take().map(|(id, counts)| InstanceTraffic {
@@ -142,7 +148,7 @@ impl Sums {
             edges: edges.collect(),
             instances: instances.collect(),
             admissions: admissions.collect(),
-            admitted: 0,
+            admitted: std::mem::take(&mut self.admitted),
         }
     }
 

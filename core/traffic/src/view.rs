@@ -54,6 +54,8 @@ pub struct Service {
     pub rows: Vec<Row>,
     pub refusals: Vec<Refusal>,
     pub ejections: Vec<Ejection>,
+    /// Calls in the rows that are no evidence for ejections and rollouts, because an untrusted user reported them.
+    pub untrusted_calls: u64,
 }
 
 #[derive(Debug, Serialize, ToSchema)]
@@ -79,6 +81,10 @@ pub struct Row {
     #[serde(flatten)]
     pub figures: Figures,
     pub outcomes: Outcomes,
+    /// The refused calls that caller lists refused (403).
+    pub denied: u64,
+    /// The refused calls that limits refused (429).
+    pub limited: u64,
     pub retries: u64,
     /// Picks that left their target subset or lane.
     pub fallbacks: u64,
@@ -87,7 +93,7 @@ pub struct Row {
     pub series: Vec<Point>,
 }
 
-/// Rate, errors and latency.
+/// Rate, errors, refusals and latency.
 #[derive(Debug, Serialize, ToSchema)]
 #[schema(as = TrafficFigures)]
 pub struct Figures {
@@ -101,6 +107,15 @@ pub struct Figures {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub error_ratio: Option<f64>,
+    /// Calls that the providers refused by caller lists and limits. They are not among the errors. 0 in rows by route,
+    /// subset or instance.
+    pub refused: u64,
+    /// Refused calls per second.
+    pub refusal_rate: f64,
+    /// Refused calls as a part of all. Absent without any, in a series, and for a caller that reports no calls.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub refusal_ratio: Option<f64>,
     /// Mean latency of the outcomes ok, fail and timeout.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
@@ -243,16 +258,27 @@ impl Row {
 }
 
 impl Figures {
-    /// Such as `12.5/s, 0.4% errors, p99 31ms`.
+    /// Such as `12.5/s, 0.4% errors, 20% refused, p99 31ms`.
     #[must_use]
     pub fn summary(&self) -> String {
+        let refused = (self.refused > 0).then(|| format!("{} refused", self.refusals()));
         if self.calls == 0 {
-            return "no calls".to_owned();
+            return refused.unwrap_or_else(|| "no calls".to_owned());
         }
         let errors = self.error_ratio.unwrap_or(0.0) * 100.0;
-        let p99 = self.p99_ms.map(|ms| format!(", p99 {}ms", significant(ms)));
+        let p99 = self.p99_ms.map(|ms| format!("p99 {}ms", significant(ms)));
         let (rate, errors) = (significant(self.rate), significant(errors));
-        format!("{rate}/s, {errors}% errors{}", p99.unwrap_or_default())
+        let parts = [Some(format!("{rate}/s, {errors}% errors")), refused, p99];
+        Vec::from_iter(parts.into_iter().flatten()).join(", ")
+    }
+
+    /// The refused calls in percent, or per second if the number of all calls is unknown.
+    #[must_use]
+    pub fn refusals(&self) -> String {
+        match self.refusal_ratio {
+            None if self.refused > 0 => format!("{}/s", significant(self.refusal_rate)),
+            ratio => format!("{}%", significant(ratio.unwrap_or(0.0) * 100.0)),
+        }
     }
 }
 
@@ -284,16 +310,6 @@ fn service(wire: v1::ServiceStatistics) -> Service {
         audited: one.audited,
         limited: one.limited,
     });
-    let ejections = wire.ejections.into_iter().map(|one| Ejection {
-        instance: one.id,
-        subset: one.subset,
-        since_ms: one.since_ms,
-        remaining_ms: one.remaining_ms,
-        times: one.times,
-        callers: one.callers,
-        error_ratio: one.error_ratio,
-        peer_error_ratio: one.peer_error_ratio,
-    });
     Service {
         namespace: name.namespace,
         name: name.name,
@@ -301,7 +317,8 @@ fn service(wire: v1::ServiceStatistics) -> Service {
         to_ms: wire.to_ms,
         rows: rows.collect(),
         refusals: refusals.collect(),
-        ejections: ejections.collect(),
+        ejections: wire.ejections.into_iter().map(Ejection::from).collect(),
+        untrusted_calls: wire.untrusted_calls,
         qualified_name: service,
     }
 }
@@ -309,6 +326,12 @@ fn service(wire: v1::ServiceStatistics) -> Service {
 fn row(service: &str, wire: v1::TrafficRow, from_ms: u64, to_ms: u64) -> Row {
     let counts = wire.counts.unwrap_or_default();
     let millis = |latency: Option<Duration>| Some(latency?.as_micros() as f64 / 1e3);
+    let refused = wire.denied.saturating_add(wire.limited);
+    // The providers' count includes callers without an SDK, but is not kept by caller.
+    let offered = match wire.admitted {
+        0 => counts.calls(),
+        admitted => admitted.saturating_add(refused),
+    };
     Row {
         service: service.to_owned(),
         caller: qualified(wire.caller.as_ref()),
@@ -322,6 +345,10 @@ fn row(service: &str, wire: v1::TrafficRow, from_ms: u64, to_ms: u64) -> Row {
             rate: rate(counts.calls(), from_ms, to_ms),
             errors: counts.errors(),
             error_ratio: counts.error_ratio(),
+            refused,
+            refusal_rate: rate(refused, from_ms, to_ms),
+            refusal_ratio: (refused > 0 && offered > 0)
+                .then(|| (refused as f64 / offered as f64).min(1.0)),
             mean_ms: millis(counts.mean()),
             p50_ms: millis(counts.quantile(0.5)),
             p90_ms: millis(counts.quantile(0.9)),
@@ -336,6 +363,8 @@ fn row(service: &str, wire: v1::TrafficRow, from_ms: u64, to_ms: u64) -> Row {
             cancelled: counts.cancelled,
             no_endpoints: counts.no_endpoints,
         },
+        denied: wire.denied,
+        limited: wire.limited,
         retries: counts.retries,
         fallbacks: counts.fallbacks,
         series: wire.series.into_iter().map(point).collect(),
@@ -353,6 +382,9 @@ fn point(wire: v1::TrafficPoint) -> Point {
             errors: wire.errors,
             // A point does not count cancelled calls apart.
             error_ratio: None,
+            refused: wire.refused,
+            refusal_rate: rate(wire.refused, wire.from_ms, wire.to_ms),
+            refusal_ratio: None,
             mean_ms: millis(wire.mean_us),
             p50_ms: millis(wire.p50_us),
             p90_ms: millis(wire.p90_us),

@@ -160,6 +160,7 @@ impl Member {
             };
         Ok(Observation {
             callers: CallerCalls::of(&plan, &statistics.rows),
+            untrusted_calls: statistics.untrusted_calls,
             canary,
             looking_since_ms: 0,
         })

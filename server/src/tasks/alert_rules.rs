@@ -9,7 +9,6 @@ use quorate_proto::convert;
 use quorate_proto::v1::{self, Alert};
 use quorate_registry::Registry;
 use quorate_store::Catalog;
-use quorate_traffic::Counts as _;
 use quorate_types::{Error, ServiceKey};
 use tokio::time::Instant;
 
@@ -192,7 +191,7 @@ impl Round<'_> {
                 };
                 findings.extend(quorate_alert::instances(&service, &rules, up));
             }
-            if rules.error_rate.is_some() || rules.latency.is_some() {
+            if rules.error_rate.or(rules.refusal_rate).is_some() || rules.latency.is_some() {
                 let interval = self.member.traffic().interval();
                 let window = rules
                     .window
@@ -203,15 +202,15 @@ impl Round<'_> {
         }
         for (window, services) in windows {
             let queried = self.calls(namespace, window).await;
-            let (mut counts, is_complete) = queried.unwrap_or_default();
+            let (mut totals, is_complete) = queried.unwrap_or_default();
             // After a restart, the history fills for one window.
             let may_be_missing = !is_complete || self.uptime < window;
             for (service, rules) in services {
-                let counts = counts.remove(service.name()).unwrap_or_default();
+                let total = totals.remove(service.name()).unwrap_or_default();
                 findings.extend(quorate_alert::traffic(
                     &service,
                     &rules,
-                    &counts,
+                    total,
                     may_be_missing,
                 ));
             }
@@ -254,7 +253,7 @@ impl Round<'_> {
         &self,
         namespace: &str,
         window: Duration,
-    ) -> Result<(BTreeMap<String, v1::TrafficCounts>, bool), Error> {
+    ) -> Result<(BTreeMap<String, v1::TrafficRow>, bool), Error> {
         let mut query = v1::TrafficQuery {
             namespace: namespace.to_owned(),
             window_ms: window.as_millis() as u64,
@@ -262,19 +261,13 @@ impl Round<'_> {
             ..Default::default()
         };
         let mut is_complete = true;
-        let mut calls = BTreeMap::<_, v1::TrafficCounts>::new();
+        let mut calls = BTreeMap::new();
         loop {
             let page = self.member.traffic().query(query.clone()).await?;
             is_complete &= page.partial.is_empty();
-            for one in page.services {
-                let sum = calls
-                    .entry(one.service.unwrap_or_default().name)
-                    .or_default();
-                one.rows
-                    .iter()
-                    .flat_map(|row| &row.counts)
-                    .for_each(|counts| sum.add(counts));
-            }
+            // Without a grouping, a service has one row.
+            let services = page.services.into_iter();
+            calls.extend(services.filter_map(|mut one| Some((one.service?.name, one.rows.pop()?))));
             query.after = page.next;
             if query.after.is_none() {
                 return Ok((calls, is_complete));

@@ -1,4 +1,4 @@
-//! Drives traffic monitoring: each tick sends every node a batch and passes its decisions on to the sessions, and each
+//! Drives traffic monitoring: each tick sends the nodes their batches and passes the shares on to the sessions, and each
 //! report interval reviews the outliers of the services whose primary this node is.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
@@ -9,7 +9,7 @@ use quorate_proto::v1::session_event::Body as Event;
 use quorate_proto::v1::{DiscoverRequest, TrafficBatch, TrafficFetch, TrafficSubscribers};
 use quorate_raft::{PeerAnswer, PeerRequest};
 use quorate_registry::Registry;
-use quorate_traffic::{Replica, traffic_name};
+use quorate_traffic::{NodeState, Replica, traffic_name};
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
@@ -23,13 +23,21 @@ const TIMEOUT: Duration = Duration::from_secs(5);
 const FETCH_RETRIES_FOR: Duration = Duration::from_secs(60);
 /// Batches that wait for one node. Further ones are dropped, which that node notices.
 const QUEUED_BATCHES: usize = 16;
+/// Between two batches for newcomers. Processes that start together each lower the shares of the others.
+const NEWCOMER_PAUSE: Duration = Duration::from_millis(50);
+
+/// By node.
+type Queues = HashMap<u64, mpsc::Sender<TrafficBatch>>;
 
 /// Runs until its future is dropped.
 pub(crate) async fn exchange(traffic: Traffic, registry: Registry) {
-    let (mut queues, mut senders) = (HashMap::new(), JoinSet::new());
+    let (mut queues, mut senders) = (Queues::new(), JoinSet::new());
     let mut last_interval = 0;
     loop {
-        sleep(traffic.timing().until_tick(now_ms())).await;
+        tokio::select! {
+            () = sleep(traffic.timing().until_tick(now_ms())) => {}
+            () = hurry_newcomers(&traffic, &registry, &queues) => {}
+        }
         let interval = now_ms() / traffic.interval().as_millis() as u64;
         let begins_interval = std::mem::replace(&mut last_interval, interval) != interval;
         if begins_interval {
@@ -38,29 +46,52 @@ pub(crate) async fn exchange(traffic: Traffic, registry: Registry) {
         let local = registry.clone();
         let batches = traffic.blocking(move |traffic| {
             traffic.announce(begins_interval);
-            let nodes = traffic.update_slots();
+            let (nodes, has_sessions) = traffic.update_slots();
             let subscribers = begins_interval.then(|| subscribers(&local));
-            let subscribers = subscribers.unwrap_or_default();
-            let collector = traffic.collector();
-            let mut batches =
-                collector.flush(now_ms(), subscribers, &nodes, |slot| local.replicas(slot));
-            let ejections = traffic.with_replica(|replica| replica.decided(|key| local.leads(key)));
-            for batch in batches.values_mut() {
-                batch.ejections.clone_from(&ejections);
-            }
-            batches
+            let state = NodeState {
+                has_sessions,
+                subscribers: subscribers.unwrap_or_default(),
+                ejections: traffic.with_replica(|replica| replica.decided(|key| local.leads(key))),
+            };
+            let replicas = |slot| local.replicas(slot);
+            let batches = traffic.collector().flush(now_ms(), state, &nodes, replicas);
+            (nodes, batches)
         });
-        let batches = batches.await.unwrap_or_default();
-        queues.retain(|node, _| batches.contains_key(node));
+        let (nodes, batches) = batches.await.unwrap_or_default();
+        queues.retain(|node, _| nodes.contains(node));
         while senders.try_join_next().is_some() {}
-        for (node, batch) in batches {
-            let queue = queues.entry(node).or_insert_with(|| {
+        for node in nodes {
+            queues.entry(node).or_insert_with(|| {
                 let (queue, batches) = mpsc::channel(QUEUED_BATCHES);
                 senders.spawn(send(traffic.clone(), registry.clone(), node, batches));
                 queue
             });
-            drop(queue.try_send(batch));
         }
+        for (node, batch) in batches {
+            if let Some(queue) = queues.get(&node) {
+                drop(queue.try_send(batch));
+            }
+        }
+    }
+}
+
+/// Sends the demands of processes that have just begun to enforce a fleet limit, until its future is dropped.
+async fn hurry_newcomers(traffic: &Traffic, registry: &Registry, queues: &Queues) {
+    loop {
+        traffic.newcomers().await;
+        let registry = registry.clone();
+        let batches = traffic.blocking(move |traffic| {
+            let replicas = |slot| registry.replicas(slot);
+            traffic.collector().newcomers(now_ms(), replicas)
+        });
+        for (node, batch) in batches.await.unwrap_or_default() {
+            // They must not displace statistics at a slow node.
+            let queue = queues.get(&node);
+            if let Some(queue) = queue.filter(|queue| queue.capacity() == QUEUED_BATCHES) {
+                drop(queue.try_send(batch));
+            }
+        }
+        sleep(NEWCOMER_PAUSE).await;
     }
 }
 

@@ -32,6 +32,47 @@ fn series_over_the_limit_share_one_and_do_not_displace_active_ones() {
 }
 
 #[test]
+fn an_untrusted_client_can_neither_add_to_the_evidence_nor_crowd_it_out() {
+    let mut world = World::new();
+    world.first_untrusted = 1;
+    let canary = |ok, fail| vec![calls_to("orders", "canary", counts(ok, fail, 1))];
+    world.report(3, "web", canary(0, 1_000));
+    let routes = (0..3_000).map(|route| calls_to("orders", &format!("r{route}"), counts(1, 0, 1)));
+    world.report(6, "web", routes.collect());
+    world.report(0, "web", canary(10, 0));
+    world.intervals(1);
+    let page = world.query(TrafficQuery {
+        by_route: true,
+        trusted_only: true,
+        ..query("orders")
+    });
+    let service = &page.services[0];
+    assert_eq!(service.rows[0].route, "canary");
+    assert_eq!(service.rows[0].counts, Some(counts(10, 0, 1)));
+    assert!(service.untrusted_calls > 1_000);
+    assert_eq!(total(&world.query(query("orders"))).calls(), 4_010);
+}
+
+#[test]
+fn an_idle_node_sends_batches_only_while_they_are_awaited() {
+    let world = World::new();
+    let collector = Collector::new(timing(), world.now);
+    let mut ticks = (world.now..).step_by(1_000);
+    let mut batches_in_a_minute = |has_sessions| {
+        let batches = ticks.by_ref().take(60).flat_map(|now| {
+            let state = NodeState {
+                has_sessions,
+                ..NodeState::default()
+            };
+            collector.flush(now, state, &[0], |_| vec![0])
+        });
+        batches.count()
+    };
+    assert_eq!(batches_in_a_minute(false), 0);
+    assert_eq!(batches_in_a_minute(true), 15);
+}
+
+#[test]
 fn absurd_numbers_and_names_do_no_harm() {
     let mut random = fastrand::Rng::with_seed(1);
     let mut world = World::new();
@@ -147,7 +188,7 @@ fn a_flood_neither_swells_the_batch_nor_hides_a_small_service() {
         vec![calls_to("orders", "canary", counts(1, 0, 1))],
     );
     let collector = &world.nodes[0].collector;
-    let batch = &collector.flush(world.now, Vec::new(), &[0], |_| vec![0])[&0];
+    let batch = &collector.flush(world.now, NodeState::default(), &[0], |_| vec![0])[&0];
     assert!(prost::Message::encoded_len(batch) < 2 * crate::collector::MAX_BYTES);
     let edges = || batch.services.iter().flat_map(|one| &one.edges);
     let calls = edges().map(|edge| edge.counts.as_ref().unwrap().calls());

@@ -113,6 +113,14 @@ fn three_callers_must_agree() {
 }
 
 #[test]
+fn untrusted_clients_neither_eject_an_instance_nor_shield_one() {
+    let mut world = fleet(10, 0, r#""max_ejected": 0.5"#);
+    world.first_untrusted = 3;
+    let failure = |caller, id| f64::from(id == if caller < 3 { 1 } else { 2 });
+    assert_eq!(world.load(&mut Rng::with_seed(0), (100, 400), failure), [1]);
+}
+
+#[test]
 fn a_few_loud_callers_do_not_outvote_the_others() {
     let mut world = fleet(4, 0, "");
     for _ in 0..20 {

@@ -5,12 +5,12 @@ mod ejection;
 mod history;
 mod quota;
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::time::Duration;
 
 use quorate_policy::Policy;
 use quorate_proto::v1::{
-    EdgeTraffic, Instance, ServiceTraffic, TrafficCounts, TrafficFetch, TrafficQuery,
+    EdgeTraffic, Instance, ServiceTraffic, TrafficBatch, TrafficCounts, TrafficFetch, TrafficQuery,
     TrafficReport, TrafficResponse,
 };
 use quorate_types::{ServiceKey, latency};
@@ -96,6 +96,8 @@ struct World {
     /// Loses the batches from one node to another.
     broken_link: Option<(usize, usize)>,
     reports: u64,
+    /// Clients from this number on are no witnesses.
+    first_untrusted: u64,
     /// Of the service `orders`.
     policy: Policy,
     instances: Vec<Instance>,
@@ -112,6 +114,7 @@ impl World {
             nodes: NODES.map(|_| Node::new(now)).into(),
             broken_link: None,
             reports: 0,
+            first_untrusted: u64::MAX,
             policy: Policy::default(),
             instances: Vec::new(),
             shares: HashMap::new(),
@@ -134,7 +137,9 @@ impl World {
         self.reports += 1;
         let number = self.reports;
         let report = TrafficReport { number, services };
-        let report = Report::check(report, Some(&key(caller)), timing(), |_, _| true);
+        let has_role =
+            |_: &ServiceKey, role| role != Role::Witness || client < self.first_untrusted;
+        let report = Report::check(report, Some(&key(caller)), timing(), has_role);
         self.collector(client)
             .report(self.now, source(client), report);
     }
@@ -155,24 +160,34 @@ impl World {
             replica.await_batches(&up.iter().map(|node| *node as u64).collect::<Vec<_>>());
         }
         for &from in &up {
-            let collector = &self.nodes[from].collector;
-            for (to, batch) in collector.flush(now, Vec::new(), &NODES, |_| NODES.into()) {
-                let to = to as usize;
-                if !up.contains(&to) || self.broken_link == Some((from, to)) {
-                    continue;
-                }
-                let replica = &mut self.nodes[to].replica;
-                let decisions = replica.receive(from as u64, batch, |_| to == up[0], true);
-                let node = &mut self.nodes[from];
-                node.replica.adopt(decisions.ejections, |_| to != from);
-                node.collector
-                    .distribute(&decisions.shares, |_, client, quotas| {
-                        self.shares.insert(client, quotas.limits[0].share);
-                        true
-                    });
-            }
+            let node = &self.nodes[from];
+            let state = NodeState {
+                has_sessions: true,
+                ejections: node.replica.decided(|_| from == up[0]),
+                ..NodeState::default()
+            };
+            let batches = node.collector.flush(now, state, &NODES, |_| NODES.into());
+            self.deliver(from, batches);
         }
         up.into_iter().for_each(|node| self.fetch_history(node));
+    }
+
+    fn deliver(&mut self, from: usize, batches: BTreeMap<u64, TrafficBatch>) {
+        let up = self.up();
+        for (to, batch) in batches {
+            let to = to as usize;
+            if !up.contains(&to) || self.broken_link == Some((from, to)) {
+                continue;
+            }
+            let replica = &mut self.nodes[to].replica;
+            replica.adopt(batch.ejections.clone(), |_| to != from);
+            let decisions = replica.receive(from as u64, batch, |_| to == up[0], true);
+            let collector = &self.nodes[from].collector;
+            collector.distribute(&decisions.shares, |_, client, quotas| {
+                self.shares.insert(client, quotas.limits[0].share);
+                true
+            });
+        }
     }
 
     fn fetch_history(&mut self, node: usize) {

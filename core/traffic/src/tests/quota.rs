@@ -89,6 +89,29 @@ fn a_limit_holds_through_the_loss_and_the_return_of_the_primary() {
 }
 
 #[test]
+fn new_processes_get_their_shares_before_the_next_tick() {
+    let (mut world, mut random) = (World::new(), Rng::with_seed(0));
+    let greet = |world: &mut World| {
+        for from in [0, 1, 2, 0, 1, 2] {
+            let collector = &world.nodes[from].collector;
+            world.deliver(from, collector.newcomers(world.now, |_| NODES.into()));
+        }
+    };
+    (0..20).for_each(|client| world.demand(client, 0.15));
+    greet(&mut world);
+    assert_eq!(world.shares.len(), 20);
+    assert!((world.shares.values().sum::<f64>() - 1.0).abs() < 1e-6);
+
+    world.holds(&mut random, &[150.0; 20], 0);
+    assert!(!world.collector(0).has_newcomers(world.now));
+    world.shares.clear();
+    world.demand(20, 0.15);
+    greet(&mut world);
+    assert_eq!(world.shares.len(), 1);
+    assert!((world.shares[&20] * 21.0 - 1.0).abs() < 0.1);
+}
+
+#[test]
 fn an_absurd_demand_counts_as_the_whole_limit_at_most() {
     for (ratio, others) in [
         (f64::INFINITY, 0.66),
@@ -112,7 +135,7 @@ fn the_demand_of_a_process_without_a_connection_is_forgotten() {
     let collector = world.collector(0);
     world.demand(0, 1.0);
     let demands = || {
-        let batches = collector.flush(world.now, Vec::new(), &[0], |_| vec![0]);
+        let batches = collector.flush(world.now, NodeState::default(), &[0], |_| vec![0]);
         batches[&0].demands.clone()
     };
     collector.distribute(&demands(), |_, _, _| true);

@@ -137,7 +137,7 @@ pub(super) async fn run(RolloutArguments { action, connection }: RolloutArgument
         .map_err(late)?
 }
 
-async fn get(connection: &Connection, service: &ServiceKey) -> Result<Rollout, Failure> {
+pub(super) async fn get(connection: &Connection, service: &ServiceKey) -> Result<Rollout, Failure> {
     let send = |channel| async {
         let service = Some(service.clone());
         RolloutsClient::new(channel)

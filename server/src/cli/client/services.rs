@@ -9,6 +9,7 @@ use serde_json::{Value, json};
 use super::auth::warn_if_filtered;
 use super::command::Signals;
 use super::registry_calls::{Registry, call, discover, key, out_of_service};
+use super::traffic::ejected;
 use super::{Connection, Context, Ending, With};
 use crate::failure::{Exit, Failure};
 
@@ -68,7 +69,9 @@ Examples:
   quorate instances web
       List the instances as consumers see them, after overrides
   quorate instances web --select zone=eu-1,metadata.tier=gold --watch
-      Follow those that a consumer with this selector sees";
+      Follow those that a consumer with this selector sees
+
+While an instance is ejected for all callers, the list has the column 'ejected'; 'quorate why' shows the evidence.";
 
 #[derive(Args, Debug)]
 pub(crate) struct InstancesArguments {
@@ -96,11 +99,18 @@ pub(super) async fn instances(with: With<InstancesArguments>) -> Ending {
                 return watch(context, &service).await;
             }
             let view = context.call(context.client.discover(&service)).await?;
-            let rows: Vec<_> = view.instances.iter().map(|one| row(one)).collect();
+            let mut rows: Vec<_> = view.instances.iter().map(|one| row(one)).collect();
             if rows.is_empty() {
                 return Err(no_instances(&connection, &service, &selector).await);
             }
-            context.printer.rows(&COLUMNS, rows)?;
+            let (mut columns, ejected) = (COLUMNS.to_vec(), ejected(&connection, &service).await);
+            if !ejected.is_empty() {
+                columns.push("ejected");
+                for (row, instance) in rows.iter_mut().zip(view.instances.iter()) {
+                    row.push(ejected.contains(&instance.id).into());
+                }
+            }
+            context.printer.rows(&columns, rows)?;
             Ok(0.into())
         },
     )

@@ -12,7 +12,7 @@ use serde_json::Value;
 
 use super::file::{self, Source};
 use super::{Draft, key_of, scope_of, store};
-use crate::member::catalog;
+use crate::member::{catalog, rollouts};
 
 /// The documents that an audit record names.
 const MAX_AUDITED_NAMES: usize = 5;
@@ -90,7 +90,9 @@ pub(crate) fn plan(
     for scope in validate(&mut after, edits, (revision, changed_at_ms))? {
         let splits = [store::current(catalog, &scope), after.current(&scope)];
         let [before, now] = splits.map(|record| record?.split);
-        outcome.warnings.extend(split_warning(&scope, before, now));
+        outcome
+            .warnings
+            .extend(split_warning(catalog, &scope, before, now));
     }
     let mut amendment = None;
     if !after.changed.is_empty() {
@@ -307,6 +309,7 @@ fn validate(
 }
 
 fn split_warning(
+    catalog: &Catalog,
     scope: &Scope,
     before: Option<v1::RolloutSplit>,
     after: Option<v1::RolloutSplit>,
@@ -318,13 +321,22 @@ fn split_warning(
         ..
     } = before?;
     let held = format!("subset {subset} at {percent}% of route {route}");
+    let rollout = match scope {
+        Scope::Service(service) => rollouts::stored(catalog, service),
+        Scope::Namespace(_) => None,
+    };
+    // A mirror copies splits without their rollouts.
+    let name = rollout.as_ref().map_or("a rollout".to_owned(), |one| {
+        format!("rollout {}", one.number)
+    });
     Some(match after {
         Some(_) => {
-            format!("{scope}: a rollout keeps {held}, until the route's targets or weights change")
+            format!("{scope}: {name} keeps {held}, until the route's targets or weights change")
         }
-        None => format!(
-            "{scope}: this change drops the rollout's split ({held}), and aborts the rollout if it is still running"
-        ),
+        None if rollout.as_ref().is_some_and(quorate_rollout::is_active) => {
+            format!("{scope}: this change aborts {name}, and drops its split ({held})")
+        }
+        None => format!("{scope}: this change drops the split of {name} ({held})"),
     })
 }
 

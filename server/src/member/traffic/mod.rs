@@ -16,7 +16,7 @@ use quorate_raft::{PeerAnswer, PeerRequest, Peers};
 use quorate_registry::Registry;
 use quorate_traffic::{Collector, Query, Replica, Timing};
 use quorate_types::ServiceKey;
-use tokio::sync::Semaphore;
+use tokio::sync::{Notify, Semaphore};
 
 use super::blocking::away;
 use super::v2::now_ms;
@@ -34,6 +34,8 @@ struct Inner {
     registry: Registry,
     peers: Arc<dyn Peers>,
     collector: Collector,
+    /// Notified when a process begins to enforce a fleet limit.
+    newcomer: Notify,
     replica: Mutex<Replica>,
     queries: Arc<Semaphore>,
 }
@@ -53,6 +55,7 @@ impl Traffic {
             registry: registry.clone(),
             peers,
             collector: Collector::new(timing, now),
+            newcomer: Notify::new(),
             replica: Mutex::new(Replica::new(timing, now)),
             queries: Arc::new(Semaphore::new(CONCURRENT_QUERIES)),
         }));
@@ -86,6 +89,13 @@ impl Traffic {
         &self.0.collector
     }
 
+    /// Waits until a client of this node has just begun to enforce a fleet limit.
+    pub(crate) async fn newcomers(&self) {
+        while !self.0.collector.has_newcomers(now_ms()) {
+            self.0.newcomer.notified().await;
+        }
+    }
+
     /// Works on the replica. That can take long, or wait for work that does: call it on a blocking thread.
     pub(crate) fn with_replica<T>(&self, work: impl FnOnce(&mut Replica) -> T) -> T {
         work(self.0.replica.lock().at(now_ms()))
@@ -100,8 +110,8 @@ impl Traffic {
         away(move || Ok(work(&traffic))).await.ok()
     }
 
-    /// Follows the slot table and the members, once per tick. Returns all members, this one included.
-    pub(crate) fn update_slots(&self) -> Vec<u64> {
+    /// Follows the slot table and the members, once per tick. Returns all members, and whether this one has sessions.
+    pub(crate) fn update_slots(&self) -> (Vec<u64>, bool) {
         let Inner { id, registry, .. } = &*self.0;
         let members = registry.members();
         let nodes: Vec<_> = members.iter().map(|member| member.id).collect();
@@ -114,7 +124,7 @@ impl Traffic {
             replica.keep(&nodes, is_kept);
             replica.await_batches(&senders);
         });
-        nodes
+        (nodes, senders.contains(id))
     }
 
     /// Whether this node reaches fewer than half of the members, and so may miss most clients.

@@ -47,7 +47,7 @@ impl Traffic {
         }
     }
 
-    /// One service by caller, route and subset, and whether calls of that period may be missing.
+    /// One service's trusted reports by caller, route and subset, and whether calls of that period may be missing.
     pub(crate) async fn recent(
         &self,
         service: &ServiceKey,
@@ -63,6 +63,7 @@ impl Traffic {
             by_caller: true,
             by_route: true,
             by_subset: true,
+            trusted_only: true,
             window_ms,
             since_ms,
             ..TrafficQuery::default()

@@ -2,9 +2,9 @@
 
 use std::sync::Weak;
 
-use quorate_policy::LimitKind;
+use quorate_policy::{LimitKind, qualified_name};
 use quorate_proto::v1::{FleetDemand, LimitDemand, TrafficReport};
-use quorate_registry::{Reporter, TrafficSink};
+use quorate_registry::{Registry, Reporter, TrafficSink};
 use quorate_traffic::{Demand, Report, Role, Source, service_key};
 use quorate_types::ServiceKey;
 
@@ -23,12 +23,14 @@ impl TrafficSink for Sink {
         let Some(inner) = self.0.upgrade() else {
             return;
         };
+        let caller = from.caller();
         let has_role = |service: &ServiceKey, role| match role {
             // A subscription needs the right to discover.
             Role::Caller => from.calls(service),
+            Role::Witness => is_witness(&inner.registry, from, caller.as_ref(), service),
             Role::Provider => is_provider(from, service),
         };
-        let report = Report::check(report, from.caller().as_ref(), inner.timing, has_role);
+        let report = Report::check(report, caller.as_ref(), inner.timing, has_role);
         inner.collector.report(now_ms(), source(from), report);
     }
 
@@ -54,8 +56,29 @@ impl TrafficSink for Sink {
             }
         };
         let demands = demand.limits.into_iter().filter_map(checked);
-        inner.collector.demand(now_ms(), source(from), demands);
+        let now = now_ms();
+        inner.collector.demand(now, source(from), demands);
+        if inner.collector.has_newcomers(now) {
+            inner.newcomer.notify_one();
+        }
     }
+}
+
+/// The right to discover a service must not be enough to steer its traffic. A user who may register the service can
+/// steer it anyway, as can anybody while authentication is off. Any other user must own the name that it calls under,
+/// and the service's caller lists must permit that name.
+fn is_witness(
+    registry: &Registry,
+    from: &Reporter<'_>,
+    caller: Option<&ServiceKey>,
+    service: &ServiceKey,
+) -> bool {
+    let is_permitted = |caller: &ServiceKey| {
+        let current = registry.policy(service);
+        current.is_none_or(|one| one.policy.callers.permits(Some(&qualified_name(caller))))
+    };
+    from.may_register(service)
+        || caller.is_some_and(|caller| from.may_register(caller) && is_permitted(caller))
 }
 
 fn is_provider(from: &Reporter<'_>, service: &ServiceKey) -> bool {

@@ -24,6 +24,9 @@ pub(super) struct Options {
     /// Change nothing; show the differences, how recent traffic would shift, and which routes would be empty
     #[arg(long, conflicts_with_all = ["wait", "timeout", "require_all"])]
     dry_run: bool,
+    /// With --dry-run, exit with 1 if there is any warning, such as an empty route or a denied caller
+    #[arg(long, requires = "dry_run")]
+    fail_on_warning: bool,
     /// Exit with 8 if a document has changed after this revision; 0 requires that none exists
     #[arg(long, value_name = "REVISION", value_parser = input::count::<u64>)]
     if_revision: Option<u64>,
@@ -63,6 +66,7 @@ impl Options {
         };
         let report = Report {
             is_dry_run: self.dry_run,
+            fails_on_warning: self.fail_on_warning,
             waiting: self.waiting,
         };
         (Some(options), report)
@@ -72,6 +76,7 @@ impl Options {
 /// What follows a change.
 struct Report {
     is_dry_run: bool,
+    fails_on_warning: bool,
     waiting: Waiting,
 }
 
@@ -262,6 +267,12 @@ impl Report {
         }
         if printer.format() == Format::Json {
             printer.json(&json)?;
+        }
+        let previews = outcome.previews.iter().map(|one| one.warnings.len());
+        let warnings = outcome.warnings.len() + previews.sum::<usize>();
+        if self.fails_on_warning && warnings > 0 {
+            let why = format!("warnings of the dry run: {warnings}; nothing was changed");
+            return Err(Failure::new(Exit::Failed, why));
         }
         ending
     }

@@ -73,7 +73,7 @@ enum PolicyCommand {
     List,
     /// Compare a file with the stored policies, or two revisions of a policy
     Diff(change::DiffArguments),
-    /// List the revisions of a policy, with their authors
+    /// List the revisions of a policy, with their authors, and the steps of its latest rollout
     History {
         /// The service, or NAMESPACE/*
         service: String,

@@ -12,7 +12,7 @@ use super::{client, file_name, name, print, print_problems, read_file};
 use crate::cli::client::admin::{print_signed, query, service_key};
 use crate::cli::client::auth::warn_if_filtered;
 use crate::cli::client::output::{Format, Printer};
-use crate::cli::client::{Connection, Ending};
+use crate::cli::client::{Connection, Ending, rollout};
 use crate::failure::{Exit, Failure, warn};
 use crate::member::policies::file;
 use crate::policy_json;
@@ -138,39 +138,64 @@ pub(super) async fn list(connection: &Connection) -> Ending {
             break;
         }
     }
-    print_revisions(connection, all, &["policy", "revision", "rollout"], |one| {
-        vec![
+    if Printer::new(connection.output).format() == Format::Json {
+        return print_json(connection, &all);
+    }
+    let rows = all.into_iter().map(|one| {
+        let row = vec![
             name(one.service.as_ref()).into(),
             one.revision.into(),
             one.split.as_ref().map(split_text).into(),
-        ]
-    })
+        ];
+        (row, one.signature)
+    });
+    print_signed(connection, &["policy", "revision", "rollout"], rows)?;
+    Ok(0.into())
 }
 
 pub(super) async fn history(connection: &Connection, service: v1::ServiceKey) -> Ending {
     let all = revisions(connection, &service).await?;
-    print_revisions(connection, all, &["revision", "action"], |one| {
-        vec![one.revision.into(), one.action.clone().into()]
-    })
+    if Printer::new(connection.output).format() == Format::Json {
+        return print_json(connection, &all);
+    }
+    let revisions = all.into_iter().map(|one| {
+        let row = vec![one.revision.into(), one.action.into()];
+        (row, one.signature)
+    });
+    // Most services have no rollout, and the defaults of a namespace cannot have one.
+    let latest = rollout::get(connection, &service).await.unwrap_or_default();
+    let mut steps = latest.events.iter().rev().peekable();
+    let step = |event: &v1::RolloutEvent| {
+        let state = quorate_rollout::state_name(event.state());
+        let share = event.percent.map(|percent| format!(" at {percent}%"));
+        let action = format!(
+            "rollout {}: {state}{}",
+            latest.number,
+            share.unwrap_or_default()
+        );
+        let signature = v1::Signature {
+            at_ms: event.at_ms,
+            why: event.reason.clone(),
+            ..Default::default()
+        };
+        (vec![Value::Null, action.into()], Some(signature))
+    };
+    let mut rows = Vec::new();
+    for (row, signature) in revisions {
+        let at_ms = signature.as_ref().map_or(0, |one| one.at_ms);
+        while let Some(event) = steps.next_if(|event| event.at_ms >= at_ms) {
+            rows.push(step(event));
+        }
+        rows.push((row, signature));
+    }
+    rows.extend(steps.map(step));
+    print_signed(connection, &["revision", "action"], rows.into_iter())?;
+    Ok(0.into())
 }
 
-fn print_revisions(
-    connection: &Connection,
-    all: Vec<v1::PolicyRevision>,
-    columns: &[&str],
-    row: impl Fn(&v1::PolicyRevision) -> Vec<Value>,
-) -> Ending {
-    let printer = Printer::new(connection.output);
-    match printer.format() {
-        Format::Json => printer.json(&json!(Vec::from_iter(
-            all.iter().map(policy_json::revision)
-        )))?,
-        Format::Table => print_signed(
-            connection,
-            columns,
-            all.into_iter().map(|one| (row(&one), one.signature)),
-        )?,
-    }
+fn print_json(connection: &Connection, all: &[v1::PolicyRevision]) -> Ending {
+    let all = Vec::from_iter(all.iter().map(policy_json::revision));
+    Printer::new(connection.output).json(&json!(all))?;
     Ok(0.into())
 }
 

@@ -18,6 +18,9 @@ use crate::failure::{Exit, Failure};
 /// A page with a time series for each row of a large service must fit.
 const MAX_RESPONSE: usize = 64 << 20;
 
+/// A listing of instances does not wait longer than this for their ejections.
+const EJECTIONS_TIMEOUT: Duration = Duration::from_secs(1);
+
 /// The services and the time to show.
 #[derive(Args, Debug)]
 struct Scope {
@@ -75,6 +78,19 @@ async fn fetch(connection: &Connection, first: &TrafficQuery) -> Result<TrafficR
             return Ok(all);
         }
     }
+}
+
+/// The ids of a service's instances that are ejected for all callers; none if no server says so in time.
+pub(super) async fn ejected(connection: &Connection, service: &str) -> Vec<String> {
+    let query = TrafficQuery {
+        namespace: connection.namespace.clone(),
+        service: service.to_owned(),
+        ..TrafficQuery::default()
+    };
+    let found = tokio::time::timeout(EJECTIONS_TIMEOUT, Box::pin(fetch(connection, &query))).await;
+    let found = found.ok().and_then(Result::ok).unwrap_or_default();
+    let ejections = found.services.into_iter().flat_map(|one| one.ejections);
+    ejections.map(|one| one.id).collect()
 }
 
 fn print_json(printer: &Printer, document: &impl Serialize) -> Result<(), Failure> {

@@ -1,4 +1,4 @@
-//! `quorate top`: rate, errors and latency, the busiest first.
+//! `quorate top`: rate, errors, refusals and latency, the busiest first.
 
 use std::io::{self, IsTerminal};
 use std::time::Duration;
@@ -59,6 +59,7 @@ pub(crate) async fn run(arguments: TopArguments) -> Ending {
     }
     warn_if_filtered(traffic.page.filtered);
     traffic.page.partial.iter().for_each(warn);
+    untrusted(&traffic).iter().for_each(warn);
     match printer.format() {
         Format::Json => print_json(&printer, &traffic)?,
         Format::Table => printer.raw(tables(&query, &traffic).join("\n\n").as_bytes())?,
@@ -78,6 +79,7 @@ async fn refresh(connection: &Connection, query: &TrafficQuery, mut traffic: Tra
         let mut notes = vec![format!("Calls of the last {window}. Ctrl-C quits.")];
         notes.extend(error.map(|error| format!("out of date: {error}")));
         notes.extend(traffic.page.partial.iter().cloned());
+        notes.extend(untrusted(&traffic));
         if traffic.page.filtered {
             notes.push("only the services that you may discover are shown".to_owned());
         }
@@ -94,6 +96,24 @@ async fn refresh(connection: &Connection, query: &TrafficQuery, mut traffic: Tra
         let fetched = fetch(connection, query).await;
         error = fetched.map(|page| traffic = page.into()).err();
     }
+}
+
+/// A note on the calls that are no evidence, if there are any.
+fn untrusted(traffic: &Traffic) -> Option<String> {
+    let services = traffic
+        .services
+        .iter()
+        .filter(|one| one.untrusted_calls > 0);
+    let names: Vec<_> = services.map(|one| &*one.qualified_name).collect();
+    let (first, others) = names.split_first()?;
+    let more = match others.len() {
+        0 => String::new(),
+        count => format!(" and {count} more"),
+    };
+    Some(format!(
+        "untrusted callers of {first}{more} do not count for ejections and rollouts; a caller's user needs the right \
+         to register the caller's name, and the caller lists must permit that name"
+    ))
 }
 
 /// Shortens the longest parts until all fit on a screen, with a line left for the cursor.
@@ -140,7 +160,8 @@ fn tables(query: &TrafficQuery, traffic: &Traffic) -> Vec<String> {
 fn calls(query: &TrafficQuery, traffic: &Traffic) -> String {
     type Cell = fn(&Row) -> Value;
     let has_histogram = !query.by_instance;
-    let columns: [(bool, &str, Cell); 13] = [
+    let has_refusals = !(query.by_route || query.by_subset || query.by_instance);
+    let columns: [(bool, &str, Cell); 14] = [
         (true, "service", |row| row.service.as_str().into()),
         (query.by_caller, "caller", |row| row.caller_label().into()),
         (query.by_route, "route", |row| {
@@ -158,6 +179,7 @@ fn calls(query: &TrafficQuery, traffic: &Traffic) -> String {
         (true, "errors", |row| {
             row.figures.error_ratio.map(percent).into()
         }),
+        (has_refusals, "refused", |row| row.figures.refusals().into()),
         (true, "mean_ms", |row| row.figures.mean_ms.into()),
         (has_histogram, "p50_ms", |row| row.figures.p50_ms.into()),
         (has_histogram, "p99_ms", |row| row.figures.p99_ms.into()),
@@ -167,7 +189,8 @@ fn calls(query: &TrafficQuery, traffic: &Traffic) -> String {
     ];
     let shown = || columns.iter().filter(|(is_shown, ..)| *is_shown);
     let mut rows: Vec<_> = traffic.services.iter().flat_map(|one| &one.rows).collect();
-    rows.sort_by(|a, b| b.figures.rate.total_cmp(&a.figures.rate));
+    let load = |row: &Row| row.figures.rate.max(row.figures.refusal_rate);
+    rows.sort_by(|a, b| load(b).total_cmp(&load(a)));
     let cells = |row| shown().map(|(.., cell)| cell(row)).collect();
     let names: Vec<_> = shown().map(|(_, name, _)| *name).collect();
     table(&names, &rows.into_iter().map(cells).collect::<Vec<_>>())
