@@ -109,7 +109,12 @@ def test_only_a_change_of_its_route_ends_a_rollout(server, service):
     cli(server, "policy", "rollback", service.name)
     assert service.rollout("status")["state"] == "running"
     service.await_share(20)
-    apply(server, service.document(canary="3"))
+    history = cli(server, "policy", "history", service.name).stdout.splitlines()
+    assert "rollout 1: running at 20%" in history[-2] and "roll back" in history[1]
+    change = {"stdin": json.dumps(service.document(canary="3")), "check": False}
+    dry_run = ["policy", "apply", "-", "--dry-run"]
+    assert [cli(server, *dry_run, *more, **change).returncode for more in ([], ["--fail-on-warning"])] == [0, 1]
+    assert "this change aborts rollout 1" in cli(server, "policy", "apply", "-", **change).stderr
     apply(server, service.document(hold="1h"))
     status = service.rollout("status")
     assert (status["state"], status["percent"]) == ("aborted", None)

@@ -121,7 +121,7 @@ def test_the_graph_has_subscriptions_and_is_paged(cluster, shop):
 def test_top_prints_once_into_a_pipe_and_refreshes_on_a_terminal(cluster, shop):
     top = ["top", "--namespace", "shop", "--window", "10m"]
     done = cluster[0].quorate(*top, "--by", "Callers")
-    assert re.match(r"SERVICE +CALLER +RATE.*\nshop/orders +shop/web +\S+/s +10% +59ms", done.stdout)
+    assert re.match(r"SERVICE +CALLER +RATE.*\nshop/orders +shop/web +\S+/s +10% +0% +59ms", done.stdout)
     assert "may be missing" in done.stderr, "the cluster is younger than the window"
     screen, terminal = pty.openpty()
     command = [QUORATE, *top, "--endpoints", cluster[0].url]
@@ -172,6 +172,12 @@ def test_an_instance_that_fails_for_three_callers_is_ejected_for_a_fourth(cluste
         (ejected,) = (row for row in why if row["event"] == "ejected")
         assert "at least 3 of them saw it fail, and 100% of its calls failed, against 0%" in ejected["meaning"]
     assert metric(cluster, "quorate_traffic_ejected_instances", "pay") == 1
+
+    def marked():
+        listed = json.loads(cluster[1].quorate("instances", "pay", "--output", "json").stdout)
+        return [one["id"] for one in listed if one.get("ejected")]
+
+    assert until("the listing marks it", marked) == ["h:8002"]
     apply(cluster[0], bystander, policy | {"outlier": {"fleet": False}})
     until("turning it off ends the ejection", lambda: "h:8002" in picked(bystander))
 

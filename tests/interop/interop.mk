@@ -95,6 +95,12 @@ $(INTEROP_DIR)/etcd-mixin/alerts.json: | $(ETCD_34_DIR)/etcd
 	cd $(@D) && go run github.com/google/go-jsonnet/cmd/jsonnet@v0.22.0 -o alerts.json \
 		-e '(import "mixin.libsonnet").prometheusAlerts'
 
+.PHONY: interop-dashboard
+interop: interop-dashboard
+interop-dashboard: debug python ## Run the dashboard's traffic queries in Prometheus
+	$(call need,prometheus --version,install Prometheus)
+	$(INTEROP_PYTEST) tests/interop/test_traffic_dashboard.py
+
 .PHONY: interop-alertmanager
 interop: interop-alertmanager
 interop-alertmanager: debug python $(INTEROP_DIR)/alertmanager/usr/bin/prometheus-alertmanager ## Send alerts to Alertmanager, and compare our webhook with its own

@@ -139,6 +139,8 @@ def test_promtool_accepts_the_metrics(cluster, tool):
 def test_every_query_of_the_dashboard_returns_numbers(cluster, prometheus):
     panels = json.loads((MONITORING / "dashboard.json").read_text())["panels"]
     targets = [(panel["title"], target) for panel in panels if panel["type"] != "row" for target in panel["targets"]]
+    # These need an SDK's calls; tests/interop/test_traffic_dashboard.py covers them.
+    targets = [(title, target) for title, target in targets if "quorate_traffic_" not in target["expr"]]
     assert targets
 
     def has_data(target):

@@ -140,7 +140,9 @@ async fn every_metric_that_a_file_names_is_exported() {
             let is_log_target = *word == "quorate_raft";
             (word.starts_with("quorate_") || word.starts_with("process_")) && !is_log_target
         };
-        let named: BTreeSet<_> = words.filter(is_metric).collect();
+        // A histogram without samples has only its family's name.
+        let named = words.filter(is_metric);
+        let named: BTreeSet<_> = named.map(|word| word.trim_end_matches("_bucket")).collect();
         let missing: Vec<_> = named.difference(&exported).collect();
         assert!(
             !named.is_empty() && missing.is_empty(),

@@ -1,13 +1,15 @@
-//! The metrics of the calls that this member's clients report. Each call is counted on one member only.
+//! The metrics of the calls that this member's clients report, and of rollouts. Each call is counted on one member only.
 
 use std::fmt;
 
 use quorate_policy::qualified_name;
 use quorate_proto::v1::TrafficCounts;
+use quorate_rollout::state_name;
 use quorate_traffic::{Counts, Refusals, SeriesTotal};
 use quorate_types::ServiceKey;
 
 use super::{Sheet, Watched};
+use crate::member::rollouts;
 use crate::service::User;
 
 type Labels = Vec<(&'static str, String)>;
@@ -75,6 +77,16 @@ impl Watched {
             "quorate_traffic_ejected_instances",
             "Number of a service's instances that are ejected for all callers; only on its slot's primary",
             ejected.filter_map(|(service, count)| Some((labels(Some(service))?, *count))),
+        )?;
+        let catalog = self.member.catalog();
+        let splits = rollouts::all(&catalog).filter_map(|(service, rollout)| {
+            let (labels, state) = (labels(Some(&service))?, state_name(rollout.state()));
+            Some((with(&labels, "state", state), i64::from(rollout.percent?)))
+        });
+        to.gauges(
+            "quorate_traffic_rollout_percent",
+            "The canary's share of its route's calls, with the rollout's state, while the rollout's split is in force; the same on every member",
+            splits,
         )?;
         to.counters(
             "quorate_traffic_reports",
