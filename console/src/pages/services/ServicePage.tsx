@@ -1,0 +1,121 @@
+// One service: its figures, and its instances, traffic, timeline and overrides under tabs.
+
+import { useState } from 'react';
+import { type Schema, useCan, useLive } from '../../api';
+import { TrafficCharts } from '../../charts/TrafficCharts';
+import { count, duration, percent, rate } from '../../lib/format';
+import { href, links, useParam } from '../../lib/url';
+import { Button, Card, ErrorNotice, Page, ServiceName, Stat, Stats, Tabs, Text } from '../../ui';
+import { HealthBadge } from './badges';
+import { Callers } from './Callers';
+import { ChangeDialogs } from './changes';
+import { HIGH_ERROR_RATIO } from './figures';
+import { InstanceDetails } from './InstanceDetails';
+import { INSTANCE_FILTERS, Instances, useInstances } from './Instances';
+import { type Change, denial, type ServiceKey, targetOf } from './model';
+import { Overrides } from './Overrides';
+import { Timeline } from './Timeline';
+
+export function ServicePage({ service }: { service: ServiceKey }) {
+  const { namespace, name } = service;
+  const can = useCan();
+  const [given] = useParam('tab');
+  const tab = ['traffic', 'timeline', 'overrides'].includes(given) ? given : 'instances';
+  const [selected, select] = useParam('instance', '', { reset: [] });
+  const [change, setChange] = useState<Change>();
+  const instances = useInstances(service, tab === 'instances');
+  const header = {
+    title: <ServiceName namespace={namespace} name={name} />,
+    crumbs: [
+      { label: 'Services', href: '/services' },
+      { label: <Text>{namespace}</Text>, href: href('/services', { namespace }) },
+    ],
+  };
+  if (instances.error?.status === 403) {
+    return (
+      <Page {...header}>
+        <ErrorNotice error={instances.error} />
+      </Page>
+    );
+  }
+
+  const page = instances.data;
+  const scopes = [targetOf(service), { namespace }, { namespace: '*' }];
+  return (
+    <Page
+      {...header}
+      badges={page && <HealthBadge health={page.health} />}
+      actions={
+        <>
+          <Button icon="graph" href={links.graph(namespace, name)}>
+            Call graph
+          </Button>
+          <Button icon="policies" href={links.policy(namespace, name)}>
+            Policy
+          </Button>
+          <Button icon="rollouts" href={links.rollout(namespace, name)}>
+            Rollout
+          </Button>
+        </>
+      }
+    >
+      {page && <Figures service={service} page={page} />}
+      <Tabs
+        label="Service"
+        value={tab}
+        reset={['after', ...INSTANCE_FILTERS]}
+        tabs={[
+          { id: 'instances', label: 'Instances' },
+          { id: 'traffic', label: 'Traffic' },
+          { id: 'timeline', label: 'Timeline' },
+          { id: 'overrides', label: 'Overrides' },
+        ]}
+      />
+      {tab === 'instances' && <Instances service={service} query={instances} open={setChange} />}
+      {tab === 'traffic' && (
+        <>
+          <Card title="Rate, errors and latency">
+            <TrafficCharts namespace={namespace} service={name} />
+          </Card>
+          <Callers service={service} />
+        </>
+      )}
+      {tab === 'timeline' && <Timeline service={service} />}
+      {tab === 'overrides' && (
+        <Card flush>
+          <Overrides namespace={namespace} service={name} open={setChange} />
+        </Card>
+      )}
+      {selected && <InstanceDetails service={service} id={selected} open={setChange} onClose={() => select('')} />}
+      {change && (
+        <ChangeDialogs
+          change={change}
+          service={service}
+          scopes={scopes.filter((scope) => !denial(can, scope))}
+          onClose={() => setChange(undefined)}
+        />
+      )}
+    </Page>
+  );
+}
+
+function Figures({ service, page }: { service: ServiceKey; page: Schema<'InventoryInstances'> }) {
+  const { namespace, name } = service;
+  const traffic = useLive('/v1/traffic/{service}', { path: { service: name }, query: { namespace } });
+  const row = traffic.data?.services[0]?.rows[0];
+  const errors = row?.error_ratio;
+  const charts = links.service(namespace, name, { tab: 'traffic' });
+  return (
+    <Stats>
+      <Stat label="Instances up" value={`${count(page.counts.up)} of ${count(page.counts.instances)}`} />
+      <Stat label="Rate" value={row?.calls ? rate(row.rate) : '–'} href={charts} />
+      <Stat
+        label="Errors"
+        value={errors == null ? '–' : percent(errors)}
+        tone={(errors ?? 0) >= HIGH_ERROR_RATIO ? 'bad' : 'neutral'}
+        href={charts}
+      />
+      <Stat label="Latency, p99" value={row?.p99_ms == null ? '–' : duration(row.p99_ms)} href={charts} />
+    </Stats>
+  );
+}

@@ -1,0 +1,67 @@
+// One page of services, with their health and traffic.
+
+import type { Schema } from '../../api';
+import { count } from '../../lib/format';
+import { type Cursor, hrefWith, links } from '../../lib/url';
+import { Button, Empty, Pager, ServiceName, Table } from '../../ui';
+import { HealthBadge } from './badges';
+import { figureColumns } from './figures';
+
+type Row = Schema<'InventoryService'>;
+
+interface Props {
+  page: Schema<'InventoryServices'>;
+  cursor: Cursor;
+  isFiltered: boolean;
+}
+
+export function ServiceTable({ page, cursor, isFiltered }: Props) {
+  const empty = isFiltered ? (
+    <Empty
+      title="No service matches"
+      icon="search"
+      action={<Button href={hrefWith({ search: null, health: null, after: null })}>Clear filters</Button>}
+    />
+  ) : (
+    <Empty title="No services yet" icon="services" command="quorate register web 10.0.0.5:8080">
+      A service appears when its first instance registers: from an SDK, over HTTP, or with this command.
+    </Empty>
+  );
+  return (
+    <>
+      <Table<Row>
+        label="Services"
+        rows={page.services}
+        rowKey={({ namespace, name }) => `${namespace}~${name}`}
+        empty={empty}
+        columns={[
+          {
+            header: 'Service',
+            cell: ({ namespace, name }) => (
+              <ServiceName namespace={namespace} name={name} href={links.service(namespace, name)} />
+            ),
+          },
+          { header: 'Health', cell: ({ health }) => <HealthBadge health={health} /> },
+          { header: 'Instances', cell: instances },
+          ...figureColumns<Row>((row) => row.traffic, true),
+        ]}
+      />
+      <Pager cursor={cursor} next={page.next} shown={page.services.length} total={page.matching} />
+    </>
+  );
+}
+
+function instances({ instances, up, out_of_service, ejected }: Row) {
+  const notes = [
+    out_of_service > 0 && `${count(out_of_service)} out of service`,
+    ejected > 0 && `${count(ejected)} ejected`,
+  ];
+  return (
+    <>
+      <span className="nowrap">
+        {count(up)} of {count(instances)} up
+      </span>{' '}
+      <span className="muted small">{notes.filter(Boolean).join(', ')}</span>
+    </>
+  );
+}

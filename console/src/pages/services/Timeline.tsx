@@ -1,0 +1,80 @@
+// Why a service's instances came and went.
+
+import { type Schema, useLive } from '../../api';
+import { dateTime } from '../../lib/format';
+import { hrefWith } from '../../lib/url';
+import { Badge, Card, Empty, Link, Loaded, Table, Text, Time, type Tone } from '../../ui';
+import type { ServiceKey } from './model';
+
+type Event = Schema<'TimelineEvent'>;
+
+/** By the reason of a removal, or else by the event. */
+const EVENTS: Record<string, [string, Tone]> = {
+  registered: ['Registered', 'ok'],
+  deregistered: ['Deregistered', 'neutral'],
+  lease_expired: ['Evicted', 'bad'],
+  session_lost: ['Evicted', 'bad'],
+  removed: ['Removed', 'warn'],
+  replaced: ['Replaced', 'info'],
+  preserved: ['Preserved', 'warn'],
+  overridden: ['Overridden', 'info'],
+  restored: ['Restored', 'info'],
+  complete: ['Warmed up', 'neutral'],
+  slot_moved: ['Slot moved', 'neutral'],
+};
+
+export function Timeline({ service: { namespace, name } }: { service: ServiceKey }) {
+  const query = useLive('/v1/inventory/services/{service}/timeline', { path: { service: name }, query: { namespace } });
+  return (
+    <Card title="Timeline" description="The latest events, and the removals of the last ten minutes" flush>
+      <Loaded query={query}>
+        {({ events }) => (
+          <Table<Event>
+            label="Timeline"
+            rows={events}
+            rowKey={eventKey(events)}
+            empty={
+              <Empty title="No recent events" icon="history">
+                Registrations, removals and overrides appear here as they happen.
+              </Empty>
+            }
+            columns={[
+              { header: 'When', cell: ({ at_ms }) => <Time ms={at_ms} /> },
+              {
+                header: 'Time',
+                wide: true,
+                cell: ({ at_ms }) => <span className="nowrap muted">{dateTime(at_ms)}</span>,
+              },
+              { header: 'Instance', cell: instance },
+              { header: 'Event', cell: event },
+            ]}
+          />
+        )}
+      </Loaded>
+    </Card>
+  );
+}
+
+/** Keys that stay the same when new events arrive, so that a focused link keeps its row. */
+function eventKey(events: Event[]) {
+  const names = events.map(({ at_ms, event, instance }) => `${at_ms} ${event} ${instance}`);
+  return (_: Event, index: number) => `${names.lastIndexOf(names[index] ?? '') - index} ${names[index]}`;
+}
+
+function instance({ instance }: Event) {
+  if (!instance) return <span className="muted">All</span>;
+  return (
+    <Link href={hrefWith({ instance })}>
+      <Text mono>{instance}</Text>
+    </Link>
+  );
+}
+
+function event({ event, reason, meaning }: Event) {
+  const [label, tone] = EVENTS[reason ?? event] ?? EVENTS[event] ?? [event, 'neutral'];
+  return (
+    <>
+      <Badge tone={tone}>{label}</Badge> {event !== 'registered' && <span className="muted">{meaning}</span>}
+    </>
+  );
+}

@@ -1,0 +1,39 @@
+// The table columns for rate, errors and latency.
+
+import type { Schema } from '../../api';
+import { duration, percent, rate } from '../../lib/format';
+import { type Column, Icon } from '../../ui';
+
+type Figures = Schema<'TrafficFigures'>;
+
+export const HIGH_ERROR_RATIO = 0.05;
+
+export const NONE = <span className="muted">–</span>;
+
+export function Ratio({ value }: { value: number | null | undefined }) {
+  if (value == null) return NONE;
+  if (value < HIGH_ERROR_RATIO) return percent(value);
+  return (
+    <span className="tone-bad services-ratio">
+      <Icon name="warn" />
+      {percent(value)}
+    </span>
+  );
+}
+
+export function figureColumns<Row>(of: (row: Row) => Figures | undefined, wide = false): Column<Row>[] {
+  const column = (header: string, cell: Column<Figures>['cell'], isWide: boolean): Column<Row> => ({
+    header,
+    align: 'right',
+    wide: isWide,
+    cell: (row) => {
+      const figures = of(row);
+      return figures?.calls ? cell(figures) : NONE;
+    },
+  });
+  return [
+    column('Rate', (figures) => rate(figures.rate), wide),
+    column('Errors', (figures) => <Ratio value={figures.error_ratio} />, wide),
+    column('p99', ({ p99_ms }) => (p99_ms == null ? NONE : duration(p99_ms)), true),
+  ];
+}

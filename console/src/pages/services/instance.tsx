@@ -1,0 +1,98 @@
+// What the table and the details both show of an instance.
+
+import { useCan } from '../../api';
+import { count, duration, percent } from '../../lib/format';
+import { hrefWith } from '../../lib/url';
+import { Button, printable, Tag, Text } from '../../ui';
+import { NONE } from './figures';
+import { denial, type Instance, type OpenChange, type ServiceKey, targetOf } from './model';
+
+const hiding = ({ overrides }: Instance) => overrides.filter(({ effect }) => effect === 'out_of_service');
+
+/** Why an instance does not get its share of the calls; nothing if it does. */
+export function whyNotUp(instance: Instance): string | undefined {
+  const { probe, probe_failure: failure, ejection } = instance;
+  switch (instance.state) {
+    case 'out_of_service': {
+      const { target, user, why } = hiding(instance).at(-1) ?? {};
+      const place = target?.instance ? '' : target?.host ? ` with host ${target.host}` : ` with zone ${target?.zone}`;
+      return `Taken out${place}${user ? ` by ${user}` : ''}${why ? `: ${why}` : ''}`;
+    }
+    case 'down':
+      if (!probe) return 'Reports itself unhealthy';
+      return failure?.consecutive ? `Probe failed: ${failure.output}` : 'Waiting for its probe to pass';
+    case 'suspect':
+      return 'Missing heartbeats; evicted unless they resume';
+    case 'ejected': {
+      if (!ejection) return undefined;
+      const ratios = `${percent(ejection.error_ratio)} errors, against ${percent(ejection.peer_error_ratio)} at the others`;
+      return `${ratios}; back in ${duration(ejection.remaining_ms)}`;
+    }
+    case 'pending':
+      return probe ? 'Waiting for its first probe' : 'About to be registered';
+    case 'starting':
+      return 'Not ready for calls yet';
+    case 'draining':
+      return 'Finishing its calls';
+    case 'zero_weight':
+      return 'Up, but gets no calls';
+    case 'up':
+      return undefined;
+  }
+}
+
+export function Weight({ instance: { weight, effective_weight } }: { instance: Instance }) {
+  return (
+    <>
+      {count(effective_weight)}
+      {effective_weight !== weight && <div className="muted small nowrap">registered {count(weight)}</div>}
+    </>
+  );
+}
+
+/** With `max`, only the first labels, each on one line. */
+export function Labels({ labels, max }: { labels: Record<string, string>; max?: number }) {
+  const all = Object.entries(labels);
+  if (all.length === 0) return NONE;
+  return (
+    <div className={max ? 'services-labels services-short' : 'services-labels'}>
+      {all.slice(0, max).map(([key, value]) => (
+        <Tag key={key}>
+          <Text truncate={!!max}>{`${key}=${value}`}</Text>
+        </Tag>
+      ))}
+      {max && all.length > max && <span className="muted small">+{all.length - max}</span>}
+    </div>
+  );
+}
+
+interface ActionsProps {
+  service: ServiceKey;
+  instance: Instance;
+  open: OpenChange;
+  small?: boolean;
+}
+
+export function InstanceActions({ service, instance, open, small }: ActionsProps) {
+  const can = useCan();
+  const denied = denial(can, targetOf(service));
+  const [override, ...others] = hiding(instance);
+  const named = (action: string) => ({ small, label: `${action} ${printable(instance.id)}`, children: action });
+  return (
+    <>
+      <Button {...named('Set weight')} denied={denied} onClick={() => open({ kind: 'weight', instance })} />
+      {!override ? (
+        <Button {...named('Take out')} denied={denied} onClick={() => open({ kind: 'out_of_service', instance })} />
+      ) : others.length === 0 ? (
+        <Button
+          {...named('Put back')}
+          denied={denial(can, override.target)}
+          onClick={() => open({ kind: 'clear', override })}
+        />
+      ) : (
+        // Several overrides hide it, and the details list them.
+        small && <Button {...named('Put back')} href={hrefWith({ instance: instance.id })} />
+      )}
+    </>
+  );
+}
