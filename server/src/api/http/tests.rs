@@ -1,7 +1,6 @@
 //! The door in front of a registry, without sockets.
 
 mod forms;
-mod reference;
 
 use std::sync::Arc;
 use std::time::Duration;

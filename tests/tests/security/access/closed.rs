@@ -1,6 +1,7 @@
 //! Closed by default: every RPC, stream command and HTTP route has a rule here, and a real server follows it.
 //!
-//! The operations are read from the `.proto` files and the server's source, so a new one fails until it has a rule.
+//! The operations are read from the `.proto` files and the server's source, so a new one fails until it has a rule. Those
+//! of the OpenAPI document must need a right, unless `RULES` says otherwise.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -199,40 +200,16 @@ fn inner_commands() -> Vec<(&'static str, &'static str, &'static str, Rule, Vec<
     ]
 }
 
-/// Any other method of these paths must get 405.
+/// The operations of the OpenAPI document whose rule is not `Rule::Right`.
+const RULES: &[(&str, Rule)] = &[
+    ("getPolicySchema", Rule::Anyone),
+    ("getReference", Rule::Anyone),
+    ("logIn", Rule::Anyone),
+    ("logOut", Rule::Anyone),
+];
+
+/// The routes outside `/v1` and `/v2`. Any other method of these paths must get 405.
 const ROUTES: &[(&str, &str, Rule)] = &[
-    ("/v1/services", "GET", Rule::Right),
-    ("/v1/services/{service}", "GET", Rule::Right),
-    ("/v1/services/{service}/events", "GET", Rule::Right),
-    ("/v1/traffic", "GET", Rule::Right),
-    ("/v1/traffic/{service}", "GET", Rule::Right),
-    ("/v1/graph", "GET", Rule::Right),
-    ("/v1/graph/{service}", "GET", Rule::Right),
-    (
-        "/v1/services/{service}/instances/{instance}",
-        "GET PUT DELETE",
-        Rule::Right,
-    ),
-    (
-        "/v1/services/{service}/instances/{instance}/heartbeat",
-        "POST",
-        Rule::Right,
-    ),
-    ("/v1/policies", "GET POST", Rule::Right),
-    ("/v1/policies/{service}", "GET PUT DELETE", Rule::Right),
-    ("/v1/policies/{service}/history", "GET", Rule::Right),
-    ("/v1/policies/{service}/rollback", "POST", Rule::Right),
-    ("/v1/policies/{service}/status", "GET", Rule::Right),
-    ("/v1/policies/{service}/explain", "GET POST", Rule::Right),
-    ("/v1/policy.schema.json", "GET", Rule::Anyone),
-    ("/v1/rollouts", "GET", Rule::Right),
-    ("/v1/rollouts/{service}", "GET", Rule::Right),
-    ("/v1/rollouts/{service}/{action}", "POST", Rule::Right),
-    ("/v1/alerts", "GET", Rule::Right),
-    ("/v1/alerts/test", "POST", Rule::Right),
-    ("/v1/login", "POST", Rule::Anyone),
-    ("/v1/logout", "POST", Rule::Anyone),
-    ("/v1/openapi.json", "GET", Rule::Anyone),
     // The series that name services are tested in `http`.
     ("/metrics", "GET", Rule::Anyone),
     ("/health", "GET", Rule::Anyone),
@@ -312,11 +289,11 @@ fn defined_commands(message: &str) -> BTreeSet<String> {
     names.map(str::to_owned).collect()
 }
 
-/// The string literals that look like a path, in every file that builds routes.
+/// The string literals that look like a path, in every file that builds routes without `routes!`.
 fn defined_paths() -> BTreeSet<String> {
     let mut paths = BTreeSet::new();
     for text in sources("../server/src") {
-        if text.contains("routing::") || text.contains(".route(\"") {
+        if text.contains("axum::routing") || text.contains(".route(\"") {
             let literals = text.split("\"/").skip(1);
             let literals = literals.filter_map(|rest| rest.split_once('"'));
             let literals = literals.filter(|(path, _)| !path.contains([' ', '\n', ')']));
@@ -373,6 +350,8 @@ async fn every_rpc_command_and_route_follows_its_rule() -> Result<()> {
             .await?;
     }
 
+    let mut reference = Exchange::send(&server, "GET /v1/openapi.json", &[], b"").await?;
+    let requests = http_requests(&reference.json().await?);
     let (mut wrong, streams) = (Vec::new(), defined_rpcs());
     for caller in CALLERS {
         let mut expect = |name: &str, rule: Rule, found: Outcome| {
@@ -440,31 +419,68 @@ async fn every_rpc_command_and_route_follows_its_rule() -> Result<()> {
             };
             expect(name, rule, found);
         }
-        for &(template, methods, rule) in ROUTES {
-            let path = template.replace("{service}", "web");
-            let path = path.replace("{action}", "pause");
-            let path = path.replace("{check}", "serializable_read");
-            let path = path.replace("{instance}", "127.0.0.1:1");
-            for method in ["GET", "PUT", "POST", "DELETE", "PATCH"] {
-                let line = format!("{method} {path}");
-                let status = Exchange::send(&server, &line, &[&header], b"")
-                    .await?
-                    .status();
-                ensure!(
-                    methods.contains(method) == (status != 405),
-                    "{line}: {status}"
-                );
-                match status {
-                    401 => expect(&line, rule, Outcome::Unauthenticated),
-                    403 => expect(&line, rule, Outcome::Denied),
-                    405 => {}
-                    _ => expect(&line, rule, Outcome::Admitted),
-                }
+        for (line, body, rule) in &requests {
+            let response = Exchange::send(&server, line, &[&header], body.as_bytes()).await?;
+            let status = response.status();
+            ensure!(rule.is_some() == (status != 405), "{line}: {status}");
+            let found = match status {
+                401 => Outcome::Unauthenticated,
+                403 => Outcome::Denied,
+                _ => Outcome::Admitted,
+            };
+            if let Some(rule) = rule {
+                expect(line, *rule, found);
             }
         }
     }
     ensure!(wrong.is_empty(), "{}", wrong.join("\n"));
     Ok(())
+}
+
+/// Each method of each path outside `/v2`: the request line, the body, and the rule unless the method is not allowed.
+fn http_requests(document: &Value) -> Vec<(String, String, Option<Rule>)> {
+    let mut requests = Vec::new();
+    for method in ["GET", "PUT", "POST", "DELETE", "PATCH"] {
+        for &(template, methods, rule) in ROUTES {
+            let path = template.replace("{check}", "serializable_read");
+            let rule = methods.contains(method).then_some(rule);
+            requests.push((format!("{method} {path}"), String::new(), rule));
+        }
+        for (template, item) in document["paths"].as_object().unwrap() {
+            let operation = &item[method.to_lowercase()];
+            let rule = operation["operationId"].as_str().map(|id| {
+                let listed = RULES.iter().find(|(name, _)| *name == id);
+                listed.map_or(Rule::Right, |(_, rule)| *rule)
+            });
+            let line = format!("{method} {}", example_uri(template, operation));
+            requests.push((line, example_body(document, operation), rule));
+        }
+    }
+    requests
+}
+
+/// The path and the required parameters, from their examples. A request must be valid to reach the check of its rights.
+fn example_uri(template: &str, operation: &Value) -> String {
+    let mut path = template.replace("{service}", "web");
+    path = path.replace("{instance}", "127.0.0.1:1");
+    let mut query = Vec::new();
+    let parameters = operation["parameters"].as_array().into_iter().flatten();
+    for parameter in parameters.filter(|one| one["required"] == true) {
+        let name = parameter["name"].as_str().unwrap();
+        let value = parameter["example"].as_str().unwrap_or("1");
+        match parameter["in"].as_str() {
+            Some("path") => path = path.replace(&format!("{{{name}}}"), value),
+            _ => query.push(format!("{name}={value}")),
+        }
+    }
+    format!("{path}?{}", query.join("&"))
+}
+
+fn example_body(document: &Value, operation: &Value) -> String {
+    let schema = &operation["requestBody"]["content"]["application/json"]["schema"];
+    let pointer = schema["$ref"].as_str();
+    let example = pointer.and_then(|at| document.pointer(&format!("{}/examples/0", &at[1..])));
+    example.map(Value::to_string).unwrap_or_default()
 }
 
 /// Sends one request, and judges by the first response to it.
