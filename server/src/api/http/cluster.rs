@@ -25,6 +25,7 @@ pub(super) fn routes() -> Routes<Service> {
 
 #[derive(Default, Deserialize, IntoParams)]
 #[serde(default, deny_unknown_fields)]
+#[into_params(parameter_in = Query)]
 struct TopParameters {
     /// The length of each list: 10 by default, and at most 100.
     #[serde(deserialize_with = "fields::count")]
@@ -33,6 +34,7 @@ struct TopParameters {
 
 #[derive(Default, Deserialize, IntoParams)]
 #[serde(default, deny_unknown_fields)]
+#[into_params(parameter_in = Query)]
 struct AuditParameters {
     /// Words that must all occur in a record's action, user, author or reason, in any case. At most 512 bytes.
     search: String,

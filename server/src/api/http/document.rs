@@ -88,33 +88,21 @@ fn complete(mut operation: Value, path: &str, tag: &str) -> Value {
     operation
 }
 
-/// The parameters in the path, and then the others. utoipa puts a struct's fields in the path unless told otherwise.
+/// The parameters in the path, which are strings unless the handler declares them, and then the others.
 fn parameters(path: &str, declared: &Value) -> Value {
     let mut declared = declared.as_array().cloned().unwrap_or_default();
     let names = path.split('/');
     let names = names.filter_map(|segment| segment.strip_prefix('{')?.strip_suffix('}'));
     let mut all = Vec::new();
     for name in names {
-        all.push(match declared.iter().position(|one| one["name"] == name) {
+        all.push(match declared.iter().position(|one| one["in"] == "path" && one["name"] == name) {
             Some(index) => declared.remove(index),
             None => {
                 json!({"name": name, "in": "path", "required": true, "schema": {"type": "string"}})
             }
         });
     }
-    for mut parameter in declared {
-        if parameter["in"] == "path" {
-            parameter["in"] = "query".into();
-        }
-        // An `Option` is a parameter that may be missing, not one that may be null.
-        let schema = &mut parameter["schema"];
-        if schema["type"][1] == "null" {
-            schema["type"] = schema["type"][0].take();
-        } else if schema["oneOf"][1]["type"] == "null" {
-            *schema = schema["oneOf"][0].take();
-        }
-        all.push(parameter);
-    }
+    all.extend(declared);
     all.into()
 }
 

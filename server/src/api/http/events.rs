@@ -35,6 +35,7 @@ pub(super) fn routes() -> Routes<Api> {
 /// Which service, and what its reader knows.
 #[derive(Default, Deserialize, IntoParams)]
 #[serde(default, deny_unknown_fields)]
+#[into_params(parameter_in = Query)]
 pub(super) struct Following {
     /// Namespace of the service.
     #[param(default = "default")]

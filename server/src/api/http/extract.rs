@@ -97,6 +97,7 @@ pub(super) struct NoQuery {}
 /// The query of a route that needs only the namespace of its service.
 #[derive(Default, Deserialize, IntoParams)]
 #[serde(default, deny_unknown_fields)]
+#[into_params(parameter_in = Query)]
 pub(super) struct InNamespace {
     /// Namespace of the service.
     #[param(default = "default")]

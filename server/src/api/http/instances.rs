@@ -28,6 +28,7 @@ pub(super) fn routes() -> Routes<Api> {
 
 #[derive(Default, Deserialize, IntoParams)]
 #[serde(default, deny_unknown_fields)]
+#[into_params(parameter_in = Query)]
 struct Registering {
     /// Namespace of the service.
     #[param(default = "default")]

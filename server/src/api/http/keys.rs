@@ -31,6 +31,7 @@ pub(super) fn routes() -> Routes<Service> {
 
 #[derive(Default, Deserialize, IntoParams)]
 #[serde(default, deny_unknown_fields)]
+#[into_params(parameter_in = Query)]
 struct Folder {
     /// The start of the keys; empty for all.
     prefix: String,
@@ -67,6 +68,7 @@ async fn list_keys(
 
 #[derive(Default, Deserialize, IntoParams)]
 #[serde(default, deny_unknown_fields)]
+#[into_params(parameter_in = Query)]
 struct PrefixDeletion {
     /// The start of the keys. It must not be empty.
     #[param(example = "/old/")]
@@ -95,6 +97,7 @@ async fn delete_keys(
 
 #[derive(Default, Deserialize, IntoParams)]
 #[serde(default, deny_unknown_fields)]
+#[into_params(parameter_in = Query)]
 struct KeyAt {
     /// The key.
     #[param(example = "/config/color")]
@@ -120,6 +123,7 @@ async fn get_key(
 
 #[derive(Default, Deserialize, IntoParams)]
 #[serde(default, deny_unknown_fields)]
+#[into_params(parameter_in = Query)]
 struct KeyToPut {
     /// The key.
     #[param(example = "/config/color")]
@@ -165,6 +169,7 @@ async fn put_key(
 
 #[derive(Default, Deserialize, IntoParams)]
 #[serde(default, deny_unknown_fields)]
+#[into_params(parameter_in = Query)]
 struct KeyToDelete {
     /// The key.
     #[param(example = "/config/color")]
@@ -193,6 +198,7 @@ async fn delete_key(
 
 #[derive(Default, Deserialize, IntoParams)]
 #[serde(default, deny_unknown_fields)]
+#[into_params(parameter_in = Query)]
 struct Changes {
     /// The key.
     #[param(example = "/config/color")]

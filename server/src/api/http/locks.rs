@@ -28,6 +28,7 @@ pub(super) fn routes() -> Routes<Service> {
 
 #[derive(Default, Deserialize, IntoParams)]
 #[serde(default, deny_unknown_fields)]
+#[into_params(parameter_in = Query)]
 struct LockSearch {
     /// The start of the names; empty for all.
     prefix: String,
@@ -58,6 +59,7 @@ async fn list_locks(
 
 #[derive(Default, Deserialize, IntoParams)]
 #[serde(default, deny_unknown_fields)]
+#[into_params(parameter_in = Query)]
 struct Contenders {
     /// The name of the lock or election.
     #[param(example = "jobs/nightly")]
@@ -106,6 +108,7 @@ async fn get_lease(
 
 #[derive(Default, Deserialize, IntoParams)]
 #[serde(default, deny_unknown_fields)]
+#[into_params(parameter_in = Query)]
 struct Revocation {
     /// The reason, for the audit log.
     why: String,

@@ -41,6 +41,7 @@ pub(super) fn routes() -> Routes<Service> {
 /// The parameters of a change.
 #[derive(Default, Deserialize, IntoParams)]
 #[serde(default, deny_unknown_fields)]
+#[into_params(parameter_in = Query)]
 struct Changing {
     /// Namespace of the service.
     #[param(default = "default")]
@@ -96,6 +97,7 @@ impl Changing {
 
 #[derive(Default, Deserialize, IntoParams)]
 #[serde(default, deny_unknown_fields)]
+#[into_params(parameter_in = Query)]
 struct Listing {
     /// Namespace to list, or `*` for all namespaces.
     #[param(default = "default")]
@@ -113,6 +115,7 @@ struct Listing {
 
 #[derive(Default, Deserialize, IntoParams)]
 #[serde(default, deny_unknown_fields)]
+#[into_params(parameter_in = Query)]
 struct Reading {
     /// Namespace of the service.
     #[param(default = "default")]
@@ -142,6 +145,7 @@ struct PolicyHistory {
 /// The attributes of a call.
 #[derive(Default, Deserialize, IntoParams)]
 #[serde(default, deny_unknown_fields)]
+#[into_params(parameter_in = Query)]
 struct Calling {
     /// Namespace of the service.
     #[param(default = "default")]

@@ -32,6 +32,7 @@ pub(super) fn routes() -> Routes<Service> {
 
 #[derive(Default, Deserialize, IntoParams)]
 #[serde(default, deny_unknown_fields)]
+#[into_params(parameter_in = Query)]
 struct RoleSearch {
     /// A part of the name, in any case.
     search: String,
@@ -84,6 +85,7 @@ async fn add_role(
 
 #[derive(Deserialize, IntoParams)]
 #[serde(deny_unknown_fields)]
+#[into_params(parameter_in = Query)]
 struct OneRole {
     /// The role's name.
     #[param(example = "example")]

@@ -27,6 +27,7 @@ pub(super) fn routes() -> Routes<Service> {
 
 #[derive(Default, Deserialize, IntoParams)]
 #[serde(default, deny_unknown_fields)]
+#[into_params(parameter_in = Query)]
 struct Listing {
     /// Namespace to list, or `*` for all namespaces.
     #[param(default = "default")]

@@ -29,6 +29,7 @@ pub(super) fn routes() -> Routes<Api> {
 /// Which services to list.
 #[derive(Default, Deserialize, IntoParams)]
 #[serde(default, deny_unknown_fields)]
+#[into_params(parameter_in = Query)]
 pub(super) struct Listing {
     /// Namespace to list, or `*` for all namespaces.
     #[param(default = "default")]
@@ -91,6 +92,7 @@ pub(super) fn after(namespace: &str, text: &str) -> v1::ServiceKey {
 /// Which service, and what its reader knows.
 #[derive(Default, Deserialize, IntoParams)]
 #[serde(default, deny_unknown_fields)]
+#[into_params(parameter_in = Query)]
 pub(super) struct Reading {
     /// Namespace of the service.
     #[param(default = "default")]

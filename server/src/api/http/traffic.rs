@@ -28,6 +28,7 @@ pub(super) fn routes() -> Routes<Api> {
 
 #[derive(Default, Deserialize, IntoParams)]
 #[serde(default, deny_unknown_fields)]
+#[into_params(parameter_in = Query)]
 struct Parameters {
     /// Namespace of the called services. Without a service in the path, `*` selects all namespaces.
     #[param(default = "default")]

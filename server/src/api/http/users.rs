@@ -70,6 +70,7 @@ pub(super) fn precise(status: Status) -> HttpError {
 
 #[derive(Default, Deserialize, IntoParams)]
 #[serde(default, deny_unknown_fields)]
+#[into_params(parameter_in = Query)]
 struct UserSearch {
     /// A part of the name, in any case.
     search: String,
@@ -137,6 +138,7 @@ async fn add_user(
 
 #[derive(Deserialize, IntoParams)]
 #[serde(deny_unknown_fields)]
+#[into_params(parameter_in = Query)]
 struct OneUser {
     /// The user's name.
     #[param(example = "example")]
@@ -202,6 +204,7 @@ async fn set_password(
 
 #[derive(Deserialize, IntoParams)]
 #[serde(deny_unknown_fields)]
+#[into_params(parameter_in = Query)]
 struct UserRole {
     /// The user's name.
     #[param(example = "example")]

@@ -14,6 +14,7 @@ const MAX_LISTED: usize = 20;
 
 #[derive(Default, Deserialize, IntoParams)]
 #[serde(default, deny_unknown_fields)]
+#[into_params(parameter_in = Query)]
 pub(super) struct ChangeOptions {
     /// Checks the change and counts its effect, without making it. Needs no quorum.
     #[serde(deserialize_with = "fields::boolean")]

@@ -28,6 +28,7 @@ pub(super) fn routes() -> Routes<Service> {
 
 #[derive(Default, Deserialize, IntoParams)]
 #[serde(default, deny_unknown_fields)]
+#[into_params(parameter_in = Query)]
 struct Parameters {
     /// Lists only the overrides that can apply in this namespace; `*` for all.
     #[param(default = "default")]

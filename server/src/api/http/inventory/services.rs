@@ -24,6 +24,7 @@ pub(super) fn routes() -> Routes<Service> {
 
 #[derive(Default, Deserialize, IntoParams)]
 #[serde(default, deny_unknown_fields)]
+#[into_params(parameter_in = Query)]
 struct Parameters {
     /// Namespace, or `*` for all.
     #[param(default = "default")]
