@@ -4,19 +4,15 @@ use std::fmt::Write;
 
 use crate::view::Graph;
 
-/// Edges on which at least this part of the calls fails or is refused are red.
-const FAILING: f64 = 0.05;
-
-/// A digraph with an edge per caller and service. Edges without calls are dashed.
+/// A digraph with an edge per caller and service. Unhealthy edges are red, and those without calls dashed.
 #[must_use]
 pub fn render(graph: &Graph) -> String {
     let mut text = "digraph calls {\n  rankdir=LR;\n  node [shape=box];\n".to_owned();
     for edge in &graph.edges {
         let figures = &edge.figures;
-        let style = match (figures.error_ratio, figures.refusal_ratio) {
-            (Some(FAILING..), _) | (_, Some(FAILING..)) => ", color=red",
-            (_, None) if figures.refused > 0 => ", color=red",
-            _ if figures.calls == 0 => ", style=dashed",
+        let style = match figures.calls {
+            _ if figures.is_unhealthy() => ", color=red",
+            0 => ", style=dashed",
             _ => "",
         };
         let [from, to, label] =

@@ -11,7 +11,8 @@
 //! - `demands`: the clients' demand for fleet limits; `link`: which batches are sent;
 //! - `replica`: receives batches; `graph`: the services of its slots; `history`: one service's frames;
 //! - `evidence`, `ejection`: who fails for many callers, and the list of ejected instances; `quota`: fleet limits;
-//! - `query`: a query's rows; `gather`: one response from many replicas; [`view`], [`dot`]: JSON and Graphviz.
+//! - `query`: a query's rows; `gather`: one response from many replicas; [`view`], [`dot`]: JSON and Graphviz;
+//! - `notable`: the failing and busiest edges of a large graph.
 
 mod collector;
 mod counts;
@@ -24,6 +25,7 @@ mod graph;
 mod history;
 mod link;
 mod name;
+mod notable;
 mod query;
 mod quota;
 mod replica;
@@ -39,7 +41,8 @@ pub use collector::{Collector, NodeState, Source};
 pub use counts::Counts;
 pub use demands::Demand;
 pub use gather::Gather;
-pub use name::{service_key, traffic_name};
+pub use name::{name_matches, service_key, traffic_name};
+pub use notable::{EdgeFilter, NotableEdges};
 pub use query::{Period, Query, Selected, group_by, set_window};
 pub use replica::Replica;
 pub use report::{Report, Role};

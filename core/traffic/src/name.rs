@@ -28,3 +28,13 @@ pub(crate) fn refused_caller(refusals: &AdmissionTraffic) -> Option<TrafficName>
 pub(crate) fn order(name: Option<&TrafficName>) -> (&str, &str) {
     name.map_or(("", ""), |name| (&name.namespace, &name.name))
 }
+
+/// Whether each word of a search occurs in a name, in any case.
+#[must_use]
+pub fn name_matches(name: &str, search: &str) -> bool {
+    let mut words = search.split_whitespace();
+    words.all(|word| {
+        let mut parts = name.as_bytes().windows(word.len());
+        parts.any(|part| part.eq_ignore_ascii_case(word.as_bytes()))
+    })
+}

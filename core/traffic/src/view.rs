@@ -258,6 +258,13 @@ impl Row {
 }
 
 impl Figures {
+    /// Whether at least 5% of the calls fail or are refused. Refusals among an unknown number of calls count as that.
+    pub(crate) fn is_unhealthy(&self) -> bool {
+        let is_high = |ratio: f64| ratio >= 0.05;
+        self.error_ratio.is_some_and(is_high)
+            || (self.refused > 0 && self.refusal_ratio.is_none_or(is_high))
+    }
+
     /// Such as `12.5/s, 0.4% errors, 20% refused, p99 31ms`.
     #[must_use]
     pub fn summary(&self) -> String {

@@ -137,6 +137,7 @@ const ROUTES: &[&str] = &[
     "GET /v1/traffic/{service}",
     "GET /v1/graph",
     "GET /v1/graph/{service}",
+    "GET /v1/inventory/edges",
     "GET /v1/openapi.json",
     "GET /metrics",
     "GET /health",

@@ -14,6 +14,7 @@ pub(crate) mod console;
 mod cors;
 mod document;
 pub(super) mod dot_names;
+mod edges;
 mod error;
 mod events;
 mod extract;
@@ -76,6 +77,7 @@ fn registry_groups() -> Vec<Group<Api>> {
         Group::without_host_check("Services", events::routes()),
         Group::without_host_check("Instances", instances::routes()),
         Group::without_host_check("Traffic", traffic::routes()),
+        Group::new("Traffic", edges::routes()),
         Group::without_host_check("Reference", document::routes()),
     ]
 }

@@ -102,6 +102,8 @@ struct Listing {
     /// Namespace to list, or `*` for all namespaces.
     #[param(default = "default")]
     namespace: String,
+    /// Words that must all occur in `namespace/name`, in any case.
+    search: String,
     /// Maximum number of policies to return.
     #[param(default = 1000)]
     #[serde(deserialize_with = "fields::count")]
@@ -292,9 +294,8 @@ async fn list_policies(
         contents: listing.contents,
         deleted: false,
     };
-    let page = budget::read(|| service.list_policies(&caller, request.clone()))
-        .await?
-        .send();
+    let search = || service.search_policies(&caller, request.clone(), listing.search.clone());
+    let page = budget::read(search).await?.send();
     let last = page.policies.last().filter(|_| page.more);
     let last = last.and_then(|last| last.service.as_ref());
     Ok(Json(Policies {

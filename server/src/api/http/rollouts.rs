@@ -1,17 +1,21 @@
 //! Rollouts: the calls of `quorate.v1.Rollouts`, in JSON.
 
+use std::collections::BTreeMap;
+
 use axum::Json;
 use axum::extract::State;
 use quorate_proto::v1::{self, RolloutAction};
 use quorate_rollout::RolloutDocument;
+use quorate_traffic::name_matches;
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::routes;
 
 use super::error::HttpError;
 use super::extract::{Asked, Given, InNamespace, Known, Names};
+use super::fields;
 use super::routing::Routes;
-use super::services::key;
+use super::services::{SEPARATOR, after, key};
 use crate::api::budget;
 use crate::service::Service;
 
@@ -32,6 +36,16 @@ struct Listing {
     /// Namespace to list, or `*` for all namespaces.
     #[param(default = "default")]
     namespace: String,
+    /// Words that must all occur in `namespace/name`, in any case.
+    search: String,
+    /// Only those that are running or paused.
+    #[serde(deserialize_with = "fields::boolean")]
+    active: bool,
+    /// Maximum number of rollouts to return. By default, all.
+    #[serde(deserialize_with = "fields::count")]
+    limit: u32,
+    /// Pagination cursor: the `next` value of the previous page.
+    after: Option<String>,
 }
 
 #[derive(Default, Deserialize, ToSchema)]
@@ -58,7 +72,14 @@ enum Action {
 
 #[derive(Serialize, ToSchema)]
 struct Rollouts {
+    /// Sorted by namespace and service.
     rollouts: Vec<RolloutDocument>,
+    /// The rollouts that pass the filters, on all pages.
+    total: usize,
+    /// Pagination cursor, if there is another page.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    next: Option<String>,
     /// The user may not discover every service, and sees only those that it may.
     filtered: bool,
 }
@@ -70,14 +91,39 @@ struct Rollouts {
 async fn list_rollouts(
     State(service): State<Service>,
     Known(caller): Known,
-    Asked(Listing { namespace }): Asked<Listing>,
+    Asked(listing): Asked<Listing>,
 ) -> Response<Rollouts> {
-    let request = v1::ListRolloutsRequest { namespace };
+    let cursor = listing.after.map(|text| after(&listing.namespace, &text));
+    let request = v1::ListRolloutsRequest {
+        namespace: listing.namespace,
+    };
     let listed = budget::read(|| service.list_rollouts(&caller, request.clone()))
         .await?
         .send();
+    let mut matching = BTreeMap::new();
+    for rollout in listed.rollouts {
+        let v1::ServiceKey { namespace, name } = rollout.service.clone().unwrap_or_default();
+        if (!listing.active || quorate_rollout::is_active(&rollout))
+            && name_matches(&format!("{namespace}/{name}"), &listing.search)
+        {
+            matching.insert((namespace, name), rollout);
+        }
+    }
+    let total = matching.len();
+    if let Some(v1::ServiceKey { namespace, name }) = cursor {
+        let cursor = (namespace, name);
+        matching.retain(|key, _| *key > cursor);
+    }
+    let limit = match listing.limit {
+        0 => usize::MAX,
+        limit => limit as usize,
+    };
+    let last = matching.keys().nth(limit - 1);
+    let last = last.filter(|_| matching.len() > limit);
     Ok(Json(Rollouts {
-        rollouts: listed.rollouts.into_iter().map(Into::into).collect(),
+        next: last.map(|(namespace, name)| format!("{namespace}{SEPARATOR}{name}")),
+        rollouts: matching.into_values().take(limit).map(Into::into).collect(),
+        total,
         filtered: listed.filtered,
     }))
 }

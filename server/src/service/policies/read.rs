@@ -4,6 +4,7 @@ use prost::Message;
 use quorate_auth::ServiceRight;
 use quorate_policy::Scope;
 use quorate_proto::v1;
+use quorate_traffic::name_matches;
 use quorate_types::{DEFAULT_NAMESPACE, Error, ErrorCode};
 use tonic::Status;
 
@@ -55,6 +56,16 @@ impl Service {
         caller: &Caller,
         request: v1::ListPoliciesRequest,
     ) -> Result<v1::ListPoliciesResponse, Status> {
+        self.search_policies(caller, request, String::new()).await
+    }
+
+    /// Lists the policies whose `namespace/name` has all words of `search`.
+    pub(crate) async fn search_policies(
+        &self,
+        caller: &Caller,
+        request: v1::ListPoliciesRequest,
+        search: String,
+    ) -> Result<v1::ListPoliciesResponse, Status> {
         let (admin, user) = self.admit_policies(caller).await?;
         let mut page = v1::ListPoliciesResponse {
             filtered: user.admit_listing(&request.namespace).map_err(from_error)?,
@@ -73,10 +84,10 @@ impl Service {
                 policies::list(&catalog, namespace, request.after.as_ref(), request.deleted)
             {
                 let scope = policies::scope_of(one.service.as_ref());
-                if scope
-                    .and_then(|scope| require_discover(&user, &scope))
-                    .is_err()
-                {
+                if !scope.is_ok_and(|scope| {
+                    name_matches(&scope.to_string(), &search)
+                        && require_discover(&user, &scope).is_ok()
+                }) {
                     continue;
                 }
                 if page.policies.len() >= limit.unwrap_or(DEFAULT_PAGE) || bytes >= MAX_PAGE_BYTES {
