@@ -1,0 +1,160 @@
+// Draws the graph. Nodes are HTML over the SVG edges, so that they are ordinary links and buttons.
+
+import { type CSSProperties, type RefObject, useEffect, useMemo, useRef, useState } from 'react';
+import { compact, percent, rate } from '../../lib/format';
+import { splitName } from '../../lib/names';
+import { Link } from '../../ui';
+import { type Edge, type Graph, isFailing, isRefused, isService, labelOf, MAX_EXPANDED, type View } from './edges';
+import { arrange, LABEL, NODE, type Point } from './layout';
+
+interface Props {
+  graph: Graph;
+  view: View;
+  linkTo: (node: string) => string;
+  onToggle: (node: string) => void;
+}
+
+/** A wider diagram scrolls, so that its text stays readable. */
+const MIN_ZOOM = 0.8;
+const TONES = ['idle', 'normal', 'warn', 'bad'] as const;
+
+function toneOf(edge: Edge): (typeof TONES)[number] {
+  if (isFailing(edge)) return 'bad';
+  if (isRefused(edge)) return 'warn';
+  return edge.calls > 0 ? 'normal' : 'idle';
+}
+
+const box = ({ x, y }: Point, { width, height }: typeof NODE): CSSProperties => ({
+  left: x - width / 2,
+  top: y - height / 2,
+  width,
+  height,
+});
+
+function useWidth(element: RefObject<HTMLElement | null>): number {
+  const [width, setWidth] = useState(innerWidth);
+  useEffect(() => {
+    const observer = new ResizeObserver(([entry]) => entry && setWidth(Math.floor(entry.contentRect.width)));
+    if (element.current) observer.observe(element.current);
+    return () => observer.disconnect();
+  }, [element]);
+  return width;
+}
+
+export default function Diagram({ graph, view, linkTo, onToggle }: Props) {
+  // The layout depends only on which edges there are, so new figures move nothing.
+  const links = JSON.stringify(graph.edges.map(({ from, service }) => [from, service]));
+  const layout = useMemo(() => arrange(JSON.parse(links)), [links]);
+  const frame = useRef<HTMLElement>(null);
+  const zoom = Math.max(MIN_ZOOM, Math.min(1, useWidth(frame) / layout.width));
+  const subject = view.expanded.findLast((node) => graph.omitted[node] !== undefined) ?? view.center;
+  // Scrolls when the user expands a node, and never on a refresh.
+  useEffect(() => {
+    const outer = frame.current?.getBoundingClientRect();
+    const inner = frame.current?.querySelector(`[title="${CSS.escape(subject)}"]`)?.getBoundingClientRect();
+    if (!outer || !inner) return;
+    frame.current?.scrollBy(
+      (inner.left + inner.right - outer.left - outer.right) / 2,
+      (inner.top + inner.bottom - outer.top - outer.bottom) / 2,
+    );
+  }, [subject]);
+  const busiest = Math.max(...graph.edges.map((edge) => edge.rate), Number.MIN_VALUE);
+  const { width, height } = layout;
+  return (
+    <section ref={frame} className="graph-frame" aria-label="Diagram">
+      <div className="graph-canvas" style={{ width, height, zoom }}>
+        <svg width={width} height={height} aria-hidden="true">
+          {TONES.map((tone) => (
+            <marker
+              key={tone}
+              id={`graph-${tone}`}
+              className={`graph-${tone}`}
+              markerUnits="userSpaceOnUse"
+              markerWidth="10"
+              markerHeight="10"
+              refX="9"
+              refY="5"
+              orient="auto"
+            >
+              <path d="M0,0L10,5L0,10z" />
+            </marker>
+          ))}
+          {graph.edges.map((edge, index) => (
+            <path
+              key={edge.id}
+              className={`graph-edge graph-${toneOf(edge)}`}
+              d={layout.edges[index]?.path}
+              strokeWidth={1 + 2 * Math.sqrt(edge.rate / busiest)}
+              markerEnd={`url(#graph-${toneOf(edge)})`}
+            />
+          ))}
+        </svg>
+        {graph.edges.map((edge, index) => (
+          <EdgeLabel key={edge.id} edge={edge} at={layout.edges[index]?.label} />
+        ))}
+        {[...layout.nodes].map(([node, at]) => (
+          <div
+            key={node}
+            className="graph-node"
+            style={box(at, NODE)}
+            aria-current={node === view.center || undefined}
+            title={labelOf(node)}
+          >
+            {isService(node) ? (
+              <ServiceNode node={node} {...{ graph, view, linkTo, onToggle }} />
+            ) : (
+              <span className="graph-name muted">{labelOf(node)}</span>
+            )}
+          </div>
+        ))}
+      </div>
+    </section>
+  );
+}
+
+/** The table has the same figures, so screen readers skip these. */
+function EdgeLabel({ edge, at }: { edge: Edge; at: Point | undefined }) {
+  const refused = edge.refusal_ratio === undefined ? rate(edge.refusal_rate) : percent(edge.refusal_ratio);
+  return (
+    at && (
+      <div className="graph-label" style={box(at, LABEL)} aria-hidden="true">
+        {edge.calls + edge.refused === 0 && <span className="muted">no calls</span>}
+        {edge.calls > 0 && <span>{rate(edge.rate)}</span>}
+        {edge.errors > 0 && (
+          <span className={isFailing(edge) ? 'tone-bad' : 'muted'}>{percent(edge.error_ratio ?? 0)} errors</span>
+        )}
+        {edge.refused > 0 && <span className={isRefused(edge) ? 'tone-warn' : 'muted'}>{refused} refused</span>}
+      </div>
+    )
+  );
+}
+
+function ServiceNode({ node, graph, view, linkTo, onToggle }: Props & { node: string }) {
+  const [namespace, name] = splitName(node);
+  const isExpanded = view.expanded.includes(node);
+  const isFull = !isExpanded && view.expanded.length >= MAX_EXPANDED;
+  const omitted = graph.omitted[node] ?? 0;
+  return (
+    <>
+      <Link className="graph-name" href={linkTo(node)}>
+        <strong>{name}</strong>{' '}
+        <span className="muted small">
+          {omitted > 0 && `${compact(omitted)} hidden · `}
+          {namespace}
+        </span>
+      </Link>
+      {view.center && node !== view.center && (
+        <button
+          type="button"
+          aria-label={`Neighbours of ${node}`}
+          aria-expanded={isExpanded}
+          disabled={isFull}
+          title={isFull ? `At most ${MAX_EXPANDED} services can be expanded` : 'Show or hide its neighbours'}
+          onClick={() => onToggle(node)}
+        >
+          {isExpanded ? '−' : '+'}
+        </button>
+      )}
+    </>
+  );
+}

@@ -1,0 +1,47 @@
+// The diagram's edges as a table, the unhealthy ones first.
+
+import { count, duration, percent, rate } from '../../lib/format';
+import { Badge, Link, Table, Text } from '../../ui';
+import { type Edge, isFailing, isRefused, isService, labelOf } from './edges';
+
+function Refusals({ edge }: { edge: Edge }) {
+  if (edge.refused === 0) return '–';
+  const kinds = [
+    edge.denied > 0 && `${count(edge.denied)} denied`,
+    edge.limited > 0 && `${count(edge.limited)} limited`,
+  ];
+  const text = kinds.filter(Boolean).join(', ');
+  return isRefused(edge) ? <Badge tone="warn">{text}</Badge> : text;
+}
+
+function Errors({ edge }: { edge: Edge }) {
+  if (edge.error_ratio === undefined) return '–';
+  return isFailing(edge) ? <Badge tone="bad">{percent(edge.error_ratio)}</Badge> : percent(edge.error_ratio);
+}
+
+export function EdgeTable({ edges, linkTo }: { edges: Edge[]; linkTo: (node: string) => string }) {
+  const name = (node: string) =>
+    isService(node) ? (
+      <Link href={linkTo(node)}>
+        <Text>{node}</Text>
+      </Link>
+    ) : (
+      <span className="muted">{labelOf(node)}</span>
+    );
+  return (
+    <Table
+      label="Edges"
+      rows={edges.toSorted((a, b) => Number(isFailing(b) || isRefused(b)) - Number(isFailing(a) || isRefused(a)))}
+      rowKey={({ id }) => id}
+      columns={[
+        { header: 'Caller', cell: ({ from }) => name(from) },
+        { header: 'Service', cell: ({ service }) => name(service) },
+        { header: 'Rate', align: 'right', cell: (edge) => rate(edge.rate) },
+        { header: 'Errors', align: 'right', cell: (edge) => <Errors edge={edge} /> },
+        { header: 'Refused', align: 'right', cell: (edge) => <Refusals edge={edge} /> },
+        { header: 'p99', align: 'right', wide: true, cell: ({ p99_ms }) => (p99_ms ? duration(p99_ms) : '–') },
+        { header: 'Subscribers', align: 'right', wide: true, cell: ({ subscribers }) => count(subscribers) },
+      ]}
+    />
+  );
+}

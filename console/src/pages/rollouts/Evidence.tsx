@@ -1,0 +1,75 @@
+// The canary against the baseline in the current step, and how near it is to a rollback.
+
+import { count, duration, percent } from '../../lib/format';
+import { Card, Meter, Table } from '../../ui';
+import { isActive, type Rollout } from './state';
+
+export function Evidence({ rollout }: { rollout: Rollout }) {
+  const { evidence, plan } = rollout;
+  const { canary, stable, rollback_score: limit } = evidence;
+  const share = (part: number, calls: number) => (calls > 0 ? `${percent(part / calls)} (${count(part)})` : '–');
+  const measures = [
+    { name: 'Calls', of: (side: typeof canary) => count(side.calls) },
+    { name: 'Failed', of: (side: typeof canary) => share(side.failures, side.calls) },
+  ];
+  const scores = [{ name: 'Failure score', score: evidence.failure_score }];
+  if (plan.slow_ms !== null) {
+    measures.push({ name: `Slower than ${duration(plan.slow_ms)}`, of: (side) => share(side.slow, side.calls) });
+    scores.push({ name: 'Latency score', score: evidence.slow_score });
+  }
+  if (!isActive(rollout) && canary.calls + stable.calls === 0) {
+    return (
+      <Card title="Canary against baseline">
+        <p className="muted">No calls were judged in the last step.</p>
+      </Card>
+    );
+  }
+  return (
+    <Card
+      title="Canary against baseline"
+      description={isActive(rollout) ? 'The calls of this step' : 'The calls of the last step that was judged'}
+    >
+      <div className="stack">
+        <Table
+          label="Canary against baseline"
+          rows={measures}
+          rowKey={({ name }) => name}
+          columns={[
+            { header: 'Measure', hideHeader: true, cell: ({ name }) => name },
+            { header: 'Canary', align: 'right', cell: ({ of }) => of(canary) },
+            { header: 'Baseline', align: 'right', cell: ({ of }) => of(stable) },
+          ]}
+        />
+        <div>
+          <div className="spread">
+            <span>Calls of the canary</span>
+            <span className="num">
+              {count(canary.calls)} <span className="muted">of at least {count(plan.min_calls)}</span>
+            </span>
+          </div>
+          <Meter label="Calls of the canary" value={Math.min(canary.calls, plan.min_calls)} max={plan.min_calls} />
+        </div>
+        {scores.map(({ name, score }) => (
+          <div key={name}>
+            <div className="spread">
+              <span>{name}</span>
+              <span className="num">
+                {score.toFixed(2)} <span className="muted">({limit.toFixed(2)} rolls back)</span>
+              </span>
+            </div>
+            <Meter
+              label={name}
+              value={Math.max(0, Math.min(score, limit))}
+              max={limit}
+              tone={score >= limit ? 'bad' : 'warn'}
+            />
+          </div>
+        ))}
+        <p className="muted small">
+          A score grows with the evidence that the canary is {plan.worse} times as bad as the route's other targets. A
+          step passes only while no score is above 0.
+        </p>
+      </div>
+    </Card>
+  );
+}
