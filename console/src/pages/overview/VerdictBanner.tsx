@@ -1,0 +1,54 @@
+// The answer to "is anything wrong?", and the main figures.
+
+import { count, plural, rate } from '../../lib/format';
+import { href } from '../../lib/url';
+import { Icon, Stat, Stats, Text } from '../../ui';
+import { QuorumStat } from '../cluster/QuorumStat';
+import type { Sources } from './sources';
+import { verdict } from './verdict';
+
+export function VerdictBanner({ sources }: { sources: Sources }) {
+  const { tone, title, details, unchecked } = verdict(sources);
+  return (
+    <section className={`overview-verdict overview-${tone}`} aria-label="Verdict">
+      <Icon name={tone} />
+      <div>
+        <h2 aria-live="polite">{title}</h2>
+        {details.length > 0 && <p>{details.join(' · ')}</p>}
+        {unchecked.map((gap) => (
+          <p key={gap} className="small">
+            Not checked: <Text>{gap}</Text>
+          </p>
+        ))}
+        {!sources.seesServices && (
+          <p className="small">Services, alerts and rollouts were not checked: your roles do not cover any service.</p>
+        )}
+      </div>
+    </section>
+  );
+}
+
+export function Figures({ sources }: { sources: Sources }) {
+  const [totals, top] = [sources.services.data?.totals, sources.traffic.data];
+  return (
+    <Stats>
+      <QuorumStat cluster={sources.cluster.data} href="/cluster" />
+      {sources.seesServices && (
+        <>
+          <Stat
+            label="Healthy services"
+            value={totals ? `${count(totals.healthy)} of ${count(totals.services)}` : '–'}
+            hint={sources.services.data?.filtered && 'of those that you may discover'}
+            href={href('/services', {})}
+          />
+          <Stat
+            label="Instances up"
+            value={totals ? `${count(totals.up)} of ${count(totals.instances)}` : '–'}
+            hint={totals && totals.out_of_service > 0 && `${count(totals.out_of_service)} out of service`}
+          />
+          <Stat label="Calls" value={top ? rate(top.rate) : '–'} hint={top && `to ${plural(top.total, 'service')}`} />
+        </>
+      )}
+    </Stats>
+  );
+}

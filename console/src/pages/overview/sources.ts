@@ -1,0 +1,23 @@
+// The routes that the overview polls.
+
+import { useCan, useLive } from '../../api';
+import { useCluster } from '../cluster/members';
+
+/** The rows of each list. The full lists are a link away. */
+export const ROWS = 5;
+
+export function useSources() {
+  const seesServices = useCan().anyService('discover');
+  const options = { enabled: seesServices };
+  const namespace = '*';
+  return {
+    seesServices,
+    cluster: useCluster(),
+    alerts: useLive('/v1/alerts', { query: { namespace } }, options),
+    services: useLive('/v1/inventory/services', { query: { namespace, health: 'unhealthy', limit: ROWS } }, options),
+    rollouts: useLive('/v1/rollouts', { query: { namespace, active: true, limit: ROWS } }, options),
+    traffic: useLive('/v1/top', { query: { limit: ROWS } }, options),
+  };
+}
+
+export type Sources = ReturnType<typeof useSources>;

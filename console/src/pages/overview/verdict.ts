@@ -1,0 +1,81 @@
+// Reduces everything that the overview polls to one verdict. Pure.
+
+import { plural } from '../../lib/format';
+import type { Tone } from '../../ui';
+import type { Sources } from './sources';
+
+export interface Verdict {
+  tone: Tone;
+  title: string;
+  /** The problems after the first, and the warnings. */
+  details: string[];
+  /** What could not be checked, each with the reason. */
+  unchecked: string[];
+}
+
+type Problem = [tone: 'bad' | 'warn', text: string];
+
+const are = (number: number, noun: string) => `${plural(number, noun)} ${number === 1 ? 'is' : 'are'}`;
+const have = (number: number, noun: string) => `${plural(number, noun)} ${number === 1 ? 'has' : 'have'}`;
+
+/** A query that is no longer polled still has its last data. */
+function polled({ seesServices, ...all }: Sources): Pick<typeof all, 'cluster'> & Partial<typeof all> {
+  return seesServices ? all : { cluster: all.cluster };
+}
+
+/** The most serious first. */
+function problems(sources: Sources): Problem[] {
+  const { cluster, alerts, services, traffic } = polled(sources);
+  const errors = cluster.data?.findings.filter((finding) => finding.severity === 'error') ?? [];
+  const lost = errors.filter((finding) => finding.code === 'no_quorum').length;
+  const down = errors.filter((finding) => finding.code === 'member_down').length;
+  const totals = services?.data?.totals;
+  const counted: [Problem[0], number | undefined, (number: number) => string][] = [
+    ['bad', lost, () => 'The cluster has no quorum'],
+    ['bad', down, (n) => `${are(n, 'member')} down`],
+    ['bad', errors.length - lost - down, (n) => `The cluster has ${plural(n, 'error')}`],
+    ['bad', totals?.down, (n) => `${are(n, 'service')} down`],
+    ['bad', alerts?.data?.alerts.length, (n) => `${are(n, 'alert')} firing`],
+    ['warn', traffic?.data?.failing_total, (n) => `${are(n, 'service')} failing calls`],
+    ['warn', totals?.degraded, (n) => `${are(n, 'service')} degraded`],
+    ['warn', totals?.empty, (n) => `${have(n, 'service')} no instances`],
+  ];
+  return counted.flatMap(([tone, number, text]): Problem[] => (number ? [[tone, text(number)]] : []));
+}
+
+function unchecked(sources: Sources): string[] {
+  const failed = new Map<string, string[]>();
+  for (const [name, { error }] of Object.entries(polled(sources))) {
+    if (error) failed.set(error.message, [...(failed.get(error.message) ?? []), name]);
+  }
+  const gaps = [...failed].map(([why, names]) => `${names.join(', ')}: ${why}`);
+  const cluster = sources.cluster.data;
+  gaps.push(...(cluster?.findings ?? []).filter((one) => one.code === 'not_checked').map((one) => one.problem));
+  if (sources.seesServices && cluster && !cluster.quorum) {
+    gaps.push('alerts: their rules are not evaluated without a quorum');
+  } else if (sources.seesServices && cluster && cluster.standby_lag_ms !== null) {
+    gaps.push('alerts: a standby cluster does not evaluate their rules');
+  }
+  return [...gaps, ...(polled(sources).traffic?.data?.partial ?? []).map((why) => `traffic: ${why}`)];
+}
+
+export function verdict(sources: Sources): Verdict {
+  const [worst, ...others] = problems(sources);
+  const warnings = sources.cluster.data?.findings.filter((finding) => finding.severity === 'warning').length;
+  const details = others.map(([, text]) => text);
+  if (warnings) details.push(`${plural(warnings, 'warning')} about the cluster`);
+  const gaps = unchecked(sources);
+  const result = (tone: Tone, title: string): Verdict => ({ tone, title, details, unchecked: gaps });
+  const queries = Object.values(polled(sources));
+
+  if (queries.every((query) => query.error)) {
+    if (worst) details.unshift(worst[1]);
+    return { ...result('warn', 'The current state is unknown'), details: details.map((text) => `Last seen: ${text}`) };
+  }
+  if (worst) return result(...worst);
+  if (queries.some((query) => query.isPending)) return result('neutral', 'Checking…');
+  if (gaps.length > 0) return result('info', 'No problem found, but the check is incomplete');
+  if (!sources.seesServices) return result('ok', 'The cluster is working');
+  if (sources.services.data?.filtered) return result('ok', 'The cluster and your services are working');
+  return result('ok', warnings ? 'Everything is working' : 'All is well');
+}

@@ -1,0 +1,79 @@
+"""The Cluster page, and what it and the Overview show while a cluster fails and recovers."""
+
+import re
+import signal
+
+from console_support import FAST, add_user, api, check_accessibility, screenshot
+from playwright.sync_api import expect
+from servers import until
+
+
+def row(page, table, member):
+    rows = page.get_by_role("table", name=table).get_by_role("row")
+    return rows.filter(has=page.get_by_text(member.name, exact=True))
+
+
+def test_a_cluster_loses_a_member_then_its_quorum_then_the_consoles_server_and_recovers(servers, visit):
+    own, second, third = members = servers.cluster("serve", 3, *FAST, "--auto-compaction-retention", "1h")
+    own.quorate("slots", "replicas", "2", "--wait")
+    overview, page = visit(own, "/"), visit(own, "/cluster")
+    verdict = overview.get_by_role("region", name="Verdict")
+    findings = page.get_by_role("list", name="Findings")
+    expect(page.get_by_text("3 of 3 voters up, 2 needed")).to_be_visible()
+    expect(page.get_by_role("table", name="Members").get_by_text("leader")).to_have_count(1)
+    expect(row(page, "Members", own)).to_contain_text("this server")
+    screenshot(page, "cluster")
+
+    # A member that hangs does not even refuse connections. The slots that it should receive stay in motion.
+    until("it does not lead", lambda: hand_over(third, own))
+    third.process.send_signal(signal.SIGSTOP)
+    own.quorate("slots", "replicas", "3")
+    expect(row(page, "Members", third)).to_contain_text("down")
+    expect(findings).to_contain_text(f"Member {third.name} is down")
+    expect(page.get_by_text("At risk")).to_be_visible()
+    expect(page.get_by_role("table", name="Moves").get_by_role("row").nth(1)).to_contain_text(third.name)
+    expect(row(page, "Slots by node", third)).to_contain_text("down")
+    expect(verdict.get_by_role("heading")).to_have_text("1 member is down")
+    check_accessibility(page)
+    screenshot(page, "cluster-member-down")
+
+    second.kill()
+    expect(verdict.get_by_role("heading")).to_have_text("The cluster has no quorum")
+    expect(verdict).to_contain_text("Not checked: alerts")
+    expect(findings).to_contain_text(f"start the voters that are down ({second.name}, {third.name})")
+    expect(page.get_by_role("table", name="Members").get_by_text("leader")).to_have_count(0)
+    log = api(own, "GET", "/v1/audit")
+    assert (log["stale"], log["records"][0]["action"]) == (True, "keep 3 replicas")
+    screenshot(overview, "overview-no-quorum")
+
+    own.kill()
+    expect(verdict.get_by_role("heading")).to_have_text("The current state is unknown")
+    expect(verdict).to_contain_text("Last seen: The cluster has no quorum")
+    expect(page.get_by_role("main").get_by_text(re.compile("stale", re.I)).first).to_be_visible()
+    expect(row(page, "Members", second)).to_contain_text("down")
+    screenshot(overview, "overview-stale")
+
+    third.process.send_signal(signal.SIGCONT)
+    own.start(), second.start()
+    expect(page.get_by_text("3 of 3 voters up, 2 needed")).to_be_visible()
+    expect(verdict.get_by_role("heading")).to_have_text(re.compile("All is well|Everything is working"))
+    expect(page.get_by_role("main").get_by_text(re.compile("stale", re.I))).to_have_count(0)
+    for member in members:
+        expect(row(page, "Slots by node", member)).to_contain_text("up")
+
+
+def hand_over(member, successor):
+    """Moves the leadership away from a member, and returns whether it is elsewhere."""
+    cluster = api(member, "GET", "/v1/cluster")
+    ids = {one["name"]: one["id"] for one in cluster["members"]}
+    if cluster["leader"] == ids[member.name]:
+        member.etcdctl("move-leader", ids[successor.name], check=False)
+    return cluster["leader"] not in (None, ids[member.name])
+
+
+def test_a_user_without_rights_sees_the_members(secured, name, visit):
+    page = visit(secured, "/cluster", user=add_user(secured, name))
+    expect(row(page, "Members", secured)).to_contain_text("leader")
+    expect(row(page, "Slots by node", secured)).to_contain_text("1,024")
+    expect(page.get_by_role("list", name="Findings")).to_contain_text("single_voter")
+    check_accessibility(page)
