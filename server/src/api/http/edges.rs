@@ -27,6 +27,7 @@ pub(super) fn routes() -> Routes<Api> {
 }
 
 #[derive(Default, Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
 #[serde(default, deny_unknown_fields)]
 struct Parameters {
     /// Namespace of the called services, or of `service`. Without `service`, `*` selects all namespaces.
