@@ -51,6 +51,8 @@ def test_an_operator_steers_a_rollout(server, visit, traffic, name):
     steer(page, "Promote fully", "from 20% to 100%")
     page.get_by_role("link", name="Policy", exact=True).click()
     expect(page.get_by_text("A rollout gives canary 100% of route main")).to_be_visible()
+    page.get_by_role("link", name="History").click()
+    expect(page.get_by_role("row", name="canary at 100%")).to_contain_text("promoted by console")
     steer(page, "Use the document's weights", "drops the rollout's split")
     assert "split" not in stored(server, name)
 

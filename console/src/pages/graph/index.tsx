@@ -6,6 +6,7 @@ import { plural } from '../../lib/format';
 import { qualifiedName, splitName } from '../../lib/names';
 import { href, links, useParam, useParams } from '../../lib/url';
 import { Button, Card, Empty, Loaded, Page, SearchField, Text, Toolbar } from '../../ui';
+import { NamespaceFilter } from '../policies/NamespaceFilter';
 import { EdgeTable } from './EdgeTable';
 import { MAX_EXPANDED, useGraph, type View } from './edges';
 import './graph.css';
@@ -67,6 +68,7 @@ function Neighbourhood({ center, namespace }: Pick<View, 'center' | 'namespace'>
     >
       <Toolbar>
         <SearchField label={center ? 'Search neighbours' : 'Search services'} value={search} onChange={setSearch} />
+        {!center && <NamespaceFilter />}
         <PeriodPicker value={period} onChange={setPeriod} />
       </Toolbar>
       <Loaded query={query}>

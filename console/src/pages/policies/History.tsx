@@ -3,10 +3,10 @@
 import { useState } from 'react';
 import { api, call, type Schema, useLive, useLiveQuery } from '../../api';
 import { DiffView } from '../../editor';
-import { hrefWith, useParam } from '../../lib/url';
+import { hrefWith, links, useParam } from '../../lib/url';
 import { Badge, Button, Card, Empty, ErrorNotice, Link, Loaded, Table, Text, Time } from '../../ui';
 import { ChangeDialog } from './ChangeDialog';
-import { nameOf, orNull, paramsOf, rollingBack, type Scope, type Stored, useDenied } from './policy';
+import { nameOf, orNull, paramsOf, rollingBack, type Scope, type Stored, useDenied, useRollout } from './policy';
 import { authorOf } from './signature';
 
 type Revision = Schema<'PolicyRevision'>;
@@ -14,6 +14,29 @@ type Revision = Schema<'PolicyRevision'>;
 interface Props {
   scope: Scope;
   stored: Stored;
+}
+
+interface Entry {
+  at_ms: number;
+  change: string;
+  /** Absent for a step of a rollout, which moves calls without a revision of the document. */
+  revision?: number;
+  author?: string;
+}
+
+function entriesOf(revisions: Revision[], events: Schema<'RolloutEvent'>[]): Entry[] {
+  const entries: Entry[] = [
+    ...revisions.map((one) => ({
+      ...one,
+      change: one.why ? `${one.action}: ${one.why}` : one.action,
+      author: authorOf(one),
+    })),
+    ...events.toReversed().map(({ at_ms, percent, reason }) => ({
+      at_ms,
+      change: percent === null ? reason : `canary at ${percent}%: ${reason}`,
+    })),
+  ];
+  return entries.sort((a, b) => b.at_ms - a.at_ms);
 }
 
 export function History({ scope, stored }: Props) {
@@ -30,6 +53,7 @@ export function History({ scope, stored }: Props) {
 function Revisions({ scope, stored, revisions }: Props & { revisions: Revision[] }) {
   const [wanted] = useParam('revision', '');
   const [target, setTarget] = useState<Stored>();
+  const entries = entriesOf(revisions, useRollout(scope).data?.events ?? []);
   const selected = revisions.find(({ revision }) => String(revision) === wanted) ?? revisions[0];
   if (!selected) {
     return (
@@ -38,30 +62,31 @@ function Revisions({ scope, stored, revisions }: Props & { revisions: Revision[]
       </Card>
     );
   }
-  const link = ({ revision }: Revision) => hrefWith({ revision });
   return (
     <div className="policies-halves">
-      <Card flush title="Revisions" description="The last 20 earlier ones are kept.">
+      <Card flush title="History" description="Up to 20 earlier revisions, and the steps of the latest rollout">
         <Table
-          label="Revisions"
-          rows={revisions}
-          rowKey={({ revision }) => String(revision)}
-          selected={(one) => one === selected}
+          label="History"
+          rows={entries}
+          rowKey={({ at_ms, change }) => `${at_ms} ${change}`}
+          selected={({ revision }) => revision === selected.revision}
           columns={[
             {
-              header: 'Revision',
-              cell: (one) => (
-                <span className="nowrap">
-                  <Link href={link(one)}>Revision {one.revision}</Link>{' '}
-                  {one.revision === stored.revision && <Badge tone="ok">current</Badge>}
-                </span>
-              ),
+              header: 'Entry',
+              cell: ({ revision }) =>
+                revision === undefined ? (
+                  <Link href={links.rollout(scope.namespace, scope.service)}>Rollout</Link>
+                ) : (
+                  <>
+                    <Link className="nowrap" href={hrefWith({ revision })}>
+                      Revision {revision}
+                    </Link>{' '}
+                    {revision === stored.revision && <Badge tone="ok">current</Badge>}
+                  </>
+                ),
             },
-            {
-              header: 'Change',
-              cell: ({ action, why }) => <Text>{why ? `${action}: ${why}` : action}</Text>,
-            },
-            { header: 'By', wide: true, cell: (one) => <Text>{authorOf(one)}</Text> },
+            { header: 'Change', cell: ({ change }) => <Text>{change}</Text> },
+            { header: 'By', wide: true, cell: ({ author }) => <Text>{author}</Text> },
             { header: 'When', cell: ({ at_ms }) => <Time ms={at_ms} /> },
           ]}
         />

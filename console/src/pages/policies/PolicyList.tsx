@@ -19,6 +19,7 @@ import {
   Time,
   Toolbar,
 } from '../../ui';
+import { NamespaceFilter } from './NamespaceFilter';
 import { isDefaults, nameOf } from './policy';
 import { ServiceDialog } from './ServiceDialog';
 import { authorOf } from './signature';
@@ -49,6 +50,7 @@ export function PolicyList() {
     >
       <Toolbar>
         <SearchField label="Search policies" value={search} onChange={setSearch} />
+        <NamespaceFilter />
       </Toolbar>
       <Loaded query={page}>
         {({ policies, next, filtered }) => (

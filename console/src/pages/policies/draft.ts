@@ -38,12 +38,13 @@ export function useDraft(scope: Scope) {
 }
 
 /** A three-way merge by lines. Lines that both changed are kept twice, between markers as in Git. */
-export function rebase({ base, text }: Draft, stored: Stored): Draft {
+export function rebase({ base, text }: Draft, stored: Stored): Draft | undefined {
   if (stored.revision === 0) return { base: stored, text };
   const lines = (document: string) => document.trimEnd().split('\n');
   const label = { a: 'yours', b: `revision ${stored.revision}` };
   const { result } = merge(lines(text), lines(base.text), lines(stored.text), { label });
-  return { base: stored, text: `${result.join('\n')}\n` };
+  const merged = `${result.join('\n')}\n`;
+  return merged === stored.text ? undefined : { base: stored, text: merged };
 }
 
 export function unresolved(text: string): Problem[] {

@@ -18,6 +18,7 @@ import {
   Time,
   Toolbar,
 } from '../../ui';
+import { NamespaceFilter } from '../policies/NamespaceFilter';
 import { nameOf } from '../policies/policy';
 import { ServiceDialog } from '../policies/ServiceDialog';
 import { RolloutBadge } from './state';
@@ -56,6 +57,7 @@ export function RolloutList() {
     >
       <Toolbar>
         <SearchField label="Search rollouts" value={search} onChange={setSearch} />
+        <NamespaceFilter />
         <Segmented label="State" options={FILTERS} value={active ? 'active' : 'all'} onChange={setShow} />
       </Toolbar>
       <Loaded query={page}>

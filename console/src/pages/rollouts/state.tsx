@@ -11,7 +11,6 @@ export const TONES: Record<Rollout['state'], Tone> = {
   succeeded: 'ok',
   rolled_back: 'bad',
   aborted: 'neutral',
-  unknown: 'neutral',
 };
 
 export const isActive = ({ state }: Rollout): boolean => state === 'running' || state === 'paused';
