@@ -116,11 +116,14 @@ test('a callback runs in the context of its own call, not of the call that opene
   assert.deepEqual(await Promise.all(lanes.map((lane) => callContext({ lane }, inCallback))), lanes);
 });
 
-test('the server interceptor denies, limits, and releases a cancelled call', async () => {
+test('the server interceptor denies, limits, and counts a cancelled call until its handler responds', async () => {
   const service = name();
   const arrivals = new EventTarget();
   const labels = ({ metadata }) => JSON.parse(metadata.get('x-labels')[0] ?? '{}');
-  const handlers = { get: replying('fine'), report: () => arrivals.dispatchEvent(new Event('call')) };
+  const handlers = {
+    get: replying('fine'),
+    report: (...detail) => arrivals.dispatchEvent(new CustomEvent('call', { detail })),
+  };
   await grpcInstance(service, handlers, { interceptors: [serverInterceptor(client, grpc, service, { labels })] });
   const shop = stub(service);
   await apply(service, { callers: { deny: ['web'] } });
@@ -137,9 +140,11 @@ test('the server interceptor denies, limits, and releases a cancelled call', asy
 
   const arrived = once(arrivals, 'call');
   const hanging = shop.report('request', (error) => assert.equal(error.code, CANCELLED));
-  await arrived;
-  await assert.rejects(unary(shop), { code: RESOURCE_EXHAUSTED });
+  const [call, reply] = (await arrived)[0].detail;
   hanging.cancel();
+  await once(call, 'cancelled');
+  await assert.rejects(unary(shop), { code: RESOURCE_EXHAUSTED });
+  reply(null, 'too late');
   await until(() => unary(shop).catch(() => false));
 });
 

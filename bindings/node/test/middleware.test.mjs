@@ -6,13 +6,16 @@ import { connect as connectHttp2, createServer as createHttp2Server } from 'node
 import { createServer as createHttpsServer, get } from 'node:https';
 import { connect } from 'node:net';
 import { test } from 'node:test';
+import { setImmediate } from 'node:timers/promises';
 import express from 'express';
 import fastify from 'fastify';
 import { currentLane } from 'quorate';
 import { middleware as expressMiddleware } from 'quorate/express';
 import { middleware as fastifyMiddleware } from 'quorate/fastify';
 import { middleware } from 'quorate/http';
-import { adapters, apply, certificate, client, httpInstance, listen, open, until } from './governance.mjs';
+import { interceptor } from 'quorate/undici';
+import { Agent, request } from 'undici';
+import { adapters, apply, certificate, client, httpInstance, listen, open, register, until } from './governance.mjs';
 import { name } from './server.mjs';
 
 /** For each framework, a server whose handler reads the body and then responds with what `handle` returns. */
@@ -43,9 +46,10 @@ const free = (service) =>
 for (const [framework, make] of Object.entries(frameworks)) {
   const start = async (policy, options, handle = () => 'fine') => {
     const service = name();
-    const port = await listen(await make(service, options, handle));
+    const server = await make(service, options, handle);
+    const port = await listen(server);
     await apply(service, policy);
-    return { service, port, url: `http://127.0.0.1:${port}/api` };
+    return { service, port, server, url: `http://127.0.0.1:${port}/api` };
   };
 
   test(`${framework}: a denied caller gets 403, except on an exempt path`, async () => {
@@ -80,18 +84,23 @@ for (const [framework, make] of Object.entries(frameworks)) {
     socket.destroy();
   });
 
-  test(`${framework}: a request is released when its response ends or its client leaves`, async () => {
+  test(`${framework}: a request is released when its response ends, also after its client has left`, async () => {
     const arrivals = new EventEmitter();
     const handle = () => new Promise((respond) => arrivals.emit('request', respond));
-    const { service, url, port } = await start({ limits: [{ name: 'busy', concurrency: 2 }] }, {}, handle);
+    const { service, url, port, server } = await start({ limits: [{ name: 'busy', concurrency: 2 }] }, {}, handle);
     const waiting = [];
     arrivals.on('request', (respond) => waiting.push(respond));
     // The second of two pipelined requests has no response on the connection yet.
+    const accepted = once(server, 'connection');
     const socket = connect(port, '127.0.0.1');
     socket.write('GET /api HTTP/1.1\r\nhost: shop\r\n\r\n'.repeat(2));
     await until(() => waiting.length === 2);
     assert.equal((await fetch(url)).status, 429);
+    const [connection] = await accepted;
     socket.destroy();
+    await once(connection, 'close');
+    assert.equal(await free(service), false);
+    for (const respond of waiting) respond('too late');
     await until(() => free(service));
     const responses = [fetch(url), fetch(url)];
     await until(() => waiting.length === 4);
@@ -100,6 +109,32 @@ for (const [framework, make] of Object.entries(frameworks)) {
     await until(() => free(service));
     waiting[2]('done');
     for (const response of responses) assert.equal(await (await response).text(), 'done');
+  });
+
+  test(`${framework}: an abandoned request is released after a timeout if its handler never responds`, async () => {
+    const arrivals = new EventEmitter();
+    const handle = () => new Promise(() => arrivals.emit('request'));
+    const policy = { limits: [{ name: 'busy', concurrency: 1 }] };
+    const { service, port } = await start(policy, { abandonedTimeoutMs: '20ms' }, handle);
+    const socket = connect(port, '127.0.0.1');
+    socket.write('GET /api HTTP/1.1\r\nhost: shop\r\n\r\n');
+    await once(arrivals, 'request');
+    socket.destroy();
+    await until(() => free(service));
+  });
+
+  test(`${framework}: a request is released if its client leaves while the body is read`, async () => {
+    const { service, port, server } = await start(
+      { limits: [{ name: 'busy', concurrency: 1 }] },
+      { abandonedTimeoutMs: '1h' },
+    );
+    const socket = connect(port, '127.0.0.1');
+    socket.write('POST /api HTTP/1.1\r\nhost: shop\r\ncontent-type: text/plain\r\ncontent-length: 9\r\n\r\nx');
+    await once(server, 'request');
+    await setImmediate();
+    assert.equal(await free(service), false);
+    socket.destroy();
+    await until(() => free(service));
   });
 
   test(`${framework}: an entry point removes an outsider's lane and name, and sets its own lane`, async () => {
@@ -183,6 +218,25 @@ test('the application does not see a caller header that is not trusted', async (
   };
   assert.equal(await seen({ requestCert: true, ca: web.cert }), 'default/web');
   assert.equal(await seen({}, { trustCallerHeader: false }), 'undefined');
+});
+
+test('undici verifies the name from the request, from the option, or else the service name', async (t) => {
+  const service = name();
+  const own = certificate(`DNS:${service},DNS:${service}.internal,DNS:other`);
+  await register(
+    service,
+    await listen(createHttpsServer(own, ({ socket }, response) => response.end(socket.servername))),
+  );
+  const asked = async (options, init) => {
+    const dispatcher = new Agent({ connect: { ca: own.cert } }).compose(interceptor(client, options));
+    t.after(() => dispatcher.destroy());
+    return (await request(`https://${service}/`, { ...init, dispatcher })).body.text();
+  };
+  const internal = { servername: (host) => `${host}.internal` };
+  assert.equal(await asked(), service);
+  assert.equal(await asked(internal), `${service}.internal`);
+  assert.equal(await asked(internal, { servername: 'other' }), 'other');
+  await assert.rejects(asked({}, { servername: 'wrong' }), { code: 'ERR_TLS_CERT_ALTNAME_INVALID' });
 });
 
 test('a closed client gives 503', async () => {

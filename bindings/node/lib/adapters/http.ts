@@ -21,6 +21,9 @@ export interface HttpOptions extends AdapterOptions {
   isService?: ((host: string) => boolean) | undefined;
 }
 
+/** The names of {@link HttpOptions}. */
+export const HTTP_OPTIONS = ['retries', 'labels', 'isService'] as const;
+
 /** What an answer, or the lack of one, says of the instance. */
 export type Verdict = native.HttpOutcome;
 
@@ -40,7 +43,7 @@ export class Rules {
   readonly #isService: (host: string) => boolean;
 
   constructor(client: Client, options: HttpOptions | undefined) {
-    const { isService: chosen = isService, ...shared } = known(options, ['retries', 'labels', 'isService']);
+    const { isService: chosen = isService, ...shared } = known(options, HTTP_OPTIONS);
     checkRetries(shared.retries);
     this.#client = client;
     this.#options = shared;

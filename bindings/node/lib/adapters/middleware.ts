@@ -4,10 +4,9 @@ import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Http2ServerRequest, Http2ServerResponse } from 'node:http2';
 import type { Socket } from 'node:net';
 import type { TLSSocket } from 'node:tls';
-import type { Admission } from '../admission.js';
 import type { Client } from '../client.js';
 import type { ResourceExhaustedError } from '../errors.js';
-import { callerOf, type Incoming, type MiddlewareOptions, provider } from './provider.js';
+import { type Admitted, callerOf, type Incoming, type MiddlewareOptions, provider } from './provider.js';
 
 export type { MiddlewareOptions } from './provider.js';
 
@@ -19,7 +18,7 @@ const STATUSES: Record<string, number> = { permission_denied: 403, resource_exha
 
 /**
  * Admits each request by the policy of `service`, or responds with 403 or 429. The request counts against
- * concurrency limits until its response ends or its client disconnects. `next` runs in the request's
+ * concurrency limits until its response ends, also if its client has disconnected. `next` runs in the request's
  * context, so the adapters pass its baggage and trace on.
  *
  *     app.use(middleware(client, 'shop'));
@@ -51,10 +50,11 @@ export function receiver<Request>(
   return (request, raw, response, next, reject) => {
     const { socket } = raw;
     admit(request, incoming(raw)).then(
-      ({ admission, scope }) => {
+      (admitted) => {
+        const { admission, scope } = admitted;
         // Nobody is left to respond to, and the request would not count against a limit.
         if (socket.destroyed) return admission?.release();
-        if (admission !== null) releaseAtEnd(admission, socket, response);
+        if (admission !== null) releaseAtEnd(admitted, raw, response);
         // The connection emits a body's events, outside the request's context.
         raw.emit = scope.bind(raw.emit);
         scope.runInAsyncScope(next);
@@ -95,25 +95,42 @@ function peerOf(socket: TLSSocket): string | null | undefined {
   return peers.get(socket);
 }
 
-/** The admitted requests of each connection. */
-const inFlight = new WeakMap<Socket, Set<Admission>>();
+/** For each connection, what ends its admitted requests. */
+const inFlight = new WeakMap<Socket, Set<() => void>>();
 
 /** A pipelined response that waits for its turn gets no event when the connection closes, so both are watched. */
-function releaseAtEnd(admission: Admission, socket: Socket, response: RawResponse): void {
+function releaseAtEnd(admitted: Admitted, request: RawRequest, response: RawResponse): void {
   if (response.writableEnded) {
-    admission.release();
+    admitted.admission?.release();
     return;
   }
-  const admissions = inFlight.get(socket) ?? new Set();
+  const { socket } = request;
+  const pending = inFlight.get(socket) ?? new Set();
   if (!inFlight.has(socket)) {
-    inFlight.set(socket, admissions);
+    inFlight.set(socket, pending);
     socket.once('close', () => {
-      for (const pending of admissions) pending.release();
+      for (const close of pending) close();
     });
   }
-  admissions.add(admission);
-  response.once('close', () => {
-    admissions.delete(admission);
-    admission.release();
-  });
+  const close = (): void => {
+    if (!pending.delete(close)) return;
+    // The end of the connection also ends a handler that streams the response or waits for the request's body.
+    const isReading = request.readableFlowing !== null && !request.complete;
+    if (response.headersSent || response.writableEnded || isReading) admitted.admission?.release();
+    else whenEnded(response, admitted.abandon());
+  };
+  pending.add(close);
+  response.once('close', close);
+}
+
+/** A response without a connection emits no event when the handler ends it. */
+function whenEnded(response: RawResponse, ended: () => void): void {
+  for (const name of ['end', 'destroy'] as const) {
+    const method = response[name];
+    const replacement = (...args: unknown[]): unknown => {
+      ended();
+      return Reflect.apply(method, response, args);
+    };
+    Object.assign(response, { [name]: replacement });
+  }
 }

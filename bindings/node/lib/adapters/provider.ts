@@ -7,7 +7,7 @@ import type { Client } from '../client.js';
 import { mergeBaggage, requestContext, withLane } from '../context.js';
 import { InvalidArgumentError } from '../errors.js';
 import { native } from '../native.js';
-import { known } from '../options.js';
+import { type Duration, known } from '../options.js';
 import { CALLER_HEADER } from './attempts.js';
 
 /** The options of provider middleware. `Request` is the framework's type. */
@@ -22,9 +22,14 @@ export interface MiddlewareOptions<Request> {
   exempt?: readonly string[] | undefined;
   /** With `false`, only a verified client certificate names the caller; `true` by default. */
   trustCallerHeader?: boolean | undefined;
+  /** How long a request whose client has left still counts, if its handler never responds; 30 s by default. */
+  abandonedTimeoutMs?: Duration | undefined;
 }
 
-const OPTIONS = ['labels', 'entry', 'lane', 'exempt', 'trustCallerHeader'] as const;
+const OPTIONS = ['labels', 'entry', 'lane', 'exempt', 'trustCallerHeader', 'abandonedTimeoutMs'] as const;
+const ABANDONED_TIMEOUT_MS = 30_000;
+/** The longest delay that `setTimeout` accepts. */
+const MAX_TIMEOUT_MS = 2 ** 31 - 1;
 
 /** An incoming request in any framework. */
 export interface Incoming {
@@ -43,6 +48,8 @@ export interface Admitted {
   admission: Admission | null;
   /** Runs code in the request's context, which outgoing calls inherit. */
   scope: AsyncResource;
+  /** The client has left while the handler runs. Returns a function that releases the request; a timeout also does. */
+  abandon(): () => void;
 }
 
 /** The service that a verified certificate names. */
@@ -56,7 +63,17 @@ export function provider<Request>(
   service: string,
   options: MiddlewareOptions<Request> | undefined,
 ): (request: Request, incoming: Incoming) => Promise<Admitted> {
-  const { labels, entry, lane, exempt = [], trustCallerHeader } = known(options, OPTIONS);
+  const {
+    labels,
+    entry,
+    lane,
+    exempt = [],
+    trustCallerHeader,
+    abandonedTimeoutMs = ABANDONED_TIMEOUT_MS,
+  } = known(options, OPTIONS);
+  if (!(abandonedTimeoutMs >= 0 && abandonedTimeoutMs <= MAX_TIMEOUT_MS)) {
+    throw new InvalidArgumentError(`abandonedTimeoutMs must be from 0 to ${MAX_TIMEOUT_MS}, got ${abandonedTimeoutMs}`);
+  }
   // A string also has `includes`, which would exempt all its prefixes.
   if (!Array.isArray(exempt)) throw new InvalidArgumentError("exempt must be an array, such as ['/healthz']");
   // Checks the name, and subscribes to the policy before the first request.
@@ -76,8 +93,19 @@ export function provider<Request>(
     incoming.setHeader(CALLER_HEADER, caller ?? '');
     const headers = { baggage, traceparent: incoming.header('traceparent'), tracestate: incoming.header('tracestate') };
     const scope = requestContext(headers, () => new AsyncResource('QuorateRequest'));
-    if (exempt.includes(path?.split('?')[0])) return Promise.resolve({ admission: null, scope });
+    const admitted = (admission: Admission | null): Admitted => ({
+      admission,
+      scope,
+      abandon() {
+        const timer = setTimeout(() => admission?.release(), abandonedTimeoutMs).unref();
+        return () => {
+          clearTimeout(timer);
+          admission?.release();
+        };
+      },
+    });
+    if (exempt.includes(path?.split('?')[0])) return Promise.resolve(admitted(null));
     const call = { caller, method, path, labels: labelTexts(labels?.(request)) };
-    return client.admit(service, call).then((admission) => ({ admission, scope }));
+    return client.admit(service, call).then(admitted);
   };
 }

@@ -2,18 +2,26 @@
 
 import type { Dispatcher } from 'undici';
 import type { Client } from '../client.js';
+import { InvalidArgumentError } from '../errors.js';
+import { known } from '../options.js';
 import { outcomeOf, outcomeOfAbort } from '../pick.js';
 import type { Pick } from '../pick.js';
 import type { Outcome } from '../../native/index.js';
 import { hostAndPort } from './attempts.js';
 import type { Attempt } from './attempts.js';
 import { withHeaders } from './headers.js';
-import { endWithError, endWithStatus, Rules, verdict } from './http.js';
+import { endWithError, endWithStatus, HTTP_OPTIONS, Rules, verdict } from './http.js';
 import type { HttpAttempts, HttpOptions, Verdict } from './http.js';
 import { Timeouts } from './timeouts.js';
 
 export type { OutgoingRequest } from './attempts.js';
 export type { HttpOptions } from './http.js';
+
+/** The interceptor's options. */
+export interface InterceptorOptions extends HttpOptions {
+  /** The name that TLS asks for and verifies, given the service's name. A request's own `servername` goes first. */
+  servername?: ((service: string) => string) | undefined;
+}
 
 type Entry = [string, string | string[] | undefined];
 type RequestHeaders = string[] | Record<string, Entry[1]>;
@@ -30,10 +38,14 @@ type Headers = Parameters<NonNullable<Dispatcher.DispatchHandler['onResponseStar
  * its timeouts and retries take precedence.
  *
  * An origin with a port, or whose host is `localhost`, an IP address or has a dot, is left as it is.
- * The `Host` header, and the name a certificate is checked for, stay the service's.
+ * The `Host` header stays the service's, and so does the name in the certificate, unless `servername` is set.
  */
-export function interceptor(client: Client, options?: HttpOptions): Dispatcher.DispatcherComposeInterceptor {
-  const rules = new Rules(client, options);
+export function interceptor(client: Client, options?: InterceptorOptions): Dispatcher.DispatcherComposeInterceptor {
+  const { servername: nameOf, ...shared } = known(options, [...HTTP_OPTIONS, 'servername']);
+  if (nameOf !== undefined && typeof nameOf !== 'function') {
+    throw new InvalidArgumentError("servername must be a function of the service's name");
+  }
+  const rules = new Rules(client, shared);
   return (dispatch) => (request, handler) => {
     const origin = request.origin === undefined ? null : new URL(request.origin);
     if (!origin || !rules.namesService(origin) || request.method === 'CONNECT') return dispatch(request, handler);
@@ -42,7 +54,9 @@ export function interceptor(client: Client, options?: HttpOptions): Dispatcher.D
       headers.flatMap(([key, value]) => (key.toLowerCase() === name ? (value ?? []) : [])).join(',') || undefined;
     const outgoing = { method: request.method.toUpperCase(), path: request.path, header };
     const attempts = rules.attempts(origin, outgoing, isRepeatable(request.body));
-    begin({ dispatch, request, headers, handler, origin, attempts });
+    // A certificate is the service's, not the instance's.
+    const servername = (request as { servername?: string }).servername || (nameOf?.(origin.hostname) ?? origin.hostname);
+    begin({ dispatch, request, headers, handler, origin, servername, attempts });
     return true;
   };
 }
@@ -54,6 +68,7 @@ interface Call {
   headers: Entry[];
   handler: Dispatcher.DispatchHandler;
   origin: URL;
+  servername: string;
   attempts: HttpAttempts;
 }
 
@@ -107,15 +122,14 @@ class Exchange implements Dispatcher.DispatchHandler {
   }
 
   send(): void {
-    const { dispatch, request, origin } = this.#call;
+    const { dispatch, request, origin, servername } = this.#call;
     const { host, port } = hostAndPort(this.#pick.address);
     const address = host.includes(':') ? `[${host}]` : host;
     const directed = {
       ...request,
       origin: `${origin.protocol}//${address}:${port}`,
       headers: this.#headers,
-      // A certificate is the service's, not the instance's.
-      servername: origin.hostname,
+      servername,
     };
     try {
       this.#attempt.run(() => dispatch(directed, this));

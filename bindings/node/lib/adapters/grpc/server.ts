@@ -30,10 +30,19 @@ export function serverInterceptor(
     permission_denied: grpc.status.PERMISSION_DENIED,
     resource_exhausted: grpc.status.RESOURCE_EXHAUSTED,
   };
-  return ({ path }, call) => {
+  return ({ path, responseStream }, call) => {
     let admitted: Admitted | undefined;
     let ended = false;
+    let hasRequest = false;
+    let hasResponded = false;
+    let release: (() => void) | undefined;
     const inScope = (work: () => void): void => admitted?.scope.runInAsyncScope(work);
+
+    const respond = <T>(response: T, next: (response: T) => void): void => {
+      hasResponded = true;
+      release?.();
+      next(response);
+    };
 
     const reject = ({ code, message, retryAfterMs }: ResourceExhaustedError): void => {
       const metadata = new grpc.Metadata();
@@ -64,15 +73,22 @@ export function serverInterceptor(
     };
 
     return new grpc.ServerInterceptingCall(call, {
+      sendMessage: respond,
+      sendStatus: respond,
       start: (listen) =>
         listen({
           onReceiveMetadata,
           onReceiveMessage: (message, next) => inScope(() => next(message)),
-          onReceiveHalfClose: inScope,
+          onReceiveHalfClose(next) {
+            hasRequest = true;
+            inScope(next);
+          },
           // grpc-js calls this at the end of every call, not only of a cancelled one.
           onCancel() {
             ended = true;
-            admitted?.admission?.release();
+            // Cancelling ends a handler that streams, but not one that works on its only response.
+            if (hasRequest && !hasResponded && !responseStream) release = admitted?.abandon();
+            else admitted?.admission?.release();
           },
         }),
     });
