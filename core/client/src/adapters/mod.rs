@@ -17,7 +17,8 @@
 //!
 //! If the service has a traffic policy, its routes see each request's method and path, and the baggage
 //! and labels of its [`CallContext`]. The policy's timeouts, `attempts` and `retry_on` apply: see
-//! [`CallRules`](crate::CallRules). Each request carries the client's name in `quorate-caller`.
+//! [`CallRules`](crate::CallRules). Each request carries the client's name in `quorate-caller`, unless
+//! it is sent by a [`reqwest::Caller::new`].
 
 mod attempts;
 mod context;

@@ -7,13 +7,13 @@ use http::{Request, Response};
 use http_body_util::Full;
 use hyper::body::Body;
 use quorate::adapters::CallContext;
-use quorate::adapters::tower::AdmitLayer;
+use quorate::adapters::tower::{AdmitLayer, CallerSource};
 use tower::{Layer, ServiceExt, service_fn};
 
 use crate::policies::Governed;
 use crate::server::soon;
 
-/// Sends a request through the layer to a handler that returns its context's baggage in a header.
+/// Sends a request through the layer to a handler that returns its context's baggage and its caller in headers.
 async fn send(layer: &AdmitLayer, headers: &[(&str, &str)]) -> Response<impl Body + use<>> {
     let handler = service_fn(|request: Request<()>| async move {
         let context = CallContext::current();
@@ -21,7 +21,10 @@ async fn send(layer: &AdmitLayer, headers: &[(&str, &str)]) -> Response<impl Bod
             request.extensions().get::<CallContext>().unwrap().baggage(),
             context.baggage()
         );
-        let response = Response::builder().header("baggage", context.baggage());
+        let mut response = Response::builder().header("baggage", context.baggage());
+        for caller in request.headers().get_all("quorate-caller") {
+            response = response.header("caller", caller);
+        }
         Ok::<_, Infallible>(response.body(Full::new(Bytes::from("ok"))).unwrap())
     });
     let request = headers
@@ -34,13 +37,17 @@ async fn send(layer: &AdmitLayer, headers: &[(&str, &str)]) -> Response<impl Bod
         .unwrap()
 }
 
+fn layer_of(web: &Governed, callers: CallerSource) -> AdmitLayer {
+    AdmitLayer::new(web.provider.clone(), "web", callers)
+}
+
 const SHOP: (&str, &str) = ("quorate-caller", "default/shop");
 const GRPC: (&str, &str) = ("content-type", "application/grpc+proto");
 
 #[tokio::test(flavor = "multi_thread")]
 async fn caller_lists_use_the_certificate_instead_of_the_header() {
     let web = Governed::start(r#""callers": {"allow": ["shop"], "mode": "enforce"}"#).await;
-    let layer = AdmitLayer::new(web.provider.clone(), "web");
+    let layer = layer_of(&web, CallerSource::unverified_header());
     assert_eq!(send(&layer, &[SHOP]).await.status(), 200);
     assert_eq!(
         send(&layer, &[("quorate-caller", "crawler")])
@@ -53,12 +60,10 @@ async fn caller_lists_use_the_certificate_instead_of_the_header() {
         send(&layer.clone().entry(|_| None), &[SHOP]).await.status(),
         403
     );
-    assert_eq!(
-        send(&layer.clone().certificate(|_| None), &[SHOP])
-            .await
-            .status(),
-        403
-    );
+    let anonymous = layer_of(&web, CallerSource::certificate(|_| None));
+    assert_eq!(send(&anonymous, &[SHOP]).await.status(), 403);
+    let exempt = send(&anonymous.exempt(["/items"]), &[SHOP]).await;
+    assert_eq!(exempt.headers().get("caller"), None);
 
     assert_eq!(
         send(&layer.clone().exempt(["/items"]), &[]).await.status(),
@@ -73,19 +78,16 @@ async fn caller_lists_use_the_certificate_instead_of_the_header() {
     parameters.subject_alt_names.push(rcgen::SanType::URI(uri));
     let certificate = parameters.self_signed(&rcgen::KeyPair::generate().unwrap());
     let der = certificate.unwrap().der().to_vec();
-    let verified = layer.certificate(move |_| Some(der.clone()));
-    assert_eq!(
-        send(&verified, &[("quorate-caller", "crawler")])
-            .await
-            .status(),
-        200
-    );
+    let verified = layer_of(&web, CallerSource::certificate(move |_| Some(der.clone())));
+    let response = send(&verified, &[("quorate-caller", "crawler")]).await;
+    assert_eq!(response.status(), 200);
+    assert_eq!(response.headers()["caller"], "default/shop");
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn limits_say_when_to_retry_and_count_a_response_until_its_body_is_dropped() {
     let mut web = Governed::start(r#""limits": [{"name": "busy", "concurrency": 1}]"#).await;
-    let layer = AdmitLayer::new(web.provider.clone(), "web");
+    let layer = layer_of(&web, CallerSource::unverified_header());
     let streaming = send(&layer, &[]).await.into_body();
     assert_eq!(streaming.size_hint().exact(), Some(2));
     assert_eq!(send(&layer, &[]).await.status(), 429);
@@ -116,7 +118,7 @@ async fn limits_say_when_to_retry_and_count_a_response_until_its_body_is_dropped
 #[tokio::test(flavor = "multi_thread")]
 async fn the_handler_gets_the_baggage_and_an_entry_point_decides_the_lane() {
     let web = Governed::start(r#""lanes": {"label": "lane"}"#).await;
-    let layer = AdmitLayer::new(web.provider.clone(), "web");
+    let layer = layer_of(&web, CallerSource::unverified_header());
     let baggage = [("baggage", "a=1"), ("baggage", "lane=red")];
     for (layer, expected) in [
         (layer.clone(), "lane=red,a=1"),

@@ -93,9 +93,10 @@ impl Governed {
 
     /// Sends a request with reqwest, and returns the status and the address of the provider.
     pub(crate) async fn send(&self, method: &str, path: &str) -> Result<(u16, String), CallError> {
-        let http = reqwest::Client::builder().no_proxy().build().unwrap();
-        let request = http.request(method.parse().unwrap(), format!("http://web{path}"));
-        let caller = Caller::new(self.caller.clone(), http);
+        let http = reqwest::Client::builder().no_proxy();
+        let caller = Caller::from_builder(self.caller.clone(), http)?;
+        let url = format!("http://web{path}");
+        let request = caller.http().request(method.parse().unwrap(), url);
         let response = soon(Box::pin(caller.send(request.build()?))).await?;
         Ok((response.status().as_u16(), response.text().await?))
     }

@@ -5,7 +5,10 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
+use axum::extract::Request;
 use axum::http::StatusCode;
+use axum::response::IntoResponse;
+use quorate::adapters::CallContext;
 use quorate::adapters::reqwest::{CallError, Caller, Resolver};
 use quorate::{ErrorCode, Instance, Registration};
 use tokio::net::{TcpListener, TcpSocket};
@@ -138,6 +141,61 @@ async fn a_post_that_was_redirected_to_a_dead_address_runs_once() {
         assert!(matches!(result, Err(CallError::Http(error)) if error.is_connect()));
         assert_eq!(hits.swap(0, Ordering::SeqCst), 1, "{status}");
     }
+}
+
+/// Starts a server that redirects `/STATUS?LOCATION`, and describes any other request.
+async fn redirector() -> String {
+    let handle = |request: Request| async move {
+        let (head, body) = request.into_parts();
+        let body = axum::body::to_bytes(body, 100).await.unwrap();
+        if let Ok(status) = head.uri.path()[1..].parse::<StatusCode>() {
+            let location = head.uri.query().unwrap_or_default().to_owned();
+            return (status, [("location", location)]).into_response();
+        }
+        let headers = ["quorate-caller", "baggage", "authorization"].map(|name| {
+            head.headers
+                .get(name)
+                .map_or("-", |value| value.to_str().unwrap())
+        });
+        format!("{} {} {}", head.method, body.len(), headers.join(" ")).into_response()
+    };
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let address = listener.local_addr().unwrap().to_string();
+    tokio::spawn(axum::serve(listener, axum::Router::new().fallback(handle)).into_future());
+    address
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn added_headers_do_not_follow_a_redirect_to_another_origin() {
+    let server = Server::start().await;
+    let client = server.client();
+    let (web, other) = (redirector().await, redirector().await);
+    let registration = client.register(Registration::new("web", web.as_str()));
+    let _web = soon(registration).await.unwrap();
+    let send = async |caller: &Caller, path: &str| {
+        let request = caller.http().post(format!("http://web{path}")).body("x");
+        let request = request.header("baggage", "a=1").bearer_auth("t");
+        let send = Box::pin(caller.send(request.build().unwrap()));
+        let context = CallContext::current().with_lane(Some("blue"));
+        soon(context.scope(send)).await.unwrap()
+    };
+    let caller = Caller::from_builder(client.clone(), http()).unwrap();
+    let direct = send(&caller, "/").await.text().await.unwrap();
+    assert!(direct.starts_with("POST 1 default/web ") && direct.contains("lane=blue"));
+    let back = format!("/302?http://{other}/307?http://{web}/");
+    for (path, expected) in [
+        ("/308?/", direct.as_str()),
+        (&format!("/307?http://{other}/"), "POST 1 - a=1 -"),
+        (&format!("/303?http://{other}/"), "GET 0 - a=1 -"),
+        (&back, "GET 0 - a=1 -"),
+    ] {
+        assert_eq!(send(&caller, path).await.text().await.unwrap(), expected);
+    }
+    assert_eq!(send(&caller.max_redirects(1), &back).await.status(), 307);
+
+    let plain = Caller::new(client, http().build().unwrap());
+    let response = send(&plain, &format!("/307?http://{other}/")).await;
+    assert_eq!(response.text().await.unwrap(), "POST 1 - a=1 -");
 }
 
 #[tokio::test(flavor = "multi_thread")]

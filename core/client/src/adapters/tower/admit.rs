@@ -23,6 +23,43 @@ use crate::{Admission, Client, ErrorCode, Refusal, caller_of_certificate_der};
 
 type Reader<T> = Option<Arc<dyn Fn(&Parts) -> T + Send + Sync>>;
 
+/// Where an [`AdmitLayer`] finds the caller's name. A layer cannot see the connection, so the program has to choose.
+#[derive(Clone)]
+pub struct CallerSource(Reader<Option<Vec<u8>>>);
+
+impl CallerSource {
+    /// The peer's verified certificate, which `der` returns: for servers with mutual TLS. With tonic, it is in the
+    /// extension `TlsConnectInfo`. A request without one has no caller, whatever its headers.
+    pub fn certificate(der: impl Fn(&Parts) -> Option<Vec<u8>> + Send + Sync + 'static) -> Self {
+        Self(Some(Arc::new(der)))
+    }
+
+    /// The `quorate-caller` header. Anybody can set it, so caller lists only guard against mistakes.
+    #[must_use]
+    pub fn unverified_header() -> Self {
+        Self(None)
+    }
+
+    fn caller(&self, head: &Parts) -> String {
+        match &self.0 {
+            Some(der) => der(head)
+                .and_then(|der| caller_of_certificate_der(&der))
+                .unwrap_or_default(),
+            None => joined(&head.headers, CALLER_HEADER),
+        }
+    }
+}
+
+impl fmt::Debug for CallerSource {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(
+            self.0
+                .as_ref()
+                .map_or("UnverifiedHeader", |_| "Certificate"),
+        )
+    }
+}
+
 /// Calls [`Client::admit`] for each request of an HTTP or gRPC server, and runs the inner service in the request's
 /// [`CallContext`], which is also in the request's extensions.
 ///
@@ -37,8 +74,9 @@ type Reader<T> = Option<Arc<dyn Fn(&Parts) -> T + Send + Sync>>;
 /// ```no_run
 /// # fn example(client: quorate::Client) {
 /// use axum::{Router, routing::get};
-/// use quorate::adapters::tower::AdmitLayer;
-/// let app: Router = Router::new().route("/items", get("")).layer(AdmitLayer::new(client, "shop"));
+/// use quorate::adapters::tower::{AdmitLayer, CallerSource};
+/// let admit = AdmitLayer::new(client, "shop", CallerSource::unverified_header());
+/// let app: Router = Router::new().route("/items", get("")).layer(admit);
 /// # }
 /// ```
 #[derive(Clone)]
@@ -48,20 +86,20 @@ pub struct AdmitLayer {
     service: Arc<str>,
     exempt: Vec<String>,
     labels: Reader<Vec<(String, String)>>,
-    certificate: Reader<Option<Vec<u8>>>,
+    callers: CallerSource,
     entry: Reader<Option<String>>,
 }
 
 impl AdmitLayer {
-    /// Applies the policy of `service`. The caller is the one in the `quorate-caller` header, which anybody can set.
-    /// A layer cannot see the connection, so **under mutual TLS, also call [`certificate`](Self::certificate)**.
-    pub fn new(client: Client, service: &str) -> Self {
+    /// Applies the policy of `service`. The inner service finds the name from `callers` in the request's
+    /// `quorate-caller` header, and no other.
+    pub fn new(client: Client, service: &str, callers: CallerSource) -> Self {
         Self {
             client,
             service: service.into(),
             exempt: Vec::new(),
             labels: None,
-            certificate: None,
+            callers,
             entry: None,
         }
     }
@@ -81,16 +119,6 @@ impl AdmitLayer {
         self
     }
 
-    /// Takes the caller from the peer's verified certificate, in DER, and never from the header. With tonic, the
-    /// certificate is in the extension `TlsConnectInfo`. A request without one has no caller.
-    pub fn certificate(
-        mut self,
-        der: impl Fn(&Parts) -> Option<Vec<u8>> + Send + Sync + 'static,
-    ) -> Self {
-        self.certificate = Some(Arc::new(der));
-        self
-    }
-
     /// For requests from outsiders: removes their caller header and their lane, and sets the lane that `lane` returns.
     pub fn entry(
         mut self,
@@ -107,16 +135,12 @@ impl AdmitLayer {
             replace(&mut head.headers, baggage::HEADER, context.baggage());
             head.headers.remove(CALLER_HEADER);
         }
+        let caller = self.callers.caller(head);
+        replace(&mut head.headers, CALLER_HEADER, &caller);
         head.extensions.insert(context.clone());
         if self.exempt.iter().any(|path| path == head.uri.path()) {
             return Ok((None, context));
         }
-        let caller = match &self.certificate {
-            Some(der) => der(head)
-                .and_then(|der| caller_of_certificate_der(&der))
-                .unwrap_or_default(),
-            None => joined(&head.headers, CALLER_HEADER),
-        };
         let labels = self
             .labels
             .as_ref()
@@ -136,6 +160,7 @@ impl fmt::Debug for AdmitLayer {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("AdmitLayer")
             .field("service", &self.service)
+            .field("callers", &self.callers)
             .finish_non_exhaustive()
     }
 }

@@ -33,7 +33,7 @@ mod balance;
 mod discovery;
 mod to_instance;
 
-pub use admit::{Admit, AdmitLayer, AdmittedBody};
+pub use admit::{Admit, AdmitLayer, AdmittedBody, CallerSource};
 pub use balance::Balance;
 pub use discovery::Discovery;
 pub use to_instance::ToInstance;

@@ -5,9 +5,9 @@
 //!
 //! ```no_run
 //! # async fn example(client: quorate::Client) -> Result<(), Box<dyn std::error::Error>> {
-//! let http = reqwest::Client::new();
-//! let caller = quorate::adapters::reqwest::Caller::new(client, http.clone());
-//! let request = http.get("http://shop/items").header("accept", "application/json");
+//! use quorate::adapters::reqwest::Caller;
+//! let caller = Caller::from_builder(client, reqwest::Client::builder())?;
+//! let request = caller.http().get("http://shop/items").header("accept", "application/json");
 //! let answer = caller.send(request.build()?).await?;
 //! # Ok(())
 //! # }
@@ -16,16 +16,22 @@
 //! [`Resolver`] is for code that makes its own requests and can only be given a
 //! [`reqwest::Client`]. It knows less: see there.
 
+mod redirects;
+
 use std::fmt;
 use std::net::SocketAddr;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use futures::FutureExt;
+use http::HeaderMap;
+use quorate_policy::{CALLER_HEADER, baggage};
 use quorate_types::{Error, ErrorCode};
 use reqwest::dns::{Addrs, Name, Resolve, Resolving};
 use reqwest::{Request, Response};
 use tokio::time::Instant;
 
+use self::redirects::Sent;
 use super::attempts::{Unanswered, exchange};
 use super::policy::HttpPolicy;
 use crate::Client;
@@ -40,14 +46,16 @@ use crate::discovery::{PickOptions, ServiceHandle};
 /// A request's own timeout covers discovery and all attempts. The timeouts of the
 /// [`reqwest::Client`] apply to each attempt, and only a connect timeout leads to another. A traffic
 /// policy's `timeout` and `try_timeout` replace the client's total timeout, and include the body.
-///
-/// reqwest sends the added headers (`quorate-caller`, `baggage`, `traceparent`) to the target of a
-/// redirect too. If a service redirects to third parties, use [`reqwest::redirect::Policy::none`].
 #[derive(Clone)]
 pub struct Caller {
     client: Client,
     http: reqwest::Client,
+    /// `None` if `http` handles redirects itself.
+    max_redirects: Option<usize>,
 }
+
+/// As reqwest's own limit.
+const MAX_REDIRECTS: usize = 10;
 
 /// Why there is no answer.
 #[derive(Debug, thiserror::Error)]
@@ -62,9 +70,47 @@ pub enum CallError {
 }
 
 impl Caller {
+    /// Finds instances with `client`, and calls them with the HTTP client that `builder` makes.
+    ///
+    /// Requests to services carry the caller's name, the baggage and the trace context. The `Caller` replaces the
+    /// builder's redirect policy and follows redirects itself, so that these headers never reach another origin.
+    ///
+    /// # Errors
+    /// As [`reqwest::ClientBuilder::build`].
+    pub fn from_builder(client: Client, builder: reqwest::ClientBuilder) -> reqwest::Result<Self> {
+        Ok(Self {
+            client,
+            http: builder
+                .redirect(reqwest::redirect::Policy::none())
+                .build()?,
+            max_redirects: Some(MAX_REDIRECTS),
+        })
+    }
+
     /// Finds instances with `client`, and calls them with `http`.
+    ///
+    /// `http` would send any header on to the target of a redirect, so **this `Caller` adds none**: providers see an
+    /// unnamed caller, and no lane or trace. Prefer [`from_builder`](Self::from_builder).
     pub fn new(client: Client, http: reqwest::Client) -> Self {
-        Self { client, http }
+        Self {
+            client,
+            http,
+            max_redirects: None,
+        }
+    }
+
+    /// The most redirects that a `Caller` from [`from_builder`](Self::from_builder) follows; 10 by default. The next
+    /// one is returned as the response.
+    #[must_use]
+    pub fn max_redirects(mut self, limit: usize) -> Self {
+        self.max_redirects = self.max_redirects.and(Some(limit));
+        self
+    }
+
+    /// The HTTP client, for building requests.
+    #[must_use]
+    pub fn http(&self) -> &reqwest::Client {
+        &self.http
     }
 
     /// Sends a request; the first to a service waits until something is known of it.
@@ -77,13 +123,36 @@ impl Caller {
     /// `Closed`; [`CallError::Http`] as [`reqwest::Client::execute`].
     pub async fn send(&self, request: Request) -> Result<Response, CallError> {
         let url = request.url();
-        let name = match (url.host_str(), url.port()) {
-            (Some(host), None) => host.to_owned(),
-            _ => return Ok(self.http.execute(request).await?),
+        let name = url.host_str().filter(|_| url.port().is_none());
+        let (name, mut own) = (name.map(str::to_owned), request.headers().clone());
+        let mut sent = None;
+        let mut execute = |mut request: Request| {
+            sent = self.max_redirects.and_then(|_| Sent::of(&mut request));
+            self.http.execute(request)
         };
+        let response = match name {
+            None => execute(request).await?,
+            Some(name) => {
+                own.remove(CALLER_HEADER);
+                self.send_to(&name, request, &own, execute).await?
+            }
+        };
+        Ok(match sent.zip(self.max_redirects) {
+            Some((sent, limit)) => sent.follow(&self.http, response, &own, limit).await?,
+            None => response,
+        })
+    }
+
+    /// Sends a request to instances of a service. `own` are the headers that the program set.
+    async fn send_to<F: Future<Output = reqwest::Result<Response>>>(
+        &self,
+        name: &str,
+        request: Request,
+        own: &HeaderMap,
+        mut execute: impl FnMut(Request) -> F,
+    ) -> Result<Response, CallError> {
         let (began, timeout) = (Instant::now(), request.timeout().copied());
-        let service = service_of(&self.client, &name, timeout).await?;
-        let http = &self.http;
+        let service = service_of(&self.client, name, timeout).await?;
         let answer = exchange(
             &service,
             &HttpPolicy,
@@ -93,7 +162,10 @@ impl Caller {
                 redirect(&mut request, attempt.pick.address());
                 let left = timeout.map(|all| all.saturating_sub(began.elapsed()));
                 *request.timeout_mut() = left.into_iter().chain(attempt.limit).min();
-                http.execute(request)
+                if self.max_redirects.is_none() {
+                    remove_added(request.headers_mut(), own);
+                }
+                execute(request)
             },
             |error: &reqwest::Error| error,
             |error: &reqwest::Error| error.is_timeout() && !error.is_connect(),
@@ -103,6 +175,17 @@ impl Caller {
             Unanswered::Failed(error) => CallError::Http(error),
         })
     }
+}
+
+/// Leaves only the headers that the program set.
+fn remove_added(headers: &mut HeaderMap, own: &HeaderMap) {
+    static HAS_WARNED: AtomicBool = AtomicBool::new(false);
+    if headers.get(baggage::HEADER) != own.get(baggage::HEADER)
+        && !HAS_WARNED.swap(true, Ordering::Relaxed)
+    {
+        tracing::warn!("Caller::new does not pass on baggage and lanes; use Caller::from_builder");
+    }
+    headers.clone_from(own);
 }
 
 /// The service that a URL's host names.
