@@ -49,10 +49,17 @@ pub(crate) fn fit(services: &mut Vec<v1::ServiceTraffic>, random: &mut fastrand:
     for traffic in services.iter_mut() {
         room.keep(&mut traffic.admissions, name_bytes, random);
     }
+    for traffic in services.iter_mut().filter(|one| one.admitted > 0) {
+        let mut count = vec![traffic.admitted];
+        room.keep(&mut count, name_bytes, random);
+        traffic.admitted = count.pop().unwrap_or(0);
+    }
     for traffic in services.iter_mut() {
         room.keep(&mut traffic.instances, name_bytes, random);
     }
-    services.retain(|one| one.edges.len() + one.admissions.len() + one.instances.len() > 0);
+    services.retain(|one| {
+        one.edges.len() + one.admissions.len() + one.instances.len() > 0 || one.admitted > 0
+    });
 }
 
 struct Room {

@@ -11,6 +11,7 @@ mod tests;
 
 use std::mem;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use antidote::Mutex;
 use arc_swap::ArcSwap;
@@ -27,6 +28,7 @@ use crate::model::{Callers, Policy};
 pub struct Admitter {
     rules: ArcSwap<Rules>,
     state: Mutex<State>,
+    admitted: AtomicU64,
 }
 
 #[derive(Debug, Default)]
@@ -86,6 +88,9 @@ impl Admitter {
         let is_permitted = rules.callers.permits(caller);
         let mut permit = Permit::default();
         if is_permitted && !rules.has_limits {
+            if rules.callers.allow.is_some() || !rules.callers.deny.is_empty() {
+                self.admitted.fetch_add(1, Ordering::Relaxed);
+            }
             return Ok(permit);
         }
         let mut state = self.state.lock();
@@ -99,6 +104,7 @@ impl Admitter {
             permit.audited = true;
         }
         state.take(call, now, &mut permit)?;
+        self.admitted.fetch_add(1, Ordering::Relaxed);
         Ok(permit)
     }
 
@@ -121,6 +127,11 @@ impl Admitter {
         {
             limiter.share = share.clamp(0.0, 1.0);
         }
+    }
+
+    /// The calls that were let in since the last time, while the policy had caller lists or limits.
+    pub fn take_admitted(&self) -> u64 {
+        self.admitted.swap(0, Ordering::Relaxed)
     }
 
     /// The refused and audited calls since the last time.

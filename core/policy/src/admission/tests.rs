@@ -34,6 +34,26 @@ fn refusals(admitter: &Admitter) -> Vec<String> {
 }
 
 #[test]
+fn admitted_calls_are_counted_only_under_caller_lists_or_limits() {
+    for (document, count) in [
+        (json!({}), 0),
+        (json!({"callers": {"deny": ["crawler"]}}), 3),
+        (json!({"callers": {"allow": ["web"]}}), 0),
+        (json!({"callers": {"allow": ["web"], "mode": "audit"}}), 3),
+        (json!({"limits": [{"name": "busy", "concurrency": 2}]}), 2),
+    ] {
+        let admitter = Admitter::default();
+        admitter.set_policy(&policy(&document));
+        admitted(&admitter, 3, 0);
+        assert_eq!(
+            [admitter.take_admitted(), admitter.take_admitted()],
+            [count, 0],
+            "{document}"
+        );
+    }
+}
+
+#[test]
 fn deny_wins_and_an_allow_list_shuts_out_the_rest() {
     let admitter = Admitter::default();
     for (mode, reason) in [("enforce", "Denied"), ("audit", "Audited")] {

@@ -47,8 +47,15 @@ impl Reporter {
         }
         let demand_interval = self.interval.min(MAX_DEMAND_INTERVAL);
         if shared.demand_requested.swap(false, Ordering::Acquire) {
-            // A rate over a shorter time says little.
-            self.next_demand = Some(self.last_demand + demand_interval / 2);
+            self.next_demand = Some(match self.next_demand {
+                // The process has the whole limit until its first demand is answered, so that one is early.
+                None => {
+                    self.last_demand = now;
+                    now + demand_interval / 10
+                }
+                // A rate over a shorter time says little.
+                Some(due) => due.min(self.last_demand + demand_interval / 2),
+            });
         }
         if self.next_report <= now {
             // The phase stays, because servers count a report in the interval in which it arrives.
@@ -93,6 +100,10 @@ impl Reporter {
             });
         }
         for provider in providers.values() {
+            let admitted = provider.admitter.take_admitted();
+            if admitted > 0 {
+                traffic.entry(&provider.key).or_default().admitted = admitted;
+            }
             for refusals in provider.admitter.take_refusals() {
                 let traffic = traffic.entry(&provider.key).or_default();
                 traffic.admissions.push(report::admission(refusals));
