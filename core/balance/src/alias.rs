@@ -20,11 +20,6 @@ impl AliasTable {
     /// A table over members (index, weight); weights must be positive and finite. There must be at least one.
     pub(crate) fn new(members: &[(u32, f64)]) -> Self {
         debug_assert!(!members.is_empty());
-        let total: f64 = members.iter().map(|m| m.1).sum();
-        let mut heights: Vec<f64> = members
-            .iter()
-            .map(|m| m.1 * members.len() as f64 / total)
-            .collect();
         // What no neighbour tops up, by rounding or because it is full, is its own alias.
         let mut columns: Box<[Column]> = members
             .iter()
@@ -33,6 +28,14 @@ impl AliasTable {
                 own: m.0,
                 alias: m.0,
             })
+            .collect();
+        if members.iter().all(|m| m.1 == members[0].1) {
+            return Self { columns };
+        }
+        let total: f64 = members.iter().map(|m| m.1).sum();
+        let mut heights: Vec<f64> = members
+            .iter()
+            .map(|m| m.1 * members.len() as f64 / total)
             .collect();
         let (mut small, mut large): (Vec<usize>, Vec<usize>) =
             (0..members.len()).partition(|&i| heights[i] < 1.0);

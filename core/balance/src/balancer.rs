@@ -34,7 +34,7 @@ pub struct Balancer<P, R = ()> {
     current: ArcSwap<Snapshot<P, R>>,
     tickets: Tickets,
     budget: RetryBudget,
-    /// Whether a gate moved or somebody warms up since the last rebuild looked.
+    /// Whether a gate moved since the last rebuild looked.
     restless: AtomicBool,
     writer: Mutex<Writer>,
 }
@@ -67,7 +67,7 @@ impl<P: Send + Sync, R: Clone> Balancer<P, R> {
     /// A balancer without endpoints that holds a routing table.
     #[must_use]
     pub fn with_routes(config: BalancerConfig, routes: R) -> Self {
-        let layout = Layout::new(config.clone(), Vec::new(), routes, Vec::new());
+        let layout = Layout::routed(config.clone(), Arc::from([]), |_| (routes, Vec::new()));
         let empty = Snapshot::build(layout, Arc::from([]), None, Moment::default());
         Self {
             current: ArcSwap::from_pointee(empty),
@@ -98,13 +98,20 @@ impl<P: Send + Sync, R: Clone> Balancer<P, R> {
         route: impl FnOnce(&[&Endpoint<P>]) -> (R, Vec<Group>),
     ) {
         let mut writer = self.writer();
-        let members = writer.roster.update(endpoints, now);
-        let (routes, groups) = route(&members.iter().map(|m| &*m.endpoint).collect::<Vec<_>>());
-        self.rebuild(
-            &mut writer,
-            Layout::new(config, members, routes, groups),
-            now,
-        );
+        let members = writer.roster.update(endpoints, now).into();
+        self.rebuild(&mut writer, Layout::routed(config, members, route), now);
+    }
+
+    /// As [`update_routed`](Self::update_routed) with the present endpoints, at a fraction of its cost.
+    pub fn reroute(
+        &self,
+        config: BalancerConfig,
+        now: Moment,
+        route: impl FnOnce(&[&Endpoint<P>]) -> (R, Vec<Group>),
+    ) {
+        let mut writer = self.writer();
+        let members = self.current.load().all.members.clone();
+        self.rebuild(&mut writer, Layout::routed(config, members, route), now);
     }
 
     /// Shuts the endpoints that fail for the whole fleet of callers until `until`, in the given order and within
@@ -184,7 +191,9 @@ impl<P: Send + Sync, R: Clone> Balancer<P, R> {
     /// Whether the next [`tick`](Self::tick) may have something to do.
     #[must_use]
     pub fn needs_tick(&self) -> bool {
-        self.restless.load(Ordering::Acquire) || self.sweeps()
+        self.restless.load(Ordering::Acquire)
+            || self.current.load().expires.is_some()
+            || self.sweeps()
     }
 
     /// What time does: to be called every second. Ends ejections, looks for outliers every 10 s, and rebuilds the
@@ -199,7 +208,8 @@ impl<P: Send + Sync, R: Clone> Balancer<P, R> {
             writer.swept = Some(now);
             self.sweep(now);
         }
-        if self.restless.load(Ordering::Acquire) {
+        let has_expired = self.current.load().expires.is_some_and(|at| at <= now);
+        if has_expired || self.restless.load(Ordering::Acquire) {
             self.rebuild(&mut writer, self.current.load().layout(), now);
         }
     }
@@ -235,10 +245,6 @@ impl<P: Send + Sync, R: Clone> Balancer<P, R> {
             .apply(&layout.config.outlier, &layout.members, now);
         let previous = self.current.load_full();
         let next = Snapshot::build(layout, writer.roster.slots(), Some(&previous), now);
-        // A group warms up or has a shut endpoint only if the whole has.
-        if next.all.restless {
-            self.restless.store(true, Ordering::Release);
-        }
         self.current.store(Arc::new(next));
     }
 
@@ -348,7 +354,7 @@ impl<P: Send + Sync, R: Clone> Routed<'_, P, R> {
     }
 
     /// As [`Balancer::pick`], from one pool of this balancer. `None` if the rule allows none of its endpoints.
-    #[inline]
+    #[inline(always)]
     pub fn pick(
         &self,
         pool: &Pool<P>,

@@ -45,30 +45,37 @@ pub(crate) struct Chooser<'a, P> {
 
 impl<P> Chooser<'_, P> {
     /// Picks a member; `None` if there is none, or none that the rule allows.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn choose(&self, rng: &mut Rng) -> Option<Choice> {
-        let (table, hash) = (self.pool.table.as_ref()?, self.ctx.hash);
-        for attempt in 0..DRAWS {
-            let choice = match (table, hash) {
-                (Table::Maglev, _) | (_, Some(_)) => {
-                    self.admit(self.pool.maglev().draw(hash, attempt, rng))
-                }
-                (Table::Random(alias), None) => self.admit(alias.draw(rng)),
-                (Table::Stride(stride), None) => self.admit(stride.draw(&self.pool.sequence)),
-                (Table::P2c(alias), None) => self.better_of_two(alias, rng),
-            };
-            if choice.is_some() {
-                return choice;
-            }
+        let table = self.pool.table.as_ref()?;
+        // Outside the loop, or the compiler prepares all that any later draw could need.
+        self.draw(table, 0, rng)
+            .or_else(|| self.draw_again(table, rng))
+    }
+
+    #[inline(always)]
+    fn draw(&self, table: &Table, attempt: u32, rng: &mut Rng) -> Option<Choice> {
+        let hash = self.ctx.hash;
+        self.admit(match (table, hash) {
+            (Table::Maglev, _) | (_, Some(_)) => self.pool.maglev().draw(hash, attempt, rng),
+            (Table::Random(alias), None) => alias.draw(rng),
+            (Table::Stride(stride), None) => stride.draw(&self.pool.sequence),
+            (Table::P2c(alias), None) => return self.better_of_two(alias, rng),
+        })
+    }
+
+    #[cold]
+    fn draw_again(&self, table: &Table, rng: &mut Rng) -> Option<Choice> {
+        if let Some(choice) = (1..DRAWS).find_map(|attempt| self.draw(table, attempt, rng)) {
+            return Some(choice);
         }
-        match hash {
+        match self.ctx.hash {
             // The last resort sticks, too.
             Some(hash) => self.search(&mut Rng::with_seed(hash)),
             None => self.search(rng),
         }
     }
 
-    #[inline]
     fn excluded(&self, member: &Member<P>) -> bool {
         self.ctx
             .exclude
@@ -76,10 +83,39 @@ impl<P> Chooser<'_, P> {
             .any(|&id| id == &*member.endpoint.id)
     }
 
+    /// Whether the member may be called without a closer look, as nearly all are.
+    #[inline(always)]
+    fn is_clear(&self, member: &Member<P>) -> bool {
+        self.ctx.exclude.is_empty() && member.stats.gate.is_closed()
+    }
+
+    /// Whether the member may be called although it is shut. Panic spreads the load so that the healthy few are not
+    /// overrun; one that reports overload protects itself, so calls to the failed ones would be lost for nothing.
+    fn overrides_gate(&self, member: &Member<P>) -> bool {
+        self.panic && (!self.pool.has_overloaded || member.stats.is_overloaded(self.ctx.now))
+    }
+
+    fn passes(&self, member: &Member<P>) -> bool {
+        member.stats.gate.admission(self.ctx.now) == Admission::Pass || self.overrides_gate(member)
+    }
+
+    #[inline(never)]
+    fn is_candidate(&self, member: &Member<P>) -> bool {
+        self.passes(member) && !self.excluded(member)
+    }
+
     /// The drawn member, if it may be called. One that is due for a probe is claimed.
-    #[inline]
+    #[inline(always)]
     fn admit(&self, drawn: u32) -> Option<Choice> {
         let index = drawn as usize;
+        if self.is_clear(&self.pool.members[index]) {
+            return Some((index, self.reason(index)));
+        }
+        self.examine(index)
+    }
+
+    #[cold]
+    fn examine(&self, index: usize) -> Option<Choice> {
         let member = &self.pool.members[index];
         if self.excluded(member) {
             return None;
@@ -87,7 +123,9 @@ impl<P> Chooser<'_, P> {
         match member.stats.gate.admission(self.ctx.now) {
             Admission::Due if self.claim(member) => Some((index, Why::Probe)),
             Admission::Pass => Some((index, self.reason(index))),
-            Admission::Due | Admission::Refuse => self.panic.then_some((index, Why::Panic)),
+            Admission::Due | Admission::Refuse => {
+                self.overrides_gate(member).then_some((index, Why::Panic))
+            }
         }
     }
 
@@ -111,7 +149,10 @@ impl<P> Chooser<'_, P> {
     fn reason(&self, index: usize) -> Why {
         if self.panic {
             Why::Panic
-        } else if self.pool.shares[index].warmth < 1.0 && self.ctx.hash.is_none() {
+        } else if self.pool.is_warming
+            && self.pool.shares[index].warmth < 1.0
+            && self.ctx.hash.is_none()
+        {
             Why::SlowStart
         } else {
             Why::Normal
@@ -119,7 +160,7 @@ impl<P> Chooser<'_, P> {
     }
 
     /// Two draws, with replacement: when neither is better, the first counts, and the weights hold exactly.
-    #[inline]
+    #[inline(always)]
     fn better_of_two(&self, alias: &AliasTable, rng: &mut Rng) -> Option<Choice> {
         let Some(first) = self.admit(alias.draw(rng)) else {
             return self.admit(alias.draw(rng));
@@ -130,8 +171,7 @@ impl<P> Chooser<'_, P> {
             return Some(first);
         }
         let member = &self.pool.members[second];
-        let open = self.panic || member.stats.gate.admission(self.ctx.now) == Admission::Pass;
-        if !open || self.excluded(member) {
+        if !self.is_clear(member) && !self.is_candidate(member) {
             return Some(first);
         }
         let lean = p2c::lean(
@@ -168,8 +208,7 @@ impl<P> Chooser<'_, P> {
     #[cold]
     fn search(&self, rng: &mut Rng) -> Option<Choice> {
         let admission = |member: &Member<P>| member.stats.gate.admission(self.ctx.now);
-        let passes = |member: &Member<P>| self.panic || admission(member) == Admission::Pass;
-        if let Some(index) = self.lottery(rng, |m| passes(m) && !self.excluded(m)) {
+        if let Some(index) = self.lottery(rng, |m| self.is_candidate(m)) {
             return Some((index, self.reason(index)));
         }
         if let Some(index) =
@@ -178,7 +217,7 @@ impl<P> Chooser<'_, P> {
         {
             return Some((index, Why::Probe));
         }
-        if let Some(index) = self.lottery(rng, passes) {
+        if let Some(index) = self.lottery(rng, |m| self.passes(m)) {
             return Some((index, Why::ExcludedFallback));
         }
         if self.rule == PanicRule::Never {

@@ -90,6 +90,7 @@ impl Gate {
         }
     }
 
+    #[inline]
     fn pack(self) -> u64 {
         match self {
             Self::Closed => 0,
@@ -120,6 +121,11 @@ impl AtomicGate {
     #[inline]
     pub(crate) fn load(&self) -> Gate {
         Gate::unpack(self.0.load(Ordering::Relaxed))
+    }
+
+    #[inline]
+    pub(crate) fn is_closed(&self) -> bool {
+        self.0.load(Ordering::Relaxed) == Gate::Closed.pack()
     }
 
     /// What a pick may do now.

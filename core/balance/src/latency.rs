@@ -47,6 +47,7 @@ impl Estimate {
         decay(units_between(self.stamp, stamp(now)))
     }
 
+    #[inline]
     fn after(self, sample: f32, now: Moment) -> Self {
         let sample = sample.max(FLOOR);
         let now = stamp(now);
@@ -106,6 +107,7 @@ impl PeakEwma {
     }
 
     /// A request that went well took this long.
+    #[inline]
     pub(crate) fn record(&self, latency: Duration, now: Moment) {
         self.update(|estimate| estimate.after(saturating_nanos(latency) as f32, now));
     }
@@ -127,6 +129,7 @@ impl PeakEwma {
         });
     }
 
+    #[inline]
     fn update(&self, change: impl Fn(Estimate) -> Estimate) {
         let mut word = self.0.load(Ordering::Relaxed);
         loop {

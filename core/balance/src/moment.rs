@@ -49,6 +49,7 @@ impl Moment {
 }
 
 /// Nanoseconds of a duration; `u64::MAX` (584 years) if there are more.
+#[inline]
 pub(crate) fn saturating_nanos(duration: Duration) -> u64 {
     u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX)
 }

@@ -67,10 +67,16 @@ fn latency_lean(first: Load, second: Load, now: Moment) -> f32 {
     let (Some(a), Some(b)) = (guess(first), guess(second)) else {
         return 0.0;
     };
-    let (slower, faster, sign) = if a > b { (a, b, -1.0) } else { (b, a, 1.0) };
-    if slower < faster * SAME {
+    if a < b * SAME && b < a * SAME {
         return 0.0;
     }
+    unequal_lean(first, second, (a, b), now)
+}
+
+/// The lean between latencies `a` and `b` that do not count as equal.
+#[inline(never)]
+fn unequal_lean(first: Load, second: Load, (a, b): (f32, f32), now: Moment) -> f32 {
+    let (slower, faster, sign) = if a > b { (a, b, -1.0) } else { (b, a, 1.0) };
     let known = |load: Load| {
         if load.latency.nanos().is_some() {
             load.latency.freshness(now)

@@ -92,8 +92,12 @@ pub struct Pool<P> {
     most_shut: isize,
     /// No shut member accepts a call before this millisecond. Saves a scan per pick while all are shut.
     next_due: AtomicU64,
-    /// Whether somebody warms up, or is shut: to be rebuilt as time passes.
-    pub(crate) restless: bool,
+    /// Whether slow start lowers a share.
+    pub(crate) is_warming: bool,
+    /// Whether the pool was in panic when it was built, and a member had reported overload.
+    pub(crate) has_overloaded: bool,
+    /// From when on time alone may have changed the shares; `None` if it never does.
+    pub(crate) expires: Option<Moment>,
 }
 
 impl<P> Pool<P> {
@@ -113,6 +117,8 @@ impl<P> Pool<P> {
         };
         let shut = gates().filter(|&gate| gate != Gate::Closed).count() as isize;
         let most_shut = most_shut(config.panic_threshold, weighted);
+        let has_overloaded = shut > most_shut
+            && (members.iter()).any(|m| m.endpoint.weight > 0 && m.stats.is_overloaded(now));
         let warmth = warmth(config, &members, now);
         let mut shares: Box<[Share]> = members
             .iter()
@@ -125,13 +131,16 @@ impl<P> Pool<P> {
             .collect();
         let admitted = |member: &Member<P>| {
             member.endpoint.weight > 0
-                && (shut > most_shut || member.stats.gate.admission(now) != Admission::Refuse)
+                && (member.stats.gate.admission(now) != Admission::Refuse
+                    || shut > most_shut && (!has_overloaded || member.stats.is_overloaded(now)))
         };
-        let drawn: Vec<(u32, f64)> = (0..)
-            .zip(members.iter().zip(&shares))
-            .filter(|(_, (member, _))| admitted(member))
-            .map(|(index, (_, share))| (index, f64::from(share.weight)))
-            .collect();
+        let mut drawn: Vec<(u32, f64)> = Vec::with_capacity(weighted);
+        drawn.extend(
+            (0..)
+                .zip(members.iter().zip(&shares))
+                .filter(|(_, (member, _))| admitted(member))
+                .map(|(index, (_, share))| (index, f64::from(share.weight))),
+        );
         let mean = drawn.iter().map(|d| d.1).sum::<f64>() / drawn.len().max(1) as f64;
         for share in shares.iter_mut().filter(|s| s.weight > 0.0) {
             share.unit = mean as f32 / share.weight;
@@ -153,8 +162,18 @@ impl<P> Pool<P> {
             || Arc::new(AtomicU64::new(Rng::with_seed(config.seed).u64(..) >> 16)),
             |previous| previous.sequence.clone(),
         );
+        let is_warming = shares.iter().any(|share| share.warmth < 1.0);
+        let expires = if shut > 0 || is_warming {
+            Some(now)
+        } else {
+            // Slow start is suspended, and may resume when the next member is warm.
+            let left = warming(config, &members, now).map(|m| config.slow_start.window - m.up(now));
+            left.min().map(|left| now.after(left))
+        };
         Self {
-            restless: shut > 0 || warming(config, &members, now) > 0,
+            is_warming,
+            has_overloaded,
+            expires,
             members,
             shares,
             table,
@@ -252,20 +271,21 @@ fn most_shut(panic_threshold: f64, all: usize) -> isize {
     all as isize - healthy
 }
 
-fn warming<P>(config: &BalancerConfig, members: &[Member<P>], now: Moment) -> usize {
-    if config.algorithm == Algorithm::Maglev {
-        return 0;
-    }
-    members
-        .iter()
-        .filter(|m| m.endpoint.weight > 0 && m.up(now) < config.slow_start.window)
-        .count()
+/// The members that are within the window of slow start.
+fn warming<'a, P>(
+    config: &'a BalancerConfig,
+    members: &'a [Member<P>],
+    now: Moment,
+) -> impl Iterator<Item = &'a Member<P>> {
+    let applies = config.algorithm != Algorithm::Maglev;
+    (members.iter())
+        .filter(move |m| applies && m.endpoint.weight > 0 && m.up(now) < config.slow_start.window)
 }
 
 /// The part of its weight each member gets.
 fn warmth<P>(config: &BalancerConfig, members: &[Member<P>], now: Moment) -> Vec<f32> {
     let weighted = members.iter().filter(|m| m.endpoint.weight > 0).count();
-    let warming = warming(config, members, now);
+    let warming = warming(config, members, now).count();
     if warming == 0 || slow_start::suspended(warming, weighted) {
         return vec![1.0; members.len()];
     }

@@ -1,6 +1,7 @@
 //! Everything that a pick reads, replaced as a whole: the settings, the pools and the routing table.
 
 use crate::config::BalancerConfig;
+use crate::endpoint::Endpoint;
 use crate::moment::Moment;
 use crate::pool::{Member, Pool, Table};
 use crate::stats::EndpointStats;
@@ -26,22 +27,25 @@ pub(crate) struct Layout<P, R> {
 }
 
 impl<P, R> Layout<P, R> {
-    pub(crate) fn new(
+    /// `route` gives the routing table and the groups of these members.
+    pub(crate) fn routed(
         config: BalancerConfig,
-        members: Vec<Member<P>>,
-        routes: R,
-        groups: Vec<Group>,
+        members: Arc<[Member<P>]>,
+        route: impl FnOnce(&[&Endpoint<P>]) -> (R, Vec<Group>),
     ) -> Self {
+        let (routes, groups) = route(&members.iter().map(|m| &*m.endpoint).collect::<Vec<_>>());
         let select = |group: &Group| {
             let selected = group.endpoints.iter().filter_map(|&i| members.get(i));
-            selected.cloned().collect()
+            let mut group = Vec::with_capacity(group.endpoints.len());
+            group.extend(selected.cloned());
+            group.into()
         };
         Self {
             config,
             routes,
             keys: groups.iter().map(|group| group.key).collect(),
             groups: groups.iter().map(select).collect(),
-            members: members.into(),
+            members,
         }
     }
 }
@@ -52,6 +56,8 @@ pub(crate) struct Snapshot<P, R> {
     pub(crate) routes: R,
     pub(crate) all: Pool<P>,
     pub(crate) groups: Box<[Pool<P>]>,
+    /// The earliest expiry of a pool.
+    pub(crate) expires: Option<Moment>,
     /// The key of each group.
     keys: Vec<u64>,
     /// All statistics, also of endpoints that left while requests were in flight.
@@ -76,10 +82,15 @@ impl<P, R: Clone> Snapshot<P, R> {
             .iter()
             .flat_map(|previous| previous.keys.iter().zip(&previous.groups))
             .collect();
-        let groups = (layout.keys.iter().zip(layout.groups))
+        let groups: Box<[Pool<P>]> = (layout.keys.iter().zip(layout.groups))
             .map(|(key, members)| Pool::build(&config, members, before.get(key).copied(), now))
             .collect();
         Self {
+            expires: groups
+                .iter()
+                .chain([&all])
+                .filter_map(|pool| pool.expires)
+                .min(),
             config,
             routes: layout.routes,
             all,

@@ -8,7 +8,7 @@ use crate::gate::{AtomicGate, Event, Gate};
 use crate::latency::PeakEwma;
 use crate::moment::{Moment, saturating_nanos};
 use crate::window::{Count, Window};
-use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU16, AtomicU32, AtomicU64, Ordering};
 use std::time::Duration;
 
 /// Lives longer than the snapshots that point to it. Aligned, so that two busy endpoints share no cache line; and in
@@ -29,7 +29,9 @@ pub(crate) struct EndpointStats {
     /// How often the breaker tripped since it last closed: each wait is longer.
     trips: AtomicU32,
     /// How often the sweep ejected it lately: each ejection is longer.
-    ejections: AtomicU32,
+    ejections: AtomicU16,
+    /// Whether the latest failure was a report of overload.
+    overloaded: AtomicBool,
     pub(crate) window: Window,
 }
 
@@ -57,6 +59,11 @@ impl EndpointStats {
     #[inline]
     pub(crate) fn outstanding(&self) -> u32 {
         self.requests.load(Ordering::Relaxed) as u32
+    }
+
+    /// Whether it has failed in the last 10 s, and the latest failure was a report of overload.
+    pub(crate) fn is_overloaded(&self, now: Moment) -> bool {
+        self.overloaded.load(Ordering::Relaxed) && self.window.totals(now).1 > 0
     }
 
     /// A request begins.
@@ -95,6 +102,7 @@ impl EndpointStats {
     }
 
     /// Takes a report in. `chance` gives a number in 0..1 if a wait needs jitter.
+    #[inline]
     pub(crate) fn record(
         &self,
         config: &BreakerConfig,
@@ -118,6 +126,7 @@ impl EndpointStats {
         }
     }
 
+    #[inline]
     fn succeeded(&self, report: Report) -> Option<Shift> {
         // Read first: a store would claim the cache line on every success.
         if self.row.load(Ordering::Relaxed) != 0 {
@@ -136,6 +145,7 @@ impl EndpointStats {
         None
     }
 
+    #[cold]
     fn failed(
         &self,
         config: &BreakerConfig,
@@ -143,6 +153,8 @@ impl EndpointStats {
         retry_after: Option<Duration>,
         chance: impl Fn() -> f64,
     ) -> Option<Shift> {
+        let is_overload = matches!(report.outcome, Outcome::Overloaded { .. });
+        self.overloaded.store(is_overload, Ordering::Relaxed);
         self.latency.penalise(retry_after, report.now);
         self.window.add(Count::Second, report.now);
         let row = match breaker::step(config, report.outcome) {
@@ -177,7 +189,7 @@ impl EndpointStats {
         let ejected = self
             .gate
             .apply(Event::Eject {
-                until: until(times).as_millis(),
+                until: until(times.into()).as_millis(),
             })
             .is_some();
         if ejected {

@@ -83,13 +83,33 @@ impl Tickets {
             | if ticket.probe { PROBE } else { 0 }
             | u64::from(ticket.slot);
         let places = self.places.get_or_init(|| self.make_places());
-        for place in (number..number + TRIES).map(|n| self.place(n)) {
-            if places[place as usize]
-                .compare_exchange(0, word, Ordering::AcqRel, Ordering::Relaxed)
-                .is_ok()
-            {
-                return (PickHandle { place, word }, None);
-            }
+        match self.occupy(places, number, word) {
+            Some(handle) => (handle, None),
+            None => self.issue_elsewhere(places, number, word),
+        }
+    }
+
+    /// Writes the word into the place of this number, if that is free.
+    #[inline]
+    fn occupy(&self, places: &[AtomicU64], number: u64, word: u64) -> Option<PickHandle> {
+        let place = self.place(number);
+        places[place as usize]
+            .compare_exchange(0, word, Ordering::AcqRel, Ordering::Relaxed)
+            .ok()?;
+        Some(PickHandle { place, word })
+    }
+
+    #[cold]
+    fn issue_elsewhere(
+        &self,
+        places: &[AtomicU64],
+        number: u64,
+        word: u64,
+    ) -> (PickHandle, Option<Ticket>) {
+        if let Some(handle) =
+            (number + 1..number + TRIES).find_map(|n| self.occupy(places, n, word))
+        {
+            return (handle, None);
         }
         let place = self.place(number);
         let old = places[place as usize].swap(word, Ordering::AcqRel);

@@ -41,20 +41,19 @@ impl Window {
     pub(crate) fn add_if(&self, count: Count, now: Moment, allowed: impl Fn() -> bool) -> bool {
         let second = now.as_millis() / BUCKET_MILLIS;
         let bucket = &self.buckets[(second % BUCKETS) as usize];
+        let stamp = second & 0xffff;
+        let shift = if count == Count::First { 24 } else { 0 };
         let mut word = bucket.load(Ordering::Relaxed);
         loop {
             if !allowed() {
                 return false;
             }
-            let (stamp, mut first, mut other) = unpack(word);
-            if stamp != second & 0xffff {
-                (first, other) = (0, 0);
-            }
-            match count {
-                Count::First => first = (first + 1).min(COUNT_MAX),
-                Count::Second => other = (other + 1).min(COUNT_MAX),
-            }
-            let next = (second & 0xffff) << 48 | first << 24 | other;
+            let counted = if word >> 48 == stamp {
+                word
+            } else {
+                stamp << 48
+            };
+            let next = counted + (u64::from(counted >> shift & COUNT_MAX != COUNT_MAX) << shift);
             match bucket.compare_exchange_weak(word, next, Ordering::Relaxed, Ordering::Relaxed) {
                 Ok(_) => return true,
                 Err(actual) => word = actual,

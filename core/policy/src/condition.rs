@@ -32,12 +32,12 @@ impl Condition {
     }
 
     /// Whether the conditions on method, path and labels hold.
-    #[inline]
+    #[inline(always)]
     #[must_use]
     pub fn matches_request(&self, call: &Call<'_>) -> bool {
-        let method = call.get_method().unwrap_or_default();
-        self.matches_method(method)
-            && (self.paths.is_empty() || self.paths.iter().any(|path| path.matches(call)))
+        // The path first: it is the likeliest to differ.
+        (self.paths.is_empty() || self.paths.iter().any(|path| path.matches(call)))
+            && self.matches_method(call.get_method().unwrap_or_default())
             && self.matches_labels(call)
     }
 
@@ -90,15 +90,19 @@ impl PathMatch {
             return false;
         };
         let (Self::Exact(wanted) | Self::Prefix(wanted)) = self;
-        let next = if call.is_path_encoded {
-            let mut decoded = percent_decode_str(path);
-            let has_start = wanted.bytes().all(|byte| decoded.next() == Some(byte));
-            has_start.then(|| decoded.next())
-        } else {
-            let rest = path.as_bytes().strip_prefix(wanted.as_bytes());
-            rest.map(|rest| rest.first().copied())
-        };
-        next.is_some_and(|next| self.may_end_before(next))
+        if call.is_path_encoded {
+            return self.matches_encoded(wanted, path);
+        }
+        // The byte after the wanted start rules most paths out, without a comparison.
+        self.may_end_before(path.as_bytes().get(wanted.len()).copied())
+            && path.starts_with(wanted.as_str())
+    }
+
+    #[cold]
+    fn matches_encoded(&self, wanted: &str, path: &str) -> bool {
+        let mut decoded = percent_decode_str(path);
+        wanted.bytes().all(|byte| decoded.next() == Some(byte))
+            && self.may_end_before(decoded.next())
     }
 
     fn covers(&self, call: &Call<'_>) -> bool {

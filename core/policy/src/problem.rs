@@ -100,7 +100,15 @@ pub(crate) fn shown(text: &str) -> String {
 /// The path of the field `key` of the mapping at `parent`.
 pub(crate) fn child(parent: &str, key: &str) -> String {
     let dot = if parent.is_empty() { "" } else { "." };
-    format!("{parent}{dot}{}", shown(key))
+    // Every client calls this for every field that it reads, and escaping is slow.
+    if key.len() <= MAX_SHOWN
+        && key
+            .bytes()
+            .all(|byte| byte.is_ascii_alphanumeric() || byte == b'_')
+    {
+        return [parent, dot, key].concat();
+    }
+    [parent, dot, &shown(key)].concat()
 }
 
 /// The fix for a name that is not among `known`: the closest of them, or else all of them.

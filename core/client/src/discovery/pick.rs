@@ -1,5 +1,6 @@
 //! Choosing an instance for one call: no network, no lock; no allocation but at a service's first pick.
 
+use std::cell::Cell;
 use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
@@ -96,7 +97,7 @@ impl ServiceHandle {
     /// [`ErrorCode::NoEndpoints`] if none is known that is up and has weight;
     /// [`ErrorCode::Closed`].
     pub fn pick(&self, options: &PickOptions<'_>) -> Result<Pick, Error> {
-        pick(&self.service, options, &Call::new())
+        pick(&self.service, options, const { &Call::new() })
     }
 
     /// As [`pick`](Self::pick), for a call whose method, path, labels and baggage the service's policy can route by.
@@ -144,8 +145,9 @@ pub(crate) fn pick(
         hash: options.hash,
         exclude: options.exclude_ids,
     };
-    let routed =
-        RANDOM.with_borrow_mut(|random| router::pick(&service.balancer, call, &context, random));
+    let mut random = fastrand::Rng::with_seed(SEED.get());
+    let routed = router::pick(&service.balancer, call, &context, &mut random);
+    SEED.set(random.get_seed());
     service.note_use(now);
     let routed = routed.map_err(|unrouted| none_up(service, state, unrouted))?;
     let (facts, series) = match routed.route {
@@ -167,9 +169,8 @@ pub(crate) fn pick(
 }
 
 thread_local! {
-    /// A generator per thread: no sharing, no lock.
-    static RANDOM: std::cell::RefCell<fastrand::Rng> =
-        std::cell::RefCell::new(fastrand::Rng::new());
+    /// The state of a generator per thread: no sharing, no lock.
+    static SEED: Cell<u64> = Cell::new(fastrand::u64(..));
 }
 
 #[cold]
@@ -316,6 +317,7 @@ impl Pick {
 
     /// Says how the call went. `latency` is how long the call itself took; without it, the time
     /// since the pick, for which picks have to read a slower clock.
+    #[inline]
     pub fn report(mut self, outcome: Outcome, latency: Option<Duration>) {
         self.report_in_place(outcome, latency);
     }
@@ -347,8 +349,11 @@ impl Pick {
 }
 
 impl Drop for Pick {
+    #[inline]
     fn drop(&mut self) {
-        self.report_in_place(Outcome::Cancelled, None);
+        if self.handle.is_some() {
+            self.report_in_place(Outcome::Cancelled, None);
+        }
     }
 }
 

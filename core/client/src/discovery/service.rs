@@ -187,7 +187,8 @@ impl Service {
         let mut routing = self.routing.lock();
         if !Arc::ptr_eq(&routing.instances, &published.instances) {
             routing.instances = Arc::clone(&published.instances);
-            self.compile(&routing);
+            let now = self.clock.moment();
+            router::update(&self.balancer, self.inputs(&routing), self.series(), now);
         }
         self.state.store(
             match published.state {
@@ -214,7 +215,8 @@ impl Service {
         let has_moved = policy.is_some() && routing.identity != *identity;
         (routing.policy, routing.identity) = (policy, identity.clone());
         if is_new || has_moved {
-            self.compile(&routing);
+            let now = self.clock.moment();
+            router::reroute(&self.balancer, self.inputs(&routing), self.series(), now);
         }
     }
 
@@ -229,9 +231,8 @@ impl Service {
             .take_counts(|endpoint, counts| each(&endpoint.payload, counts));
     }
 
-    /// Gives the balancer the instances and the routes in one swap.
-    fn compile(&self, routing: &Routing) {
-        let inputs = Inputs {
+    fn inputs<'a>(&'a self, routing: &'a Routing) -> Inputs<'a> {
+        Inputs {
             service: &self.key,
             instances: &routing.instances,
             policy: routing.policy.as_deref(),
@@ -239,9 +240,11 @@ impl Service {
                 caller: routing.identity.caller.as_deref(),
                 zone: routing.identity.zone.as_deref(),
             },
-        };
-        let series = |route: &str, subset: &str| self.traffic.series(route, subset);
-        router::update(&self.balancer, inputs, series, self.clock.moment());
+        }
+    }
+
+    fn series(&self) -> impl Fn(&str, &str) -> SeriesId {
+        |route, subset| self.traffic.series(route, subset)
     }
 
     pub(crate) fn published(&self) -> Arc<Published> {

@@ -97,7 +97,7 @@ pub(super) fn balancer_settings()
     // That one sizes a table that a balancer allocates once.
     let settings = Setting::ALL.iter().filter(|s| s.name != "max_outstanding");
     settings.filter_map(move |setting| {
-        let name = setting.name.trim_end_matches("_ms");
+        let name = setting.name.strip_suffix("_ms").unwrap_or(setting.name);
         (sections.iter())
             .find_map(|(prefix, section)| Some((*section, name.strip_prefix(prefix)?, setting)))
     })

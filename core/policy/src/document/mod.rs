@@ -66,7 +66,7 @@ impl Document {
         let scope = Scope::parse(value["service"].as_str().unwrap_or_default(), namespace);
         let scope = scope.unwrap_or_else(|_| Scope::Namespace(namespace.to_owned()));
         let mut checker = Checker::new(mode, scope.namespace());
-        let mut value = checker.check(&fields::document(), value, "");
+        let mut value = SHAPE.with(|shape| checker.check(shape, value, ""));
         if let Some(fields) = value.as_object_mut() {
             fields.remove("$schema");
         }
@@ -203,6 +203,11 @@ impl Policy {
     pub fn from_json(json: &str) -> Result<Self, Problems> {
         Ok(Effective::read(parse_json(json)?)?.policy)
     }
+}
+
+thread_local! {
+    /// Building it costs more than checking a document. Not a `static`: a fork must not inherit its lock.
+    static SHAPE: shape::Shape = fields::document();
 }
 
 fn parse_json(json: &str) -> Result<Value, Problem> {

@@ -87,8 +87,14 @@ fn patterns(list: &Value) -> Vec<CallerPattern> {
 }
 
 fn balancer(document: &Value) -> BalancerOverlay {
+    let sections = ["balance", "breaker", "outlier", "retry_budget"];
+    if !sections.iter().any(|name| document.get(name).is_some()) {
+        return BalancerOverlay::default();
+    }
     let settings = fields::balancer_settings().filter_map(|(section, name, setting)| {
-        let number = match document.pointer(section)?.get(name)? {
+        // Unlike `Value::pointer`, this does not allocate.
+        let mut keys = section.split('/').skip(1).chain([name]);
+        let number = match keys.try_fold(document, Value::get)? {
             Value::Bool(flag) => u8::from(*flag).into(),
             Value::Number(number) => number.as_f64()?,
             other => duration(other)?.as_nanos() as f64 / 1e6,

@@ -54,7 +54,7 @@ pub(super) struct Decision<'a, T> {
 
 impl<T> Table<T> {
     /// The first route that matches.
-    #[inline]
+    #[inline(always)]
     pub(super) fn route(&self, call: &Call<'_>) -> &Route<T> {
         let mut routes = self.routes.iter();
         let found = routes.find(|route| route.condition.matches_request(call));
@@ -76,7 +76,7 @@ impl<T> Table<T> {
     }
 
     /// A pick with a `hash` must reach the same instance each time, so the hash replaces all chance.
-    #[inline]
+    #[inline(always)]
     pub(super) fn draw(
         &self,
         route: &Route<T>,

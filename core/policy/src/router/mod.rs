@@ -27,10 +27,14 @@ mod zones;
 use std::sync::Arc;
 
 use fastrand::Rng;
-use quorate_balance::{Balancer, EndpointSpec, Moment, PanicRule, PickContext, Picked};
+use quorate_balance::{
+    Balancer, BalancerConfig, Endpoint, EndpointSpec, Group, Moment, PanicRule, PickContext,
+    Picked, Routed,
+};
 use quorate_types::{Instance, InstanceStatus, ServiceKey};
 
 use self::decision::Request;
+use self::table::{Leaf, Route};
 use self::zones::Mode;
 use crate::{Call, Policy};
 
@@ -81,22 +85,45 @@ pub fn update<T: Copy>(
             EndpointSpec::new(id, address, instance.weight, Arc::clone(instance))
         })
         .collect();
-    let config = match inputs.policy {
-        Some(policy) => policy.balancer.apply(balancer.config()),
-        None => balancer.config().clone(),
-    };
-    balancer.update_routed(endpoints, config, now, |endpoints| {
-        let Some(policy) = inputs.policy else {
+    let config = inputs.config(balancer.config());
+    balancer.update_routed(endpoints, config, now, |up| inputs.compile(up, tag));
+}
+
+/// As [`update`], if the instances are those of the last update.
+pub fn reroute<T: Copy>(
+    balancer: &RoutedBalancer<T>,
+    inputs: Inputs<'_>,
+    tag: impl Fn(&str, &str) -> T,
+    now: Moment,
+) {
+    let config = inputs.config(balancer.config());
+    balancer.reroute(config, now, |up| inputs.compile(up, tag));
+}
+
+impl Inputs<'_> {
+    /// The program's settings under the policy.
+    fn config(&self, own: &BalancerConfig) -> BalancerConfig {
+        match self.policy {
+            Some(policy) => policy.balancer.apply(own),
+            None => own.clone(),
+        }
+    }
+
+    fn compile<T: Copy>(
+        &self,
+        up: &[&Endpoint<Arc<Instance>>],
+        tag: impl Fn(&str, &str) -> T,
+    ) -> (Option<Arc<Table<T>>>, Vec<Group>) {
+        let Some(policy) = self.policy else {
             return (None, Vec::new());
         };
-        let up = endpoints.iter().map(|endpoint| &*endpoint.payload);
-        let down = (inputs.instances.iter().map(Arc::as_ref))
+        let up = up.iter().map(|endpoint| &*endpoint.payload);
+        let down = (self.instances.iter().map(Arc::as_ref))
             .filter(|instance| instance.status == InstanceStatus::Down && instance.weight > 0);
         let instances: Vec<&Instance> = up.chain(down).collect();
-        let (table, groups) =
-            Table::compile(inputs.service, policy, inputs.origin, &instances, tag);
+        let (table, groups) = Table::compile(self.service, policy, self.origin, &instances, tag);
         (Some(Arc::new(table)), groups)
-    });
+    }
 }
 
 /// An endpoint, and how the policy led to it.
@@ -121,7 +148,7 @@ pub struct Unrouted<T> {
 ///
 /// # Errors
 /// [`Unrouted`] if the call's lane or targets have no instance. Bad health alone never causes it.
-#[inline]
+#[inline(always)]
 pub fn pick<T: Copy>(
     balancer: &RoutedBalancer<T>,
     call: &Call<'_>,
@@ -138,31 +165,56 @@ pub fn pick<T: Copy>(
         });
     };
     let route = table.route(call);
+    let (lane, draw) = (table.lane(call), table.draw(route, call, context.hash, rng));
+    // Most calls need only the split.
+    if lane.is_none()
+        && context.exclude.is_empty()
+        && let Some(target) = route.target_of(draw.bucket)
+        && let Some(pool) = target.leaf.place.only_pool(routed.groups())
+        && let Some(picked) = routed.pick(pool, PanicRule::Allowed, context, rng)
+    {
+        return Ok(target.leaf.picked(picked, None));
+    }
     let request = Request {
         groups: routed.groups(),
         context,
-        lane: table.lane(call),
-        draw: table.draw(route, call, context.hash, rng),
+        lane,
+        draw,
     };
+    decide_and_pick(&routed, route, &request, rng).ok_or_else(|| Unrouted {
+        route: Some((route.tag, steps::nothing(table, route, call))),
+    })
+}
+
+#[inline(never)]
+fn decide_and_pick<T: Copy>(
+    routed: &Routed<'_, Arc<Instance>, Option<Arc<Table<T>>>>,
+    route: &Route<T>,
+    request: &Request<'_, Arc<Instance>>,
+    rng: &mut Rng,
+) -> Option<RoutedPick<T>> {
     // A second round is needed only if another thread took the probe or shut the last endpoint in the meantime.
     for mode in [Mode::Probing, Mode::Closed] {
-        let Some(decision) = route.decide(&request, mode) else {
-            break;
-        };
+        let decision = route.decide(request, mode)?;
         let rule = match mode {
             Mode::Probing => decision.zone.rule,
             _ => PanicRule::Allowed,
         };
         let pool = &request.groups[decision.zone.group];
-        if let Some(picked) = routed.pick(pool, rule, context, rng) {
-            return Ok(RoutedPick {
-                picked,
-                route: Some((Arc::clone(&decision.leaf.facts), decision.leaf.tag)),
-                fallback: decision.fallback,
-            });
+        if let Some(picked) = routed.pick(pool, rule, request.context, rng) {
+            return Some(decision.leaf.picked(picked, decision.fallback));
         }
     }
-    Err(Unrouted {
-        route: Some((route.tag, steps::nothing(table, route, call))),
-    })
+    None
+}
+
+impl<T: Copy> Leaf<T> {
+    #[inline]
+    fn picked(&self, picked: Picked<Arc<Instance>>, fallback: Option<Fallback>) -> RoutedPick<T> {
+        RoutedPick {
+            picked,
+            route: Some((Arc::clone(&self.facts), self.tag)),
+            fallback,
+        }
+    }
 }

@@ -101,19 +101,22 @@ impl Fixture {
         fixture
     }
 
-    fn update(&mut self) {
-        let inputs = Inputs {
-            service: &service(),
+    fn inputs<'a>(&'a self, service: &'a ServiceKey) -> Inputs<'a> {
+        Inputs {
+            service,
             instances: &self.instances,
             policy: Some(&self.policy),
             origin: self.origin,
-        };
-        update(&self.balancer, inputs, |_, _| (), self.now);
+        }
+    }
+
+    fn update(&mut self) {
+        update(&self.balancer, self.inputs(&service()), |_, _| (), self.now);
     }
 
     fn apply(&mut self, document: Value) {
         self.policy = policy(document);
-        self.update();
+        reroute(&self.balancer, self.inputs(&service()), |_, _| (), self.now);
     }
 
     fn advance(&mut self, seconds: u64) {

@@ -90,6 +90,13 @@ impl Tier {
 }
 
 impl Place {
+    /// The pool that takes every call, if there is no choice of zones and no fallback to note.
+    #[inline]
+    pub(super) fn only_pool<'a, P>(&self, groups: &'a [Pool<P>]) -> Option<&'a Pool<P>> {
+        let pool = &groups[self.whole.group];
+        (self.tiers.is_empty() && !self.whole.is_remote && pool.available(&[]) > 0).then_some(pool)
+    }
+
     /// Chooses a zone; `None` if the place is empty in this mode.
     #[inline(always)]
     pub(super) fn choose<P>(&self, request: &Request<'_, P>, mode: Mode) -> Option<ZoneChoice> {

@@ -200,6 +200,48 @@ fn everything_dead_means_everything_alive() {
 }
 
 #[test]
+fn an_overloaded_endpoint_is_preferred_to_dead_ones() {
+    let cases = [(2, 0), (2, 1), (2, 60), (5, 60)];
+    for (algorithm, (size, wait)) in Algorithm::ALL
+        .into_iter()
+        .flat_map(|a| cases.map(|c| (a, c)))
+    {
+        let mut f = Fixture::new(config(algorithm), &vec![1; size]);
+        let mut to_dead = 0;
+        for call in 0..3000 {
+            f.advance(10);
+            if call % 100 == 0 {
+                f.balancer.tick(f.now);
+            }
+            let picked = f.pick();
+            let outcome = match picked.endpoint.payload {
+                0 => Outcome::Overloaded {
+                    retry_after: (wait > 0).then_some(Duration::from_secs(wait)),
+                },
+                _ => Outcome::ConnectFail,
+            };
+            to_dead += usize::from(call >= 200 && outcome == Outcome::ConnectFail);
+            f.balancer
+                .report(picked.handle, outcome, Duration::ZERO, f.now);
+        }
+        assert!(
+            (1..=5 * size).contains(&to_dead),
+            "{algorithm}, {size} endpoints, retry after {wait} s: {to_dead} of 2800 calls, where only probes are due"
+        );
+        assert_eq!(f.pick_without(&["0"]).why, Why::ExcludedFallback);
+
+        // Once the overload is over, panic spreads the calls again.
+        f.advance(11_000);
+        f.balancer.tick(f.now);
+        assert!(
+            (0..100)
+                .map(|_| f.pick())
+                .any(|p| p.why == Why::Panic && p.endpoint.payload != 0)
+        );
+    }
+}
+
+#[test]
 fn a_service_comes_back_from_the_dead() {
     let mut f = Fixture::new(config(Algorithm::P2c), &[1; 6]);
     for id in ["0", "1", "2", "3", "4", "5"] {

@@ -336,3 +336,23 @@ fn a_service_that_starts_as_a_whole_starts_at_once() {
     assert!(f.balancer.endpoints(f.now).iter().all(|e| e.warmth == 1.0));
     assert!(f.balancer.needs_tick());
 }
+
+#[test]
+fn suspended_slow_start_resumes_when_enough_are_warm_and_rebuilds_nothing_before() {
+    let f = Fixture::new(config(Algorithm::WeightedRandom), &[]);
+    let aged = |(spec, seconds): (EndpointSpec<u32>, u64)| spec.age(Duration::from_secs(seconds));
+    let specs = endpoints(&[1; 3]).into_iter().zip([20, 20, 0]).map(aged);
+    f.balancer.update(specs.collect(), f.now);
+    // While this keeps the pool alive, no later one can have its address.
+    let first = f.balancer.routed();
+    let is_first = |balancer: &Balancer<u32>| std::ptr::eq(first.all(), balancer.routed().all());
+    let at = |seconds| f.now.after(Duration::from_secs(seconds));
+    f.balancer.tick(at(9));
+    assert!(is_first(&f.balancer) && f.balancer.needs_tick());
+    assert_eq!(f.warmth(2), 1.0);
+    f.balancer.tick(at(10));
+    assert!(f.warmth(2) < 0.5);
+    f.balancer.tick(at(30));
+    assert_eq!(f.warmth(2), 1.0);
+    assert!(!f.balancer.needs_tick());
+}
