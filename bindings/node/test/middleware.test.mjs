@@ -27,7 +27,9 @@ const frameworks = {
     });
   },
   express(service, options, handle) {
-    const app = express().use('/api', expressMiddleware(client, service, options), express.text());
+    const app = express()
+      .set('env', 'test')
+      .use('/api', expressMiddleware(client, service, options), express.text());
     return createServer(app.use(async (request, response) => response.send(await handle(request))));
   },
   async fastify(service, options, handle) {
@@ -87,7 +89,8 @@ for (const [framework, make] of Object.entries(frameworks)) {
   test(`${framework}: a request is released when its response ends, also after its client has left`, async () => {
     const arrivals = new EventEmitter();
     const handle = () => new Promise((respond) => arrivals.emit('request', respond));
-    const { service, url, port, server } = await start({ limits: [{ name: 'busy', concurrency: 2 }] }, {}, handle);
+    const policy = { limits: [{ name: 'busy', concurrency: 2 }] };
+    const { service, url, port, server } = await start(policy, { abandonedTimeoutMs: '1h' }, handle);
     const waiting = [];
     arrivals.on('request', (respond) => waiting.push(respond));
     // The second of two pipelined requests has no response on the connection yet.

@@ -112,12 +112,19 @@ function releaseAtEnd(admitted: Admitted, request: RawRequest, response: RawResp
       for (const close of pending) close();
     });
   }
+  let hasEnded = false;
+  let release: (() => void) | undefined;
+  // Now, because `response.end(await work())` looks the method up before it waits.
+  whenEnded(response, () => {
+    hasEnded = true;
+    release?.();
+  });
   const close = (): void => {
     if (!pending.delete(close)) return;
     // The end of the connection also ends a handler that streams the response or waits for the request's body.
     const isReading = request.readableFlowing !== null && !request.complete;
-    if (response.headersSent || response.writableEnded || isReading) admitted.admission?.release();
-    else whenEnded(response, admitted.abandon());
+    if (hasEnded || response.headersSent || isReading) admitted.admission?.release();
+    else release = admitted.abandon();
   };
   pending.add(close);
   response.once('close', close);
