@@ -13,6 +13,7 @@ use quorate_store::Catalog;
 use quorate_types::{Error, ErrorCode};
 use tonic::Status;
 
+use super::inventory::Census;
 use super::recent::Recent;
 use super::registry_admission::{ALL_NAMESPACES, User, scope_of};
 use super::top::Ranking;
@@ -33,6 +34,7 @@ pub(super) struct Admin {
     /// Changes made here wait for each other, rather than all fail but one.
     turn: tokio::sync::Mutex<()>,
     pub(super) report: Recent<ClusterReport>,
+    pub(super) census: Recent<Census>,
     pub(super) ranking: Recent<Ranking>,
 }
 
@@ -43,6 +45,7 @@ impl Admin {
             registry,
             turn: tokio::sync::Mutex::default(),
             report: Recent::new(),
+            census: Recent::new(),
             ranking: Recent::new(),
         }
     }

@@ -3,14 +3,15 @@
 use std::collections::{BTreeSet, HashMap};
 use std::time::Duration;
 
-use futures::future::join_all;
+use futures::future::{join, join_all};
 use quorate_auth::ServiceRight::Discover;
 use quorate_proto::v1;
 use quorate_registry::{InstancePage, InstanceQuery};
 use quorate_types::{Error, ErrorCode, ServiceKey};
+use tokio::time::timeout;
 use tonic::Status;
 
-use super::ServiceCounts;
+use super::{ServiceCounts, TRAFFIC_TIMEOUT};
 use crate::service::admin::Admin;
 use crate::service::{Caller, Service};
 use crate::status::from_error;
@@ -25,6 +26,8 @@ pub(crate) struct InstanceListing {
     /// Both by instance id.
     pub(crate) ejections: HashMap<String, v1::FleetEjection>,
     pub(crate) probe_failures: HashMap<String, v1::ProbeFailure>,
+    /// By instance, of the whole service.
+    pub(crate) traffic: Option<v1::TrafficResponse>,
 }
 
 impl Service {
@@ -57,13 +60,22 @@ impl Service {
             probers.insert(one.owner_member_id);
             probes.probed.push(one.instance.id.clone());
         }
-        let failures = inspect(admin, probers, &probes).await.into_iter();
+        let by_instance = v1::TrafficQuery {
+            namespace: key.namespace().to_owned(),
+            service: key.name().to_owned(),
+            by_instance: true,
+            ..Default::default()
+        };
+        let traffic = timeout(TRAFFIC_TIMEOUT, admin.member.traffic().query(by_instance));
+        let (failures, traffic) = join(inspect(admin, probers, &probes), traffic).await;
+        let failures = failures.into_iter();
         let ejections = ejections.into_iter().map(|one| (one.id.clone(), one));
         Ok(InstanceListing {
             counts: ServiceCounts::of_states(&page.states),
             page,
             ejections: ejections.collect(),
             probe_failures: failures.flat_map(|one| one.probe_failures).collect(),
+            traffic: traffic.ok().and_then(Result::ok),
         })
     }
 
@@ -114,8 +126,7 @@ async fn inspect(
     request: &v1::RegistryInspect,
 ) -> Vec<v1::RegistryInspected> {
     members.retain(|id| admin.may_inspect() || *id == admin.member.options().member_id);
-    let call =
-        |id| tokio::time::timeout(MEMBER_TIMEOUT, admin.registry.inspect(id, request.clone()));
+    let call = |id| timeout(MEMBER_TIMEOUT, admin.registry.inspect(id, request.clone()));
     let calls: Vec<_> = members.into_iter().map(call).collect();
     let responses = join_all(calls).await.into_iter();
     responses.flatten().flatten().collect()

@@ -6,6 +6,12 @@ mod health;
 mod instances;
 mod services;
 
+use std::time::Duration;
+
 pub(crate) use self::health::{ServiceCounts, ServiceHealth, ServiceTotals};
 pub(crate) use self::instances::InstanceListing;
+pub(super) use self::services::Census;
 pub(crate) use self::services::{ListedService, ServiceFilter};
+
+/// A page is returned without the traffic that has not arrived by then.
+const TRAFFIC_TIMEOUT: Duration = Duration::from_secs(1);

@@ -5,10 +5,11 @@ use std::time::Duration;
 
 use futures::{StreamExt, stream};
 use quorate_proto::{convert, v1};
-use quorate_types::ServiceKey;
+use quorate_registry::Registry;
+use quorate_types::{Error, ServiceKey};
 use tonic::Status;
 
-use super::{ServiceCounts, ServiceHealth, ServiceTotals};
+use super::{ServiceCounts, ServiceHealth, ServiceTotals, TRAFFIC_TIMEOUT};
 use crate::member::traffic::Traffic;
 use crate::service::registry_admission::ALL_NAMESPACES;
 use crate::service::{Caller, Service};
@@ -16,9 +17,12 @@ use crate::status::from_error;
 
 /// The services that are read before the thread serves other requests again.
 const BATCH: u32 = 1_000;
-/// A page is returned without the traffic that has not arrived by then.
-const TRAFFIC_TIMEOUT: Duration = Duration::from_secs(1);
+/// All callers share one census for this long.
+const CENSUS_MAX_AGE: Duration = Duration::from_millis(500);
 const TRAFFIC_QUERIES_IN_FLIGHT: usize = 8;
+
+/// The counts of all services, by name.
+pub(in crate::service) type Census = Result<Vec<(ServiceKey, ServiceCounts)>, Error>;
 
 /// Which services to list.
 pub(crate) struct ServiceFilter {
@@ -51,7 +55,7 @@ pub(crate) struct ServiceListing {
 }
 
 impl Service {
-    /// One page of the services that the caller may discover. Reads the counts of all services, and no instance.
+    /// One page of the services that the caller may discover.
     pub(crate) async fn service_inventory(
         &self,
         caller: &Caller,
@@ -73,25 +77,17 @@ impl Service {
             ..ServiceListing::default()
         };
         let sees_all = !user.admit_listing(ALL_NAMESPACES).map_err(from_error)?;
-        let ejected = traffic.blocking(|traffic| traffic.with_replica(|replica| replica.ejected()));
-        let ejected: HashMap<_, _> = ejected.await.into_iter().flatten().collect();
+        let census = Box::pin(take_census(admin.registry.clone(), traffic.clone()));
+        let census = admin.census.get(CENSUS_MAX_AGE, census).await?;
+        let census = (*census)
+            .as_ref()
+            .map_err(|error| from_error(error.clone()))?;
         let search = filter.search.to_ascii_lowercase();
-        let mut request = v1::ListServicesRequest {
-            namespace: ALL_NAMESPACES.to_owned(),
-            limit: BATCH,
-            ..Default::default()
-        };
-        loop {
-            let batch = admin
-                .registry
-                .list_services(&request)
-                .await
-                .map_err(from_error)?;
-            for summary in &batch.services {
-                if !sees_all && !user.may_discover(summary.service.as_ref()) {
+        for batch in census.chunks(BATCH as usize) {
+            for (key, counts) in batch {
+                if !sees_all && !user.may_discover(Some(&key.into())) {
                     continue;
                 }
-                let key = convert::service_key(summary.service.as_ref()).map_err(from_error)?;
                 if !listing.namespaces.contains(key.namespace()) {
                     listing.namespaces.insert(key.namespace().to_owned());
                 }
@@ -101,25 +97,15 @@ impl Service {
                 {
                     continue;
                 }
-                let counts = ServiceCounts {
-                    instances: summary.instances,
-                    up: summary.up,
-                    out_of_service: summary.out_of_service,
-                    ejected: ejected.get(&key).map_or(0, |count| *count as u32),
-                };
-                listing.totals.add(counts);
+                listing.totals.add(*counts);
                 let has_health =
                     filter.health.is_empty() || filter.health.contains(&counts.health());
-                if has_health && has_words(&key, &search) {
+                if has_health && has_words(key, &search) {
                     listing.matching += 1;
-                    if after.as_ref().is_none_or(|after| key > *after) {
-                        listing.push(key, counts, filter.limit);
+                    if after.as_ref().is_none_or(|after| key > after) {
+                        listing.push(key, *counts, filter.limit);
                     }
                 }
-            }
-            request.after = batch.services.last().and_then(|last| last.service.clone());
-            if !batch.more || request.after.is_none() {
-                break;
             }
             tokio::task::yield_now().await;
         }
@@ -130,15 +116,45 @@ impl Service {
 }
 
 impl ServiceListing {
-    fn push(&mut self, key: ServiceKey, counts: ServiceCounts, limit: usize) {
+    fn push(&mut self, key: &ServiceKey, counts: ServiceCounts, limit: usize) {
         self.more = self.services.len() >= limit;
         if !self.more {
             self.services.push(ListedService {
-                key,
+                key: key.clone(),
                 counts,
                 traffic: None,
             });
         }
+    }
+}
+
+/// Reads the counts of all services, from the data nodes if need be.
+async fn take_census(registry: Registry, traffic: Traffic) -> Census {
+    let ejected = traffic.blocking(|traffic| traffic.with_replica(|replica| replica.ejected()));
+    let ejected: HashMap<_, _> = ejected.await.into_iter().flatten().collect();
+    let mut request = v1::ListServicesRequest {
+        namespace: ALL_NAMESPACES.to_owned(),
+        limit: BATCH,
+        ..Default::default()
+    };
+    let mut services = Vec::new();
+    loop {
+        let batch = registry.list_services(&request).await?;
+        for summary in &batch.services {
+            let key = convert::service_key(summary.service.as_ref())?;
+            let counts = ServiceCounts {
+                instances: summary.instances,
+                up: summary.up,
+                out_of_service: summary.out_of_service,
+                ejected: ejected.get(&key).map_or(0, |count| *count as u32),
+            };
+            services.push((key, counts));
+        }
+        request.after = batch.services.last().and_then(|last| last.service.clone());
+        if !batch.more || request.after.is_none() {
+            return Ok(services);
+        }
+        tokio::task::yield_now().await;
     }
 }
 

@@ -1,19 +1,19 @@
 //! The list of a service's instances, each with its state and the reasons for it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashMap};
 
 use axum::extract::State;
 use axum::response::Response;
 use quorate_proto::v1;
-use quorate_traffic::view::Ejection;
+use quorate_traffic::view::{Ejection, Figures};
 use quorate_types::ServiceKey;
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::routes;
 
-use super::given;
 use super::overrides::Override;
 use super::persistent::Probe;
+use super::{given, rows_with_calls};
 use crate::api::http::error::HttpError;
 use crate::api::http::extract::{Asked, Known, Names};
 use crate::api::http::json::Instance;
@@ -98,6 +98,11 @@ struct InventoryInstance {
     probe: Option<Probe>,
     #[schema(required)]
     probe_failure: Option<ProbeFailure>,
+    /// The calls of the last six report intervals, without latency percentiles. Omitted if there were none, or the
+    /// statistics are unavailable.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    traffic: Option<Figures>,
 }
 
 /// What keeps the instance registered: an SDK's session, its own heartbeats, or a persistent definition.
@@ -158,12 +163,16 @@ impl From<InstanceListing> for InventoryInstances {
             counts,
             mut ejections,
             mut probe_failures,
+            traffic,
         } = listing;
+        let rows = rows_with_calls(traffic).map(|row| (row.instance, row.figures));
+        let mut traffic: HashMap<_, _> = rows.collect();
         let last = page.instances.last().filter(|_| page.more);
         let next = last.map(|last| last.instance.id.clone());
         let instance = |one: InstanceDetails| InventoryInstance {
             ejection: ejections.remove(&one.instance.id).map(Into::into),
             probe_failure: probe_failures.remove(&one.instance.id).map(Into::into),
+            traffic: traffic.remove(&one.instance.id),
             instance: one.instance.into(),
             state: one.state,
             effective_weight: one.weight,

@@ -10,6 +10,9 @@ mod persistent;
 mod services;
 mod timeline;
 
+use quorate_proto::v1::TrafficResponse;
+use quorate_traffic::view::{Row, Traffic};
+
 use super::error::HttpError;
 use super::routing::Routes;
 use crate::service::Service;
@@ -28,6 +31,14 @@ pub(super) fn routes() -> Routes<Service> {
 /// An empty text is an absent one.
 fn given(text: String) -> Option<String> {
     Some(text).filter(|text| !text.is_empty())
+}
+
+fn rows_with_calls(response: Option<TrafficResponse>) -> impl Iterator<Item = Row> {
+    let services = response
+        .into_iter()
+        .flat_map(|one| Traffic::from(one).services);
+    let rows = services.flat_map(|service| service.rows);
+    rows.filter(|row| row.figures.calls > 0)
 }
 
 /// Each word is looked for in every service or instance.

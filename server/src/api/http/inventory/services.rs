@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use axum::extract::State;
 use axum::response::Response;
-use quorate_traffic::view::{Figures, Traffic};
+use quorate_traffic::view::Figures;
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::routes;
@@ -86,7 +86,7 @@ struct InventoryService {
 
 /// Lists services with their health and traffic.
 ///
-/// Lists those that the caller may discover. Needs no quorum.
+/// Lists those that the caller may discover. The counts can be half a second old. Needs no quorum.
 #[utoipa::path(get, path = "/v1/inventory/services", params(Parameters),
     responses((status = 200, body = InventoryServices)))]
 async fn list_service_health(
@@ -128,16 +128,13 @@ async fn list_service_health(
 
 impl From<ListedService> for InventoryService {
     fn from(listed: ListedService) -> Self {
-        let traffic = listed.traffic.map(Traffic::from);
-        let row = traffic.and_then(|mut traffic| traffic.services.pop()?.rows.pop());
+        let row = super::rows_with_calls(listed.traffic).next();
         Self {
             namespace: listed.key.namespace().to_owned(),
             name: listed.key.name().to_owned(),
             health: listed.counts.health(),
             counts: listed.counts,
-            traffic: row
-                .map(|row| row.figures)
-                .filter(|figures| figures.calls > 0),
+            traffic: row.map(|row| row.figures),
         }
     }
 }
