@@ -36,6 +36,7 @@ def counts(result):
 
 def test_a_response_is_a_page_of_what_passes_the_filters(registry, server, name):
     load_registry(server.client, name, services=210, instances=210)
+    until("the last instance", lambda: registry.services()["totals"]["instances"] == 420)
     first = registry.services()
     assert (len(first["services"]), first["matching"]) == (50, 211)
     assert [first["totals"][key] for key in ("services", "healthy", "degraded", "down")] == [211, 208, 1, 2]
@@ -80,7 +81,7 @@ def test_a_dry_run_counts_the_effect_and_changes_nothing(registry):
     registry.override(host, "weight", 7)
     registry.override({"zone": "a"})
     until("the overrides", lambda: len(registry.instances("web")["instances"][0]["overrides"]) == 3)
-    assert registry.services(health="down")["services"][0]["name"] == "zoo"
+    until("the health", lambda: [one["name"] for one in registry.services(health="down")["services"]] == ["zoo"])
     assert counts(registry.override(host, clear=True, dry_run=True)) == [3, 1, 2, 0]
     registry.override(host, clear=True)
     until("the instance", lambda: registry.discovered("zoo") == {"10.0.0.1:90": 7})
@@ -113,6 +114,7 @@ def test_a_user_sees_and_changes_only_what_the_roles_allow(secured, name):
         root.register(service, "10.0.0.1:80")
     root.override({"service": "secret", "zone": "a"})
     user = Registry(secured, name, add_user(secured, name, [("operate", name, "mine"), ("discover", name, "seen")]))
+    until("the services", lambda: root.services()["matching"] == 3)
     listed = user.services(namespace="*")
     assert [one["name"] for one in listed["services"]] == ["mine", "seen"]
     assert (listed["filtered"], listed["totals"]["instances"], listed["namespaces"]) == (True, 2, [name])
@@ -156,4 +158,11 @@ def test_every_member_serves_a_service_that_only_one_keeps(servers, name, closed
         until("the eviction", lambda view=view: is_evicted(view))
         assert "refused" in until("the probe", lambda view=view: probe_failure(view))["output"]
         assert counts(view.override({"host": "10.0.0.1"}, dry_run=True)) == [3, 3, 0, 1]
-        assert [(one["health"], one["up"]) for one in view.services()["services"]] == [("degraded", 3)]
+        until("the list", lambda view=view: view.services(health="degraded")["totals"]["instances"] == 4)
+
+    # Only the member that receives an instance's heartbeats misses them.
+    views[0].override({"service": "db"}, "eviction_budget", 0)
+    until("the override", lambda: all(view.call("GET", "/v1/overrides")["overrides"] for view in views))
+    views[0].register("db", "10.0.0.3:1", ttl="1s")
+    for view in views:
+        until("the suspect", lambda view=view: view.states("db", state="suspect") == {"10.0.0.3:1": "suspect"})

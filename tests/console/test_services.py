@@ -3,6 +3,7 @@
 import re
 import socket
 
+import quorate
 from console_support import HOSTILE, add_user, api, check_accessibility, screenshot
 from loader import load_registry
 from playwright.sync_api import expect
@@ -46,7 +47,7 @@ def test_the_list_is_searched_filtered_and_paged(server, visit, traffic, name):
 
     expect(rows(page, "Instances")).to_have_count(3)
     page.get_by_label("Zone").select_option("b")
-    expect(rows(page, "Instances")).to_contain_text(["127.0.0.1:8002"])
+    expect(rows(page, "Instances")).to_have_text([re.compile(r"127.0.0.1:8002Up.*\d/s.*\d%")])
     page.get_by_role("link", name="Traffic", exact=True).click()
     expect(row(page, "Callers", f"{name}/web")).to_contain_text(re.compile(r"\d/s.*\d%"))
     expect(page.get_by_role("figure")).to_have_count(3)
@@ -80,7 +81,7 @@ def test_an_instance_and_a_zone_are_taken_out_and_put_back(server, visit, name):
     check_accessibility(page)
     screenshot(page, "service-take-out")
     dialog.get_by_label("Make the change anyway").check()
-    confirm(page, "Take out", "0 will receive them", "Take out")
+    confirm(page, "Take out", "which leaves 0", "Take out")
     expect(row(page, "Instances", "10.0.0.2:80")).to_contain_text("Taken out with zone a: maintenance")
 
     page.get_by_role("link", name="Overrides").click()
@@ -90,13 +91,31 @@ def test_an_instance_and_a_zone_are_taken_out_and_put_back(server, visit, name):
     confirm(page, "Put back", f"1 instance of {name}/orders starts receiving calls", "Put back")
     page.get_by_role("link", name="Instances", exact=True).click()
     hostile.get_by_role("button", name="Put back").click()
-    confirm(page, "Put back", "2 will receive them", "Put back")
+    confirm(page, "Put back", "which makes 2", "Put back")
     until("the instance", lambda: sorted(registry.discovered("orders").values()) == [7, 100, 100])
 
     registry.deregister("orders", "10.0.0.3:80")
     page.get_by_role("link", name="Timeline").click()
     expect(rows(page, "Timeline").first).to_contain_text("10.0.0.3:80Deregistered")
     screenshot(page, "service-timeline")
+
+
+def test_an_ejected_instance_is_shown_with_the_evidence(server, visit, connect, name):
+    registry = Registry(server, name)
+    for port in range(1, 5):
+        registry.register("orders", f"10.0.0.1:{port}")
+    callers = [connect(server, namespace=name) for _ in range(4)]
+
+    def call_until_ejected():
+        for caller in callers:
+            for pick in [caller.pick("orders") for _ in range(40)]:
+                pick.report(quorate.Outcome.FAIL if pick.instance.id == "10.0.0.1:1" else quorate.Outcome.OK)
+        return registry.states("orders", state="ejected")
+
+    assert until("the ejection", call_until_ejected) == {"10.0.0.1:1": "ejected"}
+    page = visit(server, f"/services?namespace={name}&health=degraded")
+    row(page, "Services", "1 ejected").get_by_role("link").click()
+    expect(row(page, "Instances", "10.0.0.1:1")).to_contain_text("Ejected100% errors, against 0% at the others")
 
 
 def test_a_persistent_instance_is_added_probed_and_removed(server, visit, name):

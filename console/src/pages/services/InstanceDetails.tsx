@@ -1,7 +1,7 @@
 // Everything that is known of one instance, in a dialog.
 
 import { useCan, useLive } from '../../api';
-import { duration, plural } from '../../lib/format';
+import { duration, percent, plural, rate } from '../../lib/format';
 import { hrefWith } from '../../lib/url';
 import { Button, Code, Dialog, Empty, Facts, Link, Loaded, Text, Time } from '../../ui';
 import { StateBadge } from './badges';
@@ -56,7 +56,7 @@ export function InstanceDetails({ service, id, open, onClose }: Props) {
 }
 
 function InstanceFacts({ instance }: { instance: Instance }) {
-  const { probe, probe_failure: failure, ejection } = instance;
+  const { probe, probe_failure: failure, ejection, traffic } = instance;
   const ttl = duration(instance.ttl_ms);
   const owners = {
     session: `An SDK's session, with a TTL of ${ttl}`,
@@ -94,6 +94,7 @@ function InstanceFacts({ instance }: { instance: Instance }) {
         ['State', state],
         instance.state === 'out_of_service' && ['Own status', instance.status],
         ['Address', text(instance.address)],
+        traffic && ['Calls', `${rate(traffic.rate)}, ${percent(traffic.error_ratio ?? 0)} errors`],
         ['Weight', weight],
         ['Zone', text(instance.zone)],
         ['Version', text(instance.version)],

@@ -5,7 +5,7 @@ import { count } from '../../lib/format';
 import { hrefWith, useCursor, useParam, useParams } from '../../lib/url';
 import { Button, Card, Empty, Link, Loaded, Notice, Pager, SearchField, Select, Table, Text, Toolbar } from '../../ui';
 import { STATES, StateBadge } from './badges';
-import { NONE } from './figures';
+import { figureColumns, NONE } from './figures';
 import { InstanceActions, Labels, Weight, whyNotUp } from './instance';
 import { denial, type Instance, type OpenChange, type ServiceKey, targetOf } from './model';
 
@@ -90,6 +90,7 @@ function InstanceTable({ service, page, open }: Omit<Props, 'query'> & { page: S
         use an SDK or this command.
       </Empty>
     );
+  const has = (test: (instance: Instance) => boolean) => page.instances.some(test);
   const text = (value: string) => (value ? <Text truncate>{value}</Text> : NONE);
   return (
     <>
@@ -106,10 +107,15 @@ function InstanceTable({ service, page, open }: Omit<Props, 'query'> & { page: S
         columns={[
           { header: 'Instance', cell: identity },
           { header: 'State', cell: state },
+          ...(has((one) => !!one.traffic) ? figureColumns<Instance>((one) => one.traffic, true).slice(0, 2) : []),
           { header: 'Weight', align: 'right', wide: true, cell: (one) => <Weight instance={one} /> },
           page.zones.length > 0 && { header: 'Zone', wide: true, cell: ({ zone }) => text(zone) },
           page.versions.length > 0 && { header: 'Version', wide: true, cell: ({ version }) => text(version) },
-          { header: 'Metadata', wide: true, cell: ({ metadata }) => <Labels labels={metadata} max={LABELS_IN_ROW} /> },
+          has(({ metadata }) => Object.keys(metadata).length > 0) && {
+            header: 'Metadata',
+            wide: true,
+            cell: ({ metadata }) => <Labels labels={metadata} max={LABELS_IN_ROW} />,
+          },
           {
             header: 'Actions',
             hideHeader: true,

@@ -5,8 +5,8 @@ import { type Schema, useCan, useLive } from '../../api';
 import { TrafficCharts } from '../../charts/TrafficCharts';
 import { count, duration, percent, rate } from '../../lib/format';
 import { href, links, useParam } from '../../lib/url';
-import { Button, Card, ErrorNotice, Page, ServiceName, Stat, Stats, Tabs, Text } from '../../ui';
-import { HealthBadge } from './badges';
+import { Badge, Button, Card, ErrorNotice, Page, ServiceName, Stat, Stats, Tabs, Text } from '../../ui';
+import { HealthBadge, STATES } from './badges';
 import { Callers } from './Callers';
 import { ChangeDialogs } from './changes';
 import { HIGH_ERROR_RATIO } from './figures';
@@ -24,6 +24,7 @@ export function ServicePage({ service }: { service: ServiceKey }) {
   const [selected, select] = useParam('instance', '', { reset: [] });
   const [change, setChange] = useState<Change>();
   const instances = useInstances(service, tab === 'instances');
+  const traffic = useLive('/v1/traffic/{service}', { path: { service: name }, query: { namespace } });
   const header = {
     title: <ServiceName namespace={namespace} name={name} />,
     crumbs: [
@@ -40,11 +41,19 @@ export function ServicePage({ service }: { service: ServiceKey }) {
   }
 
   const page = instances.data;
+  const total = traffic.data?.services[0]?.rows[0];
   const scopes = [targetOf(service), { namespace }, { namespace: '*' }];
   return (
     <Page
       {...header}
-      badges={page && <HealthBadge health={page.health} />}
+      badges={
+        page &&
+        (page.health === 'healthy' && isFailing(total) ? (
+          <Badge tone="bad">Up, but failing calls</Badge>
+        ) : (
+          <HealthBadge health={page.health} />
+        ))
+      }
       actions={
         <>
           <Button icon="graph" href={links.graph(namespace, name)}>
@@ -59,7 +68,7 @@ export function ServicePage({ service }: { service: ServiceKey }) {
         </>
       }
     >
-      {page && <Figures service={service} page={page} />}
+      {page && <Figures service={service} page={page} row={total} />}
       <Tabs
         label="Service"
         value={tab}
@@ -99,20 +108,32 @@ export function ServicePage({ service }: { service: ServiceKey }) {
   );
 }
 
-function Figures({ service, page }: { service: ServiceKey; page: Schema<'InventoryInstances'> }) {
-  const { namespace, name } = service;
-  const traffic = useLive('/v1/traffic/{service}', { path: { service: name }, query: { namespace } });
-  const row = traffic.data?.services[0]?.rows[0];
+const isFailing = (row: Schema<'TrafficRow'> | undefined) => (row?.error_ratio ?? 0) >= HIGH_ERROR_RATIO;
+
+interface FiguresProps {
+  service: ServiceKey;
+  page: Schema<'InventoryInstances'>;
+  row: Schema<'TrafficRow'> | undefined;
+}
+
+function Figures({ service: { namespace, name }, page, row }: FiguresProps) {
+  const others = Object.entries(STATES).flatMap(([state, [label]]) =>
+    state !== 'up' && page.states[state] ? `${count(page.states[state])} ${label.toLowerCase()}` : [],
+  );
   const errors = row?.error_ratio;
   const charts = links.service(namespace, name, { tab: 'traffic' });
   return (
     <Stats>
-      <Stat label="Instances up" value={`${count(page.counts.up)} of ${count(page.counts.instances)}`} />
+      <Stat
+        label="Instances up"
+        value={`${count(page.counts.up)} of ${count(page.counts.instances)}`}
+        hint={others.join(', ')}
+      />
       <Stat label="Rate" value={row?.calls ? rate(row.rate) : '–'} href={charts} />
       <Stat
         label="Errors"
         value={errors == null ? '–' : percent(errors)}
-        tone={(errors ?? 0) >= HIGH_ERROR_RATIO ? 'bad' : 'neutral'}
+        tone={isFailing(row) ? 'bad' : 'neutral'}
         href={charts}
       />
       <Stat label="Latency, p99" value={row?.p99_ms == null ? '–' : duration(row.p99_ms)} href={charts} />

@@ -16,7 +16,7 @@ export const STATES: Record<Schema<'InstanceState'>, [string, Tone]> = {
   suspect: ['Suspect', 'warn'],
   ejected: ['Ejected', 'warn'],
   out_of_service: ['Out of service', 'neutral'],
-  zero_weight: ['Weight 0', 'neutral'],
+  zero_weight: ['Zero weight', 'neutral'],
   starting: ['Starting', 'info'],
   draining: ['Draining', 'info'],
   pending: ['Pending', 'info'],

@@ -10,17 +10,18 @@ export const HIGH_ERROR_RATIO = 0.05;
 
 export const NONE = <span className="muted">–</span>;
 
-export function Ratio({ value }: { value: number | null | undefined }) {
+function Ratio({ value }: { value: number | null | undefined }) {
   if (value == null) return NONE;
   if (value < HIGH_ERROR_RATIO) return percent(value);
   return (
-    <span className="tone-bad services-ratio">
+    <span className="tone-bad nowrap services-ratio">
       <Icon name="warn" />
       {percent(value)}
     </span>
   );
 }
 
+/** Rate, errors and p99. With `wide`, none of them shows on a phone. */
 export function figureColumns<Row>(of: (row: Row) => Figures | undefined, wide = false): Column<Row>[] {
   const column = (header: string, cell: Column<Figures>['cell'], isWide: boolean): Column<Row> => ({
     header,

@@ -49,9 +49,10 @@ function sentence({ instances, matching, serving_before, serving_after }: Change
   const change = Math.abs(serving_after - serving_before);
   const some = (number: number) => `${count(number)} of ${plural(instances, 'instance')}`;
   const s = change === 1 ? 's' : '';
-  const after = `${count(serving_after)} will receive them.`;
-  if (serving_after < serving_before) return [some(change), `stop${s} receiving calls; ${after}`];
-  if (serving_after > serving_before) return [plural(change, 'instance'), `start${s} receiving calls; ${after}`];
+  const after = count(serving_after);
+  if (serving_after < serving_before) return [some(change), `stop${s} receiving calls, which leaves ${after}.`];
+  if (serving_after > serving_before)
+    return [plural(change, 'instance'), `start${s} receiving calls, which makes ${after}.`];
   const verb = matching === 1 ? 'is' : 'are';
-  return [some(matching), `${verb} affected. The number that receive calls stays ${count(serving_after)}.`];
+  return [some(matching), `${verb} affected. The number that receive calls stays ${after}.`];
 }
