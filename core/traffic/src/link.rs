@@ -6,6 +6,8 @@ use crate::timing::{RETENTION, Timing};
 
 /// The longest pause, in milliseconds, of a node whose batches are awaited. A replica tolerates the loss of one.
 const KEEPALIVE: u64 = 4_000;
+/// For so many milliseconds after its last statistics a node does not pause, so that their loss is noticed in a tick.
+const ACTIVE_FOR: u64 = 60_000;
 
 #[derive(Default)]
 pub(crate) struct Link {
@@ -26,10 +28,11 @@ impl Link {
         has_sessions: bool,
         timing: Timing,
     ) -> bool {
-        let is_awaited = has_sessions || self.statistics_at.abs_diff(now) < RETENTION;
+        let idle = self.statistics_at.abs_diff(now);
+        let is_awaited = has_sessions || idle < RETENTION;
         // Ticks are not exact.
         let pause = self.sent_at.abs_diff(now) + timing.tick / 2;
-        let is_due = is_awaited && pause >= KEEPALIVE.min(timing.interval);
+        let is_due = idle < ACTIVE_FOR || (is_awaited && pause >= KEEPALIVE.min(timing.interval));
         if *batch == TrafficBatch::default() && !self.had_demands && !is_due {
             return false;
         }
