@@ -1,0 +1,83 @@
+// Edits a value with compare-and-swap. If somebody else changes the key meanwhile, both texts are shown.
+
+import { useMemo, useState } from 'react';
+import { type Schema, useAction } from '../../api';
+import type { AnyBytes } from '../../lib/anyBytes';
+import { mayLeave, useUnsaved } from '../../lib/unsaved';
+import { Button, Card, ErrorNotice, Notice } from '../../ui';
+import { draftOf, draftValue, isJson, isSame } from './formats';
+import { putKey } from './requests';
+import { ValueDiff, ValueInput } from './values';
+
+/** Null stands for a deleted key. */
+type Version = Schema<'KeyValue'> | null;
+
+interface Props {
+  name: AnyBytes;
+  original: Schema<'KeyValue'>;
+  /** Undefined while it is not known. */
+  latest: Version | undefined;
+  onClose: () => void;
+}
+
+export function EditKey({ name, original, latest, onClose }: Props) {
+  const [base, setBase] = useState<Version>(original);
+  const [draft, setDraft] = useState(() => draftOf(original.value));
+  const value = useMemo(() => draftValue(draft), [draft]);
+  const wasJson = useMemo(() => isJson(original.value), [original]);
+  const save = useAction((input: AnyBytes) => putKey(name, input, base?.mod_revision ?? 0), {
+    success: ({ revision }) => `Saved as revision ${revision}`,
+    onSuccess: onClose,
+  });
+  const isChanged = value === null || !base || !isSame(value, base.value);
+  const hasConflict = latest !== undefined && latest?.mod_revision !== base?.mod_revision && !save.isPending;
+  useUnsaved(isChanged);
+
+  function keepMine() {
+    setBase(latest ?? null);
+    save.reset();
+  }
+
+  return (
+    <>
+      <Card
+        title="Edit the value"
+        description={
+          base
+            ? `Saving replaces revision ${base.mod_revision}${base.lease_id ? ' and keeps the lease' : ''}.`
+            : 'Saving creates the key again, without a lease.'
+        }
+      >
+        <ValueInput draft={draft} wasJson={wasJson} onChange={setDraft} />
+        {!hasConflict && <ErrorNotice error={save.error} />}
+        {hasConflict && (
+          <Notice tone="bad" title={`Somebody ${latest ? 'changed' : 'deleted'} this key while you were editing it`}>
+            Your edit is not saved. {latest && 'Compare both below, and merge what you need into your text.'}
+          </Notice>
+        )}
+        <div className="row">
+          <Button
+            variant="primary"
+            busy={save.isPending}
+            disabled={hasConflict || !isChanged || value === null}
+            onClick={() => value !== null && save.mutate(value)}
+          >
+            Save
+          </Button>
+          <Button onClick={() => mayLeave() && onClose()}>Cancel</Button>
+          {hasConflict && <Button onClick={keepMine}>Continue with my text</Button>}
+        </div>
+      </Card>
+      {hasConflict && latest && (
+        <div className="grid">
+          <Card title={`Their change, up to revision ${latest.mod_revision}`}>
+            <ValueDiff label="Their change" before={base?.value ?? ''} after={latest.value} />
+          </Card>
+          <Card title="What your text would replace">
+            {value !== null && <ValueDiff label="What your text would replace" before={latest.value} after={value} />}
+          </Card>
+        </div>
+      )}
+    </>
+  );
+}

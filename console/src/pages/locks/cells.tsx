@@ -1,0 +1,15 @@
+// Parts of a lock that the list and the queue both show.
+
+import type { Schema } from '../../api';
+import type { AnyBytes } from '../../lib/anyBytes';
+import { Name } from '../keys/paths';
+
+export const holderOf = (lock: Schema<'Lock'>) => lock.contenders.find((one) => one.is_holder);
+
+export function LockName({ name, mono }: { name: AnyBytes; mono?: boolean }) {
+  return name === '' ? <i>empty name</i> : <Name value={name} mono={mono} />;
+}
+
+export function Value({ of }: { of: Schema<'LockContender'> | undefined }) {
+  return of?.size ? <Name mono value={of.value} /> : <span className="muted">–</span>;
+}
