@@ -5,7 +5,7 @@ import itertools
 
 import pytest
 import quorate
-from browser import DIST, launch, new_page
+from browser import launch, new_page
 from console_support import FAST, LAPTOP, PASSWORD, PHONE, Traffic, secure, token
 from fixtures import module_servers, servers
 from playwright.sync_api import expect, sync_playwright
@@ -60,10 +60,6 @@ def visit(chromium):
         if user:
             cookie = {"name": "quorate_token", "value": token(server, user), "domain": "127.0.0.1", "path": "/v1"}
             context.add_cookies([cookie | {"httpOnly": True, "sameSite": "Strict"}])
-        if DIST and server.http("/v1/me")[0] == 404:  # TEMPORARY
-            me = {"auth_enabled": False, "user": None, "login": "none", "root": True, "roles": [], "keys": []}
-            me |= {"services": [], "server": {"name": server.name, "version": "0.1.0", "has_leader": True}}
-            context.route("**/v1/me", lambda route: route.fulfill(json=me))
         pages.append(page := new_page(context, server.url))
         page.goto(f"/ui{path}")
         return page

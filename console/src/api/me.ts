@@ -2,24 +2,9 @@
 
 import { createContext, useContext, useMemo } from 'react';
 import { fromBase64, utf8 } from '../lib/bytes';
+import type { Schema } from './client';
 
-export interface Me {
-  auth_enabled: boolean;
-  user: string | null;
-  login: 'none' | 'token' | 'certificate';
-  root: boolean;
-  roles: string[];
-  keys: { read: boolean; write: boolean; key_base64: string; range_end_base64: string }[];
-  services: {
-    namespace: string;
-    name: string;
-    prefix: boolean;
-    discover: boolean;
-    register: boolean;
-    operate: boolean;
-  }[];
-  server: { name: string; version: string; has_leader: boolean };
-}
+export type Me = Schema<'Me'>;
 
 type ServiceRight = 'discover' | 'register' | 'operate';
 type KeyAccess = 'read' | 'write';

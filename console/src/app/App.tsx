@@ -19,7 +19,7 @@ const HIDDEN_POLL_MS = 30_000;
 export function App() {
   const session = useQuery<Me, ApiError>({
     queryKey: ME,
-    queryFn: ({ signal }) => call(api.GET('/v1/me' as never, { signal } as never)) as Promise<Me>,
+    queryFn: ({ signal }) => call(api.GET('/v1/me', { signal })),
     // Each request renews the login, so it lasts while the console is open in a tab.
     refetchInterval: () => (document.hidden ? HIDDEN_POLL_MS : POLL_MS),
     refetchIntervalInBackground: true,

@@ -17,6 +17,12 @@ export function Entrance({ children }: { children: ReactNode }) {
   );
 }
 
+/** Throws `failure` if the browser's requests still have no user. */
+async function checkSession(failure: string) {
+  const { response } = await api.GET('/v1/me');
+  if (!response.ok) throw new Error(failure);
+}
+
 /** `previousUser` is the user whose data is on the screen. */
 export function LoginForm({ previousUser }: { previousUser?: string }) {
   const [user, setUser] = useState(previousUser ?? '');
@@ -24,12 +30,19 @@ export function LoginForm({ previousUser }: { previousUser?: string }) {
   const login = useAction(
     async () => {
       await call(api.POST('/v1/login', { body: { user, password, cookie: true } }));
-      await call(api.GET('/v1/me' as never, {} as never)).catch(() => {
-        throw new Error('the password is right, but the browser did not keep the login; allow cookies for this site');
-      });
+      await checkSession('the password is right, but the browser did not keep the login; allow cookies for this site');
     },
     // Another user must not see the previous one's data.
     { onSuccess: () => previousUser && user !== previousUser && location.reload() },
+  );
+
+  // The server prefers a cookie to a certificate, even one that has expired.
+  const certificate = useAction(
+    async () => {
+      await call(api.POST('/v1/logout'));
+      await checkSession('the browser sent no certificate of a user; import one, and restart the browser');
+    },
+    { onSuccess: () => location.reload() },
   );
 
   function submit(event: FormEvent) {
@@ -70,7 +83,12 @@ export function LoginForm({ previousUser }: { previousUser?: string }) {
       <Button type="submit" variant="primary" busy={login.isPending}>
         Log in
       </Button>
-      <p className="small muted">To use a client certificate instead, add it to your browser and reload this page.</p>
+      {location.protocol === 'https:' && (
+        <Button variant="ghost" busy={certificate.isPending} onClick={() => certificate.mutate()}>
+          Use a client certificate
+        </Button>
+      )}
+      <ErrorNotice error={certificate.error} />
     </form>
   );
 }
