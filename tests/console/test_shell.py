@@ -1,6 +1,7 @@
 """The frame around the pages: login, navigation, themes, and what happens when the server is in trouble."""
 
 import re
+import ssl
 
 from console_support import FAST, HOSTILE, PASSWORD, add_user, as_root, check_accessibility, screenshot
 from playwright.sync_api import expect
@@ -117,3 +118,24 @@ def test_a_phone_has_a_menu(server, visit):
     menu(page).get_by_role("link", name="Cluster").click()
     expect(page).to_have_title("Cluster · Quorate")
     expect(menu(page)).to_be_hidden()
+
+
+def test_a_client_certificate_replaces_an_expired_login(servers, visit):
+    server = servers.member("serve", "--secure", scheme="https").start()
+    root = server.data / "root.pem"
+    server.until("root has credentials", root.exists)
+    tls = ssl.create_default_context(cafile=server.data / "tls/ca.pem")
+    tls.load_cert_chain(root)
+    server.wait(tls).until("authentication is on", lambda: '"certificate"' in server.http("/v1/me")[1])
+    certificate = {"origin": server.url, "certPath": root, "keyPath": root}
+    cookie = {"name": "quorate_token", "value": "expired", "domain": "127.0.0.1", "path": "/v1", "secure": True}
+    page = visit(
+        server,
+        "/nothing",
+        client_certificates=[certificate],
+        ignore_https_errors=True,
+        storage_state={"cookies": [cookie]},
+    )
+    page.get_by_role("button", name="Use a client certificate").click()
+    expect(page.get_by_role("banner")).to_contain_text(re.compile("root.?certificate"))
+    expect(page.get_by_role("button", name="Log out")).to_be_hidden()

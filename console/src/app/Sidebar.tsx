@@ -67,7 +67,15 @@ export function Sidebar({ isConnected }: { isConnected: boolean }) {
         <div>
           <span className="sidebar-name" title="The member that serves this console">
             <Text truncate>{server.name}</Text>
-            <a className="small muted" href={`${BASE}/licenses.txt`} target="_blank" rel="noreferrer" title="Third-party licences">v{server.version}</a>
+            <a
+              className="small muted"
+              href={`${BASE}/licenses.txt`}
+              target="_blank"
+              rel="noreferrer"
+              title="Third-party licences"
+            >
+              v{server.version}
+            </a>
           </span>
           {isConnected && server.has_leader ? (
             <Badge tone="ok">Live</Badge>
