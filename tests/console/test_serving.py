@@ -6,7 +6,7 @@ import re
 
 import pytest
 from browser import DIST, POLICY
-from console_support import add_user, api, as_root
+from console_support import add_user, api
 
 BROWSER = {"User-Agent": "Mozilla/5.0", "Accept": "text/html,application/xhtml+xml;q=0.9,*/*;q=0.8"}
 embedded = pytest.mark.skipif(bool(DIST), reason="the bundle comes from QUORATE_CONSOLE_DIST")
@@ -84,11 +84,11 @@ def test_the_console_can_be_turned_off(servers):
     assert get(server, "/", BROWSER).status == 404
 
 
-def test_dots_can_be_names_in_a_path(secured):
-    as_root(secured, "role", "add", "..")
-    api(secured, "DELETE", "/v1/roles/%24..", user="root", status=404)
-    api(secured, "DELETE", "/v1/roles/$..", user="root")
-    assert ".." not in as_root(secured, "role", "list").stdout.split()
+def test_dots_can_be_names_in_a_path(server, name):
+    for segment in ("$.", "$..", "%24.."):
+        api(server, "PUT", f"/v1/services/web/instances/{segment}?namespace={name}", {"address": "127.0.0.1:1"})
+    instances = api(server, "GET", f"/v1/services/web?namespace={name}")["instances"]
+    assert {instance["id"] for instance in instances} == {".", "..", "$.."}
 
 
 def test_me_lists_the_rights_of_a_user(server, secured, name):

@@ -47,13 +47,17 @@ def test_an_expired_login_keeps_the_page_and_what_was_typed(secured, visit, name
     as_root(secured, "user", "passwd", name, stdin="another password")
 
     dialog = page.get_by_role("dialog", name="Your login has expired")
-    expect(dialog).to_be_visible()
+    expect(dialog.get_by_label("Password")).to_be_focused()
     check_accessibility(page)
     screenshot(page, "login-expired")
     log_in(page, name, "another password")
     expect(dialog).to_be_hidden()
     expect(search).to_have_value("half typed")
     expect(search).to_have_attribute("data-same", "element")
+
+    with page.expect_event("load"):
+        page.request.post("/v1/login", data={"user": "root", "password": PASSWORD, "cookie": True})
+    expect(page.get_by_role("banner")).to_contain_text("root")
 
 
 def test_a_lost_quorum_or_connection_keeps_the_last_data(servers, visit, connect):

@@ -1,6 +1,7 @@
 // The session: the login, or the pages for the logged-in user.
 
 import { useQuery } from '@tanstack/react-query';
+import { useEffect, useRef } from 'react';
 import { Router } from 'wouter';
 import { type ApiError, api, call } from '../api/client';
 import { type Me, MeContext } from '../api/me';
@@ -27,6 +28,14 @@ export function App() {
   const { data: me, error, dataUpdatedAt } = useSteadyError(ME, session);
   const needsLogin = error?.status === 401 || error?.status === 403;
 
+  // A new user, who may have logged in in another tab, must not be shown the previous one's data.
+  const lastUser = useRef<string>(null);
+  useEffect(() => {
+    if (!me?.user) return;
+    if (lastUser.current && lastUser.current !== me.user) location.reload();
+    lastUser.current = me.user;
+  }, [me?.user]);
+
   if (!me) return error && <Entrance>{needsLogin ? <LoginForm /> : <ErrorNotice error={error} />}</Entrance>;
 
   const lost = needsLogin ? null : error;
@@ -34,7 +43,7 @@ export function App() {
     <MeContext value={me}>
       <StaleContext value={!!error || !me.server.has_leader}>
         <Router base={BASE} aroundNav={(go, to, options) => mayLeave() && go(to, options)}>
-          <Layout isConnected={!lost} banner={<Banner error={lost} since={dataUpdatedAt} />} />
+          <Layout isConnected={!error} banner={<Banner error={lost} since={dataUpdatedAt} />} />
         </Router>
       </StaleContext>
       {needsLogin && (

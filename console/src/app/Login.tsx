@@ -23,18 +23,13 @@ async function checkSession(failure: string) {
   if (!response.ok) throw new Error(failure);
 }
 
-/** `previousUser` is the user whose data is on the screen. */
-export function LoginForm({ previousUser }: { previousUser?: string }) {
-  const [user, setUser] = useState(previousUser ?? '');
+export function LoginForm({ previousUser = '' }: { previousUser?: string }) {
+  const [user, setUser] = useState(previousUser);
   const [password, setPassword] = useState('');
-  const login = useAction(
-    async () => {
-      await call(api.POST('/v1/login', { body: { user, password, cookie: true } }));
-      await checkSession('the password is right, but the browser did not keep the login; allow cookies for this site');
-    },
-    // Another user must not see the previous one's data.
-    { onSuccess: () => previousUser && user !== previousUser && location.reload() },
-  );
+  const login = useAction(async () => {
+    await call(api.POST('/v1/login', { body: { user, password, cookie: true } }));
+    await checkSession('the password is right, but the browser did not keep the login; allow cookies for this site');
+  });
 
   // The server prefers a cookie to a certificate, even one that has expired.
   const certificate = useAction(
@@ -67,6 +62,7 @@ export function LoginForm({ previousUser }: { previousUser?: string }) {
       <Field label="Password">
         <input
           type="password"
+          data-autofocus={previousUser !== ''}
           autoComplete="current-password"
           value={password}
           onChange={(event) => setPassword(event.target.value)}

@@ -19,7 +19,10 @@ export function Dialog({ title, children, onClose, wide, footer }: DialogProps) 
   useLayoutEffect(() => {
     const dialog = ref.current;
     dialog?.showModal();
-    dialog?.querySelector<HTMLElement>('input:enabled:not([readonly]), select:enabled, textarea:enabled')?.focus();
+    const first = (selector: string) => dialog?.querySelector<HTMLElement>(selector);
+    (
+      first('[data-autofocus=true]') ?? first('input:enabled:not([readonly]), select:enabled, textarea:enabled')
+    )?.focus();
     return () => dialog?.close();
   }, []);
   return (
