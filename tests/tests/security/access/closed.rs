@@ -206,10 +206,32 @@ const RULES: &[(&str, Rule)] = &[
     ("getReference", Rule::Anyone),
     ("logIn", Rule::Anyone),
     ("logOut", Rule::Anyone),
+    ("getMe", Rule::User),
+    ("getCluster", Rule::User),
+    ("getSlots", Rule::User),
+    ("getLease", Rule::User),
+    ("listAuditRecords", Rule::Root),
+    ("listUsers", Rule::Root),
+    ("addUser", Rule::Root),
+    ("getUser", Rule::Root),
+    ("deleteUser", Rule::Root),
+    ("setPassword", Rule::Root),
+    ("grantRole", Rule::Root),
+    ("revokeRole", Rule::Root),
+    ("listRoles", Rule::Root),
+    ("addRole", Rule::Root),
+    ("getRole", Rule::Root),
+    ("deleteRole", Rule::Root),
+    ("setKeyRights", Rule::Root),
+    ("setServiceRights", Rule::Root),
 ];
 
 /// The routes outside `/v1` and `/v2`. Any other method of these paths must get 405.
 const ROUTES: &[(&str, &str, Rule)] = &[
+    ("/", "GET PUT POST DELETE PATCH", Rule::Anyone),
+    ("/ui", "GET", Rule::Anyone),
+    ("/ui/", "GET", Rule::Anyone),
+    ("/ui/{*path}", "GET", Rule::Anyone),
     // The series that name services are tested in `http`.
     ("/metrics", "GET", Rule::Anyone),
     ("/health", "GET", Rule::Anyone),
@@ -443,6 +465,7 @@ fn http_requests(document: &Value) -> Vec<(String, String, Option<Rule>)> {
     for method in ["GET", "PUT", "POST", "DELETE", "PATCH"] {
         for &(template, methods, rule) in ROUTES {
             let path = template.replace("{check}", "serializable_read");
+            let path = path.replace("{*path}", "services");
             let rule = methods.contains(method).then_some(rule);
             requests.push((format!("{method} {path}"), String::new(), rule));
         }
@@ -459,15 +482,18 @@ fn http_requests(document: &Value) -> Vec<(String, String, Option<Rule>)> {
     requests
 }
 
-/// The path and the required parameters, from their examples. A request must be valid to reach the check of its rights.
+/// The path, with the parameters that have an example. A request must be valid to reach the check of its rights.
 fn example_uri(template: &str, operation: &Value) -> String {
     let mut path = template.replace("{service}", "web");
     path = path.replace("{instance}", "127.0.0.1:1");
+    path = path.replace("/leases/{id}", "/leases/9");
     let mut query = Vec::new();
     let parameters = operation["parameters"].as_array().into_iter().flatten();
-    for parameter in parameters.filter(|one| one["required"] == true) {
+    for parameter in parameters {
         let name = parameter["name"].as_str().unwrap();
-        let value = parameter["example"].as_str().unwrap_or("1");
+        let Some(value) = parameter["example"].as_str() else {
+            continue;
+        };
         match parameter["in"].as_str() {
             Some("path") => path = path.replace(&format!("{{{name}}}"), value),
             _ => query.push(format!("{name}={value}")),
