@@ -61,11 +61,16 @@ def test_assets_are_compressed_and_cached(server):
 
 
 @embedded
-@pytest.mark.parametrize("path", ["/", "/services", "/graph", "/policies", "/keys"])
-def test_the_first_load_is_at_most_300_kb(server, visit, path):
-    page = visit(server, path)
-    page.get_by_role("heading", level=1).wait_for()
-    page.wait_for_function("() => !document.querySelector('[aria-busy=true]')")
+@pytest.mark.parametrize(
+    "path, last_part",
+    [("/", "h1"), ("/services?{}&tab=traffic", ".uplot"), ("/policies?{}", ".cm-editor")],
+    ids=["overview", "charts", "editor"],
+)
+def test_the_first_load_is_at_most_300_kb(server, visit, traffic, name, path, last_part):
+    traffic(server, name, "orders")
+    api(server, "POST", "/v1/policies", {"service": f"{name}/orders"})
+    page = visit(server, path.format(f"namespace={name}&service=orders"))
+    page.locator(last_part).first.wait_for()
     files = page.evaluate(
         "performance.getEntries().filter((entry) => entry.name.includes('/ui/')).map((e) => e.toJSON())"
     )

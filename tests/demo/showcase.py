@@ -45,7 +45,13 @@ KEYS = {
     "flags/new-cart": "on",
     "flags/recommendations": "off",
 }
-CHECKOUT_POLICY = """
+POLICIES = """
+service: payments
+alerts: {error_rate: 2%}
+---
+service: postgres
+alerts: {min_healthy: 2}
+---
 service: checkout
 subsets:
   stable: version=1.4
@@ -88,7 +94,7 @@ class Shop(contextlib.ExitStack):
         # One probe passes, and one finds a closed port.
         for address in (self.server.address, "127.0.0.1:1"):
             self.server.command("persistent", "add", "postgres", address, "--probe", "tcp")
-        self.server.command("policy", "apply", "-", stdin=CHECKOUT_POLICY)
+        self.server.command("policy", "apply", "-", stdin=POLICIES)
         self.server.command("rollout", "start", "checkout", "--why", "release 1.5")
         for worker in ("worker-1", "worker-2", "worker-3"):
             for work in (lead, hold_lock):

@@ -10,7 +10,7 @@ export function Badge({ tone = 'neutral', title, children }: { tone?: Tone; titl
   return (
     <span className={`badge is-${tone}`} title={title}>
       {tone !== 'neutral' && <Icon name={tone} />}
-      {children}
+      <span>{children}</span>
     </span>
   );
 }
