@@ -94,7 +94,8 @@ impl Service {
                     time,
                     key_count: is_readable.then_some(keys.len()),
                     keys: named.collect(),
-                    may_revoke: rights.may_access_all(Access::Write, keys),
+                    may_revoke: may_write_some(rights)
+                        && rights.may_access_all(Access::Write, keys),
                     stale: reading.stale,
                 }
             })
@@ -110,7 +111,7 @@ impl Service {
         id: i64,
         why: String,
     ) -> Result<(), Status> {
-        let (member, identity) = self.admit_user(caller).await?;
+        let (member, identity) = self.admit_if(caller, may_write_some).await?;
         require_quorum(member).await?;
         let leases = member.store().leases();
         if self.rights_of(&identity, |rights| leases.is_writable(id, rights))? == Some(false) {
@@ -130,6 +131,11 @@ impl Service {
             .await
             .map(drop)
     }
+}
+
+/// Anybody can grant an empty lease. A user without rights must not fill the audit log by revoking those.
+fn may_write_some(rights: &Rights<'_>) -> bool {
+    !rights.key_ranges(Access::Write).is_empty()
 }
 
 fn no_such_lease(id: i64) -> Status {
