@@ -108,7 +108,7 @@ def test_every_operation_responds_as_described(servers, connect, traffic):
 
     until("calls are reported", lambda: any(edge["calls"] for edge in call("getGraph")["edges"]))
     call.each("listTraffic", "getTraffic", "getNeighbours", series="true")
-    call.each("listServiceHealth", "getTop", "getCluster", "getSlots")
+    call.each("listServiceHealth", "listNotableEdges", "getTop", "getCluster", "getSlots")
 
     call("applyPolicies", "service: '*'\ncall: {attempts: 2}\n")
     assert "revision" not in call("getPolicy")
@@ -131,15 +131,18 @@ def test_every_operation_responds_as_described(servers, connect, traffic):
     call.each("addUser", "addRole", "setPassword", "grantRole", "setKeyRights", "setServiceRights")
     call.each("listUsers", "listRoles", "getUser", "getRole", "revokeRole", "deleteRole", "deleteUser")
     call("listAuditRecords")
+    assert OPERATIONS.keys() - call.called == {"followService"}
 
-    request = urllib.request.Request(f"{server.url}/v1/services/other/events", headers=call.headers)
-    with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(request, timeout=TIMEOUT) as stream:
+
+def test_every_event_is_as_described(servers):
+    server = servers.start("serve", "--registry-warm-up", "0s")
+    opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+    with opener.open(f"{server.url}/v1/services/web/events", timeout=TIMEOUT) as stream:
         events = (json.loads(line.removeprefix(b"data:")) for line in stream if line.startswith(b"data:"))
         received = [next(events)]
-        call("registerInstance", service="other")
+        assert server.http("/v1/services/web/instances/127.0.0.1:1", method="PUT")[0] == 200
         received.append(next(event for event in events if event["event"] == "change"))
         server.stop()
         received.append(next(event for event in events if event["event"] == "end"))
     for event in received:
         validate(event, OPERATIONS["followService"][2]["responses"]["200"])
-    assert OPERATIONS.keys() - call.called == {"followService"}

@@ -40,7 +40,7 @@ impl<S: Clone + Send + Sync + 'static> Group<S> {
         }
     }
 
-    /// Routes that programs call under any host name, but a web page with an `Origin` may not. Every change has one.
+    /// Routes that check the host name only in a request with an `Origin`, which a browser sends with every change.
     pub(super) fn with_host_check_for_pages(tag: &'static str, routes: Routes<S>) -> Self {
         Self {
             host_check: HostCheck::Pages,
