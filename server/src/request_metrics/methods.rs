@@ -365,8 +365,7 @@ mod tests {
         let document = include_str!("../../../docs/reference/openapi.json");
         let document: serde_json::Value = serde_json::from_str(document).unwrap();
         for (template, operations) in document["paths"].as_object().unwrap() {
-            let verbs = operations.as_object().unwrap().keys();
-            for verb in verbs.filter(|key| *key != "parameters") {
+            for verb in operations.as_object().unwrap().keys() {
                 let verb = verb.to_uppercase();
                 let path = template.replace(['{', '}'], "");
                 assert_eq!(label(&verb, &path), format!("{verb} {template}"));

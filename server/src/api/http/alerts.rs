@@ -50,7 +50,7 @@ struct AlertReceiver {
     error: Option<String>,
 }
 
-/// List the alerts that are firing
+/// Lists the alerts that are firing.
 ///
 /// Alerts of the cluster are listed with every namespace.
 #[utoipa::path(get, path = "/v1/alerts", params(Listing), responses((status = 200, body = Alerts)))]
@@ -68,7 +68,7 @@ async fn list_alerts(
     }))
 }
 
-/// Send a test alert to this server's receivers
+/// Sends a test alert to this server's receivers.
 ///
 /// Needs the right `operate` on all services. 409 if the server has no receiver.
 #[utoipa::path(post, path = "/v1/alerts/test", responses((status = 200, body = AlertTest)))]

@@ -22,7 +22,7 @@ pub(super) fn routes() -> Routes<Api> {
     vec![routes!(get_reference)]
 }
 
-/// Get this OpenAPI document
+/// Reads this OpenAPI document.
 #[utoipa::path(get, path = "/v1/openapi.json", security(()), responses((status = 200, body = Object)))]
 async fn get_reference() -> impl IntoResponse {
     ([(CONTENT_TYPE, "application/json")], TEXT.as_str())

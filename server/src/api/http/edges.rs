@@ -47,7 +47,7 @@ struct Parameters {
     limit: u32,
 }
 
-/// List the most notable edges of the call graph
+/// Lists the most notable edges of the call graph.
 ///
 /// Edges on which at least 5% of the calls fail or are refused come first, then the busiest. `/v1/graph` has all edges.
 #[utoipa::path(

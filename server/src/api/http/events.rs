@@ -47,7 +47,7 @@ pub(super) struct Following {
     index: Option<String>,
 }
 
-/// Stream a service's changes
+/// Streams a service's changes.
 ///
 /// Streams server-sent events, each named after its `event` field. If the request is a WebSocket upgrade, the same JSON
 /// documents are sent as messages. The stream starts with a snapshot, followed by changes. Changes are coalesced for a

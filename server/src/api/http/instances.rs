@@ -66,7 +66,7 @@ struct Removed {
 
 type ServiceAndInstance = Names<(String, String)>;
 
-/// Register, update or renew an instance
+/// Registers, updates or renews an instance.
 ///
 /// The instance ID is by convention its address. The instance expires `ttl_ms` after its last registration or heartbeat.
 /// Repeating an identical registration counts as a heartbeat and does not notify subscribers.
@@ -102,7 +102,7 @@ async fn register_instance(
     }))
 }
 
-/// Send a heartbeat for an instance
+/// Sends a heartbeat for an instance.
 ///
 /// Restarts the instance's TTL. On `not_found`, register the instance again. `conflict` means that a client with a
 /// session now owns the instance.
@@ -124,7 +124,7 @@ async fn heartbeat(
     Ok(Json(Alive { ttl_ms }))
 }
 
-/// Deregister an instance, regardless of which client registered it
+/// Deregisters an instance, regardless of which client registered it.
 ///
 /// Fails with `failed_precondition` for a persistent instance.
 #[utoipa::path(
@@ -146,7 +146,7 @@ async fn deregister_instance(
     Ok(Json(Removed { removed, warning }))
 }
 
-/// Get an instance, or an error with the reason for its removal
+/// Reads an instance, or an error with the reason for its removal.
 #[utoipa::path(
     get,
     path = "/v1/services/{service}/instances/{instance}",

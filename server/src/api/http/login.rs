@@ -62,7 +62,7 @@ pub(super) fn cookie(headers: &HeaderMap) -> Option<HeaderValue> {
     crate::api::caller::cookie(headers, COOKIE)
 }
 
-/// Exchange a password for a token or a cookie
+/// Exchanges a password for a token or a cookie.
 ///
 /// Needs no quorum.
 #[utoipa::path(
@@ -107,7 +107,7 @@ async fn log_in(
     Ok((no_store, cookie, Json(response)).into_response())
 }
 
-/// Delete the login cookie
+/// Deletes the login cookie.
 #[utoipa::path(post, path = "/v1/logout", security(()), responses((status = 200, body = LoggedOut)))]
 async fn log_out(Asked(NoQuery {}): Asked<NoQuery>) -> impl IntoResponse {
     (set_cookie("", "; Max-Age=0"), Json(LoggedOut {}))

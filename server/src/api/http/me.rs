@@ -81,7 +81,7 @@ pub(super) fn routes() -> Routes<Service> {
     vec![routes!(get_me)]
 }
 
-/// Get the caller's user, roles and rights
+/// Reads the caller's user, roles and rights.
 ///
 /// Open to any user. Needs no quorum.
 #[utoipa::path(get, path = "/v1/me", responses((status = 200, body = Me)))]

@@ -166,7 +166,7 @@ struct Calling {
     baggage: String,
 }
 
-/// Store all documents of a file at one revision, or none
+/// Stores all documents of a file at one revision, or none.
 ///
 /// The body has YAML documents separated by `---`, a JSON document, or a JSON array of them; up to 256 KiB.
 /// `/v1/policy.schema.json` describes a document.
@@ -190,7 +190,7 @@ async fn apply_policies(
     )
 }
 
-/// Store one document
+/// Stores one document.
 ///
 /// The body is YAML or JSON, and its `service` must match the path. The service `*` is the namespace's defaults.
 #[utoipa::path(
@@ -214,7 +214,7 @@ async fn put_policy(
     )
 }
 
-/// Delete a policy; its history stays
+/// Deletes a policy; its history stays.
 #[utoipa::path(
     delete,
     path = "/v1/policies/{service}",
@@ -236,7 +236,7 @@ async fn delete_policy(
     changed(service.delete_policy(&caller, request).await?)
 }
 
-/// Restore an earlier revision as a new one
+/// Restores an earlier revision as a new one.
 #[utoipa::path(
     post,
     path = "/v1/policies/{service}/rollback",
@@ -278,7 +278,7 @@ fn changed(outcome: v1::PolicyChanges) -> Response<PolicyChanges> {
     )))
 }
 
-/// List policies, sorted by name
+/// Lists policies, sorted by name.
 #[utoipa::path(get, path = "/v1/policies", params(Listing), responses((status = 200, body = Policies)))]
 async fn list_policies(
     State(service): State<Service>,
@@ -305,7 +305,7 @@ async fn list_policies(
     }))
 }
 
-/// Get a policy
+/// Reads a policy.
 ///
 /// The service `*` is the namespace's defaults.
 #[utoipa::path(get, path = "/v1/policies/{service}", params(Reading), responses((status = 200, body = Policy)))]
@@ -324,7 +324,7 @@ async fn get_policy(
     Ok(Json(policy_json::policy(&key, &found.send())))
 }
 
-/// List the revisions of a policy
+/// Lists the revisions of a policy.
 #[utoipa::path(
     get,
     path = "/v1/policies/{service}/history",
@@ -347,7 +347,7 @@ async fn get_policy_history(
     Ok(Json(PolicyHistory { revisions }))
 }
 
-/// Count the connected clients that have the policy in force, on all members
+/// Counts the connected clients that have the policy in force, on all members.
 #[utoipa::path(
     get,
     path = "/v1/policies/{service}/status",
@@ -368,7 +368,7 @@ async fn get_policy_status(
     Ok(Json(policy_json::status(&key, &found.send())))
 }
 
-/// Show how one call is routed
+/// Shows how one call is routed.
 #[utoipa::path(
     get,
     path = "/v1/policies/{service}/explain",
@@ -385,7 +385,7 @@ async fn explain_call(
     explain_call_with_policy(service, caller, name, call, file).await
 }
 
-/// Show how one call would be routed under a document that is not stored
+/// Shows how one call would be routed under a document that is not stored.
 #[utoipa::path(
     post,
     path = "/v1/policies/{service}/explain",
@@ -424,7 +424,7 @@ async fn explain_call_with_policy(
     Ok(Json(policy_json::explanation(way.send())))
 }
 
-/// Get the JSON Schema of a policy document
+/// Reads the JSON Schema of a policy document.
 #[utoipa::path(
     get,
     path = "/v1/policy.schema.json",

@@ -84,7 +84,7 @@ struct Rollouts {
     filtered: bool,
 }
 
-/// List the latest rollout of each service
+/// Lists the latest rollout of each service.
 ///
 /// Without events, and with the evidence of the last transition.
 #[utoipa::path(get, path = "/v1/rollouts", params(Listing), responses((status = 200, body = Rollouts)))]
@@ -128,7 +128,7 @@ async fn list_rollouts(
     }))
 }
 
-/// Get a service's latest rollout
+/// Reads a service's latest rollout.
 ///
 /// While it is active, `evidence` and `reason` are current.
 #[utoipa::path(
@@ -150,7 +150,7 @@ async fn get_rollout(
     Ok(Json(rollout.send().into()))
 }
 
-/// Start, pause, resume, promote or abort a rollout
+/// Starts, pauses, resumes, promotes or aborts a rollout.
 ///
 /// Needs a quorum and the right `operate`. 409 if the rollout's state does not allow the action.
 #[utoipa::path(

@@ -55,7 +55,7 @@ pub(super) struct Services {
     filtered: bool,
 }
 
-/// List services, sorted by name
+/// Lists services, sorted by name.
 #[utoipa::path(get, path = "/v1/services", params(Listing), responses((status = 200, body = Services)))]
 async fn list_services(
     State(api): State<Api>,
@@ -109,7 +109,7 @@ pub(super) struct Reading {
     wait: Option<Duration>,
 }
 
-/// Get a service's instances, optionally waiting for a change
+/// Reads a service's instances, optionally waiting for a change.
 ///
 /// An unknown service has an empty instance list. With `index`, this is a long poll: the request blocks until the service
 /// changes or `wait` elapses. The response always contains the full instance list. An index from another server, or from

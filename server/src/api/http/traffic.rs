@@ -95,7 +95,7 @@ async fn page<T: From<v1::TrafficResponse>>(
     Ok(Json(page.send().into()))
 }
 
-/// Get the rate, errors and latency of the services of a namespace, sorted by name
+/// Reads the rate, errors and latency of the services of a namespace, sorted by name.
 #[utoipa::path(get, path = "/v1/traffic", params(Parameters), responses((status = 200, body = Traffic)))]
 async fn list_traffic(
     State(api): State<Api>,
@@ -105,7 +105,7 @@ async fn list_traffic(
     page(&api, &caller, parameters.query(String::new())?).await
 }
 
-/// Get the rate, errors and latency of one service
+/// Reads the rate, errors and latency of one service.
 #[utoipa::path(get, path = "/v1/traffic/{service}", params(Parameters), responses((status = 200, body = Traffic)))]
 async fn get_traffic(
     State(api): State<Api>,
@@ -116,7 +116,7 @@ async fn get_traffic(
     page(&api, &caller, parameters.query(service)?).await
 }
 
-/// Get the callers of the services of a namespace
+/// Reads the callers of the services of a namespace.
 #[utoipa::path(get, path = "/v1/graph", params(Parameters), responses((status = 200, body = Graph)))]
 async fn get_graph(
     State(api): State<Api>,
@@ -126,7 +126,7 @@ async fn get_graph(
     page(&api, &caller, parameters.graph_query(String::new())?).await
 }
 
-/// Get one service's callers, and the services that it calls
+/// Reads one service's callers, and the services that it calls.
 #[utoipa::path(get, path = "/v1/graph/{service}", params(Parameters), responses((status = 200, body = Graph)))]
 async fn get_neighbours(
     State(api): State<Api>,
