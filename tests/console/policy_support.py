@@ -42,3 +42,8 @@ def confirm(page, name):
     dialog = page.get_by_role("dialog")
     button(dialog, name).click()
     dialog.wait_for(state="detached")
+
+
+def refresh(page):
+    """Saves the wait for the next poll: a page that becomes visible refreshes at once."""
+    page.evaluate("dispatchEvent(new Event('visibilitychange'))")

@@ -11,7 +11,7 @@ from servers import until
 
 
 def edge(page, caller, service):
-    return page.get_by_role("table", name="Edges").get_by_role("row", name=re.compile(f"{caller} .*/{service} "))
+    return page.get_by_role("table", name="Edges").get_by_role("row", name=re.compile(f"{caller} .*{service} "))
 
 
 def test_the_graph_leads_from_all_services_to_one_and_its_neighbours(server, visit, traffic, connect, name):
@@ -20,6 +20,8 @@ def test_the_graph_leads_from_all_services_to_one_and_its_neighbours(server, vis
     traffic(server, name, "bank", caller="payments")
     for caller, service in [("orders", "orders"), ("payments", "orders"), (None, "orders")]:
         connect(server, namespace=name, caller=caller).discover(service)
+    path = f"/v1/inventory/edges?namespace={name}"
+    until("all edges are reported", lambda: len(api(server, "GET", path)["edges"]) == 6)
     page = visit(server, f"/graph?namespace={name}")
     diagram = page.get_by_role("region", name="Diagram")
     expect(edge(page, "payments", "bank")).to_be_visible()

@@ -4,7 +4,7 @@ import re
 
 from console_support import HOSTILE, add_user, check_accessibility, screenshot
 from playwright.sync_api import expect
-from policy_support import DOCUMENT, address, apply, button, confirm, stored
+from policy_support import DOCUMENT, address, apply, button, confirm, refresh, stored
 
 
 def editor(page):
@@ -112,6 +112,7 @@ def test_a_concurrent_change_loses_neither_text(server, visit, name):
 
     editor(page).fill(merged.replace("3s", "4s"))
     apply(server, name, merged.replace("3s", "5s"))
+    refresh(page)
     button(page, "Merge into my text").click()
     expect(editor(page)).to_contain_text(re.compile("<<<<<<<.*4s.*=======.*5s.*>>>>>>>"))
     expect(page.get_by_role("list", name="Problems")).to_contain_text("Line 5: both changed")

@@ -5,10 +5,10 @@ import re
 import quorate
 from console_support import add_user, api, check_accessibility, screenshot
 from playwright.sync_api import expect
-from policy_support import DOCUMENT, address, apply, button, confirm, stored
+from policy_support import DOCUMENT, address, apply, button, confirm, refresh, stored
 from servers import until
 
-PLANNED = DOCUMENT + "rollout: {route: main, subset: canary, steps: [20, 40, 60, 100], hold: 1h, slow: 20ms}\n"
+PLANNED = DOCUMENT + "rollout: {route: main, subset: canary, steps: [20, 40, 60, 100], hold: 1h, slow: 10s}\n"
 
 
 def act(server, namespace, action, service="orders", user=None):
@@ -36,6 +36,7 @@ def test_an_operator_steers_a_rollout(server, visit, traffic, name):
     button(page, "Promote").click()
     expect(page.get_by_role("dialog")).to_contain_text("from 20% to 40%")
     act(server, name, "promote")
+    refresh(page)
     expect(button(page.get_by_role("dialog"), "Promote")).to_be_disabled()
     page.keyboard.press("Escape")
     steer(page, "Promote", "from 40% to 60%")
@@ -53,14 +54,15 @@ def test_an_operator_steers_a_rollout(server, visit, traffic, name):
     expect(page.get_by_text("A rollout gives canary 100% of route main")).to_be_visible()
     page.get_by_role("link", name="History").click()
     expect(page.get_by_role("row", name="canary at 100%")).to_contain_text("promoted by console")
-    steer(page, "Use the document's weights", "drops the rollout's split")
+    steer(page, "Use the document's weights", "drops the split")
     assert "split" not in stored(server, name)
 
 
 def test_a_failing_canary_is_shown_as_rolled_back_with_its_evidence(server, visit, connect, name):
     client = connect(server, namespace=name, caller="web")
-    kept = [client.register("orders", f"127.0.0.1:{version}", version=version, ttl=600) for version in "12"]
-    until("both versions are up", lambda: len(client.discover("orders").instances) == len(kept))
+    for version in "12":
+        client.register("orders", f"127.0.0.1:{version}", version=version, ttl=600, keep=True)
+    until("both versions are up", lambda: len(client.discover("orders").instances) == 2)
     apply(server, name, PLANNED + "breaker: {consecutive_failures: 1000000, failure_rate: 2}\n")
     act(server, name, "start")
 
@@ -96,8 +98,8 @@ def test_a_user_who_may_only_discover_cannot_steer(secured, visit, traffic, name
 
 def test_the_api_filters_and_pages_rollouts(server, connect, name):
     client = connect(server, namespace=name)
-    kept = {service: client.register(service, "127.0.0.1:1", version="2", ttl=600) for service in ("a", "ab", "b")}
-    for service in kept:
+    for service in ("a", "ab", "b"):
+        client.register(service, "127.0.0.1:1", version="2", ttl=600, keep=True)
         apply(server, name, PLANNED.replace("orders", service), service)
         act(server, name, "start", service)
     act(server, name, "abort", "a")
