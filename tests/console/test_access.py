@@ -53,7 +53,7 @@ def test_root_manages_a_role_and_its_user(secured, visit, name):
     api(secured, "GET", at("/v1/user", name=user), user="root", status=404)
     page.get_by_role("link", name="Roles", exact=True).click()
     page.get_by_role("link", name=role, exact=True).click()
-    submit(page, "Delete", "Delete", effect="1 permission are taken from 0 users")
+    submit(page, "Delete", "Delete", effect="with 1 permission, from 0 users")
     api(secured, "GET", at("/v1/role", name=role), user="root", status=404)
     verbs = [record["action"].split()[0] for record in audited(secured, f"user {name}", "root")]
     assert verbs == ["add", "grant", "change", "revoke", "delete"]

@@ -57,6 +57,8 @@ def test_a_put_compares_keeps_the_lease_and_is_audited_without_its_value(server,
         (True, "test"),
     ]
     assert "secret" not in json.dumps(records)
+    large = api(server, "PUT", at("/v1/key", key=name), {"value": "x" * (2 << 20), "mod_revision": 0}, status=400)
+    assert "--max-request-size" in large["message"]
 
 
 @pytest.mark.parametrize(
@@ -134,6 +136,8 @@ def test_a_user_sees_and_changes_only_the_keys_of_their_roles(secured, name):
         ("PUT", f"/v1/user/role?name={user}&role=root", None),
     ]:
         api(secured, method, path, body, user, status=403)
+    nobody = add_user(secured, f"{name}-nobody")
+    api(secured, "DELETE", f"/v1/leases/{grant(secured, nobody):x}", user=nobody, status=403)
     api(secured, "DELETE", f"/v1/key?key={name}/b/1", user=user)
     assert [record["user"] for record in audited(secured, f"delete key {name}/", "root")] == [user]
 

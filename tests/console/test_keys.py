@@ -75,10 +75,19 @@ def test_an_edit_keeps_untouched_bytes_and_the_lease_and_shows_a_conflict(server
     assert b"theirs" in stored(server, key)[0]
     check_accessibility(page)
     screenshot(page, "key-conflict")
+    click(page, "Merge both edits")
+    click(page, "Save")
+    expect(page.get_by_role("button", name="Edit")).to_be_visible()
+    assert stored(server, key) == ("\ufeffa=theirs\r\nb=2\r\nc=\t34\r\nd".encode(), lease)
+
+    expect(value(page)).to_contain_text("34")
+    click(page, "Edit")
+    value(page).fill("mine")
+    api(server, "DELETE", at("/v1/key", key=key))
     click(page, "Continue with my text")
     click(page, "Save")
     expect(page.get_by_role("button", name="Edit")).to_be_visible()
-    assert stored(server, key) == ("\ufeffa=1\r\nb=2\r\nc=\t34\r\nd".encode(), lease)
+    assert stored(server, key) == (b"mine", 0)
 
 
 def test_a_restricted_user_creates_deletes_and_restores_only_their_keys(secured, visit, name):
@@ -130,7 +139,7 @@ def test_without_a_quorum_the_members_copy_is_shown_as_stale(servers, visit):
     assert locks["stale"] and locks["locks"][0]["contenders"][0]["lease"]["remaining_seconds"] is None
     assert first.http("/v1/keys", headers={"hasleader": "true"})[0] == 503
     page = visit(first, "/keys?key=key")
-    expect(page.get_by_text("no quorum has confirmed it")).to_be_visible()
+    expect(page.get_by_text("Stale", exact=True)).to_be_visible()
     click(page, "Edit")
     value(page).fill("mine")
     click(page, "Save")

@@ -39,7 +39,7 @@ export const SECTIONS: { title?: string; pages: Entry[] }[] = [
     title: 'Coordination',
     pages: [
       page('keys', 'Keys', () => import('../pages/keys'), seesKeys),
-      page('locks', 'Locks and elections', () => import('../pages/locks'), seesKeys),
+      page('locks', 'Locks', () => import('../pages/locks'), seesKeys),
     ],
   },
   {

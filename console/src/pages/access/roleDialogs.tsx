@@ -89,7 +89,7 @@ export function DeleteRole({ role, users, onClose }: Props) {
   return (
     <Confirm title="Delete this role?" confirm="Delete" danger onConfirm={() => remove.mutateAsync()} onClose={onClose}>
       <p>
-        <Text>{role.role}</Text> and its {plural(permissionsOf(role).length, 'permission')} are taken from{' '}
+        This takes <Text>{role.role}</Text>, with {plural(permissionsOf(role).length, 'permission')}, from{' '}
         {plural(users, 'user')} at once.
       </p>
     </Confirm>

@@ -1,16 +1,30 @@
 // Edits a value with compare-and-swap. If somebody else changes the key meanwhile, both texts are shown.
 
+import { merge } from 'node-diff3';
 import { useMemo, useState } from 'react';
 import { type Schema, useAction } from '../../api';
 import type { AnyBytes } from '../../lib/anyBytes';
 import { mayLeave, useUnsaved } from '../../lib/unsaved';
-import { Button, Card, ErrorNotice, Notice } from '../../ui';
+import { Button, Card, ErrorNotice, Notice, toast } from '../../ui';
 import { draftOf, draftValue, isJson, isSame } from './formats';
 import { putKey } from './requests';
 import { ValueDiff, ValueInput } from './values';
 
 /** Null stands for a deleted key. */
 type Version = Schema<'KeyValue'> | null;
+
+/** Merging takes quadratic time at worst. */
+const MAX_MERGED_LINES = 2000;
+
+/** Both edits of a text, if they changed different lines. */
+function merged(mine: AnyBytes | null, base: AnyBytes, theirs: AnyBytes): string | undefined {
+  const [a, o, b] = [mine, base, theirs].map((text) => {
+    const lines = typeof text === 'string' && text.split('\n');
+    return lines && lines.length <= MAX_MERGED_LINES && lines;
+  });
+  const outcome = a && o && b && merge(a, o, b);
+  return outcome && !outcome.conflict ? outcome.result.join('\n') : undefined;
+}
 
 interface Props {
   name: AnyBytes;
@@ -38,6 +52,13 @@ export function EditKey({ name, original, latest, onClose }: Props) {
     save.reset();
   }
 
+  function keepBoth(theirs: AnyBytes) {
+    const text = merged(value, base?.value ?? '', theirs);
+    if (text === undefined) return toast('These edits cannot be merged automatically. Merge them by hand.', 'info');
+    setDraft(draftOf(text));
+    keepMine();
+  }
+
   return (
     <>
       <Card
@@ -52,7 +73,7 @@ export function EditKey({ name, original, latest, onClose }: Props) {
         {!hasConflict && <ErrorNotice error={save.error} />}
         {hasConflict && (
           <Notice tone="bad" title={`Somebody ${latest ? 'changed' : 'deleted'} this key while you were editing it`}>
-            Your edit is not saved. {latest && 'Compare both below, and merge what you need into your text.'}
+            Your edit is not saved. {latest && 'Compare both below, choose how to go on, and save.'}
           </Notice>
         )}
         <div className="row">
@@ -65,6 +86,7 @@ export function EditKey({ name, original, latest, onClose }: Props) {
             Save
           </Button>
           <Button onClick={() => mayLeave() && onClose()}>Cancel</Button>
+          {hasConflict && latest && <Button onClick={() => keepBoth(latest.value)}>Merge both edits</Button>}
           {hasConflict && <Button onClick={keepMine}>Continue with my text</Button>}
         </div>
       </Card>

@@ -107,7 +107,15 @@ function Entries({ page, folder, prefix }: { page: Schema<'KeyPage'>; folder: An
       rowKey={(entry) => entry.kind + spelled(entry.name)}
       empty={
         prefix ? (
-          <Empty icon="search" title={page.total > 0 ? 'No more keys' : 'No key has this prefix'}>
+          <Empty
+            icon="search"
+            title={page.total > 0 ? 'No more keys' : 'No key has this prefix'}
+            action={
+              identity(folder) !== identity(prefix) && (
+                <Link href={`${keyHref(prefix)}&tab=history`}>Look for a deleted key with this name</Link>
+              )
+            }
+          >
             A prefix is the exact start of a key, including any leading slash.
           </Empty>
         ) : (

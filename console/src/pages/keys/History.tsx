@@ -34,7 +34,11 @@ export function History(props: Props) {
   const history = useLive('/v1/key/history', {
     query: { ...asParams('key', props.name), limit: PAGE, after: cursor.after },
   });
-  const revision = Number(chosen) || history.data?.changes.find((change) => !change.deleted)?.mod_revision;
+  const newest = history.data?.changes.find((change) => !change.deleted)?.mod_revision;
+  // The revision that is shown at first stays, also while newer ones arrive.
+  const [first, setFirst] = useState<number>();
+  if (!first && newest && history.isFetchedAfterMount) setFirst(newest);
+  const revision = Number(chosen) || first;
   return (
     <Loaded query={history}>
       {({ changes, next, compacted_revision }) => (

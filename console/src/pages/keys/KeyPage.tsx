@@ -47,7 +47,7 @@ export function KeyPage({ name }: { name: AnyBytes }) {
               variant="primary"
               icon="edit"
               denied={denied}
-              disabled={latest?.mod_revision !== current.mod_revision}
+              disabled={!latest}
               onClick={() => setEditing(value.data)}
             >
               Edit

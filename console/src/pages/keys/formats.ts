@@ -57,8 +57,13 @@ export function hexDraft(value: AnyBytes): Draft {
   return { format: 'hex', text: lines(value, (line) => toHex(line, ' ')) };
 }
 
+/** Binary data such as protobuf is often valid UTF-8, but has control characters. */
+export function isText(value: AnyBytes): boolean {
+  return typeof value === 'string' && !/[^\P{Cc}\t\n\r]/u.test(value);
+}
+
 export function draftOf(value: AnyBytes): Draft {
-  return typeof value === 'string' ? { format: 'text', text: value } : hexDraft(value);
+  return typeof value === 'string' && isText(value) ? { format: 'text', text: value } : hexDraft(value);
 }
 
 /** Null if the digits are not whole bytes. */

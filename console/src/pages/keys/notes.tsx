@@ -1,11 +1,14 @@
 // Small parts that the pages of keys, locks and users share.
 
+import { useContext } from 'react';
 import type { Schema } from '../../api';
 import { duration } from '../../lib/format';
 import { Field, Meter, Notice } from '../../ui';
+import { StaleContext } from '../../ui/Page';
 
 export function StaleCopy({ of }: { of: { stale: boolean } | undefined }) {
-  if (!of?.stale) return null;
+  // The shell has a banner of its own once the member knows that it has no leader.
+  if (useContext(StaleContext) || !of?.stale) return null;
   return (
     <Notice tone="warn">This is the server's own copy, which may be out of date: no quorum has confirmed it.</Notice>
   );

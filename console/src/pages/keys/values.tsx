@@ -6,7 +6,7 @@ import { type AnyBytes, fromBytes, spelled, toBytes } from '../../lib/anyBytes';
 import { bytes } from '../../lib/format';
 import { useParam } from '../../lib/url';
 import { Button, Copy, Notice, Segmented, toast } from '../../ui';
-import { type Draft, draftOf, draftValue, hexDraft, hexDump, indented, isJson } from './formats';
+import { type Draft, draftOf, draftValue, hexDraft, hexDump, indented, isJson, isText } from './formats';
 
 /** The hexadecimal digits of a larger file would not fit into a request. */
 const MAX_FILE_BYTES = 4 << 20;
@@ -29,7 +29,8 @@ export function ValueView({ name, value }: { name: AnyBytes; value: AnyBytes }) 
     ...(typeof value === 'string' ? [TEXT] : []),
     HEX,
   ];
-  const format = (formats.find((one) => one.value === wanted) ?? formats[0] ?? HEX).value;
+  const usual = useMemo(() => (hasJson ? 'json' : isText(value) ? 'text' : 'hex'), [value, hasJson]);
+  const format = formats.find((one) => one.value === wanted)?.value ?? usual;
   const text = useMemo(() => {
     if (typeof value !== 'string' || format === 'hex') return hexDump(value);
     return format === 'json' ? indented(value) : value;
@@ -61,8 +62,7 @@ export function ValueView({ name, value }: { name: AnyBytes; value: AnyBytes }) 
 
 export function ValueDiff({ label, before, after }: { label: string; before: AnyBytes; after: AnyBytes }) {
   const [old, current] = useMemo(() => {
-    const isText = typeof before === 'string' && typeof after === 'string';
-    return isText ? [before, after] : [hexDump(before), hexDump(after)];
+    return isText(before) && isText(after) ? [spelled(before), spelled(after)] : [hexDump(before), hexDump(after)];
   }, [before, after]);
   return <DiffView label={label} before={old} after={current} />;
 }
@@ -81,8 +81,9 @@ export function ValueInput({ draft, wasJson, onChange }: InputProps) {
 
   function convert(format: Draft['format']) {
     if (value === null || format === draft.format) return;
-    if (format === 'text' && typeof value !== 'string') return toast('These bytes are not UTF-8 text.', 'info');
-    onChange(format === 'hex' ? hexDraft(value) : draftOf(value));
+    if (format === 'hex') onChange(hexDraft(value));
+    else if (typeof value === 'string') onChange({ format, text: value });
+    else toast('These bytes are not UTF-8 text.', 'info');
   }
 
   async function load(file: File) {

@@ -67,7 +67,7 @@ export function LockPage({ name }: { name: AnyBytes }) {
                     </Link>
                   ),
                 },
-                { header: 'Time left', cell: (one) => <TimeLeft lease={one.lease} /> },
+                { header: 'Time left', wide: true, cell: (one) => <TimeLeft lease={one.lease} /> },
                 {
                   header: 'Actions',
                   hideHeader: true,

@@ -19,7 +19,7 @@ use crate::bytes_json::AnyBytes;
 use crate::member::Member;
 use crate::role_json::prefix_range;
 use crate::service::{Caller, Service};
-use crate::status::from_code;
+use crate::status::{from_code, too_large};
 
 /// The outcome of a change of keys.
 #[derive(Serialize, ToSchema)]
@@ -80,7 +80,16 @@ impl Guarded {
     }
 
     async fn apply(self, member: &Member, identity: &Identity) -> Result<KeysChanged, Status> {
-        let done = member.txn(identity.actor(), self.txn).await?;
+        let done = member.txn(identity.actor(), self.txn).await;
+        let done = done.map_err(|status| {
+            if status.message() != too_large().message() {
+                return status;
+            }
+            Status::invalid_argument(format!(
+                "the key and its value are too large: the server's --max-request-size is {} bytes",
+                member.options().max_request_bytes
+            ))
+        })?;
         if !done.succeeded {
             return Err(from_code(ErrorCode::Conflict, &self.conflict));
         }
