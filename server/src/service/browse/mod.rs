@@ -74,9 +74,12 @@ async fn is_stale(caller: &Caller, member: &Member) -> Result<bool, Status> {
 
 /// Fails before anything is proposed, so that the outcome is certain.
 async fn require_quorum(member: &Member) -> Result<(), Status> {
-    member.require_quorum().await.map_err(|_| {
-        Status::unavailable("nothing was changed, because this member cannot reach a quorum")
-    })
+    if member.has_leader() && member.read_barrier().await.is_ok() {
+        return Ok(());
+    }
+    Err(Status::unavailable(
+        "nothing was changed, because this member cannot reach a quorum",
+    ))
 }
 
 fn may_read_some(rights: &Rights<'_>) -> bool {
