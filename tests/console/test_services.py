@@ -105,6 +105,8 @@ def test_an_ejected_instance_is_shown_with_the_evidence(server, visit, connect, 
     for port in range(1, 5):
         registry.register("orders", f"10.0.0.1:{port}")
     callers = [connect(server, namespace=name) for _ in range(4)]
+    for caller in callers:
+        caller.discover("orders")
 
     def call_until_ejected():
         for caller in callers:
