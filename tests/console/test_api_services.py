@@ -141,6 +141,9 @@ def test_every_member_serves_a_service_that_only_one_keeps(servers, name, closed
     views = [Registry(member, name) for member in members]
     for n, view in enumerate(views):
         view.register("db", f"10.0.0.1:{n + 1}")
+    views[0].override({"service": "kept"}, "eviction_budget", 0)
+    until("the override", lambda: all(view.call("GET", "/v1/overrides")["overrides"] for view in views))
+    views[0].register("kept", "10.0.0.3:1", ttl="1s")
     views[1].register("db", "10.0.0.2:1", ttl="1s")
     views[2].persist("db", closed_port, {"kind": "tcp", "interval": "100ms"})
 
@@ -158,11 +161,6 @@ def test_every_member_serves_a_service_that_only_one_keeps(servers, name, closed
         until("the eviction", lambda view=view: is_evicted(view))
         assert "refused" in until("the probe", lambda view=view: probe_failure(view))["output"]
         assert counts(view.override({"host": "10.0.0.1"}, dry_run=True)) == [3, 3, 0, 1]
-        until("the list", lambda view=view: view.services(health="degraded")["totals"]["instances"] == 4)
-
-    # Only the member that receives an instance's heartbeats misses them.
-    views[0].override({"service": "db"}, "eviction_budget", 0)
-    until("the override", lambda: all(view.call("GET", "/v1/overrides")["overrides"] for view in views))
-    views[0].register("db", "10.0.0.3:1", ttl="1s")
-    for view in views:
-        until("the suspect", lambda view=view: view.states("db", state="suspect") == {"10.0.0.3:1": "suspect"})
+        until("the list", lambda view=view: view.services()["totals"]["instances"] == 5)
+        # Only the member that receives an instance's heartbeats misses them.
+        until("the suspect", lambda view=view: view.states("kept") == {"10.0.0.3:1": "suspect"})

@@ -35,7 +35,16 @@ export function InstanceDetails({ service, id, open, onClose }: Props) {
     </>
   );
   return (
-    <Dialog title={<Text mono>{id}</Text>} wide onClose={onClose} footer={footer}>
+    <Dialog
+      title={
+        <>
+          Instance <Text mono>{id}</Text>
+        </>
+      }
+      wide
+      onClose={onClose}
+      footer={footer}
+    >
       <Loaded query={query}>
         {() =>
           instance ? (

@@ -47,7 +47,7 @@ export function OverrideTable({ overrides, open }: { overrides: Override[]; open
         </Empty>
       }
       columns={[
-        { header: 'Effect', cell: effectText },
+        { header: 'Effect', cell: (override) => <span className="nowrap">{effectText(override)}</span> },
         { header: 'Applies to', cell: appliesTo },
         { header: 'Reason', wide: true, cell: ({ why }) => (why ? <Text>{why}</Text> : NONE) },
         { header: 'Set', wide: true, cell: author },
@@ -80,8 +80,8 @@ function author({ at_ms, user, by }: Override) {
     <>
       <Time ms={at_ms} />
       {(user || by) && (
-        <div className="muted small">
-          by <Text>{user ?? by}</Text>
+        <div className="muted small nowrap">
+          by <Text truncate>{user ?? by}</Text>
         </div>
       )}
     </>

@@ -5,11 +5,11 @@ import { type Schema, useCan, useLive } from '../../api';
 import { TrafficCharts } from '../../charts/TrafficCharts';
 import { count, duration, percent, rate } from '../../lib/format';
 import { href, links, useParam } from '../../lib/url';
-import { Badge, Button, Card, ErrorNotice, Page, ServiceName, Stat, Stats, Tabs, Text } from '../../ui';
+import { Button, Card, ErrorNotice, Page, ServiceName, Stat, Stats, Tabs, Text } from '../../ui';
 import { HealthBadge, STATES } from './badges';
 import { Callers } from './Callers';
 import { ChangeDialogs } from './changes';
-import { HIGH_ERROR_RATIO } from './figures';
+import { isFailing } from './figures';
 import { InstanceDetails } from './InstanceDetails';
 import { INSTANCE_FILTERS, Instances, useInstances } from './Instances';
 import { type Change, denial, type ServiceKey, targetOf } from './model';
@@ -46,14 +46,7 @@ export function ServicePage({ service }: { service: ServiceKey }) {
   return (
     <Page
       {...header}
-      badges={
-        page &&
-        (page.health === 'healthy' && isFailing(total) ? (
-          <Badge tone="bad">Up, but failing calls</Badge>
-        ) : (
-          <HealthBadge health={page.health} />
-        ))
-      }
+      badges={page && <HealthBadge health={page.health} errors={total?.error_ratio} />}
       actions={
         <>
           <Button icon="graph" href={links.graph(namespace, name)}>
@@ -108,8 +101,6 @@ export function ServicePage({ service }: { service: ServiceKey }) {
   );
 }
 
-const isFailing = (row: Schema<'TrafficRow'> | undefined) => (row?.error_ratio ?? 0) >= HIGH_ERROR_RATIO;
-
 interface FiguresProps {
   service: ServiceKey;
   page: Schema<'InventoryInstances'>;
@@ -133,7 +124,7 @@ function Figures({ service: { namespace, name }, page, row }: FiguresProps) {
       <Stat
         label="Errors"
         value={errors == null ? '–' : percent(errors)}
-        tone={isFailing(row) ? 'bad' : 'neutral'}
+        tone={isFailing(errors) ? 'bad' : 'neutral'}
         href={charts}
       />
       <Stat label="Latency, p99" value={row?.p99_ms == null ? '–' : duration(row.p99_ms)} href={charts} />

@@ -41,7 +41,10 @@ export function ServiceTable({ page, cursor, isFiltered }: Props) {
               <ServiceName namespace={namespace} name={name} href={links.service(namespace, name)} />
             ),
           },
-          { header: 'Health', cell: ({ health }) => <HealthBadge health={health} /> },
+          {
+            header: 'Health',
+            cell: ({ health, traffic }) => <HealthBadge health={health} errors={traffic?.error_ratio} />,
+          },
           { header: 'Instances', cell: instances },
           ...figureColumns<Row>((row) => row.traffic, true),
         ]}

@@ -72,9 +72,15 @@ function instance({ instance }: Event) {
 
 function event({ event, reason, meaning }: Event) {
   const [label, tone] = EVENTS[reason ?? event] ?? EVENTS[event] ?? [event, 'neutral'];
+  const overridden = (
+    <>
+      an operator set an <Link href={hrefWith({ tab: 'overrides' })}>override</Link>
+    </>
+  );
   return (
     <>
-      <Badge tone={tone}>{label}</Badge> {event !== 'registered' && <span className="muted">{meaning}</span>}
+      <Badge tone={tone}>{label}</Badge>{' '}
+      <span className="muted">{event === 'overridden' ? overridden : event !== 'registered' && meaning}</span>
     </>
   );
 }

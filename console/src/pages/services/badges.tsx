@@ -2,6 +2,7 @@
 
 import type { Schema } from '../../api';
 import { Badge, type Tone } from '../../ui';
+import { isFailing } from './figures';
 
 export const HEALTH: Record<Schema<'ServiceHealth'>, [string, Tone]> = {
   healthy: ['Healthy', 'ok'],
@@ -22,7 +23,9 @@ export const STATES: Record<Schema<'InstanceState'>, [string, Tone]> = {
   pending: ['Pending', 'info'],
 };
 
-export function HealthBadge({ health }: { health: Schema<'ServiceHealth'> }) {
+/** Health comes from the states of the instances, so a healthy service can still fail its calls. */
+export function HealthBadge({ health, errors }: { health: Schema<'ServiceHealth'>; errors?: number }) {
+  if (health === 'healthy' && isFailing(errors)) return <Badge tone="warn">Up, but failing</Badge>;
   const [label, tone] = HEALTH[health];
   return <Badge tone={tone}>{label}</Badge>;
 }

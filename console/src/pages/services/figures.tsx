@@ -6,13 +6,13 @@ import { type Column, Icon } from '../../ui';
 
 type Figures = Schema<'TrafficFigures'>;
 
-export const HIGH_ERROR_RATIO = 0.05;
+export const isFailing = (errorRatio = 0): boolean => errorRatio >= 0.05;
 
 export const NONE = <span className="muted">–</span>;
 
 function Ratio({ value }: { value: number | null | undefined }) {
   if (value == null) return NONE;
-  if (value < HIGH_ERROR_RATIO) return percent(value);
+  if (!isFailing(value)) return percent(value);
   return (
     <span className="tone-bad nowrap services-ratio">
       <Icon name="warn" />

@@ -6,6 +6,7 @@ use std::time::Duration;
 use futures::{StreamExt, stream};
 use quorate_proto::{convert, v1};
 use quorate_registry::Registry;
+use quorate_traffic::name_matches;
 use quorate_types::{Error, ServiceKey};
 use tonic::Status;
 
@@ -82,7 +83,13 @@ impl Service {
         let census = (*census)
             .as_ref()
             .map_err(|error| from_error(error.clone()))?;
-        let search = filter.search.to_ascii_lowercase();
+        let has_words = |key: &ServiceKey| {
+            filter.search.is_empty()
+                || name_matches(
+                    &format!("{}/{}", key.namespace(), key.name()),
+                    &filter.search,
+                )
+        };
         for batch in census.chunks(BATCH as usize) {
             for (key, counts) in batch {
                 if !sees_all && !user.may_discover(Some(&key.into())) {
@@ -100,7 +107,7 @@ impl Service {
                 listing.totals.add(*counts);
                 let has_health =
                     filter.health.is_empty() || filter.health.contains(&counts.health());
-                if has_health && has_words(key, &search) {
+                if has_health && has_words(key) {
                     listing.matching += 1;
                     if after.as_ref().is_none_or(|after| key > after) {
                         listing.push(key, *counts, filter.limit);
@@ -155,14 +162,6 @@ async fn take_census(registry: Registry, traffic: Traffic) -> Census {
             return Ok(services);
         }
         tokio::task::yield_now().await;
-    }
-}
-
-/// `search` is in lower case.
-fn has_words(key: &ServiceKey, search: &str) -> bool {
-    search.is_empty() || {
-        let name = format!("{}/{}", key.namespace(), key.name()).to_ascii_lowercase();
-        search.split_whitespace().all(|word| name.contains(word))
     }
 }
 

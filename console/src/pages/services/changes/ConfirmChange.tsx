@@ -6,6 +6,8 @@ import { Checkbox, Confirm, ErrorNotice, Field, Notice, Text } from '../../../ui
 import { Effect } from './Effect';
 
 const TYPING_PAUSE_MS = 250;
+/** A dry run for a host or a zone looks at every instance. */
+const RECOUNT_MS = 10_000;
 
 interface Props<Input> {
   title: string;
@@ -32,6 +34,7 @@ export function ConfirmChange<Input>({ input, send, done, children, ...dialog }:
   });
   const dryRun = useLiveQuery(['dry run', key], () => send(input as Input, { dry_run: true }), {
     enabled: input !== undefined && isSettled && !action.isPending && !action.isSuccess,
+    interval: RECOUNT_MS,
   });
   // An effect that an earlier dialog has counted may be outdated.
   const effect = dryRun.isFetchedAfterMount && !dryRun.error ? dryRun.data?.effect : undefined;
