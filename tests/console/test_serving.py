@@ -74,7 +74,9 @@ def test_the_first_load_is_at_most_300_kb(server, visit, traffic, name, path, la
     files = page.evaluate(
         "performance.getEntries().filter((entry) => entry.name.includes('/ui/')).map((e) => e.toJSON())"
     )
-    assert 50_000 < sum(file["encodedBodySize"] for file in files) <= 300_000
+    size = sum(file["encodedBodySize"] for file in files)
+    print(f"{size} bytes")
+    assert 50_000 < size <= 300_000
 
 
 def test_an_unknown_host_name_is_rejected(server):
