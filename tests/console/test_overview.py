@@ -3,7 +3,6 @@
 import json
 import re
 
-import quorate
 from console_support import FAST, add_user, api, as_root, check_accessibility, screenshot
 from playwright.sync_api import expect
 
@@ -31,7 +30,7 @@ def test_a_new_server_says_what_to_do_and_the_verdict_follows_what_happens(serve
     expect(page.get_by_role("table", name="Failing services")).to_contain_text("orders")
     expect(page.get_by_role("table", name="Busiest services")).to_contain_text("search")
 
-    orders.registrations[0].update(status=quorate.InstanceStatus.DOWN)
+    orders.registrations[0].update(status="down")
     policies = [
         {"service": "shop/orders", "alerts": {"min_healthy": 3, "for": "0s"}},
         {
