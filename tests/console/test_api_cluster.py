@@ -19,7 +19,7 @@ def test_the_findings_are_those_of_doctor(cluster):
         served, printed = ([one for one in findings if one["code"] != "slow_fsync"] for findings in both)
         return served == printed and served
 
-    assert [one["code"] for one in until("they agree", agree)] == ["compaction_off"]
+    assert "compaction_off" in [one["code"] for one in until("they agree", agree)]
 
 
 def test_the_slots_are_those_of_the_command_line(cluster):

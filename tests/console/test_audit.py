@@ -46,7 +46,7 @@ def test_root_filters_by_user_and_others_are_told_what_they_lack(secured, name, 
         "--user",
         user,
     )
-    page = visit(secured, "/audit", user="root")
+    page = visit(secured, f"/audit?search={name}", user="root")
     rows = page.get_by_role("table", name="Audit log").get_by_role("row")
     expect(rows.nth(2)).to_contain_text(f"grant role {name} to user {name}")
     screenshot(page, "audit")

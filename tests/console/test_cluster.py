@@ -40,6 +40,8 @@ def test_a_cluster_loses_a_member_then_its_quorum_then_the_consoles_server_and_r
     second.kill()
     expect(verdict.get_by_role("heading")).to_have_text("The cluster has no quorum")
     expect(verdict).to_contain_text("Not checked: alerts")
+    expect(verdict).to_contain_text("slots may be missing")
+    expect(overview.get_by_text("No service is registered yet")).to_have_count(0)
     expect(findings).to_contain_text(f"start the voters that are down ({second.name}, {third.name})")
     expect(page.get_by_role("table", name="Members").get_by_text("leader")).to_have_count(0)
     log = api(own, "GET", "/v1/audit")

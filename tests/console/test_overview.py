@@ -6,17 +6,20 @@ import re
 from console_support import FAST, add_user, api, as_root, check_accessibility, screenshot
 from playwright.sync_api import expect
 
+MARKUP = "<img/src/onerror/alert(1)>"
+
 
 def verdict(page):
     return page.get_by_role("region", name="Verdict")
 
 
 def test_a_new_server_says_what_to_do_and_the_verdict_follows_what_happens(servers, visit, traffic):
-    server = servers.start("serve", *FAST)
-    page = visit(server, "/")
+    server = servers.member("serve", *FAST)
+    server.command[server.command.index("--name") + 1] = MARKUP
+    page = visit(server.start().wait(), "/")
     title = verdict(page).get_by_role("heading")
     expect(title).to_have_text("Everything is working")
-    expect(page.get_by_role("list", name="Findings")).to_contain_text("--auto-compaction-retention 1h")
+    expect(page.get_by_role("list", name="Findings")).to_contain_text(f"compaction is off on {MARKUP}")
     command = page.get_by_text(re.compile("^quorate register ")).inner_text()
     check_accessibility(page)
     screenshot(page, "overview-empty")

@@ -2,13 +2,20 @@
 
 import type { Schema } from '../../api';
 import { plural } from '../../lib/format';
-import { Badge, Card, Loaded, Text } from '../../ui';
+import { Badge, Card, Loaded, Notice, Text } from '../../ui';
 import type { ClusterQuery } from './members';
 import './cluster.css';
 
 export function Findings({ query }: { query: ClusterQuery }) {
   return (
-    <Card title="Doctor" description="The checks of quorate doctor, except those from the clients' network.">
+    <Card
+      title="Doctor"
+      description={
+        <>
+          The checks of <code>quorate doctor</code>, except whether clients reach each member.
+        </>
+      }
+    >
       <Loaded query={query}>
         {({ findings, members }) =>
           findings.length === 0 ? (
@@ -22,6 +29,12 @@ export function Findings({ query }: { query: ClusterQuery }) {
           )
         }
       </Loaded>
+      {query.data?.quorum === false && query.data.voters_up < query.data.majority && (
+        <Notice>
+          This server may only be cut off from a working majority. Before you recover anything, open the console of
+          another member.
+        </Notice>
+      )}
     </Card>
   );
 }
@@ -45,11 +58,11 @@ function Finding({ finding: { severity, code, problem, advice } }: { finding: Sc
   );
 }
 
-/** Sets the commands, which the server quotes, as code. */
+/** Sets flags, and the commands that the server quotes, as code. */
 function Advice({ text }: { text: string }) {
-  return text.split(/'(quorate [^']+)'/).map((part, index) => (
+  return text.split(/('quorate [^']+'|--[a-z-]+)/).map((part, index) => (
     <Text key={index} mono={index % 2 === 1}>
-      {part}
+      {index % 2 === 1 ? part.replaceAll("'", '') : part}
     </Text>
   ));
 }

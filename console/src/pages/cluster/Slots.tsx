@@ -8,7 +8,8 @@ import { labelOf } from './members';
 type Report = Schema<'SlotReport'>;
 
 const TONES: Record<Schema<'SlotNodeState'>, Tone> = { up: 'ok', down: 'bad', draining: 'warn', drained: 'neutral' };
-const MAX_MOVES = 16;
+/** The slot numbers that a row names. */
+const MAX_NAMED = 8;
 
 const known = (value: number | null) => (value === null ? '–' : count(value));
 
@@ -37,15 +38,15 @@ export function Slots() {
 function Shortage({ slots: { unheld, degraded } }: { slots: Report }) {
   if (unheld > 0) {
     return (
-      <Notice tone="bad" title={`All holders of ${plural(unheld, 'slot')} are down`}>
+      <Notice tone="bad" title={`All replicas are down for ${plural(unheld, 'slot')}`}>
         Start the data nodes that are down. Until then, the instances of these slots may be incomplete.
       </Notice>
     );
   }
   if (degraded === 0) return null;
   return (
-    <Notice tone="warn" title={`A holder of ${plural(degraded, 'slot')} is down`}>
-      The other holders serve these slots, so registration and discovery continue.
+    <Notice tone="warn" title={`A replica is down for ${plural(degraded, 'slot')}`}>
+      The other replicas serve these slots, so registration and discovery continue.
     </Notice>
   );
 }
@@ -81,20 +82,35 @@ function Nodes({ slots }: { slots: Report }) {
 
 function Moves({ slots: { nodes, moves, unsettled } }: { slots: Report }) {
   const labels = new Map(nodes.map((node) => [node.id, labelOf(node)]));
-  const names = (ids: string[]) => <Text>{ids.map((id) => labels.get(id) ?? id).join(', ')}</Text>;
-  const shown = moves.length > MAX_MOVES ? ` The first ${MAX_MOVES} are shown.` : '';
-  const description = `${count(moves.length)} being copied, ${count(unsettled - moves.length)} waiting. Moves need a quorum and running data nodes.${shown}`;
+  const names = (ids: string[]) =>
+    ids
+      .map((id) => labels.get(id) ?? id)
+      .sort()
+      .join(', ');
+  const groups = new Map<string, { from: string; to: string; slots: number[] }>();
+  for (const move of moves) {
+    const [from, to] = [names(move.holders), names(move.joining)];
+    const key = JSON.stringify([to, from]);
+    groups.set(key, { from, to, slots: [...(groups.get(key)?.slots ?? []), move.slot] });
+  }
+  const numbers = (slots: number[]) => slots.slice(0, MAX_NAMED).join(', ') + (slots.length > MAX_NAMED ? ', …' : '');
+  const description = `${count(moves.length)} being copied, ${count(unsettled - moves.length)} waiting. Moves need a quorum and running data nodes.`;
   return (
     <Card title="Moves" description={description} flush>
       {moves.length > 0 && (
         <Table
           label="Moves"
-          rows={moves.slice(0, MAX_MOVES)}
-          rowKey={(move) => String(move.slot)}
+          rows={[...groups].sort(([a], [b]) => a.localeCompare(b))}
+          rowKey={([key]) => key}
           columns={[
-            { header: 'Slot', cell: (move) => move.slot },
-            { header: 'Held by', cell: (move) => names(move.holders) },
-            { header: 'Being copied to', cell: (move) => names(move.joining) },
+            { header: 'Copied to', cell: ([, group]) => <Text>{group.to}</Text> },
+            { header: 'Held by', cell: ([, group]) => <Text>{group.from}</Text> },
+            { header: 'Slots', cell: ([, group]) => count(group.slots.length), align: 'right' },
+            {
+              header: 'Numbers',
+              cell: ([, group]) => <span className="muted">{numbers(group.slots)}</span>,
+              wide: true,
+            },
           ]}
         />
       )}

@@ -1,7 +1,7 @@
 // The members: their roles, lag, storage and versions.
 
 import { type Schema, useLive } from '../../api';
-import { bytes, count, duration } from '../../lib/format';
+import { bytes, count, duration, percent } from '../../lib/format';
 import { Badge, Card, Meter, Table, Tag, Text } from '../../ui';
 
 type Member = Schema<'ClusterMember'>;
@@ -58,9 +58,13 @@ function Name({ member, isOwn }: { member: Member; isOwn: boolean }) {
         <strong>
           <Text>{member.name || '(not started)'}</Text>
         </strong>
-        {isOwn && <Tag>this server</Tag>}
+        {isOwn && (
+          <span className="wide-only">
+            <Tag>this server</Tag>
+          </span>
+        )}
       </div>
-      <div className="mono small muted">{member.id}</div>
+      <div className="mono small muted wide-only">{member.id}</div>
     </>
   );
 }
@@ -100,8 +104,13 @@ function Storage({ member, isFull }: { member: Member; isFull: boolean }) {
   const text = `${bytes(used)} of ${bytes(quota)}`;
   return (
     <div className="cluster-meter">
-      {isFull ? <Badge tone="warn">{text}</Badge> : <span className="nowrap">{text}</span>}
-      <Meter value={used} max={quota} tone={isFull ? 'warn' : undefined} label="Storage used" />
+      {isFull ? <Badge tone="warn">{text}</Badge> : <span className="cluster-storage">{text}</span>}
+      <Meter
+        value={used}
+        max={quota}
+        tone={isFull ? 'warn' : undefined}
+        label={`${percent(used / quota)} of the quota`}
+      />
     </div>
   );
 }

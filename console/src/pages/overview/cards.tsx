@@ -10,6 +10,8 @@ import { ROWS, type Sources } from './sources';
 
 /** More would make the page slow in a large outage. */
 const MAX_ALERTS = 200;
+/** The server's threshold for a failing service. */
+const FAILING = 0.05;
 
 const nameOf = (service: { namespace: string; name: string }) => `${service.namespace} ${service.name}`;
 
@@ -68,12 +70,12 @@ export function UnhealthyServices({ query }: { query: Sources['services'] }) {
   return (
     <Card title="Unhealthy services" actions={all} flush>
       <Loaded query={query}>
-        {({ services }) => (
+        {({ services, totals }) => (
           <Table
             label="Unhealthy services"
             rows={services}
             rowKey={nameOf}
-            empty={<None>Every service has all its instances up.</None>}
+            empty={<None>{totals.services > 0 ? 'Every service is healthy.' : 'No service is known.'}</None>}
             columns={[
               { header: 'Service', cell: (one) => <ServiceLink service={one} /> },
               { header: 'Health', cell: (one) => <HealthBadge health={one.health} /> },
@@ -112,13 +114,21 @@ export function Rollouts({ query }: { query: Sources['rollouts'] }) {
                 cell: (one) => <Badge tone={one.state === 'paused' ? 'warn' : 'info'}>{one.state}</Badge>,
               },
               { header: 'Step', cell: (one) => `${one.step} of ${one.plan.steps.length}`, align: 'right', wide: true },
-              { header: 'Canary', cell: (one) => percent(one.percent / 100), align: 'right' },
+              {
+                header: 'Canary',
+                cell: (one) => (one.percent === null ? '–' : percent(one.percent / 100)),
+                align: 'right',
+              },
             ]}
           />
         )}
       </Loaded>
     </Card>
   );
+}
+
+function Errors({ ratio }: { ratio: number }) {
+  return ratio >= FAILING ? <Badge tone="bad">{percent(ratio)}</Badge> : percent(ratio);
 }
 
 function Calls({ label, rows }: { label: string; rows: Schema<'TopService'>[] }) {
@@ -131,7 +141,7 @@ function Calls({ label, rows }: { label: string; rows: Schema<'TopService'>[] })
       columns={[
         { header: 'Service', cell: (one) => <ServiceLink service={one} /> },
         { header: 'Rate', cell: (one) => rate(one.rate), align: 'right' },
-        { header: 'Errors', cell: (one) => percent(one.error_ratio), align: 'right' },
+        { header: 'Errors', cell: (one) => <Errors ratio={one.error_ratio} />, align: 'right' },
         {
           header: 'p99',
           cell: (one) => (one.p99_ms === null ? '–' : duration(one.p99_ms)),
@@ -146,7 +156,7 @@ function Calls({ label, rows }: { label: string; rows: Schema<'TopService'>[] })
 export function FailingServices({ query }: { query: Sources['traffic'] }) {
   const total = query.data?.failing_total ?? 0;
   if (total === 0) return null;
-  const description = `At least 5% of their calls fail.${total > ROWS ? ` These are the worst of ${count(total)}.` : ''}`;
+  const description = `At least ${percent(FAILING)} of their calls fail.${total > ROWS ? ` These are the worst of ${count(total)}.` : ''}`;
   return (
     <Card title="Failing services" description={description} flush>
       <Loaded query={query}>{({ failing }) => <Calls label="Failing services" rows={failing} />}</Loaded>

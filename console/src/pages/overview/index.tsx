@@ -24,9 +24,9 @@ export default function Overview() {
   );
 }
 
-function Services({ sources: { alerts, services, rollouts, traffic } }: { sources: Sources }) {
-  const activity = alerts.data?.alerts.length || rollouts.data?.total || traffic.data?.total;
-  if (services.data?.totals.services === 0 && !activity) return <NoServices filtered={services.data.filtered} />;
+function Services({ sources: { alerts, services, rollouts, traffic, slots } }: { sources: Sources }) {
+  const mayHaveSome = slots.data?.unheld || alerts.data?.alerts.length || rollouts.data?.total || traffic.data?.total;
+  if (services.data?.totals.services === 0 && !mayHaveSome) return <NoServices filtered={services.data.filtered} />;
   return (
     <div className="overview-cards">
       <Alerts query={alerts} />

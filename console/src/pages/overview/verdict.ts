@@ -35,20 +35,25 @@ function problems(sources: Sources): Problem[] {
     ['bad', down, (n) => `${are(n, 'member')} down`],
     ['bad', errors.length - lost - down, (n) => `The cluster has ${plural(n, 'error')}`],
     ['bad', totals?.down, (n) => `${are(n, 'service')} down`],
+    ['bad', totals?.empty, (n) => `${have(n, 'service')} no instances`],
     ['bad', alerts?.data?.alerts.length, (n) => `${are(n, 'alert')} firing`],
     ['warn', traffic?.data?.failing_total, (n) => `${are(n, 'service')} failing calls`],
     ['warn', totals?.degraded, (n) => `${are(n, 'service')} degraded`],
-    ['warn', totals?.empty, (n) => `${have(n, 'service')} no instances`],
   ];
   return counted.flatMap(([tone, number, text]): Problem[] => (number ? [[tone, text(number)]] : []));
 }
 
-function unchecked(sources: Sources): string[] {
+/** The requests that failed, grouped by their error. */
+function failures(sources: Sources): string[] {
   const failed = new Map<string, string[]>();
   for (const [name, { error }] of Object.entries(polled(sources))) {
     if (error) failed.set(error.message, [...(failed.get(error.message) ?? []), name]);
   }
-  const gaps = [...failed].map(([why, names]) => `${names.join(', ')}: ${why}`);
+  return [...failed].map(([why, names]) => `${names.join(', ')}: ${why}`);
+}
+
+function unchecked(sources: Sources): string[] {
+  const gaps = failures(sources);
   const cluster = sources.cluster.data;
   gaps.push(...(cluster?.findings ?? []).filter((one) => one.code === 'not_checked').map((one) => one.problem));
   if (sources.seesServices && cluster && !cluster.quorum) {
@@ -56,6 +61,8 @@ function unchecked(sources: Sources): string[] {
   } else if (sources.seesServices && cluster && cluster.standby_lag_ms !== null) {
     gaps.push('alerts: a standby cluster does not evaluate their rules');
   }
+  const unheld = polled(sources).slots?.data?.unheld;
+  if (unheld) gaps.push(`services: those of ${plural(unheld, 'slot')} may be missing, because their replicas are down`);
   return [...gaps, ...(polled(sources).traffic?.data?.partial ?? []).map((why) => `traffic: ${why}`)];
 }
 
@@ -70,7 +77,8 @@ export function verdict(sources: Sources): Verdict {
 
   if (queries.every((query) => query.error)) {
     if (worst) details.unshift(worst[1]);
-    return { ...result('warn', 'The current state is unknown'), details: details.map((text) => `Last seen: ${text}`) };
+    if (details.length > 0) details[0] = `Last seen: ${details[0]}`;
+    return { ...result('warn', 'The current state is unknown'), unchecked: failures(sources) };
   }
   if (worst) return result(...worst);
   if (queries.some((query) => query.isPending)) return result('neutral', 'Checking…');
