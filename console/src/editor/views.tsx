@@ -121,6 +121,7 @@ export function Diff({ label, before, after }: DiffViewProps) {
         collapseUnchanged: { margin: 3 },
         diffConfig: DIFF_LIMITS,
         gutter: false,
+        highlightChanges: before !== '' && after !== '',
         mergeControls: false,
       }),
     ]);

@@ -19,6 +19,9 @@ function Errors({ edge }: { edge: Edge }) {
   return isFailing(edge) ? <Badge tone="bad">{percent(edge.error_ratio)}</Badge> : percent(edge.error_ratio);
 }
 
+/** Coarse, so that rows do not change places at every refresh. */
+const rank = (edge: Edge): number => (isFailing(edge) || isRefused(edge) ? 2 : Math.sign(edge.calls));
+
 export function EdgeTable({ edges, linkTo }: { edges: Edge[]; linkTo: (node: string) => string }) {
   const name = (node: string) =>
     isService(node) ? (
@@ -31,14 +34,24 @@ export function EdgeTable({ edges, linkTo }: { edges: Edge[]; linkTo: (node: str
   return (
     <Table
       label="Edges"
-      rows={edges.toSorted((a, b) => Number(isFailing(b) || isRefused(b)) - Number(isFailing(a) || isRefused(a)))}
+      rows={edges.toSorted((a, b) => rank(b) - rank(a))}
       rowKey={({ id }) => id}
       columns={[
-        { header: 'Caller', cell: ({ from }) => name(from) },
-        { header: 'Service', cell: ({ service }) => name(service) },
+        {
+          header: 'Caller → service',
+          cell: ({ from, service }) => (
+            <>
+              <span className="graph-end">{name(from)}</span> <span className="graph-end">→ {name(service)}</span>
+            </>
+          ),
+        },
         { header: 'Rate', align: 'right', cell: (edge) => rate(edge.rate) },
         { header: 'Errors', align: 'right', cell: (edge) => <Errors edge={edge} /> },
-        { header: 'Refused', align: 'right', cell: (edge) => <Refusals edge={edge} /> },
+        edges.some(({ refused }) => refused > 0) && {
+          header: 'Refused',
+          align: 'right',
+          cell: (edge) => <Refusals edge={edge} />,
+        },
         { header: 'p99', align: 'right', wide: true, cell: ({ p99_ms }) => (p99_ms ? duration(p99_ms) : '–') },
         { header: 'Subscribers', align: 'right', wide: true, cell: ({ subscribers }) => count(subscribers) },
       ]}

@@ -33,7 +33,8 @@ function pathThrough(points: Point[]): string {
 export function arrange(links: [from: string, to: string][]): Layout {
   const graph = new Graph();
   graph.setGraph({ rankdir: 'LR', nodesep: 14, edgesep: 10, ranksep: 72, marginx: 16, marginy: 16 });
-  for (const [from, to] of links) {
+  // Dagre tends to put the last node at the top.
+  for (const [from, to] of links.toReversed()) {
     graph.setNode(from, { ...NODE });
     graph.setNode(to, { ...NODE });
     graph.setEdge(from, to, { ...LABEL, labelpos: 'c' });

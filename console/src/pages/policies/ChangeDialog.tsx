@@ -62,8 +62,10 @@ export function ChangeDialog({ title, confirm, danger, scope, stored, after, cha
           {isDefaults(scope) && " of the namespace's services"} at once.
         </p>
       )}
-      <DiffView label="Changes to confirm" before={reviewed.text} after={reviewed.after} />
-      <Loaded query={dryRun}>{(outcome) => <Effects outcome={outcome} />}</Loaded>
+      <section className="policies-review stack" aria-label="Effect of the change">
+        <Loaded query={dryRun}>{(outcome) => <Effects outcome={outcome} />}</Loaded>
+        <DiffView label="Changes to confirm" before={reviewed.text} after={reviewed.after} />
+      </section>
       <ReasonField value={why} onChange={setWhy} />
       {isOutdated && (
         <Notice tone="warn" title="Somebody changed this policy meanwhile">

@@ -4,7 +4,7 @@ import { useId, useState } from 'react';
 import { percent } from '../../lib/format';
 import { Button, Card, Field, Text } from '../../ui';
 import { type Outline, type Split, shareOf, type Target, withShare } from './splits';
-import { canarySection } from './templates';
+import { withCanary } from './templates';
 
 interface Props {
   text: string;
@@ -33,7 +33,7 @@ export function SplitControl({ text, outline, onChange, denied }: Props) {
           </fieldset>
         ))}
         {outline?.acceptsCanary && !denied ? (
-          <NewCanary onAdd={(section) => onChange(`${text.trimEnd()}\n${section}`)} />
+          <NewCanary onAdd={(stable, canary) => onChange(withCanary(text, stable, canary))} />
         ) : (
           !outline?.splits.length && (
             <p className="muted">
@@ -68,7 +68,7 @@ function Slider({ split, target, onChange }: { split: Split; target: Target; onC
   );
 }
 
-function NewCanary({ onAdd }: { onAdd: (section: string) => void }) {
+function NewCanary({ onAdd }: { onAdd: (stable: string, canary: string) => void }) {
   const [stable, setStable] = useState('');
   const [canary, setCanary] = useState('');
   return (
@@ -76,7 +76,7 @@ function NewCanary({ onAdd }: { onAdd: (section: string) => void }) {
       className="stack"
       onSubmit={(event) => {
         event.preventDefault();
-        onAdd(canarySection(stable.trim(), canary.trim()));
+        onAdd(stable.trim(), canary.trim());
       }}
     >
       <p className="muted">Divide the calls between two versions of the service's instances.</p>

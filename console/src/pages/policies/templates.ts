@@ -2,8 +2,10 @@
 
 import { isDefaults, nameOf, type Scope } from './policy';
 
+const HINT = '# Uncomment what you need, with Ctrl+/ or Cmd+/.\n\n';
+
 const CALLS = `# Timeouts and retries:
-# call: {timeout: 2s, attempts: 2, retry_on: [connect_fail, overloaded]}
+# call: {timeout: 2s, attempts: 2, retry_on: [connect_fail]}
 
 # Prefer instances in the caller's zone:
 # zones: {prefer: local}
@@ -20,12 +22,13 @@ const SERVICE = `${CALLS}
 
 export function template(scope: Scope): string {
   const examples = isDefaults(scope) ? CALLS : SERVICE;
-  return `service: ${nameOf(scope)}\n\n# Uncomment what you need: select the lines and press Ctrl+/ or Cmd+/.\n\n${examples}`;
+  return `service: ${nameOf(scope)}\n\n${HINT}${examples}`;
 }
 
-/** A route between two versions, with all calls on the stable one, and the plan of a rollout. */
-export function canarySection(stable: string, canary: string): string {
-  return `
+/** Adds a route between two versions and the plan of a rollout, in the place of the examples if they are untouched. */
+export function withCanary(text: string, stable: string, canary: string): string {
+  return `${text.replace(HINT + SERVICE, '').trimEnd()}
+
 subsets:
   stable: ${JSON.stringify(`version=${stable}`)}
   canary: ${JSON.stringify(`version=${canary}`)}
