@@ -5,7 +5,7 @@ import { PartialNote, PeriodPicker, usePeriod } from '../../charts/period';
 import { plural } from '../../lib/format';
 import { qualifiedName, splitName } from '../../lib/names';
 import { href, links, useParam, useParams } from '../../lib/url';
-import { Button, Card, Empty, Loaded, Page, SearchField, Text, Toolbar } from '../../ui';
+import { Button, Card, Empty, Loaded, Page, SearchField, ServiceName, Toolbar } from '../../ui';
 import { NamespaceFilter } from '../policies/NamespaceFilter';
 import { EdgeTable } from './EdgeTable';
 import { MAX_EXPANDED, useGraph, type View } from './edges';
@@ -45,7 +45,7 @@ function Neighbourhood({ center, namespace }: Pick<View, 'center' | 'namespace'>
   );
   return (
     <Page
-      title={center ? <Text>{center}</Text> : 'Call graph'}
+      title={center ? <ServiceName namespace={namespace} name={splitName(center)[1]} /> : 'Call graph'}
       documentTitle={center ? `Call graph of ${center}` : undefined}
       crumbs={center ? [{ label: 'Call graph', href: '/graph' }] : undefined}
       description={
@@ -56,10 +56,10 @@ function Neighbourhood({ center, namespace }: Pick<View, 'center' | 'namespace'>
       actions={
         center && (
           <>
-            <Button variant="ghost" href={links.service(...splitName(center))}>
+            <Button icon="services" href={links.service(...splitName(center))}>
               Service
             </Button>
-            <Button variant="ghost" href={links.policy(...splitName(center))}>
+            <Button icon="policies" href={links.policy(...splitName(center))}>
               Policy
             </Button>
           </>

@@ -4,7 +4,7 @@ import { useState } from 'react';
 import { type Schema, useLive } from '../../api';
 import { CodeEditor } from '../../editor';
 import { links, useParam } from '../../lib/url';
-import { Badge, Button, Card, Empty, Link, Loaded, Notice, Page, Tabs, Text } from '../../ui';
+import { Badge, Button, Card, Empty, Link, Loaded, Notice, Page, ServiceName, Tabs } from '../../ui';
 import { ChangeDialog } from './ChangeDialog';
 import { useDraft } from './draft';
 import { Editor } from './Editor';
@@ -53,7 +53,7 @@ export function PolicyPage({ scope }: { scope: Scope }) {
   const common = { scope, stored, danger: true, onClose: () => setDialog(undefined) };
   return (
     <Page
-      title={<Text>{nameOf(scope)}</Text>}
+      title={<ServiceName namespace={namespace} name={service} />}
       documentTitle={`Policy of ${nameOf(scope)}`}
       crumbs={[{ label: 'Policies', href: '/policies' }]}
       description={policy.data !== undefined && <Origin scope={scope} policy={policy.data} />}
@@ -66,12 +66,12 @@ export function PolicyPage({ scope }: { scope: Scope }) {
       actions={
         <>
           {!isDefaults(scope) && (
-            <Button variant="ghost" href={links.service(namespace, service)}>
+            <Button icon="services" href={links.service(namespace, service)}>
               Service
             </Button>
           )}
           {!isDefaults(scope) && (
-            <Button variant="ghost" href={links.rollout(namespace, service)}>
+            <Button icon="rollouts" href={links.rollout(namespace, service)}>
               Rollout
             </Button>
           )}

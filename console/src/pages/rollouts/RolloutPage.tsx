@@ -2,7 +2,7 @@
 
 import { duration } from '../../lib/format';
 import { links } from '../../lib/url';
-import { Button, Card, Empty, Loaded, Notice, Page, Table, Text, Time } from '../../ui';
+import { Button, Card, Empty, Loaded, Notice, Page, ServiceName, Table, Text, Time } from '../../ui';
 import { nameOf, type Scope, usePolicy, useRollout } from '../policies/policy';
 import { Signed } from '../policies/signature';
 import { Actions, type Plan, planOf } from './Actions';
@@ -16,7 +16,7 @@ export function RolloutPage({ scope }: { scope: Scope }) {
   const next = planOf(policy.data);
   return (
     <Page
-      title={<Text>{nameOf(scope)}</Text>}
+      title={<ServiceName namespace={namespace} name={service} />}
       documentTitle={`Rollout of ${nameOf(scope)}`}
       crumbs={[{ label: 'Rollouts', href: '/rollouts' }]}
       badges={rollout.data && <RolloutBadge state={rollout.data.state} />}
@@ -29,10 +29,10 @@ export function RolloutPage({ scope }: { scope: Scope }) {
       }
       actions={
         <>
-          <Button variant="ghost" href={links.service(namespace, service)}>
+          <Button icon="services" href={links.service(namespace, service)}>
             Service
           </Button>
-          <Button variant="ghost" href={links.policy(namespace, service)}>
+          <Button icon="policies" href={links.policy(namespace, service)}>
             Policy
           </Button>
           {rollout.data !== undefined && <Actions scope={scope} rollout={rollout.data} next={next} />}

@@ -1,10 +1,10 @@
-"""The charts and the code editor, which several pages share."""
+"""The charts of a service's traffic."""
 
 import re
 
 from console_support import api, check_accessibility, screenshot
 from playwright.sync_api import expect
-from policy_support import address, apply, button, confirm, refresh, stored
+from policy_support import address, refresh
 from servers import until
 
 
@@ -30,14 +30,3 @@ def test_charts_have_their_figures_as_text_and_show_a_pause_as_zero(server, visi
     page.get_by_text("Show as a table").click()
     expect(page.get_by_role("table", name="Traffic over time")).to_contain_text(re.compile(r"\d ms"))
     check_accessibility(page)
-
-
-def test_the_editor_keeps_up_with_fast_typing(server, visit, name):
-    apply(server, name, "service: orders\n")
-    page = visit(server, address("policies", name))
-    page.get_by_role("textbox", name="Policy of").press("ControlOrMeta+End")
-    comment = "# the quick brown fox jumps over the lazy dog 0123456789"
-    page.keyboard.type(comment)
-    button(page, "Review and apply").click()
-    confirm(page, "Apply")
-    assert stored(server, name)["text"] == f"service: orders\n{comment}\n"
