@@ -79,3 +79,15 @@ def test_a_user_without_rights_sees_the_members(secured, name, visit):
     expect(row(page, "Slots by node", secured)).to_contain_text("1,024")
     expect(page.get_by_role("list", name="Findings")).to_contain_text("single_voter")
     check_accessibility(page)
+
+
+def test_a_full_quota_and_a_standby_are_shown(servers, visit):
+    server = servers.start("serve", *FAST, "--quota", "1MiB")
+    until("the quota is full", lambda: server.quorate("put", "key", "x" * 100_000, check=False).returncode)
+    until("the alarm is raised", lambda: api(server, "GET", "/v1/cluster")["members"][0]["alarms"])
+    server.quorate("standby", "demote")
+    page = visit(server, "/cluster")
+    expect(row(page, "Members", server)).to_contain_text(re.compile("NOSPACE.*of 1 MiB"))
+    expect(page.get_by_role("list", name="Findings")).to_contain_text("alarm_nospace")
+    expect(page.get_by_text("This cluster is a standby")).to_be_visible()
+    screenshot(page, "cluster-full")

@@ -25,7 +25,7 @@ def test_a_new_server_says_what_to_do_and_the_verdict_follows_what_happens(serve
     screenshot(page, "overview-empty")
 
     servers.spawn("register", server.command[0], *command.split()[1:])
-    expect(page.get_by_role("link", name="Healthy services")).to_contain_text("1 of 1")
+    expect(page.get_by_role("link", name="Services fully up")).to_contain_text("1 of 1")
 
     orders = traffic(server, "shop", "orders", error_rate=0.5)
     traffic(server, "shop", "search", instances=2)
@@ -48,6 +48,7 @@ def test_a_new_server_says_what_to_do_and_the_verdict_follows_what_happens(serve
     api(server, "POST", "/v1/rollouts/search/start?namespace=shop", {})
     expect(title).to_have_text("1 alert is firing")
     expect(verdict(page)).to_contain_text("1 service is degraded")
+    expect(page.get_by_role("link", name="Services fully up")).to_contain_text("1 service with alerts")
     expect(page.get_by_role("table", name="Alerts")).to_contain_text("ServiceTooFewInstances")
     expect(page.get_by_role("table", name="Rollouts in progress")).to_contain_text(re.compile("search.*running.*20%"))
     check_accessibility(page)

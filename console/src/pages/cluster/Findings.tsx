@@ -12,7 +12,7 @@ export function Findings({ query }: { query: ClusterQuery }) {
       title="Doctor"
       description={
         <>
-          The checks of <code>quorate doctor</code>, except whether clients reach each member.
+          The findings of <code>quorate doctor</code>. Run that command to also test whether clients reach each member.
         </>
       }
     >

@@ -1,7 +1,6 @@
 // The answer to "is anything wrong?", and the main figures.
 
 import { count, plural, rate } from '../../lib/format';
-import { href } from '../../lib/url';
 import { Icon, Stat, Stats, Text } from '../../ui';
 import { QuorumStat } from '../cluster/QuorumStat';
 import type { Sources } from './sources';
@@ -30,16 +29,22 @@ export function VerdictBanner({ sources }: { sources: Sources }) {
 
 export function Figures({ sources }: { sources: Sources }) {
   const [totals, top] = [sources.services.data?.totals, sources.traffic.data];
+  const alerts = sources.alerts.data?.alerts.filter((alert) => alert.service) ?? [];
+  const alerting = new Set(alerts.map((alert) => `${alert.namespace} ${alert.service}`)).size;
   return (
     <Stats>
       <QuorumStat cluster={sources.cluster.data} href="/cluster" />
       {sources.seesServices && (
         <>
           <Stat
-            label="Healthy services"
+            label="Services fully up"
             value={totals ? `${count(totals.healthy)} of ${count(totals.services)}` : '–'}
-            hint={sources.services.data?.filtered && 'of those that you may discover'}
-            href={href('/services', {})}
+            hint={
+              alerting > 0
+                ? `${plural(alerting, 'service')} with alerts`
+                : sources.services.data?.filtered && 'of those that you may discover'
+            }
+            href="/services"
           />
           <Stat
             label="Instances up"

@@ -43,7 +43,7 @@ export function Alerts({ query }: { query: Sources['alerts'] }) {
             empty={<None>No alert is firing. Alert rules are part of a service's policy.</None>}
             columns={[
               { header: 'Alert', cell: (alert) => <AlertSummary alert={alert} /> },
-              { header: 'Since', cell: (alert) => <Time ms={alert.starts_at_ms} />, align: 'right' },
+              { header: 'Started', cell: (alert) => <Time ms={alert.starts_at_ms} />, align: 'right' },
             ]}
           />
         )}
@@ -75,7 +75,7 @@ export function UnhealthyServices({ query }: { query: Sources['services'] }) {
             label="Unhealthy services"
             rows={services}
             rowKey={nameOf}
-            empty={<None>{totals.services > 0 ? 'Every service is healthy.' : 'No service is known.'}</None>}
+            empty={<None>{totals.services > 0 ? 'No service has an instance down.' : 'No service is known.'}</None>}
             columns={[
               { header: 'Service', cell: (one) => <ServiceLink service={one} /> },
               { header: 'Health', cell: (one) => <HealthBadge health={one.health} /> },
