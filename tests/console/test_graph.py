@@ -47,8 +47,8 @@ def test_the_graph_leads_from_all_services_to_one_and_its_neighbours(server, vis
     expect(diagram.get_by_role("link", name="bank")).to_have_count(0)
 
 
-def test_refusals_are_on_the_edges(server, visit, connect, name):
-    apply(server, name, "service: orders\ncallers: {deny: [crawler]}\n")
+def test_refusals_are_on_the_edges_and_alerts_on_the_services(server, visit, connect, name):
+    apply(server, name, "service: orders\ncallers: {deny: [crawler]}\nalerts: {min_healthy: 1, for: 0s}\n")
     client = connect(server, namespace=name)
     client.discover("orders")
 
@@ -62,6 +62,10 @@ def test_refusals_are_on_the_edges(server, visit, connect, name):
     page = visit(server, address("graph", name))
     expect(edge(page, "crawler", "orders")).to_contain_text("denied")
     expect(page.get_by_role("region", name="Diagram")).to_contain_text("refused")
+    expect(page.get_by_role("region", name="Diagram").get_by_role("link", name="orders")).to_contain_text("1 alert")
+    expect(edge(page, "crawler", "orders")).to_contain_text("ServiceTooFewInstances")
+    check_accessibility(page)
+    screenshot(page, "graph-alert")
 
 
 def test_of_many_neighbours_the_notable_are_drawn_and_the_others_are_found(server, visit, traffic, connect, name):

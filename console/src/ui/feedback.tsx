@@ -21,7 +21,7 @@ export function Notice({ tone = 'info', title, children }: { tone?: Tone; title?
 }
 
 /** The server's messages start in lower case. One that starts with a name or a path keeps its spelling. */
-const capitalized = (text: string) => text.replace(/^[a-z](?=[a-z]* )/, (letter) => letter.toUpperCase());
+export const capitalized = (text: string) => text.replace(/^[a-z](?=[a-z]* )/, (letter) => letter.toUpperCase());
 
 /** An error's message, next step and code; nothing if there is no error. */
 export function ErrorNotice({ error }: { error: unknown }) {

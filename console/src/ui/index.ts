@@ -4,7 +4,7 @@ export { Link } from 'wouter';
 export { Button } from './Button';
 export { Code, Copy } from './Copy';
 export { Confirm, Dialog } from './Dialog';
-export { Empty, ErrorNotice, Loaded, Notice } from './feedback';
+export { capitalized, Empty, ErrorNotice, Loaded, Notice } from './feedback';
 export { Checkbox, Field, SearchField, Segmented, Select, Toolbar } from './forms';
 export { Icon, type IconName } from './Icon';
 export { Badge, Meter, Stat, Stats, Tag, type Tone } from './indicators';

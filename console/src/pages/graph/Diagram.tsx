@@ -1,7 +1,7 @@
 // Draws the graph. Nodes are HTML over the SVG edges, so that they are ordinary links and buttons.
 
 import { type CSSProperties, type RefObject, useEffect, useMemo, useRef, useState } from 'react';
-import { compact, percent, rate } from '../../lib/format';
+import { compact, percent, plural, rate } from '../../lib/format';
 import { splitName } from '../../lib/names';
 import { Link } from '../../ui';
 import { type Edge, type Graph, isFailing, isRefused, isService, labelOf, MAX_EXPANDED, type View } from './edges';
@@ -95,7 +95,7 @@ export default function Diagram({ graph, view, linkTo, onToggle }: Props) {
         {[...layout.nodes].map(([node, at]) => (
           <div
             key={node}
-            className="graph-node"
+            className={graph.alerts.has(node) ? 'graph-node graph-alerting' : 'graph-node'}
             style={box(at, NODE)}
             aria-current={node === view.center || undefined}
             title={labelOf(node)}
@@ -133,12 +133,14 @@ function ServiceNode({ node, graph, view, linkTo, onToggle }: Props & { node: st
   const [namespace, name] = splitName(node);
   const isExpanded = view.expanded.includes(node);
   const isFull = !isExpanded && view.expanded.length >= MAX_EXPANDED;
+  const alerts = graph.alerts.get(node);
   const omitted = graph.omitted[node] ?? 0;
   return (
     <>
       <Link className="graph-name" href={linkTo(node)}>
         <strong>{name}</strong>{' '}
         <span className="muted small">
+          {alerts && <span className="tone-bad">{plural(alerts.length, 'alert')} · </span>}
           {omitted > 0 && `${compact(omitted)} hidden · `}
           {namespace}
         </span>

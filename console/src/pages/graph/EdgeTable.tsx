@@ -2,7 +2,7 @@
 
 import { count, duration, percent, rate } from '../../lib/format';
 import { Badge, Link, Table, Text } from '../../ui';
-import { type Edge, isFailing, isRefused, isService, labelOf } from './edges';
+import { type Edge, type Graph, isFailing, isRefused, isService, labelOf } from './edges';
 
 function Refusals({ edge }: { edge: Edge }) {
   if (edge.refused === 0) return '–';
@@ -22,7 +22,7 @@ function Errors({ edge }: { edge: Edge }) {
 /** Coarse, so that rows do not change places at every refresh. */
 const rank = (edge: Edge): number => (isFailing(edge) || isRefused(edge) ? 2 : Math.sign(edge.calls));
 
-export function EdgeTable({ edges, linkTo }: { edges: Edge[]; linkTo: (node: string) => string }) {
+export function EdgeTable({ graph: { edges, alerts }, linkTo }: { graph: Graph; linkTo: (node: string) => string }) {
   const name = (node: string) =>
     isService(node) ? (
       <Link href={linkTo(node)}>
@@ -41,7 +41,12 @@ export function EdgeTable({ edges, linkTo }: { edges: Edge[]; linkTo: (node: str
           header: 'Caller → service',
           cell: ({ from, service }) => (
             <>
-              <span className="graph-end">{name(from)}</span> <span className="graph-end">→ {name(service)}</span>
+              <span className="graph-end">{name(from)}</span> <span className="graph-end">→ {name(service)}</span>{' '}
+              {alerts.get(service)?.map((alert) => (
+                <Badge key={alert} tone="bad">
+                  {alert}
+                </Badge>
+              ))}
             </>
           ),
         },

@@ -1,7 +1,7 @@
 // Loads the edges around a service, and around each service that the user has expanded.
 
 import { ApiError, api, call, type Schema, useLiveQuery } from '../../api';
-import { splitName } from '../../lib/names';
+import { qualifiedName, splitName } from '../../lib/names';
 
 /** Edges into and out of one service; and in the view of all services. */
 const PER_SIDE = 10;
@@ -29,6 +29,8 @@ export interface Graph {
   edges: Edge[];
   /** The services whose edges are loaded, with the number of those that are left out. */
   omitted: Record<string, number>;
+  /** The names of each service's firing alerts. */
+  alerts: Map<string, string[]>;
   partial: string[];
   filtered: boolean;
 }
@@ -56,7 +58,8 @@ async function load({ center, namespace, expanded, search, period }: View, signa
     if (error instanceof ApiError && [400, 403].includes(error.status)) return undefined;
     throw error;
   };
-  const [first, ...others] = await Promise.all([
+  const [firing, first, ...others] = await Promise.all([
+    call(api.GET('/v1/alerts', { signal })).catch(skip),
     around(center, search),
     ...expanded.map((node) => around(node).catch(skip)),
   ]);
@@ -73,8 +76,13 @@ async function load({ center, namespace, expanded, search, period }: View, signa
     const page = others[index];
     if (page && isReached) add(node, page);
   });
+  const alerts: Graph['alerts'] = new Map();
+  for (const { namespace, service, name } of firing?.alerts ?? []) {
+    const node = namespace && service && qualifiedName(namespace, service);
+    if (node) alerts.set(node, [...(alerts.get(node) ?? []), name]);
+  }
   const sorted = [...edges.values()].sort((a, b) => (a.id < b.id ? -1 : 1));
-  return { edges: sorted, omitted, partial: first.partial, filtered: first.filtered };
+  return { edges: sorted, omitted, alerts, partial: first.partial, filtered: first.filtered };
 }
 
 export function useGraph(view: View) {

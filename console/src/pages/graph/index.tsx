@@ -88,7 +88,7 @@ function Neighbourhood({ center, namespace }: Pick<View, 'center' | 'namespace'>
                 </Suspense>
               </Card>
               <Card flush title="Edges">
-                <EdgeTable edges={graph.edges} linkTo={linkTo} />
+                <EdgeTable graph={graph} linkTo={linkTo} />
               </Card>
               <PartialNote reasons={graph.partial} />
               {graph.filtered && <p className="muted small">Only calls to services that you may discover are shown.</p>}

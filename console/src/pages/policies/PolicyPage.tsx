@@ -66,14 +66,17 @@ export function PolicyPage({ scope }: { scope: Scope }) {
       actions={
         <>
           {!isDefaults(scope) && (
-            <Button icon="services" href={links.service(namespace, service)}>
-              Service
-            </Button>
-          )}
-          {!isDefaults(scope) && (
-            <Button icon="rollouts" href={links.rollout(namespace, service)}>
-              Rollout
-            </Button>
+            <>
+              <Button icon="services" href={links.service(namespace, service)}>
+                Service
+              </Button>
+              <Button icon="graph" href={links.graph(namespace, service)}>
+                Call graph
+              </Button>
+              <Button icon="rollouts" href={links.rollout(namespace, service)}>
+                Rollout
+              </Button>
+            </>
           )}
           {stored.revision > 0 && (
             <Button denied={denied} onClick={() => setDialog('delete')}>

@@ -2,7 +2,7 @@
 
 import { duration } from '../../lib/format';
 import { links } from '../../lib/url';
-import { Button, Card, Empty, Loaded, Notice, Page, ServiceName, Table, Text, Time } from '../../ui';
+import { Button, Card, capitalized, Empty, Loaded, Notice, Page, ServiceName, Table, Text, Time } from '../../ui';
 import { nameOf, type Scope, usePolicy, useRollout } from '../policies/policy';
 import { Signed } from '../policies/signature';
 import { Actions, type Plan, planOf } from './Actions';
@@ -31,6 +31,9 @@ export function RolloutPage({ scope }: { scope: Scope }) {
         <>
           <Button icon="services" href={links.service(namespace, service)}>
             Service
+          </Button>
+          <Button icon="graph" href={links.graph(namespace, service)}>
+            Call graph
           </Button>
           <Button icon="policies" href={links.policy(namespace, service)}>
             Policy
@@ -102,7 +105,7 @@ function Progress({ rollout }: { rollout: Rollout }) {
   return (
     <>
       <Notice tone={TONES[state]} title={share}>
-        <Text>{reason}</Text>
+        <Text>{capitalized(reason)}</Text>
       </Notice>
       <Card title="Steps">
         <div className="stack">
