@@ -82,7 +82,9 @@ export function Folder({ prefix }: { prefix: AnyBytes }) {
       <Loaded query={listing}>
         {(page) => (
           <Card flush>
-            <Entries page={page} folder={folder} prefix={prefix} />
+            <div className="keys-listing">
+              <Entries page={page} folder={folder} prefix={prefix} />
+            </div>
             <Pager cursor={cursor} next={page.next} shown={page.entries.length} />
           </Card>
         )}
