@@ -90,8 +90,8 @@ function Log() {
               <Pager cursor={cursor} next={next} shown={records.length} total={total} />
             </Card>
             <p className="small muted">
-              The log keeps the last {count(capacity)} changes. Each member also writes those that it takes to its
-              process log. Keys that programs write are not recorded.
+              The log keeps {count(capacity)} recent changes. Each member also writes those that it takes to its process
+              log. Keys that programs write are not recorded.
             </p>
           </>
         )}
