@@ -7,6 +7,7 @@ import quorate
 from console_support import HOSTILE, add_user, api, check_accessibility, screenshot
 from loader import load_registry
 from playwright.sync_api import expect
+from policy_support import DOCUMENT, apply, refresh
 from servers import until
 from services_support import Registry
 
@@ -32,8 +33,10 @@ def test_the_list_is_searched_filtered_and_paged(server, visit, traffic, name):
     expect(page.get_by_text("No services yet")).to_be_visible()
     load_registry(server.client, name, services=100, instances=0)
     traffic(server, name, "orders", error_rate=0.2)
+    until("the calls", lambda: any("traffic" in one for one in Registry(server, name).services(limit=1)["services"]))
+    refresh(page)
     expect(page.get_by_text("Showing 50 of 101")).to_be_visible()
-    expect(row(page, "Services", "orders")).to_contain_text(re.compile(r"3 of 3 up.*\d/s.*\d%.*\d ms"))
+    expect(row(page, "Services", "orders")).to_contain_text(re.compile(r"Up, but failing3 of 3 up.*\d/s.*\d%.*\d ms"))
     screenshot(page, "services")
     page.get_by_role("button", name="Next").click()
     expect(rows(page, "Services").first).to_contain_text("service-00049")
@@ -118,6 +121,21 @@ def test_an_ejected_instance_is_shown_with_the_evidence(server, visit, connect, 
     page = visit(server, f"/services?namespace={name}&health=degraded")
     row(page, "Services", "1 ejected").get_by_role("link").click()
     expect(row(page, "Instances", "10.0.0.1:1")).to_contain_text("Ejected100% errors, against 0% at the others")
+
+
+def test_alerts_and_a_rollout_are_shown_with_their_service(server, visit, name):
+    for version in "12":
+        Registry(server, name).register("orders", f"10.0.0.{version}:80", version=version)
+    plan = "rollout: {route: main, subset: canary, steps: [20, 100], hold: 1h}"
+    apply(server, name, f"{DOCUMENT}{plan}\nalerts: {{min_healthy: 3, for: 0s}}\n")
+    api(server, "POST", f"/v1/rollouts/orders/start?namespace={name}", {})
+    page = visit(server, f"/services?namespace={name}")
+    row(page, "Services", "Up, but alerting").get_by_role("link").click()
+    expect(page.get_by_role("alert")).to_contain_text("ServiceTooFewInstances")
+    expect(page.get_by_text("Up, but alerting")).to_be_visible()
+    expect(page.get_by_text("Step 1 of 2: canary gets 20%")).to_be_visible()
+    screenshot(page, "service-alert")
+    api(server, "DELETE", f"/v1/policies/orders?namespace={name}")
 
 
 def test_a_persistent_instance_is_added_probed_and_removed(server, visit, name):

@@ -13,6 +13,7 @@ import { isFailing } from './figures';
 import { InstanceDetails } from './InstanceDetails';
 import { INSTANCE_FILTERS, Instances, useInstances } from './Instances';
 import { type Change, denial, type ServiceKey, targetOf } from './model';
+import { AlertNotices, RolloutNotice, useAlerts } from './notices';
 import { Overrides } from './Overrides';
 import { Timeline } from './Timeline';
 
@@ -25,6 +26,7 @@ export function ServicePage({ service }: { service: ServiceKey }) {
   const [change, setChange] = useState<Change>();
   const instances = useInstances(service, tab === 'instances');
   const traffic = useLive('/v1/traffic/{service}', { path: { service: name }, query: { namespace } });
+  const alerts = useAlerts(namespace)(service);
   const header = {
     title: <ServiceName namespace={namespace} name={name} />,
     crumbs: [
@@ -46,7 +48,7 @@ export function ServicePage({ service }: { service: ServiceKey }) {
   return (
     <Page
       {...header}
-      badges={page && <HealthBadge health={page.health} errors={total?.error_ratio} />}
+      badges={page && <HealthBadge health={page.health} errors={total?.error_ratio} alerts={alerts} />}
       actions={
         <>
           <Button icon="graph" href={links.graph(namespace, name)}>
@@ -61,6 +63,8 @@ export function ServicePage({ service }: { service: ServiceKey }) {
         </>
       }
     >
+      <AlertNotices alerts={alerts} />
+      <RolloutNotice service={service} />
       {page && <Figures service={service} page={page} row={total} />}
       <Tabs
         label="Service"

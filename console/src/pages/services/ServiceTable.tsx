@@ -6,6 +6,7 @@ import { type Cursor, hrefWith, links } from '../../lib/url';
 import { Button, Empty, Pager, ServiceName, Table } from '../../ui';
 import { HealthBadge } from './badges';
 import { figureColumns } from './figures';
+import { useAlerts } from './notices';
 
 type Row = Schema<'InventoryService'>;
 
@@ -16,6 +17,7 @@ interface Props {
 }
 
 export function ServiceTable({ page, cursor, isFiltered }: Props) {
+  const alertsOf = useAlerts('*');
   const empty = isFiltered ? (
     <Empty
       title="No service matches"
@@ -43,7 +45,7 @@ export function ServiceTable({ page, cursor, isFiltered }: Props) {
           },
           {
             header: 'Health',
-            cell: ({ health, traffic }) => <HealthBadge health={health} errors={traffic?.error_ratio} />,
+            cell: (row) => <HealthBadge health={row.health} errors={row.traffic?.error_ratio} alerts={alertsOf(row)} />,
           },
           { header: 'Instances', cell: instances },
           ...figureColumns<Row>((row) => row.traffic, true),

@@ -23,9 +23,16 @@ export const STATES: Record<Schema<'InstanceState'>, [string, Tone]> = {
   pending: ['Pending', 'info'],
 };
 
-/** Health comes from the states of the instances, so a healthy service can still fail its calls. */
-export function HealthBadge({ health, errors }: { health: Schema<'ServiceHealth'>; errors?: number }) {
-  if (health === 'healthy' && isFailing(errors)) return <Badge tone="warn">Up, but failing</Badge>;
+interface HealthProps {
+  health: Schema<'ServiceHealth'>;
+  errors?: number;
+  alerts?: readonly unknown[];
+}
+
+/** Health comes from the states of the instances, so a healthy service can still fail its calls or have an alert. */
+export function HealthBadge({ health, errors, alerts = [] }: HealthProps) {
+  if (health === 'healthy' && isFailing(errors)) return <Badge tone="bad">Up, but failing</Badge>;
+  if (health === 'healthy' && alerts.length > 0) return <Badge tone="bad">Up, but alerting</Badge>;
   const [label, tone] = HEALTH[health];
   return <Badge tone={tone}>{label}</Badge>;
 }
