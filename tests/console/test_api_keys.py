@@ -11,8 +11,8 @@ from many_keys import load_keys
 def pages(server, path, field, user=None, **parameters):
     found, after = [], ""
     while after is not None:
-        page = api(server, "GET", at(path, after=after, **parameters), user=user)
-        found, after = found + page[field], page["next"]
+        page = api(server, "GET", at(path, **parameters | ({"after": after} if after else {})), user=user)
+        found, after = found + page[field], page.get("next")
     return found
 
 
@@ -39,7 +39,7 @@ def test_a_listing_counts_and_skips_folders(server, name):
     put(server, f"{name}/0-unseen")
     api(server, "DELETE", at("/v1/keys", prefix=f"{name}/0", revision=revision), status=409)
     assert api(server, "DELETE", at("/v1/keys", prefix=f"{name}/0"))["deleted"] == 1051
-    assert audited(server, f"{name}/0")[-1]["action"] == f"delete 1051 keys with the prefix {name}/0"
+    assert audited(server, f"{name}/0")[-1]["action"] == f"delete keys with the prefix {name}/0 (1051 keys)"
 
 
 def test_a_put_compares_keeps_the_lease_and_is_audited_without_its_value(server, name):
@@ -59,6 +59,19 @@ def test_a_put_compares_keeps_the_lease_and_is_audited_without_its_value(server,
     assert "secret" not in json.dumps(records)
     large = api(server, "PUT", at("/v1/key", key=name), {"value": "x" * (2 << 20), "mod_revision": 0}, status=400)
     assert "--max-request-size" in large["message"]
+
+
+def test_changes_of_keys_do_not_push_other_records_out_of_the_audit_log(servers):
+    server, body = servers.start("serve"), {"value": "", "mod_revision": 0}
+    api(server, "POST", "/v1/roles", {"name": "first"})
+    for number in range(1000):
+        api(server, "PUT", f"/v1/key?key=k{number}", body)
+    api(server, "PUT", at("/v1/key", key="k", why="w" * 30_000), body, status=400)
+    api(server, "DELETE", at("/v1/keys", prefix="k" * 30_000))
+    api(server, "DELETE", f"/v1/leases/{grant(server):x}")
+    actions = [record["action"] for record in pages(server, "/v1/audit", "records", limit=200)]
+    assert (len(actions), actions[-2:]) == (1000, ["put key k3", "add role first"])
+    assert max(map(len, actions)) < 600
 
 
 @pytest.mark.parametrize(

@@ -21,6 +21,10 @@ const MAX_OVERRIDE_BYTES: usize = 16 << 20;
 const MAX_INSTANCE_BYTES: usize = 32 << 20;
 /// The oldest go.
 pub(crate) const AUDIT_RECORDS: usize = 1_000;
+/// The share of a full audit log that changes of keys may take from other changes, which need higher rights.
+const KEY_AUDIT_RECORDS: usize = 250;
+/// How the actions of those changes start.
+const KEY_ACTIONS: [&str; 3] = ["put key ", "delete key", "revoke lease "];
 /// Of any text in a target or a signature, in bytes.
 const LONGEST_TEXT: usize = 512;
 
@@ -331,14 +335,35 @@ pub(crate) fn audited(
     amendment
         .put
         .push(document(next_name(catalog, AUDIT), &record));
-    let too_many = (catalog.usage(AUDIT).0 + 1).saturating_sub(AUDIT_RECORDS);
-    amendment.delete.extend(
-        catalog
-            .under(AUDIT)
-            .take(too_many)
-            .map(|(name, _)| name.to_owned()),
-    );
+    amendment.delete.extend(evicted(catalog, &record));
     Ok(amendment)
+}
+
+/// The records that make room for a new one: changes of keys beyond their share, and otherwise the oldest.
+fn evicted(catalog: &Catalog, new: &v1::AuditRecord) -> Vec<String> {
+    let too_many = (catalog.usage(AUDIT).0 + 1).saturating_sub(AUDIT_RECORDS);
+    if too_many == 0 {
+        return Vec::new();
+    }
+    let is_of_keys = |record: &v1::AuditRecord| {
+        let mut starts = KEY_ACTIONS.iter();
+        starts.any(|start| record.action.starts_with(start))
+    };
+    let mut names: Vec<&str> = catalog
+        .under(AUDIT)
+        .filter(|(name, content)| {
+            decode::<v1::AuditRecord>(name, content).is_some_and(|record| is_of_keys(&record))
+        })
+        .map(|(name, _)| name)
+        .collect();
+    if names.len() + usize::from(is_of_keys(new)) <= KEY_AUDIT_RECORDS {
+        names = catalog.under(AUDIT).map(|(name, _)| name).collect();
+    }
+    names
+        .into_iter()
+        .take(too_many)
+        .map(str::to_owned)
+        .collect()
 }
 
 /// For people.

@@ -1,4 +1,6 @@
 //! Audited puts and deletes that take effect only if the keys are still as the operator saw them.
+//!
+//! The audit log limits the share of these records, which it recognizes by `KEY_ACTIONS` in `member/catalog.rs`.
 
 use quorate_auth::Rights;
 use quorate_proto::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};
@@ -169,7 +171,10 @@ impl Service {
             ..RangeRequest::default()
         })?;
         let keys = key_count(usize::try_from(counted.count).unwrap_or_default());
-        let action = format!("delete {keys} with the prefix {}", AnyBytes::from(prefix));
+        let action = format!(
+            "delete keys with the prefix {} ({keys})",
+            AnyBytes::from(prefix)
+        );
         self.audited_as(caller, action, reason(why), write.apply(member, &identity))
             .await
     }
