@@ -82,6 +82,7 @@ def test_changes_of_keys_do_not_push_other_records_out_of_the_audit_log(servers)
         "GET /v1/key?key_hex=f",
         "GET /v1/key?key=a&key_hex=61",
         "GET /v1/key?key=a&revision=-1",
+        "GET /v1/key?key=a&revision=999999999",
         "GET /v1/keys?after=nonsense",
         "GET /v1/lock?name=a&after=1",
         "GET /v1/leases/xyz",

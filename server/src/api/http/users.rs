@@ -6,7 +6,7 @@ use axum::response::Response;
 use quorate_auth::AuthError;
 use quorate_proto::authpb::UserAddOptions;
 use quorate_proto::etcdserverpb as pb;
-use quorate_types::Error;
+use quorate_types::{Error, ErrorCode};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -59,6 +59,12 @@ pub(super) fn precise(status: Status) -> HttpError {
         Some(AuthError::InvalidManagement) => HttpError::invalid(
             "the user root and its role cannot be removed while authentication is enabled",
         ),
+        Some(AuthError::UserNotFound) => {
+            HttpError::new(ErrorCode::NotFound, "the user does not exist")
+        }
+        Some(AuthError::RoleNotFound) => {
+            HttpError::new(ErrorCode::NotFound, "the role does not exist")
+        }
         Some(known) => Error::new(
             known.error_code(),
             known.message().trim_start_matches("etcdserver: "),

@@ -40,7 +40,7 @@ impl Service {
         let readable = || self.rights_of(&identity, |rights| rights.key_ranges(Access::Read));
         let (ranges, store) = (readable()?, member.store().clone());
         let visible = VisibleKeys::new(ranges.clone());
-        let found = away(move || read(&store, &visible).map_err(refused)).await?;
+        let found = away(move || read(&store, &visible).map_err(unreadable)).await?;
         self.auth().recheck(&identity, is_allowed).map_err(denied)?;
         if readable()? != ranges {
             return Err(Status::unavailable(
@@ -61,6 +61,14 @@ impl Service {
         look: impl FnOnce(&Rights<'_>) -> T,
     ) -> Result<T, Status> {
         self.auth().with_rights(identity, look).map_err(denied)
+    }
+}
+
+fn unreadable(error: EtcdError) -> Status {
+    match error {
+        EtcdError::Compacted => Status::out_of_range("the value at this revision is compacted"),
+        EtcdError::FutureRevision => Status::invalid_argument("this revision does not exist yet"),
+        error => refused(error),
     }
 }
 
