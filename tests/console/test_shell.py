@@ -55,9 +55,42 @@ def test_an_expired_login_keeps_the_page_and_what_was_typed(secured, visit, name
     expect(search).to_have_value("half typed")
     expect(search).to_have_attribute("data-same", "element")
 
-    with page.expect_event("load"):
-        page.request.post("/v1/login", data={"user": "root", "password": PASSWORD, "cookie": True})
-    expect(page.get_by_role("banner")).to_contain_text("root")
+
+def test_an_unsaved_edit_survives_the_back_button_but_not_a_new_user(secured, visit, name):
+    add_user(secured, name)
+    page = visit(secured, "/keys", user="root")
+    prompts = []
+    page.on("dialog", lambda prompt: (prompts.append(prompt.type), prompt.dismiss()))
+    page.get_by_role("link", name="New key").first.click()
+    value = page.get_by_role("textbox", name="Value")
+    value.fill("root's secret")
+    address = page.url
+    with page.expect_event("dialog"):
+        page.evaluate("history.back()")
+    expect(page).to_have_url(address)
+    expect(value).to_have_text("root's secret")
+
+    page.evaluate("sessionStorage.setItem('draft', 'secret')")
+    page.request.post("/v1/login", data={"user": name, "password": PASSWORD, "cookie": True})
+    expect(page.get_by_role("banner")).to_contain_text(name)
+    expect(page.get_by_text("root's secret")).to_have_count(0)
+    assert (prompts, page.evaluate("sessionStorage.length")) == (["confirm"], 0)
+
+
+def test_a_change_that_fails_after_its_dialog_was_closed_is_reported(server, visit, name):
+    server.quorate("put", name, "value")
+    page = visit(server, f"/keys?key={name}")
+    held = []
+    page.route(
+        "**/v1/key?*", lambda route: held.append(route) if route.request.method == "DELETE" else route.fallback()
+    )
+    page.get_by_role("button", name="Delete").click()
+    with page.expect_request(lambda request: request.method == "DELETE"):
+        page.get_by_role("dialog").get_by_role("button", name="Delete").click()
+    page.keyboard.press("Escape")
+    expect(page.get_by_role("dialog")).to_have_count(0)
+    held[0].abort()
+    expect(page.get_by_text("Delete failed: the server did not respond")).to_be_visible()
 
 
 def test_a_lost_quorum_or_connection_keeps_the_last_data(servers, visit, connect):

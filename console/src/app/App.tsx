@@ -1,7 +1,6 @@
 // The session: the login, or the pages for the logged-in user.
 
 import { useQuery } from '@tanstack/react-query';
-import { useEffect, useRef } from 'react';
 import { Router } from 'wouter';
 import { type ApiError, api, call } from '../api/client';
 import { type Me, MeContext } from '../api/me';
@@ -14,6 +13,7 @@ import { Toasts } from '../ui/Toasts';
 import { Banner } from './Banner';
 import { Layout } from './Layout';
 import { Entrance, LoginForm } from './Login';
+import { useSessionEnd } from './sessionEnd';
 
 const HIDDEN_POLL_MS = 30_000;
 
@@ -27,15 +27,9 @@ export function App() {
   });
   const { data: me, error, dataUpdatedAt } = useSteadyError(ME, session);
   const needsLogin = error?.status === 401 || error?.status === 403;
+  const hasEnded = useSessionEnd(me?.user);
 
-  // A new user, who may have logged in in another tab, must not be shown the previous one's data.
-  const lastUser = useRef<string>(null);
-  useEffect(() => {
-    if (!me?.user) return;
-    if (lastUser.current && lastUser.current !== me.user) location.reload();
-    lastUser.current = me.user;
-  }, [me?.user]);
-
+  if (hasEnded) return null;
   if (!me) return error && <Entrance>{needsLogin ? <LoginForm /> : <ErrorNotice error={error} />}</Entrance>;
 
   const lost = needsLogin ? null : error;

@@ -9,12 +9,12 @@ import { BASE } from '../lib/url';
 import { Badge, Button, Icon, Text, toast } from '../ui';
 import { Logo } from './Logo';
 import { pageAt, SECTIONS } from './pages';
+import { endSession } from './sessionEnd';
 
 function logOut() {
   if (!mayLeave()) return;
-  call(api.POST('/v1/logout')).then(
-    () => location.assign(`${BASE}/`),
-    (error: Error) => toast(`You are still logged in: ${error.message}`, 'bad'),
+  call(api.POST('/v1/logout')).then(endSession, (error: Error) =>
+    toast(`You are still logged in: ${error.message}`, 'bad'),
   );
 }
 

@@ -8,6 +8,30 @@ addEventListener('beforeunload', (event) => {
   if (editors > 0) event.preventDefault();
 });
 
+const here = () => ({ address: location.pathname + location.search, state: history.state });
+let current = here();
+
+// wouter dispatches these two.
+for (const change of ['pushState', 'replaceState']) {
+  addEventListener(change, () => {
+    current = here();
+  });
+}
+
+// The Back button cannot be cancelled, so it is undone before the router sees it.
+addEventListener(
+  'popstate',
+  (event) => {
+    if (here().address === current.address || mayLeave()) {
+      current = here();
+    } else {
+      event.stopImmediatePropagation();
+      history.pushState(current.state, '', current.address);
+    }
+  },
+  { capture: true },
+);
+
 export function useUnsaved(isDirty: boolean) {
   useEffect(() => {
     if (!isDirty) return;

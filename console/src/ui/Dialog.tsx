@@ -3,6 +3,7 @@
 import { type FormEvent, type ReactNode, useId, useLayoutEffect, useRef, useState } from 'react';
 import { Button } from './Button';
 import { ErrorNotice } from './feedback';
+import { toast } from './Toasts';
 
 interface DialogProps {
   title: ReactNode;
@@ -73,13 +74,16 @@ export function Confirm({ confirm, danger, disabled, action, onConfirm, onClose,
   async function submit(event: FormEvent) {
     event.preventDefault();
     event.stopPropagation();
+    // The user may close the dialog before the response arrives.
+    const form = event.currentTarget;
     setBusy(true);
     setError(undefined);
     try {
       await onConfirm();
-      onClose();
+      if (form.isConnected) onClose();
     } catch (failure) {
-      setError(failure);
+      if (form.isConnected) setError(failure);
+      else toast(`${confirm} failed: ${failure instanceof Error ? failure.message : failure}`, 'bad');
     }
     setBusy(false);
   }
@@ -90,7 +94,7 @@ export function Confirm({ confirm, danger, disabled, action, onConfirm, onClose,
         {children}
         <ErrorNotice error={error} />
         <div className="dialog-footer">
-          <Button onClick={close}>Cancel</Button>
+          <Button onClick={close}>{isBusy ? 'Continue in the background' : 'Cancel'}</Button>
           <Button type="submit" variant={danger ? 'danger' : 'primary'} busy={isBusy} disabled={disabled}>
             {confirm}
           </Button>

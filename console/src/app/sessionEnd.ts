@@ -1,0 +1,25 @@
+// Removes a user's data from the tab, after a logout or when another user has logged in.
+
+import { useEffect, useState } from 'react';
+import { createStore } from '../lib/store';
+
+const isLoggedOut = createStore(false);
+
+export const endSession = () => isLoggedOut.set(true);
+
+/** Whether the session is over. The caller then renders nothing, so that no unsaved edit can stop the reload. */
+export function useSessionEnd(user: string | null | undefined): boolean {
+  const [firstUser, setFirstUser] = useState(user);
+  if (user && !firstUser) setFirstUser(user);
+  const hasEnded = isLoggedOut.useValue() || (!!user && !!firstUser && user !== firstUser);
+  useEffect(() => {
+    if (!hasEnded) return;
+    try {
+      sessionStorage.clear();
+    } catch {
+      // The browser blocks site data, so there is none.
+    }
+    location.reload();
+  }, [hasEnded]);
+  return hasEnded;
+}
