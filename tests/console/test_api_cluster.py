@@ -99,3 +99,8 @@ def test_the_ranking_has_only_the_services_that_the_user_may_discover(secured, n
     assert rates == sorted(rates, reverse=True) and top["rate"] == pytest.approx(sum(rates))
     assert len(api(secured, "GET", "/v1/top?limit=1", user=user)["busiest"]) == 1
     api(secured, "GET", "/v1/top", user=add_user(secured, f"{name}-none"), status=403)
+
+
+def test_enabling_authentication_records_no_failure(secured):
+    records = api(secured, "GET", "/v1/audit?search=enable+authentication", user="root")["records"]
+    assert records[-1]["action"] == "enable authentication"

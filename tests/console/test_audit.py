@@ -9,7 +9,7 @@ from playwright.sync_api import expect
 def test_changes_appear_live_as_text_and_can_be_searched_and_paged(server, name, visit):
     page = visit(server, f"/audit?search={name}")
     expect(page.get_by_text("No record matches")).to_be_visible()
-    why = HOSTILE.replace("\u202e", "")
+    why = HOSTILE.replace("\u202e", "") + "x" * 400
     server.quorate(
         "override", "out", "--zone", "a", "--namespace", name, "--service", "first", "--why", why, "--by", "<b>me</b>"
     )
@@ -17,6 +17,7 @@ def test_changes_appear_live_as_text_and_can_be_searched_and_paged(server, name,
     expect(rows.nth(1)).to_contain_text(why)
     expect(rows.nth(1)).to_contain_text("<b>me</b> (unverified)")
     check_accessibility(page)
+    screenshot(page, "audit-long")
 
     for number in range(50):
         assert server.http(f"/v1/policies/s{number}?namespace={name}", f"service: s{number}", method="PUT")[0] == 200

@@ -18,6 +18,7 @@ import {
   Time,
   Toolbar,
 } from '../../ui';
+import './audit.css';
 
 type Entry = Schema<'AuditEntry'>;
 
@@ -81,7 +82,10 @@ function Log() {
                 rowKey={(record) => String(record.id)}
                 empty={empty}
                 columns={[
-                  { header: 'Time', cell: (record) => dateTime(record.at_ms) },
+                  {
+                    header: 'Local time',
+                    cell: (record) => <span className="audit-time">{dateTime(record.at_ms)}</span>,
+                  },
                   { header: 'User', cell: (record) => <Who record={record} /> },
                   { header: 'Change', cell: (record) => <Change record={record} /> },
                   { header: 'Age', cell: (record) => <Time ms={record.at_ms} />, align: 'right', wide: true },
@@ -104,11 +108,11 @@ function Who({ record: { user, by } }: { record: Entry }) {
   return (
     <>
       {user ? (
-        <Link href={href('/audit', { user })}>
+        <Link href={href('/audit', { user })} className="audit-user">
           <Text>{user}</Text>
         </Link>
       ) : (
-        <span className="muted">no login</span>
+        <span className="muted nowrap">no login</span>
       )}
       {by && by !== user && (
         <div className="small muted">

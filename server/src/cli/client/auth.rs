@@ -4,7 +4,7 @@ use clap::Subcommand;
 use quorate_proto::etcdserverpb::auth_client::AuthClient;
 use quorate_proto::etcdserverpb::{
     AuthDisableRequest, AuthEnableRequest, AuthRoleAddRequest, AuthStatusRequest,
-    AuthUserGrantRoleRequest,
+    AuthUserGetRequest, AuthUserGrantRoleRequest,
 };
 use quorate_proto::v1::WhoAmIRequest;
 use quorate_proto::v1::access_client::AccessClient;
@@ -77,12 +77,13 @@ pub(super) async fn run(arguments: AuthArguments) -> Ending {
 async fn enable(server: &Server) -> Result<(), Failure> {
     let mut auth = server.auth();
     let enabling = async {
-        match auth.auth_enable(AuthEnableRequest {}).await {
-            Err(status)
-                if status
-                    .message()
-                    .ends_with("root user does not have root role") => {}
-            other => return other,
+        // An attempt without the role would leave a failure in the audit log. Enabling reports any other fault.
+        let name = ROOT.to_owned();
+        let root = auth.user_get(AuthUserGetRequest { name }).await;
+        let lacks_role =
+            root.is_ok_and(|root| root.get_ref().roles.iter().all(|role| role != ROOT));
+        if !lacks_role {
+            return auth.auth_enable(AuthEnableRequest {}).await;
         }
         let name = ROOT.to_owned();
         match auth.role_add(AuthRoleAddRequest { name }).await {
