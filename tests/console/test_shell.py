@@ -3,6 +3,7 @@
 import re
 import ssl
 
+from browser import new_page
 from console_support import FAST, HOSTILE, PASSWORD, add_user, as_root, check_accessibility, screenshot
 from playwright.sync_api import expect
 
@@ -33,7 +34,10 @@ def test_a_login_keeps_the_address_and_offers_only_what_the_roles_allow(secured,
     # The token outlives its first TTL while it is in use, so the cookie must too.
     assert [(cookie["httpOnly"], cookie["expires"]) for cookie in page.context.cookies()] == [(True, -1)]
 
-    page.get_by_role("button", name="Log out").click()
+    other_tab = new_page(page.context, secured.url)
+    other_tab.goto(page.url)
+    other_tab.get_by_role("button", name="Log out").click()
+    expect(menu(page)).to_have_count(0)
     expect(page.get_by_role("button", name="Log in")).to_be_visible()
     assert page.context.cookies() == []
 
@@ -46,8 +50,9 @@ def test_an_expired_login_keeps_the_page_and_what_was_typed(secured, visit, name
     search.evaluate("(input) => { input.dataset.same = 'element' }")
     as_root(secured, "user", "passwd", name, stdin="another password")
 
-    dialog = page.get_by_role("dialog", name="Your login has expired")
+    dialog = page.get_by_role("dialog", name="Your login has ended")
     expect(dialog.get_by_label("Password")).to_be_focused()
+    expect(page.locator("header")).to_contain_text("Logged out")
     check_accessibility(page)
     screenshot(page, "login-expired")
     log_in(page, name, "another password")

@@ -37,11 +37,14 @@ export function App() {
     <MeContext value={me}>
       <StaleContext value={!!error || !me.server.has_leader}>
         <Router base={BASE} aroundNav={(go, to, options) => mayLeave() && go(to, options)}>
-          <Layout isConnected={!error} banner={<Banner error={lost} since={dataUpdatedAt} />} />
+          <Layout
+            trouble={error ? (lost ? 'Offline' : 'Logged out') : !me.server.has_leader && 'No leader'}
+            banner={<Banner error={lost} since={dataUpdatedAt} />}
+          />
         </Router>
       </StaleContext>
       {needsLogin && (
-        <Dialog title={me.auth_enabled ? 'Your login has expired' : 'Authentication is now on'}>
+        <Dialog title={me.auth_enabled ? 'Your login has ended' : 'Authentication is now on'}>
           <p className="muted">Log in to continue where you were.</p>
           <LoginForm previousUser={me.user ?? ''} />
         </Dialog>

@@ -34,7 +34,7 @@ function focusSearch(event: KeyboardEvent) {
   }
 }
 
-export function Layout({ isConnected, banner }: { isConnected: boolean; banner: ReactNode }) {
+export function Layout({ trouble, banner }: { trouble: string | false; banner: ReactNode }) {
   const [path] = useLocation();
   const [params] = useParams();
   const main = useRef<HTMLElement>(null);
@@ -61,7 +61,7 @@ export function Layout({ isConnected, banner }: { isConnected: boolean; banner: 
       <a className="skip-link" href="#main">
         Skip to the content
       </a>
-      <Sidebar isConnected={isConnected} />
+      <Sidebar trouble={trouble} />
       <main id="main" ref={main} tabIndex={-1}>
         {banner}
         <Boundary address={`${path}?${params}`}>

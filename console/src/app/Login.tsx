@@ -46,7 +46,7 @@ export function LoginForm({ previousUser = '' }: { previousUser?: string }) {
   }
 
   return (
-    <form className="stack" onSubmit={submit}>
+    <form className="stack login" onSubmit={submit}>
       <Field label="User">
         <input
           required

@@ -18,7 +18,8 @@ function logOut() {
   );
 }
 
-export function Sidebar({ isConnected }: { isConnected: boolean }) {
+/** `trouble` is why the data is not live. */
+export function Sidebar({ trouble }: { trouble: string | false }) {
   const { auth_enabled, user, login, server } = useMe();
   const can = useCan();
   const isDark = useTheme() === 'dark';
@@ -77,11 +78,7 @@ export function Sidebar({ isConnected }: { isConnected: boolean }) {
               v{server.version}
             </a>
           </span>
-          {isConnected && server.has_leader ? (
-            <Badge tone="ok">Live</Badge>
-          ) : (
-            <Badge tone="warn">{isConnected ? 'No leader' : 'Offline'}</Badge>
-          )}
+          <Badge tone={trouble ? 'warn' : 'ok'}>{trouble || 'Live'}</Badge>
         </div>
         <div>
           <span className="sidebar-name">

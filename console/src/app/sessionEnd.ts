@@ -5,7 +5,14 @@ import { createStore } from '../lib/store';
 
 const isLoggedOut = createStore(false);
 
-export const endSession = () => isLoggedOut.set(true);
+// The tabs share one cookie, so a logout concerns them all.
+const logouts = new BroadcastChannel('quorate-logout');
+logouts.onmessage = () => isLoggedOut.set(true);
+
+export function endSession() {
+  logouts.postMessage(null);
+  isLoggedOut.set(true);
+}
 
 /** Whether the session is over. The caller then renders nothing, so that no unsaved edit can stop the reload. */
 export function useSessionEnd(user: string | null | undefined): boolean {
