@@ -12,7 +12,8 @@ use quorate_proto::v1::peer_server::{Peer, PeerServer};
 use quorate_proto::v1::{
     Envelope, GroupSizeRequest, GroupSizeResponse, History, IdentifyRequest, IdentifyResponse,
     PeerAnswer, PeerAnswers, PeerRequest, PeerRequests, Refusal, RefusalReason, RegistryDetour,
-    SnapshotAnswer, SnapshotMessage, peer_answer, peer_request, snapshot_message,
+    RegistryRequest, SnapshotAnswer, SnapshotMessage, peer_answer, peer_request, registry_request,
+    snapshot_message,
 };
 use quorate_registry::Registry;
 use quorate_store::StoreFault;
@@ -23,6 +24,7 @@ use tonic::{Request, Response, Status, Streaming};
 
 use crate::group;
 use crate::member::Member;
+use crate::member::blocking::away;
 use crate::peers::{
     Admission, LARGEST_MESSAGE, LinkMetrics, Outbox, Party, PeerLinks, Refused, split,
 };
@@ -342,9 +344,7 @@ impl PeerDoor {
             Some(Body::PolicyCensus(request)) => {
                 crate::member::policy_census::answer(self.registry.clone(), request).await
             }
-            Some(Body::Registry(request)) => {
-                peer_answer::Body::Registry(self.registry.answer(from, request))
-            }
+            Some(Body::Registry(request)) => self.answer_registry(from, request).await,
             Some(
                 body @ (Body::TrafficBatch(_) | Body::TrafficQuery(_) | Body::TrafficFetch(_)),
             ) => Box::pin(self.member.traffic().answer(from, body)).await,
@@ -364,13 +364,21 @@ impl PeerDoor {
         }
     }
 
+    /// A preview can look at every instance, and must not hold up the stream's other requests.
+    async fn answer_registry(&self, from: u64, request: RegistryRequest) -> peer_answer::Body {
+        if !matches!(request.body, Some(registry_request::Body::Preview(_))) {
+            return peer_answer::Body::Registry(self.registry.answer(from, request));
+        }
+        let registry = self.registry.clone();
+        let answer = away(move || Ok(registry.answer(from, request))).await;
+        peer_answer::Body::Registry(answer.unwrap_or_default())
+    }
+
     /// Answers if it is for this member, or else asks the one it is for.
     async fn pass_on(&self, detour: RegistryDetour) -> peer_answer::Body {
         if detour.to == self.party.member_id {
-            return peer_answer::Body::Registry(
-                self.registry
-                    .answer(detour.from, detour.request.unwrap_or_default()),
-            );
+            let request = detour.request.unwrap_or_default();
+            return self.answer_registry(detour.from, request).await;
         }
         let call = self
             .member

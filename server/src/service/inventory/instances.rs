@@ -12,6 +12,7 @@ use tokio::time::timeout;
 use tonic::Status;
 
 use super::{ServiceCounts, TRAFFIC_TIMEOUT};
+use crate::member::blocking::away;
 use crate::service::admin::Admin;
 use crate::service::{Caller, Service};
 use crate::status::from_error;
@@ -54,7 +55,8 @@ impl Service {
         let ejections = admin.member.traffic().ejections(key.clone()).await;
         query.ejected = ejections.iter().map(|one| one.id.clone().into()).collect();
 
-        let page = admin.registry.instances(key, &query);
+        let (registry, service) = (admin.registry.clone(), key.clone());
+        let page = away(move || Ok(registry.instances(&service, &query))).await?;
         let (mut probers, mut probes) = (BTreeSet::new(), request());
         for one in page.instances.iter().filter(|one| one.probe.is_some()) {
             probers.insert(one.owner_member_id);
