@@ -27,9 +27,9 @@ def test_a_new_server_says_what_to_do_and_the_verdict_follows_what_happens(serve
     servers.spawn("register", server.command[0], *command.split()[1:])
     expect(page.get_by_role("link", name="Services fully up")).to_contain_text("1 of 1")
 
-    orders = traffic(server, "shop", "orders", error_rate=0.5)
+    orders = traffic(server, "shop", "orders", error_rate=0.2)
     traffic(server, "shop", "search", instances=2)
-    expect(title).to_have_text("1 service is failing calls")
+    expect(title).to_have_text(re.compile(r"shop/orders fails [\d.]+% of its calls"))
     expect(page.get_by_role("table", name="Failing services")).to_contain_text("orders")
     expect(page.get_by_role("table", name="Busiest services")).to_contain_text("search")
 
@@ -53,6 +53,8 @@ def test_a_new_server_says_what_to_do_and_the_verdict_follows_what_happens(serve
     expect(page.get_by_role("table", name="Rollouts in progress")).to_contain_text(re.compile("search.*running.*20%"))
     check_accessibility(page)
     screenshot(page, "overview")
+    orders.error_rate = 1
+    expect(title).to_contain_text("shop/orders fails")
     page.get_by_role("table", name="Unhealthy services").get_by_role("link", name="orders").click()
     expect(page).to_have_url(re.compile(r"/ui/services\?namespace=shop&service=orders"))
 

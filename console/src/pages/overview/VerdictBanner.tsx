@@ -1,10 +1,18 @@
 // The answer to "is anything wrong?", and the main figures.
 
 import { count, plural, rate } from '../../lib/format';
-import { Icon, Stat, Stats, Text } from '../../ui';
+import { Icon, Stat, Stats, Text, type Tone } from '../../ui';
 import { QuorumStat } from '../cluster/QuorumStat';
 import type { Sources } from './sources';
 import { verdict } from './verdict';
+
+const STATUS: Record<Tone, string> = {
+  bad: 'Problem',
+  warn: 'Warning',
+  info: 'Incomplete check',
+  ok: 'Working',
+  neutral: '',
+};
 
 export function VerdictBanner({ sources }: { sources: Sources }) {
   const { tone, title, details, unchecked } = verdict(sources);
@@ -12,8 +20,18 @@ export function VerdictBanner({ sources }: { sources: Sources }) {
     <section className={`overview-verdict overview-${tone}`} aria-label="Verdict">
       <Icon name={tone} />
       <div>
-        <h2 aria-live="polite">{title}</h2>
-        {details.length > 0 && <p>{details.join(' · ')}</p>}
+        <h2>
+          <Text>{title}</Text>
+        </h2>
+        {/* The title itself can change with each refresh. */}
+        <span className="sr-only" role="status">
+          {STATUS[tone]}
+        </span>
+        {details.length > 0 && (
+          <p>
+            <Text>{details.join(' · ')}</Text>
+          </p>
+        )}
         {unchecked.map((gap) => (
           <p key={gap} className="small">
             Not checked: <Text>{gap}</Text>

@@ -29,9 +29,9 @@ function Services({ sources: { alerts, services, rollouts, traffic, slots } }: {
   if (services.data?.totals.services === 0 && !mayHaveSome) return <NoServices filtered={services.data.filtered} />;
   return (
     <div className="overview-cards">
+      <FailingServices query={traffic} />
       <Alerts query={alerts} />
       <UnhealthyServices query={services} />
-      <FailingServices query={traffic} />
       <Rollouts query={rollouts} />
       <BusiestServices query={traffic} />
     </div>

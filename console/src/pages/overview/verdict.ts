@@ -1,6 +1,6 @@
 // Reduces everything that the overview polls to one verdict. Pure.
 
-import { plural } from '../../lib/format';
+import { percent, plural } from '../../lib/format';
 import type { Tone } from '../../ui';
 import type { Sources } from './sources';
 
@@ -14,6 +14,9 @@ export interface Verdict {
 }
 
 type Problem = [tone: 'bad' | 'warn', text: string];
+
+/** The error ratio from which a service counts as out of order. */
+const OUTAGE = 0.5;
 
 const are = (number: number, noun: string) => `${plural(number, noun)} ${number === 1 ? 'is' : 'are'}`;
 const have = (number: number, noun: string) => `${plural(number, noun)} ${number === 1 ? 'has' : 'have'}`;
@@ -30,14 +33,19 @@ function problems(sources: Sources): Problem[] {
   const lost = errors.filter((finding) => finding.code === 'no_quorum').length;
   const down = errors.filter((finding) => finding.code === 'member_down').length;
   const totals = services?.data?.totals;
+  const worst = traffic?.data?.failing[0];
+  const isOutage = worst !== undefined && worst.error_ratio >= OUTAGE;
+  const failing = worst ? `${worst.namespace}/${worst.name} fails ${percent(worst.error_ratio)} of its calls` : '';
   const counted: [Problem[0], number | undefined, (number: number) => string][] = [
     ['bad', lost, () => 'The cluster has no quorum'],
-    ['bad', down, (n) => `${are(n, 'member')} down`],
     ['bad', errors.length - lost - down, (n) => `The cluster has ${plural(n, 'error')}`],
+    ['bad', Number(isOutage), () => failing],
     ['bad', totals?.down, (n) => `${are(n, 'service')} down`],
     ['bad', totals?.empty, (n) => `${have(n, 'service')} no instances`],
+    ['bad', down, (n) => `${are(n, 'member')} down`],
     ['bad', alerts?.data?.alerts.length, (n) => `${are(n, 'alert')} firing`],
-    ['warn', traffic?.data?.failing_total, (n) => `${are(n, 'service')} failing calls`],
+    ['warn', worst && Number(!isOutage), () => failing],
+    ['warn', worst && (traffic?.data?.failing_total ?? 1) - 1, (n) => `${are(n, 'other service')} failing calls`],
     ['warn', totals?.degraded, (n) => `${are(n, 'service')} degraded`],
   ];
   return counted.flatMap(([tone, number, text]): Problem[] => (number ? [[tone, text(number)]] : []));
