@@ -52,9 +52,10 @@ def test_folders_lead_to_values_and_a_prefix_is_deleted_as_counted(server, visit
     page.go_back()
 
     click(page, "Delete prefix")
-    put(server, f"{name}/config/unseen")
+    put(server, f"{name}/config/unseen ")
     click(page, "Delete 3 keys")
     expect(page.get_by_role("alert")).to_contain_text("Nothing was deleted")
+    expect(page.get_by_role("dialog")).to_contain_text("unseen␣")
     screenshot(page, "keys-delete")
     confirm(page, "Delete 4 keys")
     expect(page.get_by_text("No key has this prefix")).to_be_visible()
@@ -65,7 +66,10 @@ def test_an_edit_keeps_untouched_bytes_and_the_lease_and_shows_a_conflict(server
     put(server, key, "\ufeffa=1\r\nb=2\r\nc=\t3", lease=lease)
     page = visit(server, at("/keys", key=key))
     click(page, "Edit")
-    value(page).press("Control+End")
+    value(page).press("Control+Home")
+    page.keyboard.press("Enter")
+    page.keyboard.press("Backspace")
+    page.keyboard.press("Control+End")
     page.keyboard.type("4\nd")
     put(server, key, "\ufeffa=theirs\r\nb=2\r\nc=\t3", lease=lease)
     page.get_by_role("button", name="Save").click(force=True)
@@ -106,6 +110,7 @@ def test_a_restricted_user_creates_deletes_and_restores_only_their_keys(secured,
     expect(page.get_by_role("button", name="Create")).to_be_disabled()
     page.get_by_label("Key", exact=True).fill(key := f"{name}/own/key")
     value(page).fill("first")
+    page.get_by_label("Reason").fill("a test")
     screenshot(page, "key-new")
     click(page, "Create")
     expect(page.get_by_role("button", name="Edit")).to_be_visible()
@@ -117,6 +122,7 @@ def test_a_restricted_user_creates_deletes_and_restores_only_their_keys(secured,
     put(secured, key, "third", user="root")
     click(page, "History", "link")
     expect(page.get_by_role("row", name=re.compile("Created|Deleted|Version 2"))).to_have_count(4)
+    expect(page.get_by_role("heading", name="(current)")).to_be_visible()
     expect(page.locator("del")).to_have_text("second")
     check_accessibility(page)
     screenshot(page, "key-history")
@@ -127,6 +133,7 @@ def test_a_restricted_user_creates_deletes_and_restores_only_their_keys(secured,
     assert stored(secured, key, "root") == (b"first", 0)
     changes = [(record["user"], record["action"].split()[0]) for record in audited(secured, f"key {key}", "root")]
     assert changes == [(user, "put"), (user, "delete"), (user, "put")]
+    assert audited(secured, f"key {key}", "root")[0]["why"] == "a test"
 
 
 def test_without_a_quorum_the_members_copy_is_shown_as_stale(servers, visit):

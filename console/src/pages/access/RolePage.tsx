@@ -3,7 +3,8 @@
 import { useState } from 'react';
 import { useLive } from '../../api';
 import { plural } from '../../lib/format';
-import { Button, Card, Empty, Loaded, Page, Text } from '../../ui';
+import { Button, Card, Empty, Loaded, Page } from '../../ui';
+import { Name } from '../keys/paths';
 import { ROOT } from './names';
 import { type Permission, PermissionTable, permissionsOf } from './permissions';
 import { DeleteRole, GrantKeys, GrantServices, RevokePermission } from './roleDialogs';
@@ -22,7 +23,7 @@ export function RolePage({ name }: { name: string }) {
   );
   return (
     <Page
-      title={<Text>{name}</Text>}
+      title={<Name value={name} />}
       crumbs={[{ label: 'Roles', href: '/access?tab=roles' }]}
       description={shared && `Role of ${plural(shared.users, 'user')}`}
       actions={

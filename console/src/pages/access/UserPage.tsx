@@ -3,7 +3,8 @@
 import { useState } from 'react';
 import { useLive, useMe } from '../../api';
 import { href } from '../../lib/url';
-import { Button, Card, Empty, Loaded, Page, Text } from '../../ui';
+import { Button, Card, Empty, Loaded, Page } from '../../ui';
+import { Name } from '../keys/paths';
 import { NameLink, ROOT, roleHref } from './names';
 import { PermissionTable, permissionsOf } from './permissions';
 import { login } from './UserTable';
@@ -21,7 +22,7 @@ export function UserPage({ name }: { name: string }) {
   const found = user.error?.status === 404 ? undefined : user.data;
   return (
     <Page
-      title={<Text>{name}</Text>}
+      title={<Name value={name} />}
       crumbs={[{ label: 'Users', href: '/access' }]}
       description={found && `Login: ${login(found).toLowerCase()}`}
       actions={

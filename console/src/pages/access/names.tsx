@@ -1,7 +1,8 @@
 // The addresses of users and roles.
 
 import { href } from '../../lib/url';
-import { Link, Text } from '../../ui';
+import { Link } from '../../ui';
+import { Name } from '../keys/paths';
 
 /** The user that must exist while authentication is on, and the role that may do everything. */
 export const ROOT = 'root';
@@ -12,7 +13,7 @@ export const roleHref = (role: string) => href('/access', { role });
 export function NameLink({ name, to }: { name: string; to: (name: string) => string }) {
   return (
     <Link href={to(name)}>
-      <Text>{name}</Text>
+      <Name value={name} />
     </Link>
   );
 }

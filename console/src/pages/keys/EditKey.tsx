@@ -7,6 +7,7 @@ import type { AnyBytes } from '../../lib/anyBytes';
 import { mayLeave, useUnsaved } from '../../lib/unsaved';
 import { Button, Card, ErrorNotice, Notice, toast } from '../../ui';
 import { draftOf, draftValue, isJson, isSame } from './formats';
+import { Reason } from './notes';
 import { putKey } from './requests';
 import { ValueDiff, ValueInput } from './values';
 
@@ -37,9 +38,10 @@ interface Props {
 export function EditKey({ name, original, latest, onClose }: Props) {
   const [base, setBase] = useState<Version>(original);
   const [draft, setDraft] = useState(() => draftOf(original.value));
+  const [why, setWhy] = useState('');
   const value = useMemo(() => draftValue(draft), [draft]);
   const wasJson = useMemo(() => isJson(original.value), [original]);
-  const save = useAction((input: AnyBytes) => putKey(name, input, base?.mod_revision ?? 0), {
+  const save = useAction((input: AnyBytes) => putKey(name, input, base?.mod_revision ?? 0, why), {
     success: ({ revision }) => `Saved as revision ${revision}`,
     onSuccess: onClose,
   });
@@ -70,6 +72,7 @@ export function EditKey({ name, original, latest, onClose }: Props) {
         }
       >
         <ValueInput draft={draft} wasJson={wasJson} onChange={setDraft} />
+        <Reason value={why} onChange={setWhy} />
         {!hasConflict && <ErrorNotice error={save.error} />}
         {hasConflict && (
           <Notice tone="bad" title={`Somebody ${latest ? 'changed' : 'deleted'} this key while you were editing it`}>

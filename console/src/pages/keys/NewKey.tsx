@@ -5,8 +5,9 @@ import { useAction, useCan } from '../../api';
 import { type AnyBytes, fromBytes, identity, spelled, toBytes } from '../../lib/anyBytes';
 import { useUnsaved } from '../../lib/unsaved';
 import { navigate } from '../../lib/url';
-import { Button, Card, ErrorNotice, Field, Link, Page } from '../../ui';
+import { Button, Card, ErrorNotice, Field, Link, Notice, Page } from '../../ui';
 import { draftOf, draftValue } from './formats';
+import { Reason } from './notes';
 import { folderHref, keyHref, Name, trail } from './paths';
 import { putKey } from './requests';
 import { ValueInput } from './values';
@@ -17,10 +18,11 @@ export function NewKey({ prefix }: { prefix: AnyBytes }) {
   const isTypable = typeof prefix === 'string' && !/[\r\n]/.test(prefix);
   const [typed, setTyped] = useState(isTypable ? prefix : '');
   const [draft, setDraft] = useState(draftOf(''));
+  const [why, setWhy] = useState('');
   const name = isTypable ? typed : fromBytes(toBytes({ hex: identity(prefix) + identity(typed) }));
   const value = draftValue(draft);
   const isAllowed = can.key('write', toBytes(name)) && can.key('read', toBytes(name));
-  const create = useAction((input: { name: AnyBytes; value: AnyBytes }) => putKey(input.name, input.value, 0), {
+  const create = useAction((input: { name: AnyBytes; value: AnyBytes }) => putKey(input.name, input.value, 0, why), {
     success: (_, input) => `Created ${spelled(input.name)}`,
     onSuccess: (_, input) => navigate(keyHref(input.name), { replace: true }),
   });
@@ -64,7 +66,14 @@ export function NewKey({ prefix }: { prefix: AnyBytes }) {
             />
           </Field>
           <ValueInput draft={draft} onChange={setDraft} />
-          <ErrorNotice error={create.error} />
+          <Reason value={why} onChange={setWhy} />
+          {create.error?.code === 'conflict' && create.variables ? (
+            <Notice tone="bad" title="This key already exists">
+              Choose another name, or <Link href={keyHref(create.variables.name)}>open the existing key</Link>.
+            </Notice>
+          ) : (
+            <ErrorNotice error={create.error} />
+          )}
           <div className="row">
             <Button
               type="submit"
@@ -76,9 +85,6 @@ export function NewKey({ prefix }: { prefix: AnyBytes }) {
               Create
             </Button>
             <Button href={folderHref(prefix)}>Cancel</Button>
-            {create.error?.code === 'conflict' && create.variables && (
-              <Link href={keyHref(create.variables.name)}>Open the existing key</Link>
-            )}
           </div>
         </form>
       </Card>

@@ -2,14 +2,15 @@
 
 import { useState } from 'react';
 import { ApiError, api, call, type Schema, useAction } from '../../api';
-import { type AnyBytes, asParams, spelled } from '../../lib/anyBytes';
-import { bytes, plural } from '../../lib/format';
-import { Checkbox, Confirm, Field } from '../../ui';
+import { type AnyBytes, asParams, identity, spelled } from '../../lib/anyBytes';
+import { bytes, count, plural } from '../../lib/format';
+import { Checkbox, Confirm, Field, Notice } from '../../ui';
 import { Reason } from './notes';
 import { Name } from './paths';
 
 /** From this many keys on, a click is not enough. */
 const MANY = 100;
+const NAMED = 5;
 
 interface KeyProps {
   name: AnyBytes;
@@ -53,13 +54,16 @@ export function DeletePrefix({ prefix, page, onClose }: PrefixProps) {
       return await call(api.DELETE('/v1/keys', { params: { query } }));
     } catch (error) {
       if (error instanceof ApiError && error.code === 'conflict') {
-        setSeen(await call(api.GET('/v1/keys', { params: { query: { ...where, limit: 1 } } })));
+        setSeen(await call(api.GET('/v1/keys', { params: { query: { ...where, limit: NAMED } } })));
       }
       throw error;
     }
   }
 
   const remove = useAction(send, { success: ({ deleted }) => `Deleted ${plural(deleted, 'key')}` });
+  const named = seen.entries
+    .slice(0, NAMED)
+    .reduce((sum, entry) => sum + (entry.kind === 'folder' ? entry.count : 1), 0);
   const keys = plural(seen.total, 'key');
   return (
     <Confirm
@@ -74,6 +78,18 @@ export function DeletePrefix({ prefix, page, onClose }: PrefixProps) {
         Every key that starts with <Name mono value={prefix} /> is deleted, in all folders below it, and the locks among
         them are released. Keys can be restored only one at a time, until the next compaction.
       </p>
+      {!spelled(prefix).endsWith('/') && (
+        <Notice tone="warn">The prefix does not end in a slash, so it includes every longer name.</Notice>
+      )}
+      <ul>
+        {seen.entries.slice(0, NAMED).map((entry) => (
+          <li key={identity(entry.name)}>
+            <Name mono value={entry.name} />{' '}
+            {entry.kind === 'folder' && <span className="muted">({plural(entry.count, 'key')})</span>}
+          </li>
+        ))}
+        {named < seen.total && <li>and {count(seen.total - named)} more</li>}
+      </ul>
       {seen.total >= MANY && (
         <Field label="Type “delete” to confirm">
           <input value={typed} autoCapitalize="off" onChange={(event) => setTyped(event.target.value)} />

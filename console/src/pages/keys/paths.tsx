@@ -34,8 +34,8 @@ export function trail(path: AnyBytes) {
   return { crumbs: [{ label: 'Keys', href: '/keys' }, ...crumbs], last: fromBytes(bytes.subarray(ends.at(-1) ?? 0)) };
 }
 
-/** A key, or a short value. */
+/** A key, a name or a short value. Spaces that a browser would hide are shown. */
 export function Name({ value, mono }: { value: AnyBytes; mono?: boolean }) {
-  const text = spelled(value);
+  const text = spelled(value).replace(/^ +| +$| {2,}/g, (spaces) => '␣'.repeat(spaces.length));
   return <Text mono={mono}>{text.length > MAX_NAME ? `${text.slice(0, MAX_NAME)}…` : text}</Text>;
 }
