@@ -135,6 +135,13 @@ def test_a_restricted_user_creates_deletes_and_restores_only_their_keys(secured,
     assert changes == [(user, "put"), (user, "delete"), (user, "put")]
     assert audited(secured, f"key {key}", "root")[0]["why"] == "a test"
 
+    expect(page.get_by_role("row", name="Version 3")).to_be_visible()
+    click(page, "Edit")
+    api(secured, "DELETE", at("/v1/user/role", name=user, role=user), user="root")
+    expect(page.get_by_text("You may no longer read or write this key")).to_be_visible()
+    click(page, "Cancel")
+    expect(page.get_by_text("You may not read this key")).to_be_visible()
+
 
 def test_without_a_quorum_the_members_copy_is_shown_as_stale(servers, visit):
     first, second = servers.cluster("serve", 2, *FAST)

@@ -1,6 +1,6 @@
 // CodeMirror as React components. It runs in a shadow root, where its styles need no `unsafe-inline`.
 
-import { defaultKeymap, history, historyKeymap } from '@codemirror/commands';
+import { defaultKeymap, history, historyKeymap, insertNewline } from '@codemirror/commands';
 import { json } from '@codemirror/lang-json';
 import { yaml } from '@codemirror/lang-yaml';
 import { type Diagnostic, lintGutter, setDiagnostics } from '@codemirror/lint';
@@ -78,6 +78,8 @@ export function Editor({ label, value, onChange, language = 'text', problems }: 
       }),
       replaceSelectionOnInput,
       history(),
+      // Indenting a new line deletes white space after the cursor, such as a byte order mark or a carriage return.
+      language === 'yaml' ? [] : keymap.of([{ key: 'Enter', run: insertNewline, shift: insertNewline }]),
       keymap.of([...defaultKeymap, ...historyKeymap, ...searchKeymap]),
       hasProblems ? lintGutter() : [],
       LANGUAGES[language](),

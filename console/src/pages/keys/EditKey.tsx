@@ -2,8 +2,8 @@
 
 import { merge } from 'node-diff3';
 import { useMemo, useState } from 'react';
-import { type Schema, useAction } from '../../api';
-import type { AnyBytes } from '../../lib/anyBytes';
+import { type Schema, useAction, useCan } from '../../api';
+import { type AnyBytes, toBytes } from '../../lib/anyBytes';
 import { mayLeave, useUnsaved } from '../../lib/unsaved';
 import { Button, Card, ErrorNotice, Notice, toast } from '../../ui';
 import { draftOf, draftValue, isJson, isSame } from './formats';
@@ -47,6 +47,8 @@ export function EditKey({ name, original, latest, onClose }: Props) {
   });
   const isChanged = value === null || !base || !isSame(value, base.value);
   const hasConflict = latest !== undefined && latest?.mod_revision !== base?.mod_revision && !save.isPending;
+  const can = useCan();
+  const lost = (['read', 'write'] as const).filter((right) => !can.key(right, toBytes(name)));
   useUnsaved(isChanged);
 
   function keepMine() {
@@ -73,6 +75,9 @@ export function EditKey({ name, original, latest, onClose }: Props) {
       >
         <ValueInput draft={draft} wasJson={wasJson} onChange={setDraft} />
         <Reason value={why} onChange={setWhy} />
+        {lost.length > 0 && (
+          <Notice tone="warn">You may no longer {lost.join(' or ')} this key, so you cannot save it.</Notice>
+        )}
         {!hasConflict && <ErrorNotice error={save.error} />}
         {hasConflict && (
           <Notice tone="bad" title={`Somebody ${latest ? 'changed' : 'deleted'} this key while you were editing it`}>
@@ -83,7 +88,7 @@ export function EditKey({ name, original, latest, onClose }: Props) {
           <Button
             variant="primary"
             busy={save.isPending}
-            disabled={hasConflict || !isChanged || value === null}
+            disabled={hasConflict || lost.length > 0 || !isChanged || value === null}
             onClick={() => value !== null && save.mutate(value)}
           >
             Save

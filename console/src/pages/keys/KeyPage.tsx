@@ -59,6 +59,12 @@ export function KeyPage({ name }: { name: AnyBytes }) {
       <StaleCopy of={head.data} />
       {editing ? (
         <EditKey name={name} original={editing} latest={latest} onClose={() => setEditing(undefined)} />
+      ) : head.error?.status === 403 ? (
+        <Card>
+          <Empty icon="keys" title="You may not read this key">
+            Ask an administrator for a role with the read right on <Name mono value={name} />.
+          </Empty>
+        </Card>
       ) : (
         <Loaded query={head}>
           {() => (

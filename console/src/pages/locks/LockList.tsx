@@ -47,7 +47,11 @@ export function LockList() {
       A prefix is the exact start of a name, including any leading slash.
     </Empty>
   ) : (
-    <Empty icon="locks" title="Nobody holds a lock" command="quorate lock nightly -- sleep 60">
+    <Empty
+      icon="locks"
+      title={locks.data?.filtered ? 'No lock that you may see' : 'Nobody holds a lock'}
+      command="quorate lock nightly -- sleep 60"
+    >
       Locks and elections appear here while they are held, whether through an SDK, the command line or etcdctl.
     </Empty>
   );
