@@ -5,7 +5,7 @@ import re
 import quorate
 from console_support import add_user, api, check_accessibility, screenshot
 from playwright.sync_api import expect
-from policy_support import DOCUMENT, address, apply, button, confirm, refresh, stored
+from policy_support import DOCUMENT, address, apply, button, confirm, stored
 from servers import until
 
 PLANNED = DOCUMENT + "rollout: {route: main, subset: canary, steps: [20, 40, 60, 100], hold: 1h, slow: 10s}\n"
@@ -35,8 +35,10 @@ def test_an_operator_steers_a_rollout(server, visit, traffic, name):
 
     button(page, "Promote").click()
     expect(page.get_by_role("dialog")).to_contain_text("from 20% to 40%")
-    act(server, name, "promote")
-    refresh(page)
+    # Somebody else promotes between the last refresh and the request.
+    page.route("**/promote?*", lambda route: (act(server, name, "promote"), route.fallback()), times=1)
+    button(page.get_by_role("dialog"), "Promote").click()
+    expect(page.get_by_role("dialog")).to_contain_text("is at step 2, not 1")
     expect(button(page.get_by_role("dialog"), "Promote")).to_be_disabled()
     page.keyboard.press("Escape")
     steer(page, "Promote", "from 40% to 60%")
@@ -114,3 +116,5 @@ def test_the_api_filters_and_pages_rollouts(server, connect, name):
     assert listed("search=/A") == (["a", "ab"], None, 2)
     assert listed("search=B&limit=1", "policies") == (["ab"], f"{name}~ab", None)
     assert listed(f"search=B&limit=1&after={name}~ab", "policies") == (["b"], None, None)
+    for route in ("rollouts", "policies", "inventory/edges"):
+        assert "too long" in api(server, "GET", f"/v1/{route}?search={'a+' * 17}", status=400)["message"]

@@ -22,6 +22,16 @@ impl Service {
         caller: &Caller,
         request: v1::ChangeRolloutRequest,
     ) -> Result<Rollout, Status> {
+        self.change_rollout_at(caller, request, None).await
+    }
+
+    /// With `if_step`, which counts from 1, changes the rollout only if it is at that step.
+    pub(crate) async fn change_rollout_at(
+        &self,
+        caller: &Caller,
+        request: v1::ChangeRolloutRequest,
+        if_step: Option<u32>,
+    ) -> Result<Rollout, Status> {
         let (admin, user, service) =
             self.admit_rollout(caller, request.service.as_ref(), ServiceRight::Operate)?;
         admin
@@ -39,6 +49,9 @@ impl Service {
         }
         let scope = scope_of(service.namespace(), service.name());
         let change = |catalog: &Catalog| {
+            if let Some(step) = if_step {
+                require_step(catalog, &service, step)?;
+            }
             let next = changed(catalog, &service, action, &signature)?;
             let amendment = rollouts::put(catalog, &service, &next)?;
             let verb = action.as_str_name().trim_start_matches("ROLLOUT_ACTION_");
@@ -122,6 +135,18 @@ impl Service {
         user.require(&service, right).map_err(from_error)?;
         Ok((admin, user, service))
     }
+}
+
+fn require_step(catalog: &Catalog, service: &ServiceKey, expected: u32) -> Result<(), Error> {
+    let rollout = rollouts::stored(catalog, service).ok_or_else(|| no_rollout(service))?;
+    let step = rollout.step + 1;
+    if step == expected {
+        return Ok(());
+    }
+    let why = format!(
+        "the rollout of {service} is at step {step}, not {expected}; read it again, and repeat the action if it is still right"
+    );
+    Err(Error::new(ErrorCode::Conflict, why))
 }
 
 fn changed(

@@ -86,7 +86,7 @@ async function load({ center, namespace, expanded, search, period }: View, signa
 }
 
 export function useGraph(view: View) {
-  // The view of all services reads every service's statistics.
-  const interval = view.center ? undefined : 5000;
+  // The view of all services reads every service's statistics, so it polls only as often as SDKs report by default.
+  const interval = view.center ? undefined : 10_000;
   return useLiveQuery(['graph', view], (signal) => load(view, signal), { interval, keepPrevious: true });
 }

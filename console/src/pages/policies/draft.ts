@@ -14,7 +14,8 @@ export interface Draft {
 
 /** Kept in the tab's storage, so that it survives a look at another page, the Back button and a reload. */
 export function useDraft(scope: Scope) {
-  const key = `quorate-policy-draft ${nameOf(scope)} ${useMe().user ?? ''}`;
+  // The key is fixed, so that a draft never passes to another user who logs in over this page.
+  const [key] = useState(`quorate-policy-draft ${nameOf(scope)} ${useMe().user ?? ''}`);
   const [draft, setDraft] = useState<Draft | undefined>(() => {
     try {
       return JSON.parse(sessionStorage.getItem(key) ?? 'null') ?? undefined;

@@ -13,6 +13,8 @@ interface Choice {
   label: string;
   action: 'start' | 'pause' | 'resume' | 'promote' | 'abort';
   full?: boolean;
+  /** The step that `effect` starts from, if it is true only there. */
+  if_step?: number;
   variant?: 'primary' | 'danger';
   effect: string;
 }
@@ -51,10 +53,10 @@ function choices(rollout: Rollout | null, next: Plan | undefined): Choice[] {
     const following = plan.steps[step];
     const moved = following === undefined ? stays : `${goes(following)}, without waiting for evidence.`;
     const isLast = following === undefined || following === 100;
-    all.push({ label: 'Promote', action: 'promote', effect: isLast ? `${moved} ${ends}` : moved });
+    all.push({ label: 'Promote', action: 'promote', if_step: step, effect: isLast ? `${moved} ${ends}` : moved });
     if (!isLast) {
       const effect = `${goes(plan.steps.at(-1))}, without waiting for evidence. ${ends}`;
-      all.push({ label: 'Promote fully', action: 'promote', full: true, effect });
+      all.push({ label: 'Promote fully', action: 'promote', full: true, if_step: step, effect });
     }
   }
   if (state === 'rolled_back') {
@@ -98,15 +100,16 @@ interface DialogProps {
 
 function ActionDialog({ scope, chosen, current, onClose }: DialogProps) {
   const [why, setWhy] = useState('');
-  const { label, action, full } = chosen;
+  const { label, action, full, if_step } = chosen;
   const params = { path: { service: scope.service, action }, query: { namespace: scope.namespace } };
   const change = useAction(
-    () => call(api.POST('/v1/rollouts/{service}/{action}', { params, body: { full, by: BY, why: why.trim() } })),
+    () =>
+      call(api.POST('/v1/rollouts/{service}/{action}', { params, body: { full, if_step, by: BY, why: why.trim() } })),
     { success: ({ state, percent }) => `Rollout ${state.replace('_', ' ')} at ${percent}%` },
   );
   const hasMoved = current?.effect !== chosen.effect && !change.isPending && !change.isSuccess;
   // A promotion would now go further than the user has read. The other actions mean the same at any step.
-  const isVoid = hasMoved && (!current || action === 'promote');
+  const isVoid = hasMoved && (!current || if_step !== undefined);
   return (
     <Confirm
       title={`${label}: rollout of ${nameOf(scope)}`}

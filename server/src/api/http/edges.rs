@@ -61,6 +61,7 @@ async fn list_notable_edges(
     Known(caller): Known,
     Asked(parameters): Asked<Parameters>,
 ) -> Result<Json<NotableEdges>, HttpError> {
+    super::page::check_search(&parameters.search)?;
     let mut query = v1::TrafficQuery {
         namespace: parameters.namespace,
         neighbours: !parameters.service.is_empty(),

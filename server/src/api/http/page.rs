@@ -1,4 +1,4 @@
-//! Bounds a page of JSON: the number of its items, and the memory that it takes until it is sent.
+//! Bounds a page of JSON: its search, the number of its items, and the memory that it takes until it is sent.
 
 use axum::response::{IntoResponse, Response};
 use http::header::CONTENT_TYPE;
@@ -17,6 +17,18 @@ pub(super) fn size(limit: u32) -> usize {
         0 => DEFAULT_SIZE as usize,
         limit => limit.min(MAX_SIZE) as usize,
     }
+}
+
+/// Each word is looked for in every item of a list.
+pub(super) fn check_search(search: &str) -> Result<(), HttpError> {
+    const MAX_WORDS: usize = 16;
+    const MAX_BYTES: usize = 1_024;
+    if search.len() > MAX_BYTES || search.split_whitespace().count() > MAX_WORDS {
+        return Err(HttpError::invalid(format!(
+            "the search is too long; use at most {MAX_WORDS} words and {MAX_BYTES} bytes"
+        )));
+    }
+    Ok(())
 }
 
 /// As [`budget::read`], for a document that is no protobuf message.

@@ -285,6 +285,7 @@ async fn list_policies(
     Known(caller): Known,
     Asked(listing): Asked<Listing>,
 ) -> Response<Policies> {
+    super::page::check_search(&listing.search)?;
     let request = v1::ListPoliciesRequest {
         after: listing
             .after

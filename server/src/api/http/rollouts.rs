@@ -54,6 +54,9 @@ struct Listing {
 struct Change {
     /// With `promote`: go to the last step, and end the rollout.
     full: bool,
+    /// Fail with 409 unless the rollout is at this step, counted from 1. It makes a promotion safe to repeat.
+    #[schema(nullable = false)]
+    if_step: Option<u32>,
     /// Author, for the audit log. Not verified.
     by: String,
     /// Reason, for the audit log.
@@ -93,6 +96,7 @@ async fn list_rollouts(
     Known(caller): Known,
     Asked(listing): Asked<Listing>,
 ) -> Response<Rollouts> {
+    super::page::check_search(&listing.search)?;
     let cursor = listing.after.map(|text| after(&listing.namespace, &text));
     let request = v1::ListRolloutsRequest {
         namespace: listing.namespace,
@@ -165,9 +169,9 @@ async fn change_rollout(
     Known(caller): Known,
     Names((name, action)): Names<(String, Action)>,
     Asked(place): Asked<InNamespace>,
-    Given(Change { full, by, why }): Given<Change>,
+    Given(change): Given<Change>,
 ) -> Response<RolloutDocument> {
-    let action = match (action, full) {
+    let action = match (action, change.full) {
         (Action::Start, false) => RolloutAction::Start,
         (Action::Pause, false) => RolloutAction::Pause,
         (Action::Resume, false) => RolloutAction::Resume,
@@ -180,11 +184,11 @@ async fn change_rollout(
         service: Some(key(&place.namespace, &name)),
         action: action.into(),
         signature: Some(v1::Signature {
-            by,
-            why,
+            by: change.by,
+            why: change.why,
             ..Default::default()
         }),
     };
-    let rollout = Box::pin(service.change_rollout(&caller, request)).await?;
+    let rollout = Box::pin(service.change_rollout_at(&caller, request, change.if_step)).await?;
     Ok(Json(rollout.into()))
 }

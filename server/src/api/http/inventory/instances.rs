@@ -138,7 +138,7 @@ async fn list_instance_states(
     Asked(parameters): Asked<Parameters>,
 ) -> Result<Response, HttpError> {
     let key = ServiceKey::new(&parameters.namespace, &name)?;
-    super::check_search(&parameters.search)?;
+    page::check_search(&parameters.search)?;
     page::read(|| async {
         let query = InstanceQuery {
             search: parameters.search.clone(),

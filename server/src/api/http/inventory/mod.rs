@@ -13,7 +13,6 @@ mod timeline;
 use quorate_proto::v1::TrafficResponse;
 use quorate_traffic::view::{Row, Traffic};
 
-use super::error::HttpError;
 use super::routing::Routes;
 use crate::service::Service;
 
@@ -39,16 +38,4 @@ fn rows_with_calls(response: Option<TrafficResponse>) -> impl Iterator<Item = Ro
         .flat_map(|one| Traffic::from(one).services);
     let rows = services.flat_map(|service| service.rows);
     rows.filter(|row| row.figures.calls > 0)
-}
-
-/// Each word is looked for in every service or instance.
-fn check_search(search: &str) -> Result<(), HttpError> {
-    const MAX_WORDS: usize = 16;
-    const MAX_BYTES: usize = 1_024;
-    if search.len() > MAX_BYTES || search.split_whitespace().count() > MAX_WORDS {
-        return Err(HttpError::invalid(format!(
-            "the search is too long; use at most {MAX_WORDS} words and {MAX_BYTES} bytes"
-        )));
-    }
-    Ok(())
 }

@@ -95,7 +95,7 @@ async fn list_service_health(
     Asked(parameters): Asked<Parameters>,
 ) -> Result<Response, HttpError> {
     use ServiceHealth::{Degraded, Down, Empty, Healthy};
-    super::check_search(&parameters.search)?;
+    page::check_search(&parameters.search)?;
     let filter = ServiceFilter {
         after: super::given(parameters.after).map(|text| after(&parameters.namespace, &text)),
         namespace: parameters.namespace,
