@@ -115,6 +115,7 @@ def test_a_lost_quorum_or_connection_keeps_the_last_data(servers, visit, connect
     expect(page.get_by_text("Connection lost")).to_be_visible()
     expect(orders).to_be_visible()
     expect(stale).to_be_visible()
+    expect(page.get_by_role("link", name=second.name)).to_have_attribute("href", f"{second.url}/ui/services")
     check_accessibility(page)
     screenshot(page, "connection-lost")
 

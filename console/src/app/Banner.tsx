@@ -1,10 +1,35 @@
 // Reports a lost connection or quorum above every page.
 
-import { type ApiError, useMe } from '../api';
+import { type ApiError, type Schema, useLive, useMe } from '../api';
+import { BASE, hrefWith } from '../lib/url';
 import { Link, Notice, Text, Time } from '../ui';
+
+/** The addresses must be known before the connection is lost. */
+const MEMBERS_POLL_MS = 60_000;
+
+/** Links to the current view at other members. */
+function Elsewhere({ members }: { members: Schema<'ClusterMember'>[] }) {
+  const consoles = members.flatMap(({ id, name, client_urls }) => {
+    const url = client_urls.find((url) => /^https?:\/\//.test(url));
+    return url ? [{ id, name, href: url.replace(/\/$/, '') + BASE + hrefWith({}) }] : [];
+  });
+  if (consoles.length === 0) return null;
+  return (
+    <div className="row">
+      Try another member:
+      {consoles.map(({ id, name, href }) => (
+        <a key={id} href={href}>
+          <Text>{name}</Text>
+        </a>
+      ))}
+    </div>
+  );
+}
 
 export function Banner({ error, since }: { error: ApiError | null; since: number }) {
   const { server } = useMe();
+  const cluster = useLive('/v1/cluster', undefined, { interval: MEMBERS_POLL_MS });
+  const elsewhere = <Elsewhere members={cluster.data?.members.filter(({ name }) => name !== server.name) ?? []} />;
   return (
     <div className="banner" aria-live="polite">
       {error ? (
@@ -15,12 +40,14 @@ export function Banner({ error, since }: { error: ApiError | null; since: number
             <Time ms={since} />
           </span>
           , and updates when the connection is back.
+          {elsewhere}
         </Notice>
       ) : (
         !server.has_leader && (
           <Notice tone="warn" title="No quorum">
-            <Text>{server.name}</Text> has no leader. Its data may be out of date, and changes fail until a majority of
-            the members is back. <Link href="/cluster">See the members</Link>
+            <Text>{server.name}</Text> has no leader: most members are down, or it is cut off from them. Its data may be
+            out of date, and changes fail. <Link href="/cluster">See the members</Link>
+            {elsewhere}
           </Notice>
         )
       )}
