@@ -113,6 +113,8 @@ fn secure_examples(config: &Config, one: SocketAddr, flag: &str) -> String {
          \n  curl {files} https://{one}/v1/services\n\
          \nTLS and authentication are on, and that file is root's key. Next:\n\
          \n  quorate cert issue --service NAME   # credentials for a service\
+         \n  quorate user add NAME               # a login for the console, as root has no password\
+         \n  quorate user grant-role NAME root   # all rights for that user\
          \n  quorate token create                # a token with which another server joins\n"
     )
 }
