@@ -124,6 +124,18 @@ impl Registry {
             .collect())
     }
 
+    /// The number of a service's instances that are up, but have the weight 0 by an override. 0 unless this node is a
+    /// replica of the service.
+    #[must_use]
+    pub fn zero_weight(&self, key: &ServiceKey) -> u32 {
+        let mut slot = self.plane.slots.lock(key);
+        let (overrides, is_kept) = (slot.overrides.clone(), slot.is_kept());
+        let service = slot.get_mut(key).filter(|_| is_kept);
+        service.map_or(0, |one| {
+            one.hidden(&Rules::of(&overrides, key)).zero_weight as u32
+        })
+    }
+
     /// One page of a service's instances. Looks at all of them, but not under the slot's lock.
     #[must_use]
     pub fn instances(&self, key: &ServiceKey, query: &InstanceQuery) -> InstancePage {

@@ -13,6 +13,9 @@ use utoipa::ToSchema;
 use crate::counts::Counts;
 use crate::name::service_key;
 
+/// A service or an edge is failing from this error ratio on.
+pub const FAILING_RATIO: f64 = 0.05;
+
 /// Between the namespace and the name in a page's `next`, as in the list of services.
 pub const SEPARATOR: char = '~';
 
@@ -260,7 +263,7 @@ impl Row {
 impl Figures {
     /// Whether at least 5% of the calls fail or are refused. Refusals among an unknown number of calls count as that.
     pub(crate) fn is_unhealthy(&self) -> bool {
-        let is_high = |ratio: f64| ratio >= 0.05;
+        let is_high = |ratio: f64| ratio >= FAILING_RATIO;
         self.error_ratio.is_some_and(is_high)
             || (self.refused > 0 && self.refusal_ratio.is_none_or(is_high))
     }

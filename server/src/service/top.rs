@@ -20,8 +20,6 @@ const DEFAULT_LIMIT: usize = 10;
 const MAX_LIMIT: usize = 100;
 /// For all pages together. It leaves time to pass over one replica that hangs.
 const RANKING_TIMEOUT: Duration = Duration::from_secs(4);
-/// A service is failing from this error ratio on.
-const FAILING: f64 = 0.05;
 
 /// The services with the most calls and with the most errors, over the last six report intervals.
 #[derive(Debug, Serialize, ToSchema)]
@@ -79,7 +77,7 @@ impl Service {
         };
         let visible = Vec::from_iter(ranking.services.iter().filter(is_visible));
         let mut failing = visible.clone();
-        failing.retain(|one| one.error_ratio >= FAILING);
+        failing.retain(|one| one.error_ratio >= view::FAILING_RATIO);
         failing.sort_by(|one, other| other.error_ratio.total_cmp(&one.error_ratio));
         let limit = match limit {
             0 => DEFAULT_LIMIT,

@@ -43,12 +43,15 @@ pub(super) struct Cuts {
     shared: Vec<Weak<Cut>>,
 }
 
-/// The number of a service's instances that are out of service.
+/// The numbers of a service's instances that overrides keep from calls.
 #[derive(Clone, Copy, Default)]
 pub(crate) struct Hidden {
+    /// Out of service.
     pub(crate) all: usize,
     /// Of these, with status `Up`.
     pub(crate) up: usize,
+    /// In service and up, but with the weight 0.
+    pub(crate) zero_weight: usize,
 }
 
 /// What a reader wants, and has.
@@ -120,9 +123,13 @@ impl Service {
             return hidden;
         }
         let mut hidden = Hidden::default();
-        for record in self.touched_by(rules).filter(|record| rules.hides(record)) {
-            hidden.all += 1;
-            hidden.up += usize::from(record.is_up());
+        for record in self.touched_by(rules) {
+            if rules.hides(record) {
+                hidden.all += 1;
+                hidden.up += usize::from(record.is_up());
+            } else if record.is_up() && rules.weight(record) == 0 {
+                hidden.zero_weight += 1;
+            }
         }
         *self.cuts.hidden.insert(hidden)
     }

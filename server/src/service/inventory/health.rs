@@ -6,7 +6,8 @@ use quorate_registry::InstanceState;
 use serde::Serialize;
 use utoipa::ToSchema;
 
-/// `healthy`: every instance in service is up. `degraded`: some are not up, or are ejected. `down`: none is up.
+/// `healthy`: every instance in service is up. `degraded`: some are not up, or are ejected. `down`: none is up
+/// with a weight above 0.
 /// `empty`: none is registered, though the service has subscribers or lost its last instance recently.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
@@ -22,8 +23,10 @@ pub(crate) enum ServiceHealth {
 pub(crate) struct ServiceCounts {
     /// Registered.
     pub(super) instances: u32,
-    /// In service, with the status `up`.
+    /// In service, with the status `up` and a weight above 0.
     pub(super) up: u32,
+    /// In service, with the status `up` and the weight 0.
+    pub(super) zero_weight: u32,
     /// Hidden from callers by an override.
     pub(super) out_of_service: u32,
     /// Ejected for all callers.
@@ -48,7 +51,8 @@ impl ServiceCounts {
         let count = |state| states.get(&state).copied().unwrap_or(0);
         Self {
             instances: states.values().sum::<u32>() - count(Pending),
-            up: [Up, Suspect, Ejected, ZeroWeight].map(count).iter().sum(),
+            up: [Up, Suspect, Ejected].map(count).iter().sum(),
+            zero_weight: count(ZeroWeight),
             out_of_service: count(OutOfService),
             ejected: count(Ejected),
         }
@@ -59,7 +63,9 @@ impl ServiceCounts {
             ServiceHealth::Empty
         } else if self.up == 0 {
             ServiceHealth::Down
-        } else if self.ejected > 0 || self.up + self.out_of_service < self.instances {
+        } else if self.ejected > 0
+            || self.up + self.zero_weight + self.out_of_service < self.instances
+        {
             ServiceHealth::Degraded
         } else {
             ServiceHealth::Healthy
@@ -78,6 +84,7 @@ impl ServiceTotals {
         } += 1;
         self.counts.instances += service.instances;
         self.counts.up += service.up;
+        self.counts.zero_weight += service.zero_weight;
         self.counts.out_of_service += service.out_of_service;
         self.counts.ejected += service.ejected;
     }

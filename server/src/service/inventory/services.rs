@@ -149,9 +149,11 @@ async fn take_census(registry: Registry, traffic: Traffic) -> Census {
         let batch = registry.list_services(&request).await?;
         for summary in &batch.services {
             let key = convert::service_key(summary.service.as_ref())?;
+            let zero_weight = registry.zero_weight(&key).min(summary.up);
             let counts = ServiceCounts {
                 instances: summary.instances,
-                up: summary.up,
+                up: summary.up - zero_weight,
+                zero_weight,
                 out_of_service: summary.out_of_service,
                 ejected: ejected.get(&key).map_or(0, |count| *count as u32),
             };
