@@ -91,6 +91,13 @@ def test_a_dry_run_counts_the_effect_and_changes_nothing(registry):
     assert [[one["effect"] for one in page] for page in listed] == [["out_of_service"], ["weight"]]
 
 
+def test_a_service_whose_weights_are_all_zero_is_down(registry):
+    registry.register("web", "10.0.0.1:80")
+    registry.override({"host": "10.0.0.1"}, "weight", 0)
+    [listed] = until("the health", lambda: registry.services(health="down")["services"])
+    assert (listed["up"], listed["zero_weight"], registry.instances("web")["health"]) == (0, 1, "down")
+
+
 def test_bad_input_is_rejected_with_its_cause(registry):
     for cause, error in [
         ("'host' is empty", registry.override({"host": ""}, status=400)),

@@ -78,6 +78,7 @@ def test_an_instance_and_a_zone_are_taken_out_and_put_back(server, visit, name):
 
     row(page, "Instances", "10.0.0.2:80").get_by_role("button", name="Take out").click()
     dialog = page.get_by_role("dialog")
+    expect(dialog.get_by_label("Reason")).to_be_focused()
     dialog.get_by_label("Apply to").select_option("A zone")
     expect(dialog.get_by_role("alert")).to_have_text(f"{name}/orders would have no instance left to receive calls.")
     expect(dialog.get_by_role("button", name="Take out")).to_be_disabled()
@@ -100,6 +101,7 @@ def test_an_instance_and_a_zone_are_taken_out_and_put_back(server, visit, name):
     registry.deregister("orders", "10.0.0.3:80")
     page.get_by_role("link", name="Timeline").click()
     expect(rows(page, "Timeline").first).to_contain_text("10.0.0.3:80Deregistered")
+    expect(rows(page, "Timeline").filter(has_text="Weight 7 for instance")).not_to_have_count(0)
     screenshot(page, "service-timeline")
 
 
@@ -162,7 +164,8 @@ def test_a_persistent_instance_is_added_probed_and_removed(server, visit, name):
     screenshot(page, "service-instance")
     dialog.get_by_role("button", name="Remove").click()
     confirm(page, "Remove persistent instance", "1 of 1 instance", "Remove")
-    expect(dialog).to_contain_text("This instance is not registered")
+    expect(page.get_by_text("No instance is registered")).to_be_visible()
+    expect(dialog).to_have_count(0)
 
 
 def test_a_user_is_offered_only_what_the_roles_allow(secured, visit, name):

@@ -1,13 +1,13 @@
 // Loads the edges around a service, and around each service that the user has expanded.
 
 import { ApiError, api, call, type Schema, useLiveQuery } from '../../api';
+import { FAILING_RATIO } from '../../lib/health';
 import { qualifiedName, splitName } from '../../lib/names';
 
 /** Edges into and out of one service; and in the view of all services. */
 const PER_SIDE = 10;
 const OVERALL = 30;
 export const MAX_EXPANDED = 8;
-const UNHEALTHY_RATIO = 0.05;
 
 export interface Edge extends Schema<'TrafficRow'> {
   id: string;
@@ -39,8 +39,8 @@ export interface Graph {
 export const isService = (node: string): boolean => !node.startsWith('(');
 export const labelOf = (node: string): string => (isService(node) ? node : node.slice(0, node.indexOf(')') + 1));
 
-export const isFailing = (edge: Edge): boolean => (edge.error_ratio ?? 0) >= UNHEALTHY_RATIO;
-export const isRefused = (edge: Edge): boolean => edge.refused > 0 && (edge.refusal_ratio ?? 1) >= UNHEALTHY_RATIO;
+export const isFailing = (edge: Edge): boolean => (edge.error_ratio ?? 0) >= FAILING_RATIO;
+export const isRefused = (edge: Edge): boolean => edge.refused > 0 && (edge.refusal_ratio ?? 1) >= FAILING_RATIO;
 
 function edgeOf(row: Schema<'TrafficRow'>): Edge {
   const from = row.caller ?? `(${row.overflow ? 'other' : 'unnamed'} callers) ${row.service}`;

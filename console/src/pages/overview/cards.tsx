@@ -3,6 +3,7 @@
 import { type ReactNode, useState } from 'react';
 import type { Schema } from '../../api';
 import { count, duration, percent, rate } from '../../lib/format';
+import { FAILING_RATIO } from '../../lib/health';
 import { href, links } from '../../lib/url';
 import { Badge, Button, Card, Link, Loaded, ServiceName, Table, Text, Time } from '../../ui';
 import { HealthBadge } from '../services/badges';
@@ -10,8 +11,6 @@ import { ROWS, type Sources } from './sources';
 
 /** More would make the page slow in a large outage. */
 const MAX_ALERTS = 200;
-/** The server's threshold for a failing service. */
-const FAILING = 0.05;
 
 const nameOf = (service: { namespace: string; name: string }) => `${service.namespace} ${service.name}`;
 
@@ -128,7 +127,7 @@ export function Rollouts({ query }: { query: Sources['rollouts'] }) {
 }
 
 function Errors({ ratio }: { ratio: number }) {
-  return ratio >= FAILING ? <Badge tone="bad">{percent(ratio)}</Badge> : percent(ratio);
+  return ratio >= FAILING_RATIO ? <Badge tone="bad">{percent(ratio)}</Badge> : percent(ratio);
 }
 
 function Calls({ label, rows }: { label: string; rows: Schema<'TopService'>[] }) {
@@ -156,7 +155,7 @@ function Calls({ label, rows }: { label: string; rows: Schema<'TopService'>[] })
 export function FailingServices({ query }: { query: Sources['traffic'] }) {
   const total = query.data?.failing_total ?? 0;
   if (total === 0) return null;
-  const description = `At least ${percent(FAILING)} of their calls fail.${total > ROWS ? ` These are the worst of ${count(total)}.` : ''}`;
+  const description = `At least ${percent(FAILING_RATIO)} of their calls fail.${total > ROWS ? ` These are the worst of ${count(total)}.` : ''}`;
   return (
     <Card title="Failing services" description={description} flush>
       <Loaded query={query}>{({ failing }) => <Calls label="Failing services" rows={failing} />}</Loaded>

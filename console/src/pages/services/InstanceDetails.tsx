@@ -27,7 +27,14 @@ export function InstanceDetails({ service, id, open, onClose }: Props) {
   const footer = instance && (
     <>
       {instance.owner === 'persistent' && (
-        <Button icon="trash" denied={denied} onClick={() => open({ kind: 'remove', instance })}>
+        <Button
+          icon="trash"
+          denied={denied}
+          onClick={() => {
+            onClose();
+            open({ kind: 'remove', instance });
+          }}
+        >
           Remove
         </Button>
       )}

@@ -56,9 +56,10 @@ export function ServiceTable({ page, cursor, isFiltered }: Props) {
   );
 }
 
-function instances({ instances, up, out_of_service, ejected }: Row) {
+function instances({ instances, up, out_of_service, zero_weight, ejected }: Row) {
   const notes = [
     out_of_service > 0 && `${count(out_of_service)} out of service`,
+    zero_weight > 0 && `${count(zero_weight)} with weight 0`,
     ejected > 0 && `${count(ejected)} ejected`,
   ];
   return (

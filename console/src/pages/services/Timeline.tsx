@@ -4,9 +4,11 @@ import { type Schema, useLive } from '../../api';
 import { dateTime } from '../../lib/format';
 import { hrefWith } from '../../lib/url';
 import { Badge, Card, Empty, Link, Loaded, Table, Text, Time, type Tone } from '../../ui';
-import type { ServiceKey } from './model';
+import { effectText, instancesText, type Override, type ServiceKey } from './model';
 
 type Event = Schema<'TimelineEvent'>;
+
+const APPLIED_WITHIN_MS = 2000;
 
 /** By the reason of a removal, or else by the event. */
 const EVENTS: Record<string, [string, Tone]> = {
@@ -25,6 +27,7 @@ const EVENTS: Record<string, [string, Tone]> = {
 
 export function Timeline({ service: { namespace, name } }: { service: ServiceKey }) {
   const query = useLive('/v1/inventory/services/{service}/timeline', { path: { service: name }, query: { namespace } });
+  const overrides = useLive('/v1/overrides', { query: { namespace, service: name } }).data?.overrides ?? [];
   return (
     <Card title="Timeline" description="The latest events, and the removals of the last ten minutes" flush>
       <Loaded query={query}>
@@ -46,7 +49,7 @@ export function Timeline({ service: { namespace, name } }: { service: ServiceKey
                 cell: ({ at_ms }) => <span className="nowrap muted">{dateTime(at_ms)}</span>,
               },
               { header: 'Instance', cell: instance },
-              { header: 'Event', cell: event },
+              { header: 'Event', cell: (one) => event(one, overrides) },
             ]}
           />
         )}
@@ -70,17 +73,27 @@ function instance({ instance }: Event) {
   );
 }
 
-function event({ event, reason, meaning }: Event) {
+function event(happened: Event, overrides: Override[]) {
+  const { event, reason, meaning } = happened;
   const [label, tone] = EVENTS[reason ?? event] ?? EVENTS[event] ?? [event, 'neutral'];
-  const overridden = (
-    <>
-      an operator set an <Link href={hrefWith({ tab: 'overrides' })}>override</Link>
-    </>
-  );
+  const text = event === 'overridden' ? overridden(happened, overrides) : event !== 'registered' && meaning;
   return (
     <>
-      <Badge tone={tone}>{label}</Badge>{' '}
-      <span className="muted">{event === 'overridden' ? overridden : event !== 'registered' && meaning}</span>
+      <Badge tone={tone}>{label}</Badge> <span className="muted">{text}</span>
+    </>
+  );
+}
+
+/** An event does not name its override. While that is in force, it is the newest one set just before the event. */
+function overridden({ at_ms }: Event, newestFirst: Override[]) {
+  const href = hrefWith({ tab: 'overrides' });
+  const cause = newestFirst.find((one) => one.at_ms <= at_ms && at_ms - one.at_ms < APPLIED_WITHIN_MS);
+  if (!cause) return <Link href={href}>an operator set an override</Link>;
+  const { target, user, why } = cause;
+  return (
+    <>
+      <Link href={href}>{effectText(cause)}</Link>
+      <Text>{` for ${instancesText(target)}${user ? `, by ${user}` : ''}${why ? `: ${why}` : ''}`}</Text>
     </>
   );
 }

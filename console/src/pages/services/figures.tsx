@@ -2,11 +2,12 @@
 
 import type { Schema } from '../../api';
 import { duration, percent, rate } from '../../lib/format';
+import { FAILING_RATIO } from '../../lib/health';
 import { type Column, Icon } from '../../ui';
 
 type Figures = Schema<'TrafficFigures'>;
 
-export const isFailing = (errorRatio = 0): boolean => errorRatio >= 0.05;
+export const isFailing = (errorRatio = 0): boolean => errorRatio >= FAILING_RATIO;
 
 export const NONE = <span className="muted">–</span>;
 

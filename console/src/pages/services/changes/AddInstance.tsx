@@ -40,6 +40,7 @@ export function AddInstance({ service, onClose }: { service: ServiceKey; onClose
     <ConfirmChange
       title="Add persistent instance"
       confirm="Add"
+      ifMatching="This replaces the registered instance with the same ID, including its probe, weight and metadata."
       done={`Added ${id}`}
       input={typed('name') && typed('address') && id && metadata ? input : undefined}
       send={({ namespace, path, body }, options) =>
@@ -52,9 +53,7 @@ export function AddInstance({ service, onClose }: { service: ServiceKey; onClose
       }
       onClose={onClose}
     >
-      <p className="muted">
-        The servers keep it registered, for a program without an SDK. It replaces an instance with the same ID.
-      </p>
+      <p className="muted">The servers keep it registered, for a program without an SDK.</p>
       <div className="services-fields">
         {!service.name && (
           <>

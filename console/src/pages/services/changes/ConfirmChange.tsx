@@ -1,6 +1,6 @@
 // A form that shows a change's dry run, asks for a reason, and then makes the change.
 
-import { type ReactNode, useEffect, useState } from 'react';
+import { type ReactNode, useEffect, useRef, useState } from 'react';
 import { type Schema, useAction, useLiveQuery } from '../../../api';
 import { Checkbox, Confirm, ErrorNotice, Field, Notice, Text } from '../../../ui';
 import { Effect } from './Effect';
@@ -18,14 +18,30 @@ interface Props<Input> {
   /** Undefined while the form is incomplete. */
   input: Input | undefined;
   send: (input: Input, options: { dry_run: boolean; by?: string; why?: string }) => Promise<Result>;
+  /** Whether the other fields are filled in, so that typing starts with the reason. */
+  isPrefilled?: boolean;
+  /** A warning for the case that a registered instance matches. */
+  ifMatching?: string;
   onClose: () => void;
   children: ReactNode;
 }
 
 type Result = Schema<'RegistryChangeResult'>;
 
-export function ConfirmChange<Input>({ input, send, done, children, ...dialog }: Props<Input>) {
+export function ConfirmChange<Input>({
+  input,
+  send,
+  done,
+  isPrefilled,
+  ifMatching,
+  children,
+  ...dialog
+}: Props<Input>) {
   const [why, setWhy] = useState('');
+  const reason = useRef<HTMLInputElement>(null);
+  useEffect(() => {
+    if (isPrefilled) reason.current?.focus();
+  }, [isPrefilled]);
   const [acceptedFor, accept] = useState<string>();
   const key = JSON.stringify([dialog.title, input]);
   const isSettled = usePaused(key) === key;
@@ -46,6 +62,7 @@ export function ConfirmChange<Input>({ input, send, done, children, ...dialog }:
     <Confirm {...dialog} disabled={!isReady} action={action} onConfirm={() => action.mutateAsync(input as Input)}>
       {children}
       <div className="services-effect stack" role="status">
+        {ifMatching && !!effect?.matching && <Notice tone="warn">{ifMatching}</Notice>}
         {effect ? (
           <Effect effect={effect} />
         ) : isUnknown ? (
@@ -68,7 +85,7 @@ export function ConfirmChange<Input>({ input, send, done, children, ...dialog }:
         />
       )}
       <Field label="Reason" hint="Recorded in the audit log.">
-        <input required pattern=".*\S.*" value={why} onChange={(event) => setWhy(event.target.value)} />
+        <input ref={reason} required pattern=".*\S.*" value={why} onChange={(event) => setWhy(event.target.value)} />
       </Field>
     </Confirm>
   );

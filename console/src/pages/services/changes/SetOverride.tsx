@@ -33,19 +33,25 @@ export function SetOverride({ effect, instance, scopes: offered, onClose }: Prop
   // A name that the instance has may end with a space; one that was typed or pasted hardly should.
   const name = names[kind] === own[kind] ? own[kind] : names[kind].trim();
   const target = { ...scopes[scope], [kind]: name };
-  const isComplete = name !== '' && (isOut || weight !== '');
+  const isWeight = /^\d+$/.test(weight) && Number(weight) <= 65_535;
+  const isComplete = name !== '' && (isOut || isWeight);
   return (
     <ConfirmChange
       title={isOut ? 'Take out of service' : 'Set weight'}
       confirm={isOut ? 'Take out' : 'Set weight'}
       danger={isOut}
+      isPrefilled={isOut && !!instance}
       done={`${isOut ? 'Took out' : 'Set the weight of'} ${instancesText(target)}`}
       input={isComplete ? { target, effect, value: isOut ? undefined : Number(weight) } : undefined}
       send={(body, query) => call(api.POST('/v1/overrides', { params: { query }, body }))}
       onClose={onClose}
     >
       {!isOut && (
-        <Field label="Weight" hint="Relative to the other instances. With 0, an instance gets no calls.">
+        <Field
+          label="Weight"
+          hint="Relative to the other instances. With 0, an instance gets no calls."
+          error={weight !== '' && !isWeight && 'Enter a whole number from 0 to 65535.'}
+        >
           <input type="number" min={0} max={65535} value={weight} onChange={(event) => setWeight(event.target.value)} />
         </Field>
       )}
