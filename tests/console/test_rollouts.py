@@ -50,7 +50,7 @@ def test_an_operator_steers_a_rollout(server, visit, traffic, name):
 
     steer(page, "Abort", "from 60% to 0%")
     expect(step).to_have_text("60% aborted")
-    steer(page, "Start again", "gets 20%")
+    steer(page, "Start again", "from 0% to 20%")
     steer(page, "Promote fully", "from 20% to 100%")
     page.get_by_role("link", name="Policy", exact=True).click()
     expect(page.get_by_text("A rollout gives canary 100% of route main")).to_be_visible()

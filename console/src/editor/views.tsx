@@ -28,7 +28,7 @@ function mount(host: HTMLElement, doc: string, attributes: Record<string, string
       EditorState.lineSeparator.of('\n'),
       EditorView.contentAttributes.of({ tabindex: '0', ...attributes }),
       EditorView.lineWrapping,
-      highlightSpecialChars({ addSpecialChars: /[\u202a-\u202c\u2068]/g }),
+      highlightSpecialChars({ addSpecialChars: /[\u00a0\u202a-\u202c\u2068]/g }),
       lineNumbers(),
       theme,
       extensions,

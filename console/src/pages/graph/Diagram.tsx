@@ -31,6 +31,12 @@ const box = ({ x, y }: Point, { width, height }: typeof NODE): CSSProperties => 
   height,
 });
 
+/** The service with the most failed and refused calls, or else with the most calls. */
+function mostNotable(edges: Edge[]): string {
+  const bad = ({ errors, refused }: Edge) => errors + refused;
+  return edges.toSorted((a, b) => bad(b) - bad(a) || b.calls - a.calls)[0]?.service ?? '';
+}
+
 function useWidth(element: RefObject<HTMLElement | null>): number {
   const [width, setWidth] = useState(innerWidth);
   useEffect(() => {
@@ -46,8 +52,10 @@ export default function Diagram({ graph, view, linkTo, onToggle }: Props) {
   const links = JSON.stringify(graph.edges.map(({ from, service }) => [from, service]));
   const layout = useMemo(() => arrange(JSON.parse(links)), [links]);
   const frame = useRef<HTMLElement>(null);
-  const zoom = Math.max(MIN_ZOOM, Math.min(1, useWidth(frame) / layout.width));
-  const subject = view.expanded.findLast((node) => graph.omitted[node] !== undefined) ?? view.center;
+  const fit = useWidth(frame) / layout.width;
+  const zoom = Math.max(MIN_ZOOM, Math.min(1, fit));
+  const [start] = useState(() => view.center || mostNotable(graph.edges));
+  const subject = view.expanded.findLast((node) => graph.omitted[node] !== undefined) ?? start;
   // Scrolls when the user expands a node, and never on a refresh.
   useEffect(() => {
     const outer = frame.current?.getBoundingClientRect();
@@ -61,54 +69,57 @@ export default function Diagram({ graph, view, linkTo, onToggle }: Props) {
   const busiest = Math.max(...graph.edges.map((edge) => edge.rate), Number.MIN_VALUE);
   const { width, height } = layout;
   return (
-    <section ref={frame} className="graph-frame" aria-label="Diagram">
-      <div className="graph-canvas" style={{ width, height, zoom }}>
-        <svg width={width} height={height} aria-hidden="true">
-          {TONES.map((tone) => (
-            <marker
-              key={tone}
-              id={`graph-${tone}`}
-              className={`graph-${tone}`}
-              markerUnits="userSpaceOnUse"
-              markerWidth="10"
-              markerHeight="10"
-              refX="9"
-              refY="5"
-              orient="auto"
-            >
-              <path d="M0,0L10,5L0,10z" />
-            </marker>
-          ))}
+    <>
+      <section ref={frame} className="graph-frame" aria-label="Diagram">
+        <div className="graph-canvas" style={{ width, height, zoom }}>
+          <svg width={width} height={height} aria-hidden="true">
+            {TONES.map((tone) => (
+              <marker
+                key={tone}
+                id={`graph-${tone}`}
+                className={`graph-${tone}`}
+                markerUnits="userSpaceOnUse"
+                markerWidth="10"
+                markerHeight="10"
+                refX="9"
+                refY="5"
+                orient="auto"
+              >
+                <path d="M0,0L10,5L0,10z" />
+              </marker>
+            ))}
+            {graph.edges.map((edge, index) => (
+              <path
+                key={edge.id}
+                className={`graph-edge graph-${toneOf(edge)}`}
+                d={layout.edges[index]?.path}
+                strokeWidth={1 + 2 * Math.sqrt(edge.rate / busiest)}
+                markerEnd={`url(#graph-${toneOf(edge)})`}
+              />
+            ))}
+          </svg>
           {graph.edges.map((edge, index) => (
-            <path
-              key={edge.id}
-              className={`graph-edge graph-${toneOf(edge)}`}
-              d={layout.edges[index]?.path}
-              strokeWidth={1 + 2 * Math.sqrt(edge.rate / busiest)}
-              markerEnd={`url(#graph-${toneOf(edge)})`}
-            />
+            <EdgeLabel key={edge.id} edge={edge} at={layout.edges[index]?.label} />
           ))}
-        </svg>
-        {graph.edges.map((edge, index) => (
-          <EdgeLabel key={edge.id} edge={edge} at={layout.edges[index]?.label} />
-        ))}
-        {[...layout.nodes].map(([node, at]) => (
-          <div
-            key={node}
-            className={graph.alerts.has(node) ? 'graph-node graph-alerting' : 'graph-node'}
-            style={box(at, NODE)}
-            aria-current={node === view.center || undefined}
-            title={labelOf(node)}
-          >
-            {isService(node) ? (
-              <ServiceNode node={node} {...{ graph, view, linkTo, onToggle }} />
-            ) : (
-              <span className="graph-name muted">{labelOf(node)}</span>
-            )}
-          </div>
-        ))}
-      </div>
-    </section>
+          {[...layout.nodes].map(([node, at]) => (
+            <div
+              key={node}
+              className={graph.alerts.has(node) ? 'graph-node graph-alerting' : 'graph-node'}
+              style={box(at, NODE)}
+              aria-current={node === view.center || undefined}
+              title={labelOf(node)}
+            >
+              {isService(node) ? (
+                <ServiceNode node={node} {...{ graph, view, linkTo, onToggle }} />
+              ) : (
+                <span className="graph-name muted">{labelOf(node)}</span>
+              )}
+            </div>
+          ))}
+        </div>
+      </section>
+      {fit < MIN_ZOOM && <p className="graph-hint muted small">Scroll sideways to see the rest.</p>}
+    </>
   );
 }
 

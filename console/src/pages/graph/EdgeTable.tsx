@@ -20,7 +20,8 @@ function Errors({ edge }: { edge: Edge }) {
 }
 
 /** Coarse, so that rows do not change places at every refresh. */
-const rank = (edge: Edge): number => (isFailing(edge) || isRefused(edge) ? 2 : Math.sign(edge.calls));
+const rank = (edge: Edge): number =>
+  isFailing(edge) || isRefused(edge) ? 3 : Math.sign(edge.calls) + Math.sign(edge.errors);
 
 export function EdgeTable({ graph: { edges, alerts }, linkTo }: { graph: Graph; linkTo: (node: string) => string }) {
   const name = (node: string) =>

@@ -5,7 +5,7 @@ import { PartialNote, PeriodPicker, usePeriod } from '../../charts/period';
 import { plural } from '../../lib/format';
 import { qualifiedName, splitName } from '../../lib/names';
 import { href, links, useParam, useParams } from '../../lib/url';
-import { Button, Card, Empty, Loaded, Page, SearchField, ServiceName, Toolbar } from '../../ui';
+import { Card, Empty, Loaded, Page, SearchField, ServiceLinks, ServiceName, Toolbar } from '../../ui';
 import { NamespaceFilter } from '../policies/NamespaceFilter';
 import { EdgeTable } from './EdgeTable';
 import { MAX_EXPANDED, useGraph, type View } from './edges';
@@ -53,18 +53,7 @@ function Neighbourhood({ center, namespace }: Pick<View, 'center' | 'namespace'>
           ? 'Its callers and the services that it calls. Choose a name to move there, or + to add its neighbours.'
           : 'Who calls whom, failing and busy edges first. Choose a service to see its neighbours.'
       }
-      actions={
-        center && (
-          <>
-            <Button icon="services" href={links.service(...splitName(center))}>
-              Service
-            </Button>
-            <Button icon="policies" href={links.policy(...splitName(center))}>
-              Policy
-            </Button>
-          </>
-        )
-      }
+      actions={center && <ServiceLinks namespace={namespace} service={splitName(center)[1]} current="graph" />}
     >
       <Toolbar>
         <SearchField label={center ? 'Search neighbours' : 'Search services'} value={search} onChange={setSearch} />

@@ -64,7 +64,11 @@ function Revisions({ scope, stored, revisions }: Props & { revisions: Revision[]
   }
   return (
     <div className="policies-halves">
-      <Card flush title="History" description="Up to 20 earlier revisions, and the steps of the latest rollout">
+      <Card
+        flush
+        title="History"
+        description="With the steps of the latest rollout. All policies share one counter of revisions."
+      >
         <Table
           label="History"
           rows={entries}

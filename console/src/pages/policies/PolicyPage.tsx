@@ -4,7 +4,7 @@ import { useState } from 'react';
 import { type Schema, useLive } from '../../api';
 import { CodeEditor } from '../../editor';
 import { links, useParam } from '../../lib/url';
-import { Badge, Button, Card, Empty, Link, Loaded, Notice, Page, ServiceName, Tabs } from '../../ui';
+import { Badge, Button, Card, Empty, Link, Loaded, Notice, Page, ServiceLinks, ServiceName, Tabs } from '../../ui';
 import { ChangeDialog } from './ChangeDialog';
 import { useDraft } from './draft';
 import { Editor } from './Editor';
@@ -65,19 +65,7 @@ export function PolicyPage({ scope }: { scope: Scope }) {
       }
       actions={
         <>
-          {!isDefaults(scope) && (
-            <>
-              <Button icon="services" href={links.service(namespace, service)}>
-                Service
-              </Button>
-              <Button icon="graph" href={links.graph(namespace, service)}>
-                Call graph
-              </Button>
-              <Button icon="rollouts" href={links.rollout(namespace, service)}>
-                Rollout
-              </Button>
-            </>
-          )}
+          {!isDefaults(scope) && <ServiceLinks {...scope} current="policy" />}
           {stored.revision > 0 && (
             <Button denied={denied} onClick={() => setDialog('delete')}>
               Delete

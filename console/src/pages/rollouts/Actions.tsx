@@ -32,7 +32,9 @@ function choices(rollout: Rollout | null, next: Plan | undefined): Choice[] {
   const all: Choice[] = [];
   if (next && !(rollout && isActive(rollout))) {
     const steps = next.steps.map((step) => `${step}%`).join(', ');
-    const effect = `Subset ${next.subset} gets ${next.steps[0]}% of the calls of route ${next.route} now. The steps are ${steps}. The server takes each when the canary has passed the one before.`;
+    const isHeld = rollout?.plan.subset === next.subset && rollout.percent !== null;
+    const gets = isHeld ? `goes from ${rollout.percent}% to` : 'gets';
+    const effect = `Subset ${next.subset} ${gets} ${next.steps[0]}% of the calls of route ${next.route} now. The steps are ${steps}. The server takes each when the canary has passed the one before.`;
     const variant = rollout ? undefined : 'primary';
     all.push({ label: rollout ? 'Start again' : 'Start', action: 'start', variant, effect });
   }

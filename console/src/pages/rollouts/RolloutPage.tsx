@@ -2,7 +2,20 @@
 
 import { duration } from '../../lib/format';
 import { links } from '../../lib/url';
-import { Button, Card, capitalized, Empty, Loaded, Notice, Page, ServiceName, Table, Text, Time } from '../../ui';
+import {
+  Button,
+  Card,
+  capitalized,
+  Empty,
+  Loaded,
+  Notice,
+  Page,
+  ServiceLinks,
+  ServiceName,
+  Table,
+  Text,
+  Time,
+} from '../../ui';
 import { nameOf, type Scope, usePolicy, useRollout } from '../policies/policy';
 import { Signed } from '../policies/signature';
 import { Actions, type Plan, planOf } from './Actions';
@@ -29,15 +42,7 @@ export function RolloutPage({ scope }: { scope: Scope }) {
       }
       actions={
         <>
-          <Button icon="services" href={links.service(namespace, service)}>
-            Service
-          </Button>
-          <Button icon="graph" href={links.graph(namespace, service)}>
-            Call graph
-          </Button>
-          <Button icon="policies" href={links.policy(namespace, service)}>
-            Policy
-          </Button>
+          <ServiceLinks {...scope} current="rollout" />
           {rollout.data !== undefined && <Actions scope={scope} rollout={rollout.data} next={next} />}
         </>
       }
