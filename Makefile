@@ -5,7 +5,7 @@ SHELL := bash
 MAKEFLAGS += --no-print-directory
 
 # The cargo profile: `dev` builds quickly, `release` is for measurements.
-PROFILE ?= $(if $(filter bench,$(MAKECMDGOALS)),release,dev)
+PROFILE ?= $(if $(filter bench bench-console,$(MAKECMDGOALS)),release,dev)
 TARGET := target/$(if $(filter dev,$(PROFILE)),debug,$(PROFILE))
 
 # Cargo resolves features per package selection, and recompiles a dependency whose features differ. These three
@@ -51,7 +51,7 @@ STEP := @printf '==> %s\n'
 .PHONY: help demo check test docs clean
 
 # A server that is shipped or shown must have its web console. Elsewhere, a missing Node.js is only a warning.
-demo test test-console server release dist package test-packages-quick: \
+demo test test-console bench-console server release dist package test-packages-quick: \
 	export QUORATE_CONSOLE := $(or $(QUORATE_CONSOLE),require)
 
 help: ## List the targets
@@ -260,7 +260,7 @@ fuzzer:
 
 # Optimized builds and benchmarks
 
-.PHONY: bench release dist
+.PHONY: bench bench-console release dist
 
 # More arguments for the benchmark, such as --only picks,locks,memory.
 BENCH ?=
@@ -275,6 +275,9 @@ bench: $(filter target/etcd-%,$(ETCD)) server python node c $(VENV)/etcdctl ## B
 	cargo run --locked --profile $(PROFILE) -q -p quorate-tests --bin quorate-bench -- \
 		--quorate $(QUORATE) --etcd $(ETCD) --python $(VENV_PYTHON) \
 		--node $$(command -v node) --c $(C_PREFIX)/bench $(BENCH)
+
+bench-console: chromium server $(VENV)/created ## Measure how soon the console's pages are usable on a large server
+	QUORATE_BINARY=$(abspath $(QUORATE)) PYTHONPATH=tests/etcd $(VENV_PYTHON) tests/console/page_load.py
 
 release: ## Build the optimized server and SDKs: target/release/{quorate,c}, .venv (with etcdctl) and bindings/node
 	$(MAKE) PROFILE=release server python node c $(VENV)/etcdctl
