@@ -182,16 +182,11 @@ async fn added_headers_do_not_follow_a_redirect_to_another_origin() {
     let caller = Caller::from_builder(client.clone(), http()).unwrap();
     let direct = send(&caller, "/").await.text().await.unwrap();
     assert!(direct.starts_with("POST 1 default/web ") && direct.contains("lane=blue"));
-    let back = format!("/302?http://{other}/307?http://{web}/");
-    for (path, expected) in [
-        ("/308?/", direct.as_str()),
-        (&format!("/307?http://{other}/"), "POST 1 - a=1 -"),
-        (&format!("/303?http://{other}/"), "GET 0 - a=1 -"),
-        (&back, "GET 0 - a=1 -"),
-    ] {
-        assert_eq!(send(&caller, path).await.text().await.unwrap(), expected);
+    assert_eq!(send(&caller, "/308?/").await.text().await.unwrap(), direct);
+    for prefix in ["", "/308?"] {
+        let response = send(&caller, &format!("{prefix}/307?http://{other}/")).await;
+        assert_eq!(response.status(), 307);
     }
-    assert_eq!(send(&caller.max_redirects(1), &back).await.status(), 307);
 
     let plain = Caller::new(client, http().build().unwrap());
     let response = send(&plain, &format!("/307?http://{other}/")).await;

@@ -16,8 +16,6 @@
 //! [`Resolver`] is for code that makes its own requests and can only be given a
 //! [`reqwest::Client`]. It knows less: see there.
 
-mod redirects;
-
 use std::fmt;
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -28,10 +26,10 @@ use http::HeaderMap;
 use quorate_policy::{CALLER_HEADER, baggage};
 use quorate_types::{Error, ErrorCode};
 use reqwest::dns::{Addrs, Name, Resolve, Resolving};
+use reqwest::redirect::Policy;
 use reqwest::{Request, Response};
 use tokio::time::Instant;
 
-use self::redirects::Sent;
 use super::attempts::{Unanswered, exchange};
 use super::policy::HttpPolicy;
 use crate::Client;
@@ -50,12 +48,9 @@ use crate::discovery::{PickOptions, ServiceHandle};
 pub struct Caller {
     client: Client,
     http: reqwest::Client,
-    /// `None` if `http` handles redirects itself.
-    max_redirects: Option<usize>,
+    /// Whether `http` is known not to follow a redirect to another origin.
+    adds_headers: bool,
 }
-
-/// As reqwest's own limit.
-const MAX_REDIRECTS: usize = 10;
 
 /// Why there is no answer.
 #[derive(Debug, thiserror::Error)]
@@ -72,18 +67,22 @@ pub enum CallError {
 impl Caller {
     /// Finds instances with `client`, and calls them with the HTTP client that `builder` makes.
     ///
-    /// Requests to services carry the caller's name, the baggage and the trace context. The `Caller` replaces the
-    /// builder's redirect policy and follows redirects itself, so that these headers never reach another origin.
+    /// Requests to services carry the caller's name, the baggage and the trace context. So that these never reach
+    /// another origin, the builder's redirect policy is replaced: a redirect to another origin is returned as the response.
     ///
     /// # Errors
     /// As [`reqwest::ClientBuilder::build`].
     pub fn from_builder(client: Client, builder: reqwest::ClientBuilder) -> reqwest::Result<Self> {
+        let same_origin = Policy::custom(|redirect| match redirect.previous().first() {
+            Some(first) if first.origin() == redirect.url().origin() => {
+                Policy::default().redirect(redirect)
+            }
+            _ => redirect.stop(),
+        });
         Ok(Self {
             client,
-            http: builder
-                .redirect(reqwest::redirect::Policy::none())
-                .build()?,
-            max_redirects: Some(MAX_REDIRECTS),
+            http: builder.redirect(same_origin).build()?,
+            adds_headers: true,
         })
     }
 
@@ -95,16 +94,8 @@ impl Caller {
         Self {
             client,
             http,
-            max_redirects: None,
+            adds_headers: false,
         }
-    }
-
-    /// The most redirects that a `Caller` from [`from_builder`](Self::from_builder) follows; 10 by default. The next
-    /// one is returned as the response.
-    #[must_use]
-    pub fn max_redirects(mut self, limit: usize) -> Self {
-        self.max_redirects = self.max_redirects.and(Some(limit));
-        self
     }
 
     /// The HTTP client, for building requests.
@@ -123,36 +114,13 @@ impl Caller {
     /// `Closed`; [`CallError::Http`] as [`reqwest::Client::execute`].
     pub async fn send(&self, request: Request) -> Result<Response, CallError> {
         let url = request.url();
-        let name = url.host_str().filter(|_| url.port().is_none());
-        let (name, mut own) = (name.map(str::to_owned), request.headers().clone());
-        let mut sent = None;
-        let mut execute = |mut request: Request| {
-            sent = self.max_redirects.and_then(|_| Sent::of(&mut request));
-            self.http.execute(request)
+        let name = match (url.host_str(), url.port()) {
+            (Some(host), None) => host.to_owned(),
+            _ => return Ok(self.http.execute(request).await?),
         };
-        let response = match name {
-            None => execute(request).await?,
-            Some(name) => {
-                own.remove(CALLER_HEADER);
-                self.send_to(&name, request, &own, execute).await?
-            }
-        };
-        Ok(match sent.zip(self.max_redirects) {
-            Some((sent, limit)) => sent.follow(&self.http, response, &own, limit).await?,
-            None => response,
-        })
-    }
-
-    /// Sends a request to instances of a service. `own` are the headers that the program set.
-    async fn send_to<F: Future<Output = reqwest::Result<Response>>>(
-        &self,
-        name: &str,
-        request: Request,
-        own: &HeaderMap,
-        mut execute: impl FnMut(Request) -> F,
-    ) -> Result<Response, CallError> {
+        let own = (!self.adds_headers).then(|| request.headers().clone());
         let (began, timeout) = (Instant::now(), request.timeout().copied());
-        let service = service_of(&self.client, name, timeout).await?;
+        let service = service_of(&self.client, &name, timeout).await?;
         let answer = exchange(
             &service,
             &HttpPolicy,
@@ -162,10 +130,10 @@ impl Caller {
                 redirect(&mut request, attempt.pick.address());
                 let left = timeout.map(|all| all.saturating_sub(began.elapsed()));
                 *request.timeout_mut() = left.into_iter().chain(attempt.limit).min();
-                if self.max_redirects.is_none() {
+                if let Some(own) = &own {
                     remove_added(request.headers_mut(), own);
                 }
-                execute(request)
+                self.http.execute(request)
             },
             |error: &reqwest::Error| error,
             |error: &reqwest::Error| error.is_timeout() && !error.is_connect(),
@@ -177,7 +145,7 @@ impl Caller {
     }
 }
 
-/// Leaves only the headers that the program set.
+/// Leaves only the headers that the program set, less a caller's name that it copied from another request.
 fn remove_added(headers: &mut HeaderMap, own: &HeaderMap) {
     static HAS_WARNED: AtomicBool = AtomicBool::new(false);
     if headers.get(baggage::HEADER) != own.get(baggage::HEADER)
@@ -186,6 +154,7 @@ fn remove_added(headers: &mut HeaderMap, own: &HeaderMap) {
         tracing::warn!("Caller::new does not pass on baggage and lanes; use Caller::from_builder");
     }
     headers.clone_from(own);
+    headers.remove(CALLER_HEADER);
 }
 
 /// The service that a URL's host names.
