@@ -44,6 +44,7 @@ def test_a_cluster_loses_a_member_then_its_quorum_then_the_consoles_server_and_r
     expect(overview.get_by_text("No service is registered yet")).to_have_count(0)
     expect(findings).to_contain_text(f"start the voters that are down ({second.name}, {third.name})")
     expect(page.get_by_role("table", name="Members").get_by_text("leader")).to_have_count(0)
+    expect(page.get_by_role("main").get_by_text("Stale", exact=True)).to_have_count(0)
     log = api(own, "GET", "/v1/audit")
     assert (log["stale"], log["records"][0]["action"]) == (True, "keep 3 replicas")
     screenshot(overview, "overview-no-quorum")
@@ -57,7 +58,7 @@ def test_a_cluster_loses_a_member_then_its_quorum_then_the_consoles_server_and_r
 
     third.process.send_signal(signal.SIGCONT)
     own.start(), second.start()
-    expect(page.get_by_text("3 of 3 voters up, 2 needed")).to_be_visible()
+    expect(page.get_by_text("3 of 3 voters up, 2 needed", exact=True)).to_be_visible()
     expect(verdict.get_by_role("heading")).to_have_text(re.compile("All is well|Everything is working"))
     expect(page.get_by_role("main").get_by_text(re.compile("stale", re.I))).to_have_count(0)
     for member in members:

@@ -3,7 +3,7 @@
 import type { Schema } from '../../api';
 import { plural } from '../../lib/format';
 import { Badge, Card, Loaded, Notice, Text } from '../../ui';
-import type { ClusterQuery } from './members';
+import type { ClusterQuery } from './report';
 import './cluster.css';
 
 export function Findings({ query }: { query: ClusterQuery }) {

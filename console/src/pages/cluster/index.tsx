@@ -3,9 +3,11 @@
 import type { Schema } from '../../api';
 import { count, duration } from '../../lib/format';
 import { Loaded, Notice, Page, Stat, Stats, Text } from '../../ui';
+import { StaleContext } from '../../ui/Page';
 import { Findings } from './Findings';
-import { labelOf, Members, useCluster } from './members';
+import { labelOf, Members } from './members';
 import { QuorumStat } from './QuorumStat';
+import { type ClusterQuery, useCluster, useIsOffline } from './report';
 import { Slots } from './Slots';
 
 type Report = Schema<'ClusterReport'>;
@@ -13,26 +15,28 @@ type Report = Schema<'ClusterReport'>;
 export default function Cluster() {
   const query = useCluster();
   return (
-    <Page title="Cluster" description={query.data && <Viewpoint cluster={query.data} />}>
-      <Loaded query={query}>
-        {(cluster) => (
-          <>
-            {cluster.standby_lag_ms !== null && (
-              <Notice
-                tone="info"
-                title={`This cluster is a standby, ${duration(cluster.standby_lag_ms)} behind its source`}
-              >
-                It rejects writes of keys until you run <code>quorate standby promote</code>.
-              </Notice>
-            )}
-            <Figures cluster={cluster} />
-            <Members cluster={cluster} />
-          </>
-        )}
-      </Loaded>
-      {query.data && <Findings query={query} />}
-      <Slots />
-    </Page>
+    <StaleContext value={useIsOffline(query)}>
+      <Page title="Cluster" description={query.data && <Viewpoint cluster={query.data} />}>
+        <Loaded query={query}>
+          {(cluster) => (
+            <>
+              {cluster.standby_lag_ms !== null && (
+                <Notice
+                  tone="info"
+                  title={`This cluster is a standby, ${duration(cluster.standby_lag_ms)} behind its source`}
+                >
+                  It rejects writes of keys until you run <code>quorate standby promote</code>.
+                </Notice>
+              )}
+              <Figures query={query} cluster={cluster} />
+              <Members cluster={cluster} />
+            </>
+          )}
+        </Loaded>
+        {query.data && <Findings query={query} />}
+        <Slots />
+      </Page>
+    </StaleContext>
   );
 }
 
@@ -46,13 +50,13 @@ function Viewpoint({ cluster }: { cluster: Report }) {
   );
 }
 
-function Figures({ cluster }: { cluster: Report }) {
+function Figures({ query, cluster }: { query: ClusterQuery; cluster: Report }) {
   const leader = cluster.members.find((member) => member.id === cluster.leader);
   const versions = [...new Set(cluster.members.filter((one) => one.up).map((one) => one.version ?? 'unknown'))];
   const revision = Math.max(...cluster.members.map((member) => member.revision ?? 0));
   return (
     <Stats>
-      <QuorumStat cluster={cluster} />
+      <QuorumStat query={query} />
       <Stat
         label="Leader"
         value={leader ? <Text truncate>{labelOf(leader)}</Text> : 'None'}

@@ -1,13 +1,10 @@
 // The members: their roles, lag, storage and versions.
 
-import { type Schema, useLive } from '../../api';
+import type { Schema } from '../../api';
 import { bytes, count, duration, percent } from '../../lib/format';
 import { Badge, Card, Meter, Table, Tag, Text } from '../../ui';
 
 type Member = Schema<'ClusterMember'>;
-
-export const useCluster = () => useLive('/v1/cluster');
-export type ClusterQuery = ReturnType<typeof useCluster>;
 
 /** A member has no name until it has started. */
 export const labelOf = (member: { id: string; name: string }) => member.name || member.id;

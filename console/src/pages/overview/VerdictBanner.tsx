@@ -3,6 +3,7 @@
 import { count, plural, rate } from '../../lib/format';
 import { Icon, Stat, Stats, Text, type Tone } from '../../ui';
 import { QuorumStat } from '../cluster/QuorumStat';
+import { useIsOffline } from '../cluster/report';
 import type { Sources } from './sources';
 import { verdict } from './verdict';
 
@@ -15,7 +16,7 @@ const STATUS: Record<Tone, string> = {
 };
 
 export function VerdictBanner({ sources }: { sources: Sources }) {
-  const { tone, title, details, unchecked } = verdict(sources);
+  const { tone, title, details, unchecked } = verdict(sources, useIsOffline(sources.cluster));
   return (
     <section className={`overview-verdict overview-${tone}`} aria-label="Verdict">
       <Icon name={tone} />
@@ -51,7 +52,7 @@ export function Figures({ sources }: { sources: Sources }) {
   const alerting = new Set(alerts.map((alert) => `${alert.namespace} ${alert.service}`)).size;
   return (
     <Stats>
-      <QuorumStat cluster={sources.cluster.data} href="/cluster" />
+      <QuorumStat query={sources.cluster} href="/cluster" />
       {sources.seesServices && (
         <>
           <Stat

@@ -1,7 +1,7 @@
 // The routes that the overview polls.
 
 import { useCan, useLive } from '../../api';
-import { useCluster } from '../cluster/members';
+import { useCluster } from '../cluster/report';
 
 /** The rows of each list. The full lists are a link away. */
 export const ROWS = 5;

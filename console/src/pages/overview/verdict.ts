@@ -74,7 +74,7 @@ function unchecked(sources: Sources): string[] {
   return [...gaps, ...(polled(sources).traffic?.data?.partial ?? []).map((why) => `traffic: ${why}`)];
 }
 
-export function verdict(sources: Sources): Verdict {
+export function verdict(sources: Sources, isOffline: boolean): Verdict {
   const [worst, ...others] = problems(sources);
   const warnings = sources.cluster.data?.findings.filter((finding) => finding.severity === 'warning').length;
   const details = others.map(([, text]) => text);
@@ -83,7 +83,7 @@ export function verdict(sources: Sources): Verdict {
   const result = (tone: Tone, title: string): Verdict => ({ tone, title, details, unchecked: gaps });
   const queries = Object.values(polled(sources));
 
-  if (queries.every((query) => query.error)) {
+  if (isOffline || queries.every((query) => query.error)) {
     if (worst) details.unshift(worst[1]);
     if (details.length > 0) details[0] = `Last seen: ${details[0]}`;
     return { ...result('warn', 'The current state is unknown'), unchecked: failures(sources) };
