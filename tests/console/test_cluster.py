@@ -19,7 +19,7 @@ def test_a_cluster_loses_a_member_then_its_quorum_then_the_consoles_server_and_r
     overview, page = visit(own, "/"), visit(own, "/cluster")
     verdict = overview.get_by_role("region", name="Verdict")
     findings = page.get_by_role("list", name="Findings")
-    expect(page.get_by_text("3 of 3 voters up, 2 needed")).to_be_visible()
+    expect(page.get_by_text("3 of 3 voters up, 2 needed", exact=True)).to_be_visible()
     expect(page.get_by_role("table", name="Members").get_by_text("leader")).to_have_count(1)
     expect(row(page, "Members", own)).to_contain_text("this server")
     screenshot(page, "cluster")
