@@ -50,8 +50,8 @@ STEP := @printf '==> %s\n'
 
 .PHONY: help demo check test docs clean
 
-# A server that is shipped or shown must have its web console. Elsewhere, a missing Node.js is only a warning.
-demo test test-console bench-console server release dist package test-packages-quick: \
+# These need Node.js anyway, and fail without the web console. Elsewhere, a missing console is only a warning.
+demo test test-console bench-console release package test-packages-quick: \
 	export QUORATE_CONSOLE := $(or $(QUORATE_CONSOLE),require)
 
 help: ## List the targets

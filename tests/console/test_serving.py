@@ -92,7 +92,7 @@ def test_the_console_can_be_turned_off(servers):
 
 
 def test_dots_can_be_names_in_a_path(server, name):
-    for segment in ("$.", "$..", "%24.."):
+    for segment in ("%FF.", "%FF..", "$.."):
         api(server, "PUT", f"/v1/services/web/instances/{segment}?namespace={name}", {"address": "127.0.0.1:1"})
     instances = api(server, "GET", f"/v1/services/web?namespace={name}")["instances"]
     assert {instance["id"] for instance in instances} == {".", "..", "$.."}

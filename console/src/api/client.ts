@@ -31,9 +31,9 @@ export class ApiError extends Error {
   }
 }
 
-/** Browsers resolve `.` and `..` in a path even if they are percent-encoded, so the API takes `$.` and `$..`. */
+/** Browsers resolve `.` and `..` in a path even if they are percent-encoded, so the API takes `%FF.` and `%FF..`. */
 function segment(value: unknown): string {
-  return value === '.' || value === '..' ? `$${value}` : encodeURIComponent(String(value));
+  return value === '.' || value === '..' ? `%FF${value}` : encodeURIComponent(String(value));
 }
 
 async function send(request: Request): Promise<Response> {

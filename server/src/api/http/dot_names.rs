@@ -1,7 +1,7 @@
-//! Lets a browser put the names `.` and `..` in a path, as `$.` and `$..`.
+//! Lets a browser put the names `.` and `..` in a path, as `%FF.` and `%FF..`.
 //!
-//! A browser resolves dot segments before it sends a request, even if they are percent-encoded. A name that really is
-//! `$.` is written `%24.`.
+//! A browser resolves dot segments before it sends a request, even if they are percent-encoded. The byte FF is not
+//! UTF-8, so no other name can be spelled this way.
 
 use http::{Request, Uri};
 
@@ -9,7 +9,7 @@ use http::{Request, Uri};
 pub(in crate::api) fn unescape<B>(mut request: Request<B>) -> Request<B> {
     let path = request.uri().path();
     if path.starts_with("/v1/")
-        && path.contains("/$.")
+        && path.contains("/%FF.")
         && let Some(uri) = unescaped(request.uri())
     {
         *request.uri_mut() = uri;
@@ -19,8 +19,8 @@ pub(in crate::api) fn unescape<B>(mut request: Request<B>) -> Request<B> {
 
 fn unescaped(uri: &Uri) -> Option<Uri> {
     let segments = uri.path().split('/').map(|segment| match segment {
-        "$." => "%2E",
-        "$.." => "%2E%2E",
+        "%FF." => "%2E",
+        "%FF.." => "%2E%2E",
         other => other,
     });
     let path = segments.collect::<Vec<_>>().join("/");
