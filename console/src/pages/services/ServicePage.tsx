@@ -5,7 +5,7 @@ import { type Schema, useCan, useLive } from '../../api';
 import { TrafficCharts } from '../../charts/TrafficCharts';
 import { count, duration, percent, rate } from '../../lib/format';
 import { href, links, useParam } from '../../lib/url';
-import { Button, Card, ErrorNotice, Page, ServiceName, Stat, Stats, Tabs, Text } from '../../ui';
+import { Card, ErrorNotice, Page, ServiceLinks, ServiceName, Stat, Stats, Tabs, Text } from '../../ui';
 import { HealthBadge, STATES } from './badges';
 import { Callers } from './Callers';
 import { ChangeDialogs } from './changes';
@@ -49,19 +49,7 @@ export function ServicePage({ service }: { service: ServiceKey }) {
     <Page
       {...header}
       badges={page && <HealthBadge health={page.health} errors={total?.error_ratio} alerts={alerts} />}
-      actions={
-        <>
-          <Button icon="graph" href={links.graph(namespace, name)}>
-            Call graph
-          </Button>
-          <Button icon="policies" href={links.policy(namespace, name)}>
-            Policy
-          </Button>
-          <Button icon="rollouts" href={links.rollout(namespace, name)}>
-            Rollout
-          </Button>
-        </>
-      }
+      actions={<ServiceLinks namespace={namespace} service={name} current="service" />}
     >
       <AlertNotices alerts={alerts} />
       <RolloutNotice service={service} />
