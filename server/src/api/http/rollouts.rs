@@ -55,7 +55,6 @@ struct Change {
     /// With `promote`: go to the last step, and end the rollout.
     full: bool,
     /// Fail with 409 unless the rollout is at this step, counted from 1. It makes a promotion safe to repeat.
-    #[schema(nullable = false)]
     if_step: Option<u32>,
     /// Author, for the audit log. Not verified.
     by: String,
