@@ -81,7 +81,7 @@ test: chromium ## Run everything that CI runs
 .PHONY: suites other-suites idle-work
 suites:
 	MAKEFLAGS= $(MAKE) PROFILE=$(PROFILE) -o workspace -o debug \
-		test-python test-node test-parity test-conformance test-stored test-etcd test-governance test-console \
+		test-python test-node test-parity test-conformance test-stored test-etcd test-governance test-recipes test-console \
 		test-packages-quick
 	MAKEFLAGS= $(MAKE) PROFILE=$(PROFILE) -j2 -o workspace -o debug test-rust other-suites
 
@@ -151,7 +151,7 @@ lint-c: $(VENV)/created
 # Tests
 
 .PHONY: test-rust test-python test-node test-c test-foreign test-conformance test-parity test-docs
-.PHONY: test-stored test-etcd test-governance test-console chromium upgrade-test chaos simulation
+.PHONY: test-stored test-etcd test-governance test-recipes test-console chromium upgrade-test chaos simulation
 
 test-rust: ## Run the unit, property, process and end-to-end tests in Rust
 	MAKEFLAGS= $(CARGO_TEST) $(RUST)
@@ -203,6 +203,9 @@ test-etcd: debug python $(VENV)/etcdctl ## Test etcd's HTTP APIs, flags and endp
 
 test-governance: debug python ## Test policies, traffic monitoring, rollouts and alerts with real servers and SDK traffic
 	$(VENV_PYTHON) -m pytest -q tests/governance
+
+test-recipes: debug python $(VENV)/etcdctl ## Test queues, barriers, semaphores and live configuration across processes
+	$(VENV_PYTHON) -m pytest -q tests/recipes
 
 test-console: chromium debug python $(CONSOLE_MODULES) ## Drive the web console in headless Chromium against real servers and SDK traffic
 	$(VENV_PYTHON) -m pytest -q tests/console
