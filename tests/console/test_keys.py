@@ -2,7 +2,6 @@
 
 import re
 
-import pytest
 from console_support import FAST, HOSTILE, add_user, api, check_accessibility, screenshot
 from key_support import at, audited, contend, grant, put, stored
 from playwright.sync_api import expect
@@ -62,7 +61,25 @@ def test_folders_lead_to_values_and_a_prefix_is_deleted_as_counted(server, visit
     expect(page.get_by_text("No key has this prefix")).to_be_visible()
 
 
-@pytest.mark.skip(reason="issue 20: Save can stay disabled after 'Merge both edits'")
+def test_typing_that_is_faster_than_rendering_keeps_its_order(server, visit, name):
+    put(server, name, "a")
+    page = visit(server, at("/keys", key=name))
+    click(page, "Edit")
+    value(page).press("Control+End")
+    # Each input is a task of its own, so that it can fall between a render and its effects.
+    type_in_tasks = """async text => {
+        for (const character of text) {
+            document.execCommand('insertText', false, character);
+            await scheduler.postTask(() => {});
+        }
+    }"""
+    text = "bcdefghijklmnopqrstuvwxyz0123456789"
+    page.evaluate(type_in_tasks, text)
+    click(page, "Save")
+    expect(page.get_by_role("button", name="Edit")).to_be_visible()
+    assert stored(server, name) == (f"a{text}".encode(), 0)
+
+
 def test_an_edit_keeps_untouched_bytes_and_the_lease_and_shows_a_conflict(server, visit, name):
     key, lease = f"{name}/app.ini", grant(server)
     put(server, key, "\ufeffa=1\r\nb=2\r\nc=\t3", lease=lease)

@@ -9,6 +9,7 @@ import { searchKeymap } from '@codemirror/search';
 import { Annotation, EditorState, type Extension, Text } from '@codemirror/state';
 import { EditorView, highlightSpecialChars, keymap, lineNumbers } from '@codemirror/view';
 import { useEffect, useEffectEvent, useRef, useState } from 'react';
+import { flushSync } from 'react-dom';
 import type { CodeEditorProps, DiffViewProps, Problem } from '.';
 import { theme } from './theme';
 
@@ -66,7 +67,10 @@ export function Editor({ label, value, onChange, language = 'text', problems }: 
   const hasProblems = problems !== undefined;
   const shown = isCrlf(value) ? withLineFeeds(value) : value;
   const initial = useEffectEvent(() => shown);
-  const report = useEffectEvent((text: string) => onChange?.(isCrlf(value) ? text.replaceAll('\n', '\r\n') : text));
+  // Rendered at once: a `value` that lagged behind the typing would be written back over it.
+  const report = useEffectEvent((text: string) =>
+    flushSync(() => onChange?.(isCrlf(value) ? text.replaceAll('\n', '\r\n') : text)),
+  );
 
   useEffect(() => {
     if (!host.current) return;
