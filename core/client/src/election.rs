@@ -15,12 +15,15 @@ use futures::{FutureExt, Stream, StreamExt};
 use quorate_types::{Error, ErrorCode};
 
 use crate::Client;
+use crate::acquiring::Wanted;
 use crate::client::Inner;
 use crate::driver::call::Repeat;
 use crate::engine::ticket::{oldest, prefix_of, put_if_created};
 use crate::engine::watches::WatchSpec;
-use crate::holding::{DEFAULT_TTL, Holding, Wanted, first_range, lost_before, patient_range};
-use crate::kv::{KeyValue, prefix_end, range, txn_call};
+use crate::fence::Fence;
+use crate::holding::{DEFAULT_TTL, Holding};
+use crate::kv::{KeyValue, PutOptions, PutResult, Txn, TxnResult, prefix_end, range, txn_call};
+use crate::waiting::{first_range, patient_range};
 use crate::watch::{EventKind, KeyWatch, WatchBatch, watch};
 
 /// How many leaders an observer that reads slowly is shown one by one; then only the newest.
@@ -90,20 +93,13 @@ impl Election {
     /// # Errors
     /// As [`LockRequest::acquire`](crate::lock::LockRequest::acquire).
     pub async fn campaign(&self, value: impl Into<Vec<u8>>) -> Result<Leadership, Error> {
-        let wanted = Wanted {
-            name: self.name.clone(),
-            value: value.into(),
-            ttl: self.ttl,
-            timeout: self.timeout,
-            kind: "election",
-        };
-        let inner = self.client.inner.clone();
-        let holding = wanted.acquire(&inner).await?;
-        Ok(Leadership {
-            name: self.name.clone(),
-            inner,
-            holding,
-        })
+        let mut wanted = Wanted::new("election", self.name.clone());
+        wanted.held_kind = "leadership of";
+        wanted.value = value.into();
+        wanted.wait.ttl = self.ttl;
+        wanted.wait.timeout = self.timeout;
+        let holding = wanted.acquire(&self.client.inner).await?;
+        Ok(Leadership { holding })
     }
 
     /// Who leads now; `None` if nobody does.
@@ -262,8 +258,6 @@ impl Observer {
 /// Leadership, renewed in the background. Dropping it resigns in the background.
 #[must_use = "dropping the leadership resigns it"]
 pub struct Leadership {
-    name: String,
-    inner: Arc<Inner>,
     holding: Holding,
 }
 
@@ -271,7 +265,7 @@ impl Leadership {
     /// The election's name.
     #[must_use]
     pub fn name(&self) -> &str {
-        &self.name
+        self.holding.name()
     }
 
     /// The key that stands for this leader.
@@ -318,15 +312,54 @@ impl Leadership {
         let (key, lease) = (holding.key(), holding.lease());
         let request = put_if_created(key, value.into(), lease, holding.token());
         // The same value under the same condition: twice is as good as once.
-        let result = match txn_call(&self.inner.calls, &request, Repeat::Safe).await {
-            Err(error) if error.code() == ErrorCode::NotFound => return Err(self.lost_before()),
+        let result = match txn_call(&holding.inner().calls, &request, Repeat::Safe).await {
+            Err(error) if error.code() == ErrorCode::NotFound => return Err(holding.lost_error()),
             result => result?,
         };
         if result.succeeded {
             Ok(())
         } else {
-            Err(self.lost_before())
+            Err(holding.lost_error())
         }
+    }
+
+    /// Writes a key only if this is still the leader; see [`Fence::put`].
+    ///
+    /// # Errors
+    /// As [`Fence::txn`].
+    pub async fn put(
+        &self,
+        key: impl Into<Vec<u8>>,
+        value: impl Into<Vec<u8>>,
+    ) -> Result<PutResult, Error> {
+        self.holding.fence().put(key, value).await
+    }
+
+    /// The same with options.
+    ///
+    /// # Errors
+    /// As [`Fence::txn`].
+    pub async fn put_with(
+        &self,
+        key: impl Into<Vec<u8>>,
+        value: impl Into<Vec<u8>>,
+        options: PutOptions,
+    ) -> Result<PutResult, Error> {
+        self.holding.fence().put_with(key, value, options).await
+    }
+
+    /// Runs a transaction only if this is still the leader.
+    ///
+    /// # Errors
+    /// As [`Fence::txn`].
+    pub async fn txn(&self, txn: Txn) -> Result<TxnResult, Error> {
+        self.holding.fence().txn(txn).await
+    }
+
+    /// A cloneable handle for the same writes, to pass to other tasks.
+    #[must_use]
+    pub fn fence(&self) -> Fence {
+        self.holding.fence().clone()
     }
 
     /// Gives leadership up; the next in line leads when this returns. If the future is dropped, it
@@ -337,23 +370,14 @@ impl Leadership {
     /// [`ErrorCode::Timeout`] if no server answers: it is then given up in the background, by its
     /// time to live at the latest.
     pub async fn resign(self) -> Result<(), Error> {
-        let what = self.what();
-        self.holding.release(&what).await
-    }
-
-    fn lost_before(&self) -> Error {
-        lost_before(&self.what())
-    }
-
-    fn what(&self) -> String {
-        format!("leadership of \"{}\"", self.name)
+        self.holding.release().await
     }
 }
 
 impl fmt::Debug for Leadership {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Leadership")
-            .field("name", &self.name)
+            .field("name", &self.name())
             .field("token", &self.token())
             .field("lost", &self.is_lost())
             .finish()

@@ -19,13 +19,14 @@
 //! - [`lease`]: times to live, renewed in the background;
 //! - [`watch`]: changes of keys as a stream;
 //! - `adapters`: all of this inside tower, tonic and reqwest, each a cargo feature;
-//! - [`lock`] and [`election`]: one at a time, with fencing tokens;
+//! - [`lock`] and [`election`]: locks, semaphores and leaders, with fencing tokens;
 //! - `engine`: servers, leases, watches, tickets in a queue: state machines that take events and
 //!   the time and answer with commands. No I/O, no clock, no tokio, so every failure is a unit test;
 //! - `driver`: carries out the commands with tokio and tonic.
 //!
 //! Every future of this crate is `Send` and safe to drop at any point.
 
+mod acquiring;
 #[cfg(any(feature = "reqwest", feature = "tonic", feature = "tower"))]
 pub mod adapters;
 mod admission;
@@ -37,6 +38,7 @@ mod driver;
 pub mod election;
 mod engine;
 mod error;
+mod fence;
 mod health;
 mod holding;
 mod identity;
@@ -48,6 +50,7 @@ mod registration;
 mod security;
 mod status;
 mod traffic;
+mod waiting;
 pub mod watch;
 
 /// Authenticated gRPC channels for the `quorate` command line. Not a stable API.

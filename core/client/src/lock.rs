@@ -1,4 +1,4 @@
-//! Locks: mutual exclusion between programs, in any language.
+//! Exclusive locks, shared locks and semaphores between programs in any language.
 //!
 //! ```no_run
 //! # async fn example(client: quorate::Client) -> Result<(), quorate::Error> {
@@ -19,13 +19,18 @@
 use std::fmt;
 use std::time::Duration;
 
+use futures::future::BoxFuture;
 use quorate_types::Error;
 
 use crate::Client;
+use crate::acquiring::Wanted;
+pub use crate::engine::shared_ticket::MAX_LIMIT;
+pub use crate::fence::Fence;
 pub use crate::holding::DEFAULT_TTL;
-use crate::holding::{Holding, Wanted};
+use crate::holding::Holding;
+use crate::kv::{PutOptions, PutResult, Txn, TxnResult};
 
-/// A lock to be acquired; see [`Client::lock`].
+/// A lock or a permit to be acquired; see [`Client::lock`] and [`Client::semaphore`].
 #[derive(Clone)]
 #[must_use = "nothing happens until acquire() or try_acquire()"]
 pub struct LockRequest {
@@ -38,55 +43,68 @@ impl Client {
     pub fn lock(&self, name: impl Into<String>) -> LockRequest {
         LockRequest {
             client: self.clone(),
-            wanted: Wanted {
-                name: name.into(),
-                value: Vec::new(),
-                ttl: DEFAULT_TTL,
-                timeout: None,
-                kind: "lock",
-            },
+            wanted: Wanted::new("lock", name.into()),
+        }
+    }
+
+    /// One of the `limit` permits (1 to [`MAX_LIMIT`]) of a semaphore. Permits are granted in order of arrival.
+    ///
+    /// All holders and waiters must pass the same limit; an idle semaphore has none. A lock of the
+    /// same name excludes all permits.
+    pub fn semaphore(&self, name: impl Into<String>, limit: u32) -> LockRequest {
+        let mut wanted = Wanted::new("semaphore", name.into());
+        wanted.limit = Some(limit);
+        LockRequest {
+            client: self.clone(),
+            wanted,
         }
     }
 }
 
 impl LockRequest {
+    /// Holds the lock together with other shared holders, but never with an exclusive one. It waits
+    /// for earlier exclusive waiters, so those do not starve.
+    pub fn shared(mut self) -> Self {
+        self.wanted.shared = true;
+        self
+    }
+
     /// How long the lock outlives a program that vanishes. Default: 10 s; rounded up to whole
     /// seconds; the server may raise it.
     pub fn ttl(mut self, ttl: Duration) -> Self {
-        self.wanted.ttl = ttl;
+        self.wanted.wait.ttl = ttl;
         self
     }
 
     /// How long to wait in the queue. Default: as long as it takes. Zero tries once.
     pub fn timeout(mut self, timeout: Duration) -> Self {
-        self.wanted.timeout = Some(timeout);
+        self.wanted.wait.timeout = Some(timeout);
         self
     }
 
-    /// Waits for the lock, first come, first served. Dropping the future leaves the line.
+    /// Waits for the lock, first come, first served. Dropping the future leaves the wait queue.
     ///
     /// Once it has reached a server, the call outlasts any outage. If its lease ends meanwhile, it
     /// queues again at the end.
     ///
     /// # Errors
-    /// [`ErrorCode::Timeout`](crate::ErrorCode) after [`LockRequest::timeout`], with the place in
-    /// line given up; `Unavailable` or `Timeout` if it reaches no server within the request
-    /// timeout; `InvalidArgument` for an empty name; `Closed`.
+    /// [`ErrorCode::Timeout`](crate::ErrorCode) after [`LockRequest::timeout`], having left the wait
+    /// queue; `Unavailable` or `Timeout` if it reaches no server within the request
+    /// timeout; `InvalidArgument` for an invalid name or limit, or a shared semaphore;
+    /// `Conflict` if the semaphore is in use with another limit; `Closed`.
     pub async fn acquire(self) -> Result<LockGuard, Error> {
-        let name = self.wanted.name.clone();
         let holding = self.wanted.acquire(&self.client.inner).await?;
-        Ok(LockGuard { name, holding })
+        Ok(LockGuard::new(holding))
     }
 
-    /// Takes the lock if nobody holds it and nobody waits for it.
+    /// Takes the lock if that needs no wait.
     ///
     /// # Errors
-    /// [`ErrorCode::Conflict`](crate::ErrorCode) if somebody does; otherwise as
+    /// [`ErrorCode::Conflict`](crate::ErrorCode) if it would have to wait; otherwise as
     /// [`LockRequest::acquire`].
     pub async fn try_acquire(self) -> Result<LockGuard, Error> {
-        let name = self.wanted.name.clone();
         let holding = self.wanted.try_acquire(&self.client.inner).await?;
-        Ok(LockGuard { name, holding })
+        Ok(LockGuard::new(holding))
     }
 }
 
@@ -96,18 +114,62 @@ impl fmt::Debug for LockRequest {
     }
 }
 
-/// A held lock, renewed in the background. Dropping it releases it in the background.
+/// A recipe's own way to end a hold.
+type Ending = Box<
+    dyn FnOnce(Holding, Option<Duration>) -> BoxFuture<'static, Result<(), Error>> + Send + Sync,
+>;
+
+/// A held lock or permit, renewed in the background. Dropping it releases it in the background.
 #[must_use = "a dropped guard releases the lock"]
 pub struct LockGuard {
-    name: String,
     holding: Holding,
+    on_finish: Option<Ending>,
+    on_unlock: Option<Ending>,
 }
 
 impl LockGuard {
+    pub(crate) fn new(holding: Holding) -> Self {
+        Self {
+            holding,
+            on_finish: None,
+            on_unlock: None,
+        }
+    }
+
+    /// Sets what [`LockGuard::finish`] does.
+    pub(crate) fn on_finish<F>(
+        mut self,
+        finish: impl FnOnce(Holding, Option<Duration>) -> F + Send + Sync + 'static,
+    ) -> Self
+    where
+        F: Future<Output = Result<(), Error>> + Send + 'static,
+    {
+        self.on_finish = Some(Box::new(|holding, timeout| {
+            Box::pin(finish(holding, timeout))
+        }));
+        self
+    }
+
+    /// Sets what [`LockGuard::unlock`] does.
+    pub(crate) fn on_unlock<F>(
+        mut self,
+        unlock: impl FnOnce(Holding) -> F + Send + Sync + 'static,
+    ) -> Self
+    where
+        F: Future<Output = Result<(), Error>> + Send + 'static,
+    {
+        self.on_unlock = Some(Box::new(|holding, _| Box::pin(unlock(holding))));
+        self
+    }
+
+    pub(crate) fn holding(&self) -> &Holding {
+        &self.holding
+    }
+
     /// The lock's name.
     #[must_use]
     pub fn name(&self) -> &str {
-        &self.name
+        self.holding.name()
     }
 
     /// The key that stands for this holder.
@@ -116,8 +178,8 @@ impl LockGuard {
         self.holding.key()
     }
 
-    /// The fencing token: greater than that of every earlier holder. It is the revision at which
-    /// the key was created.
+    /// The fencing token: the revision at which the key was created. It is greater than that of
+    /// every earlier holder that this one had to wait for.
     #[must_use]
     pub fn token(&self) -> i64 {
         self.holding.token()
@@ -144,22 +206,75 @@ impl LockGuard {
         self.holding.lost()
     }
 
-    /// Releases the lock; the next in line has it when this returns. If the future is dropped, the
+    /// Writes a key only if the lock is still held; see [`Fence::put`].
+    ///
+    /// # Errors
+    /// As [`Fence::txn`].
+    pub async fn put(
+        &self,
+        key: impl Into<Vec<u8>>,
+        value: impl Into<Vec<u8>>,
+    ) -> Result<PutResult, Error> {
+        self.holding.fence().put(key, value).await
+    }
+
+    /// The same with options.
+    ///
+    /// # Errors
+    /// As [`Fence::txn`].
+    pub async fn put_with(
+        &self,
+        key: impl Into<Vec<u8>>,
+        value: impl Into<Vec<u8>>,
+        options: PutOptions,
+    ) -> Result<PutResult, Error> {
+        self.holding.fence().put_with(key, value, options).await
+    }
+
+    /// Runs a transaction only if the lock is still held.
+    ///
+    /// # Errors
+    /// As [`Fence::txn`].
+    pub async fn txn(&self, txn: Txn) -> Result<TxnResult, Error> {
+        self.holding.fence().txn(txn).await
+    }
+
+    /// A cloneable handle for the same writes, to pass to other tasks.
+    #[must_use]
+    pub fn fence(&self) -> Fence {
+        self.holding.fence().clone()
+    }
+
+    /// Releases the lock; the next waiter can have it when this returns. If the future is dropped, the
     /// lock is released in the background.
     ///
     /// # Errors
     /// [`ErrorCode::LockLost`](crate::ErrorCode) if it was lost before; `Unavailable` or `Timeout`
     /// if no server answers: it is then released in the background, by its time to live at the latest.
     pub async fn unlock(self) -> Result<(), Error> {
-        let what = format!("lock \"{}\"", self.name);
-        self.holding.release(&what).await
+        match self.on_unlock {
+            Some(unlock) => unlock(self.holding, None).await,
+            None => self.holding.release().await,
+        }
+    }
+
+    /// Completes the recipe that made this guard, such as by acknowledging a claim. Unlocks a lock. For the bindings.
+    ///
+    /// # Errors
+    /// Those of the recipe's own method.
+    #[doc(hidden)]
+    pub async fn finish(mut self, timeout: Option<Duration>) -> Result<(), Error> {
+        match self.on_finish.take() {
+            Some(finish) => finish(self.holding, timeout).await,
+            None => self.unlock().await,
+        }
     }
 }
 
 impl fmt::Debug for LockGuard {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("LockGuard")
-            .field("name", &self.name)
+            .field("name", &self.name())
             .field("token", &self.token())
             .field("lost", &self.is_lost())
             .finish()

@@ -4,11 +4,13 @@
 pub(crate) mod backoff;
 pub(crate) mod cluster;
 pub(crate) mod denied_lease;
+pub(crate) mod layout;
 pub(crate) mod leases;
 pub(crate) mod policies;
 pub(crate) mod promotion;
 pub(crate) mod servers;
 pub(crate) mod session;
+pub(crate) mod shared_ticket;
 pub(crate) mod ticket;
 pub(crate) mod view;
 pub(crate) mod watches;

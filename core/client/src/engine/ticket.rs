@@ -77,7 +77,7 @@ pub(crate) fn put_if_created(key: &[u8], value: Vec<u8>, lease: i64, created: i6
     }
 }
 
-fn created_at(key: &[u8], revision: i64) -> Compare {
+pub(crate) fn created_at(key: &[u8], revision: i64) -> Compare {
     Compare {
         result: CompareResult::Equal as i32,
         target: CompareTarget::Create as i32,
@@ -87,7 +87,7 @@ fn created_at(key: &[u8], revision: i64) -> Compare {
     }
 }
 
-fn put(key: &[u8], value: Vec<u8>, lease: i64) -> RequestOp {
+pub(crate) fn put(key: &[u8], value: Vec<u8>, lease: i64) -> RequestOp {
     RequestOp {
         request: Some(Request::RequestPut(PutRequest {
             key: key.to_vec(),
@@ -98,7 +98,7 @@ fn put(key: &[u8], value: Vec<u8>, lease: i64) -> RequestOp {
     }
 }
 
-fn read(request: RangeRequest) -> RequestOp {
+pub(crate) fn read(request: RangeRequest) -> RequestOp {
     RequestOp {
         request: Some(Request::RequestRange(request)),
     }

@@ -1,0 +1,97 @@
+//! Fenced writes: the server checks, in the same transaction, that the writer still holds its key.
+
+use std::fmt;
+use std::sync::Arc;
+
+use quorate_types::{Error, ErrorCode};
+
+use crate::Client;
+use crate::holding::Hold;
+use crate::kv::{Compare, Comparison, Op, OpResult, PutOptions, PutResult, Txn, TxnResult};
+
+/// Writes that succeed only while a guard or a leadership is held. It does not keep that held.
+#[derive(Clone)]
+pub struct Fence {
+    pub(crate) hold: Arc<Hold>,
+}
+
+impl Fence {
+    /// Writes a key. The key stays when the guard is released.
+    ///
+    /// # Errors
+    /// As [`Fence::txn`].
+    pub async fn put(
+        &self,
+        key: impl Into<Vec<u8>>,
+        value: impl Into<Vec<u8>>,
+    ) -> Result<PutResult, Error> {
+        self.put_with(key, value, PutOptions::new()).await
+    }
+
+    /// Writes a key, with options.
+    ///
+    /// # Errors
+    /// As [`Fence::txn`].
+    pub async fn put_with(
+        &self,
+        key: impl Into<Vec<u8>>,
+        value: impl Into<Vec<u8>>,
+        options: PutOptions,
+    ) -> Result<PutResult, Error> {
+        match self.run(Op::put_with(key, value, options)).await? {
+            (Some(OpResult::Put(put)), revision) => Ok(PutResult { revision, ..put }),
+            _ => Err(malformed()),
+        }
+    }
+
+    /// Runs a transaction. `succeeded` reports its own comparisons. The check counts as one of the
+    /// server's 128 operations.
+    ///
+    /// # Errors
+    /// [`ErrorCode::LockLost`] if the guard was lost or released: neither branch has run. Otherwise
+    /// as [`Client::txn`].
+    pub async fn txn(&self, txn: Txn) -> Result<TxnResult, Error> {
+        match self.run(Op::txn(txn)).await? {
+            // etcd reports no revision for a nested transaction.
+            (Some(OpResult::Txn(txn)), revision) => Ok(TxnResult { revision, ..txn }),
+            _ => Err(malformed()),
+        }
+    }
+
+    /// Returns the operation's result and the revision after it.
+    async fn run(&self, op: Op) -> Result<(Option<OpResult>, i64), Error> {
+        let hold = &self.hold;
+        let is_held = Compare::create_revision(&*hold.key, Comparison::Equal, hold.token);
+        let txn = Txn::new().when([is_held]).then([op]);
+        let mut result = self.client()?.txn(txn).await?;
+        if !result.succeeded {
+            hold.lose();
+            return Err(hold.ended_error());
+        }
+        Ok((result.responses.pop(), result.revision))
+    }
+
+    /// The client, unless the hold has ended. A closed client is returned, to fail with its own error.
+    pub(crate) fn client(&self) -> Result<Client, Error> {
+        match self.hold.client.upgrade() {
+            Some(inner) if inner.closing.is_cancelled() || !self.hold.has_ended() => {
+                Ok(Client { inner })
+            }
+            _ => Err(self.hold.ended_error()),
+        }
+    }
+}
+
+fn malformed() -> Error {
+    let message = "the server's response does not match the fenced transaction";
+    Error::new(ErrorCode::Internal, message)
+}
+
+impl fmt::Debug for Fence {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Fence")
+            .field("name", &self.hold.name)
+            .field("token", &self.hold.token)
+            .finish_non_exhaustive()
+    }
+}

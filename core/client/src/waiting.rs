@@ -1,0 +1,277 @@
+//! How recipes wait: with a deadline, with a lease, through outages, for an event, and in a queue of tickets.
+//!
+//! Each waiter has a lease of its own, so that its loss affects nothing else. If it is lost while
+//! waiting, which takes an outage longer than its time to live, the waiter starts again with a new one.
+//! Once a server has granted its first lease, a waiter retries through any outage. A waiter that
+//! stops drops its lease, and with it its keys.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use quorate_proto::etcdserverpb::{RangeRequest, TxnRequest};
+use quorate_types::{Error, ErrorCode};
+
+use crate::client::Inner;
+use crate::driver::call::{Repeat, closed};
+use crate::driver::tls_outage::{TlsOutage, is_tls_failure};
+use crate::driver::{leader_check, now};
+use crate::engine::backoff::Backoff;
+use crate::engine::ticket::{Step, Ticket};
+use crate::engine::watches::WatchSpec;
+use crate::error::{NO_LEADER, NO_QUORUM, Operation};
+use crate::kv::{RangeResult, TxnResult, range, txn_call};
+use crate::lease::{Lease, grant};
+use crate::watch::{EventKind, KeyEvent, watch};
+
+/// How long a failed wait awaits the revocation of its lease, which then continues in the background.
+const WITHDRAWAL: Duration = Duration::from_millis(500);
+/// The longest pause between a waiter's attempts: until the next one, the lock may have no holder.
+const MAX_BACKOFF: Duration = Duration::from_secs(1);
+
+/// The options of a wait that needs a lease.
+#[derive(Clone, Debug)]
+pub(crate) struct Wait {
+    /// The recipe's name in messages, such as `lock`.
+    pub(crate) kind: &'static str,
+    pub(crate) name: String,
+    pub(crate) ttl: Duration,
+    /// `None` waits as long as it takes; zero tries once.
+    pub(crate) timeout: Option<Duration>,
+}
+
+/// How a ticket's wait ended.
+#[derive(Debug)]
+pub(crate) enum Turn {
+    /// It is granted. The token is its create revision.
+    Held { key: Vec<u8>, token: i64 },
+    /// It would have to wait.
+    Busy,
+    /// Its lease ended, or somebody deleted it.
+    Gone,
+}
+
+impl Wait {
+    pub(crate) fn waits(&self) -> bool {
+        self.timeout != Some(Duration::ZERO)
+    }
+
+    /// Grants a lease and runs `attempt` with its id. Starts again with a new lease if that returns
+    /// `None` or `NotFound`, or if the lease is lost. Only a success leaves a lease behind.
+    pub(crate) async fn with_lease<T, F>(
+        &self,
+        inner: &Arc<Inner>,
+        attempt: impl FnMut(i64) -> F,
+    ) -> Result<(Lease, T), Error>
+    where
+        F: Future<Output = Result<Option<T>, Error>>,
+    {
+        let mut lease = None;
+        let failure = format!("{} \"{}\": not acquired", self.kind, self.name);
+        let attempts = Box::pin(self.attempts(inner, &mut lease, attempt));
+        let result = within(inner, self.timeout, &failure, attempts).await;
+        withdraw(lease).await;
+        result
+    }
+
+    /// The lease is kept in `slot` during an attempt, where the caller can withdraw it.
+    async fn attempts<T, F>(
+        &self,
+        inner: &Arc<Inner>,
+        slot: &mut Option<Lease>,
+        mut attempt: impl FnMut(i64) -> F,
+    ) -> Result<(Lease, T), Error>
+    where
+        F: Future<Output = Result<Option<T>, Error>>,
+    {
+        let mut backoff = Backoff::default();
+        let mut retries = false;
+        loop {
+            let granted = retry_if(retries, true, inner, || grant(inner, self.ttl));
+            let lease = slot.insert(granted.await?);
+            retries = self.waits();
+            let outcome = tokio::select! {
+                biased;
+                () = lease.lost() => None,
+                result = attempt(lease.id()) => match result {
+                    // The lease ended before a key could be attached to it.
+                    Err(error) if error.code() == ErrorCode::NotFound => None,
+                    result => result?,
+                },
+            };
+            if let Some(both) = slot.take().filter(|lease| !lease.is_lost()).zip(outcome) {
+                return Ok(both);
+            }
+            if inner.closing.is_cancelled() {
+                return Err(closed(Operation::on(self.kind, self.name.as_bytes())));
+            }
+            tracing::info!(
+                name = self.name,
+                "lost the position in the wait queue; queueing again"
+            );
+            pause(inner, &mut backoff).await;
+        }
+    }
+}
+
+/// Runs `work` until `timeout`; `None` and zero set no deadline. `failure` starts the error's message.
+pub(crate) async fn within<T>(
+    inner: &Inner,
+    timeout: Option<Duration>,
+    failure: &str,
+    work: impl Future<Output = Result<T, Error>>,
+) -> Result<T, Error> {
+    let Some(timeout) = timeout.filter(|timeout| !timeout.is_zero()) else {
+        return work.await;
+    };
+    let mut cause = String::new();
+    let check = Box::pin(async {
+        tokio::time::sleep(timeout - leader_check::interval(timeout)).await;
+        let (_, connection) = inner.calls.servers().connection_now();
+        if connection.has_leader().await == Some(false) {
+            cause = format!(": {NO_LEADER}; {NO_QUORUM}");
+        }
+        std::future::pending::<()>().await;
+    });
+    tokio::select! {
+        biased;
+        result = tokio::time::timeout(timeout, work) => if let Ok(result) = result {
+            return result;
+        },
+        () = check => {}
+    }
+    let message = format!("{failure} within {} ms{cause}", timeout.as_millis());
+    Err(Error::new(ErrorCode::Timeout, message))
+}
+
+/// Revokes a lease, and waits a moment for the result.
+pub(crate) async fn withdraw(lease: Option<Lease>) {
+    if let Some(lease) = lease {
+        // If it fails or takes longer, the dropped lease is revoked in the background.
+        let _ = tokio::time::timeout(WITHDRAWAL, lease.revoke()).await;
+    }
+}
+
+/// Creates the ticket `<queue>/<lease>`, and waits until it is the oldest key under `<queue>/`.
+pub(crate) async fn take_turn(
+    inner: &Arc<Inner>,
+    queue: &str,
+    lease: i64,
+    value: Vec<u8>,
+    waits: bool,
+) -> Result<Turn, Error> {
+    let mut ticket = Ticket::new(queue, lease, value, waits);
+    let mut step = ticket.enter();
+    loop {
+        step = match step {
+            Step::Enter(txn) => ticket.entered(&patient_txn(inner, &txn, waits).await?),
+            Step::Find(request) => ticket.found(&patient_range(inner, &request).await?),
+            Step::Verify(request) => ticket.verified(&patient_range(inner, &request).await?),
+            Step::Await { key, revision } => {
+                deletion(inner, key, revision).await?;
+                ticket.deleted()
+            }
+            Step::Held(token) => {
+                let key = ticket.key().to_vec();
+                return Ok(Turn::Held { key, token });
+            }
+            Step::Busy => return Ok(Turn::Busy),
+            Step::Gone => return Ok(Turn::Gone),
+        };
+    }
+}
+
+/// Makes an idempotent transaction; with `retry`, through any outage.
+pub(crate) async fn patient_txn(
+    inner: &Arc<Inner>,
+    txn: &TxnRequest,
+    retry: bool,
+) -> Result<TxnResult, Error> {
+    let call = || txn_call(&inner.calls, txn, Repeat::Safe);
+    retry_if(retry, true, inner, call).await
+}
+
+/// A read that is retried through any outage. The caller's lease or timeout bounds it.
+pub(crate) async fn patient_range(
+    inner: &Arc<Inner>,
+    request: &RangeRequest,
+) -> Result<RangeResult, Error> {
+    retry_if(true, true, inner, || range(&inner.calls, request)).await
+}
+
+/// The same for a caller's first read, which reports a TLS failure at once.
+pub(crate) async fn first_range(
+    inner: &Arc<Inner>,
+    request: &RangeRequest,
+) -> Result<RangeResult, Error> {
+    retry_if(true, false, inner, || range(&inner.calls, request)).await
+}
+
+/// Makes an idempotent call; with `retry`, repeats it until a server responds or the client closes. With
+/// `awaits_renewal`, a TLS failure is repeated too, for as long as a renewed certificate may be on its way.
+pub(crate) async fn retry_if<T, F>(
+    retry: bool,
+    awaits_renewal: bool,
+    inner: &Inner,
+    call: impl Fn() -> F,
+) -> Result<T, Error>
+where
+    F: Future<Output = Result<T, Error>>,
+{
+    let mut backoff = Backoff::default();
+    let mut tls = TlsOutage::default();
+    loop {
+        match call().await {
+            Err(error) if retry && is_tls_failure(&error) => {
+                let is_certain = error.code() == ErrorCode::Unauthenticated;
+                if tls.is_final(now()) || (is_certain && !awaits_renewal) {
+                    return Err(Error::new(ErrorCode::Unauthenticated, error.message()));
+                }
+            }
+            Err(error)
+                if retry && matches!(error.code(), ErrorCode::Unavailable | ErrorCode::Timeout) =>
+            {
+                tracing::debug!(%error, "retrying a request");
+            }
+            result => return result,
+        }
+        pause(inner, &mut backoff).await;
+    }
+}
+
+pub(crate) async fn pause(inner: &Inner, backoff: &mut Backoff) {
+    let wait = backoff.next(&mut inner.fork_rng()).min(MAX_BACKOFF);
+    tokio::time::sleep(wait).await;
+}
+
+/// Waits until the key is deleted at `revision` or later, or that history is compacted.
+pub(crate) async fn deletion(inner: &Arc<Inner>, key: Vec<u8>, revision: i64) -> Result<(), Error> {
+    let is_deletion = |event: &KeyEvent| event.kind == EventKind::Delete;
+    event(inner, key, Vec::new(), revision, is_deletion).await
+}
+
+/// Waits until an event in the range, at `revision` or later, passes `wakes`, or that history is
+/// compacted. Either way the caller must read again.
+pub(crate) async fn event(
+    inner: &Arc<Inner>,
+    key: Vec<u8>,
+    range_end: Vec<u8>,
+    revision: i64,
+    wakes: impl Fn(&KeyEvent) -> bool,
+) -> Result<(), Error> {
+    let spec = WatchSpec {
+        key,
+        range_end,
+        previous: false,
+        continues_read: true,
+    };
+    let mut watch = watch(inner, spec, revision);
+    while let Some(batch) = watch.next().await {
+        match batch {
+            Ok(batch) if batch.events.iter().any(&wakes) => break,
+            Ok(_) => {}
+            Err(error) if error.code() == ErrorCode::OutOfRange => break,
+            Err(error) => return Err(error),
+        }
+    }
+    Ok(())
+}
