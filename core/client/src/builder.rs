@@ -115,7 +115,7 @@ impl Builder {
         self
     }
 
-    /// A directory in which discovered services survive a restart of this program.
+    /// A directory in which discovered services and configurations survive a restart of this program.
     /// Default: none, they are kept in memory only.
     pub fn cache_dir(mut self, directory: impl Into<PathBuf>) -> Self {
         self.options.cache_dir = Some(directory.into());

@@ -15,6 +15,7 @@
 //! Its parts, from the outside in:
 //! - [`Client`] and [`Builder`]: what a program holds, and its options;
 //! - [`Client::admit`]: a provider's caller lists and limits;
+//! - [`config`]: live configuration, cached on disk;
 //! - [`kv`]: records, ranges, transactions;
 //! - [`lease`]: times to live, renewed in the background;
 //! - [`watch`]: changes of keys as a stream;
@@ -33,6 +34,7 @@ mod admission;
 mod backup;
 mod builder;
 mod client;
+pub mod config;
 mod discovery;
 mod driver;
 pub mod election;

@@ -36,11 +36,11 @@ pub struct Metrics {
     pub empties_refused: u64,
     /// Messages that would have removed most of a service, held until confirmed.
     pub shrinks_held: u64,
-    /// Cached services on disk that could not be used.
+    /// Cache files that could not be used.
     pub cache_files_bad: u64,
-    /// Services written to disk.
+    /// Cache files written.
     pub cache_files_written: u64,
-    /// Services that could not be written.
+    /// Cache files that could not be written.
     pub cache_files_failed: u64,
     /// What the client uses its backup cluster for.
     pub backup: BackupMetrics,

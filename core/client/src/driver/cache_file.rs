@@ -143,11 +143,17 @@ pub(crate) fn file_name(service: &ServiceKey) -> String {
     file_stem(service) + EXTENSION
 }
 
-/// A name that no service name can turn into a path: what people can read of it, then a hash of
-/// all of it.
 pub(super) fn file_stem(service: &ServiceKey) -> String {
-    let full = format!("{}\0{}", service.namespace(), service.name());
-    let readable: String = format!("{}.{}", service.namespace(), service.name())
+    let (namespace, name) = (service.namespace(), service.name());
+    safe_stem(
+        &format!("{namespace}.{name}"),
+        &format!("{namespace}\0{name}"),
+    )
+}
+
+/// A name that no input can turn into a path: the harmless characters of `label`, then a hash of `full`.
+pub(super) fn safe_stem(label: &str, full: &str) -> String {
+    let readable: String = label
         .chars()
         .map(|c| match c {
             'a'..='z' | 'A'..='Z' | '0'..='9' | '.' | '_' | '-' => c,

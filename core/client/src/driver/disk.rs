@@ -1,4 +1,4 @@
-//! The cache directory: a file for each service's view and one for its policy, each replaced as a whole or not at all.
+//! The cache directory: a file for each service's view, each policy and each configuration, replaced whole or not at all.
 //!
 //! A file is written under a name of its own, synced, renamed over the old one, and the directory
 //! synced: whoever reads, at whatever moment and after whatever crash, finds the old view or the
@@ -17,12 +17,16 @@ use quorate_types::ServiceKey;
 
 pub(crate) use super::cache_file::Kept;
 use super::cache_file::{self, LARGEST, Unusable};
-use super::policy_file;
+use super::{config_file, policy_file};
+use crate::engine::config::Record;
 
 /// A temporary file this old was left by a process that died.
 const ABANDONED: Duration = Duration::from_secs(600);
 /// Temporary names end so.
 const UNFINISHED: &str = ".tmp";
+/// File modes, before the umask.
+const SHARED: u32 = 0o666;
+const PRIVATE: u32 = 0o600;
 
 /// What happened on the disk.
 #[derive(Debug, Default)]
@@ -53,41 +57,39 @@ impl Disk {
 
     /// What an earlier run left of a service.
     pub(crate) fn load(&self, service: &ServiceKey) -> Option<Kept> {
-        self.read(service, &cache_file::file_name(service), cache_file::decode)
+        let decode = |bytes: &[u8]| cache_file::decode(service, bytes);
+        self.read(&cache_file::file_name(service), decode)
     }
 
     /// The policy that an earlier run left, and its cluster.
     pub(crate) fn load_policy(&self, service: &ServiceKey) -> Option<(u64, v1::ServicePolicy)> {
-        self.read(
-            service,
-            &policy_file::file_name(service),
-            policy_file::decode,
-        )
+        let decode = |bytes: &[u8]| policy_file::decode(service, bytes);
+        self.read(&policy_file::file_name(service), decode)
     }
 
-    fn read<T>(
-        &self,
-        service: &ServiceKey,
-        name: &str,
-        decode: fn(&ServiceKey, &[u8]) -> Result<T, Unusable>,
-    ) -> Option<T> {
+    /// The configuration that an earlier run left in the file of this name.
+    pub(crate) fn load_config(&self, name: &str) -> Option<Record> {
+        self.read(name, |bytes| config_file::decode(name, bytes))
+    }
+
+    fn read<T>(&self, name: &str, decode: impl Fn(&[u8]) -> Result<T, Unusable>) -> Option<T> {
         let path = self.directory.join(name);
         let bytes = match read_bounded(&path) {
             Ok(bytes) => bytes,
             Err(error) if error.kind() == io::ErrorKind::NotFound => return None,
             Err(error) => {
                 self.counts.bad.fetch_add(1, Ordering::Relaxed);
-                tracing::warn!(path = %path.display(), %error, "cannot read a service cache file");
+                tracing::warn!(path = %path.display(), %error, "cannot read a cache file");
                 return None;
             }
         };
-        match decode(service, &bytes) {
+        match decode(&bytes) {
             Ok(kept) => Some(kept),
             Err(unusable) => {
                 self.counts.bad.fetch_add(1, Ordering::Relaxed);
                 tracing::warn!(
                     path = %path.display(), ?unusable,
-                    "ignoring an invalid service cache file"
+                    "ignoring an invalid cache file"
                 );
                 None
             }
@@ -97,7 +99,7 @@ impl Disk {
     /// Writes a service's view, in place of what is there.
     pub(crate) fn save(&self, service: &ServiceKey, kept: Kept) {
         let bytes = cache_file::encode(service, kept);
-        self.write(service, &cache_file::file_name(service), &bytes);
+        self.write(&cache_file::file_name(service), &bytes, SHARED);
     }
 
     /// The same for its policy.
@@ -108,17 +110,31 @@ impl Disk {
         policy: v1::ServicePolicy,
     ) {
         let bytes = policy_file::encode(service, cluster, policy);
-        self.write(service, &policy_file::file_name(service), &bytes);
+        self.write(&policy_file::file_name(service), &bytes, SHARED);
     }
 
-    fn write(&self, service: &ServiceKey, name: &str, bytes: &[u8]) {
+    /// The same for a configuration, which may contain secrets.
+    pub(crate) fn save_config(&self, name: &str, record: &Record) {
+        self.write(name, &config_file::encode(name, record), PRIVATE);
+    }
+
+    pub(crate) fn remove(&self, name: &str) {
+        let path = self.directory.join(name);
+        if let Err(error) = fs::remove_file(&path)
+            && error.kind() != io::ErrorKind::NotFound
+        {
+            tracing::warn!(path = %path.display(), %error, "cannot remove a cache file");
+        }
+    }
+
+    fn write(&self, name: &str, bytes: &[u8], mode: u32) {
         let result = if bytes.len() as u64 > LARGEST {
             Err(io::Error::new(
                 io::ErrorKind::FileTooLarge,
                 format!("{} bytes exceeds the limit of {LARGEST}", bytes.len()),
             ))
         } else {
-            self.replace(name, bytes)
+            self.replace(name, bytes, mode)
         };
         match result {
             Ok(()) => {
@@ -127,16 +143,16 @@ impl Disk {
             Err(error) => {
                 self.counts.failed.fetch_add(1, Ordering::Relaxed);
                 tracing::warn!(
-                    directory = %self.directory.display(), %service, %error,
-                    "cannot write a service cache file"
+                    directory = %self.directory.display(), name, %error,
+                    "cannot write a cache file"
                 );
             }
         }
     }
 
-    fn replace(&self, name: &str, bytes: &[u8]) -> io::Result<()> {
+    fn replace(&self, name: &str, bytes: &[u8], mode: u32) -> io::Result<()> {
         fs::create_dir_all(&self.directory)?;
-        let (unfinished, mut file) = self.create_unfinished(name)?;
+        let (unfinished, mut file) = self.create_unfinished(name, mode)?;
         let result = file
             .write_all(bytes)
             .and_then(|()| file.sync_all())
@@ -150,7 +166,12 @@ impl Disk {
     }
 
     /// A file of a name no other process or thread uses.
-    fn create_unfinished(&self, name: &str) -> io::Result<(PathBuf, File)> {
+    #[cfg_attr(not(unix), allow(unused_variables))]
+    fn create_unfinished(&self, name: &str, mode: u32) -> io::Result<(PathBuf, File)> {
+        let mut options = OpenOptions::new();
+        options.write(true).create_new(true);
+        #[cfg(unix)]
+        std::os::unix::fs::OpenOptionsExt::mode(&mut options, mode);
         let mut attempts = 0;
         loop {
             let unique = format!(
@@ -159,7 +180,7 @@ impl Disk {
                 fastrand::u64(..)
             );
             let path = self.directory.join(unique);
-            match OpenOptions::new().write(true).create_new(true).open(&path) {
+            match options.open(&path) {
                 Ok(file) => return Ok((path, file)),
                 Err(error) if error.kind() == io::ErrorKind::AlreadyExists && attempts < 8 => {
                     attempts += 1;
@@ -174,7 +195,12 @@ impl Disk {
         let Ok(entries) = fs::read_dir(&self.directory) else {
             return;
         };
-        let markers = [cache_file::EXTENSION, policy_file::EXTENSION].map(|end| format!("{end}."));
+        let markers = [
+            cache_file::EXTENSION,
+            policy_file::EXTENSION,
+            config_file::EXTENSION,
+        ]
+        .map(|end| format!("{end}."));
         for entry in entries.flatten() {
             let name = entry.file_name();
             let name = name.to_string_lossy();

@@ -4,6 +4,7 @@ mod cache_file;
 pub(crate) mod call;
 pub(crate) mod channel;
 mod cluster;
+pub(crate) mod config_file;
 pub(crate) mod connection;
 pub(crate) mod connector;
 pub(crate) mod dialer;

@@ -142,6 +142,16 @@ impl Servers {
         self.cluster().replaced()
     }
 
+    /// 0 before the first response.
+    pub(crate) fn cluster_id(&self) -> u64 {
+        self.cluster().known().id
+    }
+
+    /// Whether the latest use of every server has failed.
+    pub(crate) fn have_all_failed(&self) -> bool {
+        self.shared.set.lock().have_all_failed()
+    }
+
     /// The connection that was opened last, if any was.
     pub(crate) fn route(&self) -> Option<Route> {
         *self.shared.options.route.lock()

@@ -11,7 +11,7 @@ use quorate_proto::etcdserverpb::{
     WatchCancelRequest, WatchProgressRequest, WatchRequest, WatchResponse,
 };
 use quorate_types::{Error, ErrorCode};
-use tokio::sync::mpsc;
+use tokio::sync::{Notify, mpsc};
 use tokio::time::{MissedTickBehavior, interval_at};
 use tokio_util::sync::CancellationToken;
 use tonic::metadata::MetadataValue;
@@ -39,6 +39,7 @@ pub(crate) struct WatchHub {
     messages: mpsc::UnboundedSender<Message>,
     last_key: Arc<AtomicU64>,
     starts: WatchStarts,
+    broken: Arc<Notify>,
 }
 
 #[derive(Debug)]
@@ -69,10 +70,12 @@ impl WatchHub {
             messages,
             last_key: Arc::default(),
             starts: calls.watch_starts().clone(),
+            broken: Arc::default(),
         };
         let task = Task {
             set: WatchSet::default(),
             is_rejected: false,
+            broken: Arc::clone(&hub.broken),
             buffers: HashMap::new(),
             starts: calls.watch_starts().clone(),
             sites: calls.sites().clone(),
@@ -84,6 +87,11 @@ impl WatchHub {
             ),
         };
         (hub, task.run(receiver, calls.gate().clone()))
+    }
+
+    /// Resolves when the stream next breaks, or fails to open. The watches themselves resume without notice.
+    pub(crate) fn broken(&self) -> impl Future<Output = ()> {
+        self.broken.notified()
     }
 
     /// Watches from `revision` on, or from now on if that is 0.
@@ -137,6 +145,7 @@ struct Task {
     set: WatchSet,
     /// Whether the last stream failed for TLS or the login.
     is_rejected: bool,
+    broken: Arc<Notify>,
     buffers: HashMap<WatchKey, Arc<WatchBuffer>>,
     starts: WatchStarts,
     sites: Sites,
@@ -272,6 +281,7 @@ impl Task {
             }
             Event::Message(response) => self.set.received(response),
             Event::Broken(failure) => {
+                self.broken.notify_waiters();
                 self.set.disconnected();
                 self.is_rejected = failure.rejection.is_some();
                 let error = Error::new(failure.code, format!("watch: {}", failure.cause));

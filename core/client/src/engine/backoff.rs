@@ -22,6 +22,10 @@ impl Backoff {
         ceiling.mul_f64(rng.f64())
     }
 
+    pub(crate) fn has_failed(&self) -> bool {
+        self.failures > 0
+    }
+
     /// Call only after an answer: a connection alone proves little.
     pub(crate) fn reset(&mut self) {
         self.failures = 0;

@@ -11,7 +11,7 @@ pub(crate) struct KnownCluster {
     /// The number of replacements so far.
     generation: u64,
     /// 0 before the first response.
-    id: u64,
+    pub(crate) id: u64,
     /// The highest revision seen.
     pub(crate) revision: i64,
 }

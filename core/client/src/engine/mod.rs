@@ -3,6 +3,7 @@
 
 pub(crate) mod backoff;
 pub(crate) mod cluster;
+pub(crate) mod config;
 pub(crate) mod denied_lease;
 pub(crate) mod layout;
 pub(crate) mod leases;

@@ -139,6 +139,11 @@ impl ServerSet {
         self.choice(index, not_before)
     }
 
+    /// Whether the latest use of every server has failed.
+    pub(crate) fn have_all_failed(&self) -> bool {
+        self.in_use().all(|server| server.backoff.has_failed())
+    }
+
     /// If every server has asked for a pause: until when the shortest lasts.
     pub(crate) fn asked_until(&self, now: Instant) -> Option<Instant> {
         let pauses = self.in_use().map(|server| server.asked_until);

@@ -164,6 +164,10 @@ impl SessionDriver {
         Ok((driver, task))
     }
 
+    pub(crate) fn disk_counts(&self) -> Arc<DiskCounts> {
+        Arc::clone(&self.shared.disk_counts)
+    }
+
     fn new(
         engine: Sessions,
         options: DiscoveryOptions,

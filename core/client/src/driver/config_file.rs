@@ -1,0 +1,79 @@
+//! The bytes of a cached configuration, and its file's name.
+//!
+//! The header is that of [`cache_file`], with the magic `QUORCNFG`, a hash of the file's name in place of the epoch, and
+//! the time of the last confirmation as the write time. The payload is an `etcdserverpb.RangeResponse` whose `kvs` have a
+//! key without the prefix, a value and a `mod_revision`.
+
+use bytes::Bytes;
+use prost::Message;
+use quorate_proto::etcdserverpb::RangeResponse;
+use quorate_proto::mvccpb::KeyValue;
+use xxhash_rust::xxh3::xxh3_64;
+
+use super::cache_file::{self, Header, Unusable};
+use crate::builder::Options;
+use crate::engine::config::{ConfigSnapshot, ConfigValue, Record};
+use crate::kv::unsigned;
+use crate::security::Authentication;
+
+const MAGIC: &[u8; 8] = b"QUORCNFG";
+pub(crate) const EXTENSION: &str = ".config";
+
+/// A name for each cluster, user and prefix. The endpoints stand for the cluster, whose id is unknown while it is down.
+/// A reader that checks values has its own file, so that one that accepts anything does not replace its last good values.
+pub(crate) fn file_name(options: &Options, prefix: &str, json: bool, validated: bool) -> String {
+    let mut endpoints = options.endpoints.clone();
+    endpoints.sort_unstable();
+    endpoints.dedup();
+    let certificate = options.tls.as_ref().and_then(|tls| tls.cert.as_ref());
+    let user = match (&options.authentication, certificate) {
+        (Authentication::Password(user, _), _) => format!("user {user}"),
+        // Tokens are renewed, and the cache must outlast them.
+        (Authentication::Token(_), _) => "token".to_owned(),
+        (Authentication::None, Some(path)) => format!("certificate {}", path.display()),
+        (Authentication::None, None) => String::new(),
+    };
+    let endpoints = endpoints.join(",");
+    let identity = format!("{endpoints}\0{user}\0{json}\0{validated}\0{prefix}");
+    cache_file::safe_stem(prefix.trim_matches('/'), &identity) + EXTENSION
+}
+
+pub(crate) fn encode(name: &str, record: &Record) -> Vec<u8> {
+    let kvs = record.snapshot.iter().map(|value| KeyValue {
+        key: Bytes::copy_from_slice(value.key().as_bytes()),
+        value: Bytes::copy_from_slice(value.bytes()),
+        mod_revision: value.mod_revision(),
+        ..KeyValue::default()
+    });
+    let payload = RangeResponse {
+        kvs: kvs.collect(),
+        ..RangeResponse::default()
+    };
+    let header = Header {
+        cluster: record.cluster,
+        epoch: xxh3_64(name.as_bytes()),
+        revision: unsigned(record.snapshot.revision()),
+        written_at: record.confirmed_at,
+    };
+    cache_file::seal(MAGIC, &header, &payload.encode_to_vec())
+}
+
+/// Reads what [`encode`] returned for the same name.
+pub(crate) fn decode(name: &str, bytes: &[u8]) -> Result<Record, Unusable> {
+    let (header, payload) = cache_file::unseal(MAGIC, bytes)?;
+    let read = || {
+        let kvs = RangeResponse::decode(payload).ok()?.kvs;
+        let values = kvs.iter().map(|kv| {
+            let key = str::from_utf8(&kv.key).ok()?;
+            Some(ConfigValue::new(key, &kv.value, kv.mod_revision))
+        });
+        let revision = header.revision.try_into().ok()?;
+        Some(Record {
+            snapshot: ConfigSnapshot::new(revision, values.collect::<Option<_>>()?),
+            cluster: header.cluster,
+            confirmed_at: header.written_at,
+        })
+    };
+    let is_ours = header.epoch == xxh3_64(name.as_bytes());
+    is_ours.then(read).flatten().ok_or(Unusable::Payload)
+}
