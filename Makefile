@@ -69,29 +69,29 @@ demo: ## Run discovery, a lock and an election in four languages, kill processes
 check: lint ## Run the lints and the fast tests, before each commit
 	$(CARGO_TEST) -q $(RUST) --lib --test arrows --test layers
 
-# The suites run one after another and mostly wait, so the remaining compilation runs beside them at the lowest priority.
+# Tests mostly wait, so two sequences of them run side by side, and compilers run beside them at the lowest priority.
 test: chromium ## Run everything that CI runs
 	$(MAKE) -j2 PROFILE=$(PROFILE) debug lint-sources python node performer $(VENV)/etcdctl
 	$(MAKE) demo PROFILE=$(PROFILE)
-	$(MAKE) -j2 PROFILE=$(PROFILE) suites idle-work
+	$(MAKE) -j3 PROFILE=$(PROFILE) suites rust-suites idle-clippy
 	@echo "make test: all passed"
 
 # The first suites need no cargo; -o keeps them from waiting for its lock only to learn that nothing has changed.
-# The Rust tests then run beside the remaining suites.
-.PHONY: suites other-suites idle-work
+.PHONY: suites test-programs rust-suites idle-clippy
 suites:
 	MAKEFLAGS= $(MAKE) PROFILE=$(PROFILE) -o workspace -o debug \
-		test-python test-node test-parity test-conformance test-stored test-etcd test-governance test-recipes test-console \
-		test-packages-quick
-	MAKEFLAGS= $(MAKE) PROFILE=$(PROFILE) -j2 -o workspace -o debug test-rust other-suites
+		test-python test-node test-parity test-conformance test-stored test-console test-governance test-recipes \
+		test-etcd test-packages-quick test-c test-docs test-foreign
 
-other-suites:
-	MAKEFLAGS= $(MAKE) PROFILE=$(PROFILE) -o workspace -o debug test-c test-docs test-foreign
-
-idle-work:
+test-programs:
 	MAKEFLAGS= nice -n 19 $(CARGO_TEST) -q $(RUST) --no-run
 	MAKEFLAGS= nice -n 19 $(C_TESTS) -q --no-run
 	MAKEFLAGS= nice -n 19 env $(FOREIGN_TESTS) -q --no-run
+
+rust-suites: test-programs
+	MAKEFLAGS= $(MAKE) PROFILE=$(PROFILE) test-rust
+
+idle-clippy: test-programs
 	MAKEFLAGS= nice -n 19 $(MAKE) lint-clippy
 
 docs: python node ## Rewrite the generated pages in docs/reference

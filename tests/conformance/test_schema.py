@@ -2,6 +2,7 @@
 
 import json
 from collections.abc import Iterator
+from functools import cache
 from pathlib import Path
 from typing import Any
 
@@ -14,6 +15,7 @@ SCHEMA = json.loads((FOLDER / "schema/scenario.json").read_text())
 FILES = sorted(FOLDER.glob("*.json"))
 
 
+@cache
 def validator() -> Draft202012Validator:
     Draft202012Validator.check_schema(SCHEMA)
     return Draft202012Validator(SCHEMA)
