@@ -14,10 +14,10 @@ use futures::stream::{self, BoxStream};
 use futures::{FutureExt, Stream, StreamExt};
 use quorate_types::{Error, ErrorCode};
 
-use crate::Client;
 use crate::acquiring::Wanted;
 use crate::client::Inner;
 use crate::driver::call::Repeat;
+pub use crate::engine::leaders::{ELECTION_METADATA, TOKEN_METADATA};
 use crate::engine::ticket::{oldest, prefix_of, put_if_created};
 use crate::engine::watches::WatchSpec;
 use crate::fence::Fence;
@@ -25,6 +25,7 @@ use crate::holding::{DEFAULT_TTL, Holding};
 use crate::kv::{KeyValue, PutOptions, PutResult, Txn, TxnResult, prefix_end, range, txn_call};
 use crate::waiting::{first_range, patient_range};
 use crate::watch::{EventKind, KeyWatch, WatchBatch, watch};
+use crate::{Client, Registered, Registration};
 
 /// How many leaders an observer that reads slowly is shown one by one; then only the newest.
 const MAX_BEHIND: usize = 16;
@@ -362,14 +363,25 @@ impl Leadership {
         self.holding.fence().clone()
     }
 
-    /// Gives leadership up; the next in line leads when this returns. If the future is dropped, it
-    /// resigns in the background.
+    /// Registers an instance for as long as this leads, with [`TOKEN_METADATA`] and
+    /// [`ELECTION_METADATA`]. Its TTL defaults to the leadership's. SDK consumers ignore it once a
+    /// later leader of this election is listed in the service.
+    ///
+    /// # Errors
+    /// [`ErrorCode::LockLost`] if this is not the leader any more; otherwise as [`Client::register`].
+    pub async fn register(&self, registration: Registration) -> Result<Registered, Error> {
+        self.holding.fence().register(registration).await
+    }
+
+    /// Deregisters this leader's instances and resigns; the next candidate can lead when this
+    /// returns. If the future is dropped, it resigns in the background.
     ///
     /// # Errors
     /// [`ErrorCode::LockLost`] if it was lost before; [`ErrorCode::Unavailable`] or
     /// [`ErrorCode::Timeout`] if no server answers: it is then given up in the background, by its
     /// time to live at the latest.
     pub async fn resign(self) -> Result<(), Error> {
+        self.holding.fence().deregister_all().await;
         self.holding.release().await
     }
 }

@@ -29,6 +29,7 @@ pub(crate) struct Holding {
 }
 
 /// The state that a [`Holding`] shares with its fences and background tasks.
+#[derive(Debug)]
 pub(crate) struct Hold {
     /// Weak, so that a fence that outlives its guard does not keep the client running.
     pub(crate) client: Weak<Inner>,
@@ -37,6 +38,7 @@ pub(crate) struct Hold {
     pub(crate) key: Vec<u8>,
     /// The key's create revision: the fencing token.
     pub(crate) token: i64,
+    pub(crate) ttl: Duration,
     lease: Arc<LeaseStatus>,
     /// Cancelled with the lease's loss, or when the key is gone.
     lost: CancellationToken,
@@ -51,6 +53,12 @@ impl Hold {
     /// Whether it is lost or released.
     pub(crate) fn has_ended(&self) -> bool {
         self.released.is_cancelled() || self.is_lost()
+    }
+
+    /// Resolves when it is lost or released.
+    pub(crate) async fn ended(&self) {
+        let lost = self.lease.clone().lost(self.lost.clone());
+        self.released.run_until_cancelled(lost).await;
     }
 
     /// Records that a server no longer has the key.
@@ -94,6 +102,7 @@ impl Holding {
             name: name.to_owned(),
             key,
             token,
+            ttl: lease.ttl(),
             lease: lease.status().clone(),
             lost: lease.status().child_token(),
             released: CancellationToken::new(),

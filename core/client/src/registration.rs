@@ -16,8 +16,10 @@ use self::address::Wildcard;
 use crate::client::{Client, Inner};
 use crate::driver::connector::Route;
 use crate::engine::session::registrations::{InstanceUpdate, Name, Owner};
+use crate::holding::Hold;
 
 mod address;
+mod leader;
 
 /// What to register: a service, an address, and what callers should know.
 ///
@@ -124,6 +126,8 @@ impl Registration {
 pub(crate) struct Standing {
     pub(crate) name: Name,
     pub(crate) owner: Owner,
+    /// The leadership that it ends with.
+    pub(crate) hold: Option<Arc<Hold>>,
     pub(crate) revision: AtomicU64,
     pub(crate) evicted: watch::Sender<Option<RemovalReason>>,
     /// Its health is checked until this is dropped.
@@ -131,14 +135,19 @@ pub(crate) struct Standing {
 }
 
 impl Standing {
-    pub(crate) fn new(name: Name, owner: Owner) -> Self {
+    pub(crate) fn new(name: Name, owner: Owner, hold: Option<Arc<Hold>>) -> Self {
         Self {
             name,
             owner,
+            hold,
             revision: AtomicU64::new(0),
             evicted: watch::Sender::new(None),
             checking: Mutex::default(),
         }
+    }
+
+    pub(crate) fn has_outlived_leadership(&self) -> bool {
+        self.hold.as_ref().is_some_and(|hold| hold.has_ended())
     }
 }
 
@@ -166,6 +175,15 @@ impl Client {
     /// [`InvalidArgument`](crate::ErrorCode::InvalidArgument); [`Unavailable`](crate::ErrorCode::Unavailable) or [`Timeout`](crate::ErrorCode::Timeout) if no
     /// server has it within the request timeout; what the server says; [`Closed`](crate::ErrorCode::Closed).
     pub async fn register(&self, registration: Registration) -> Result<Registered, Error> {
+        self.register_while(registration, None).await
+    }
+
+    /// With a `hold`, the session withdraws the instance when that ends.
+    async fn register_while(
+        &self,
+        registration: Registration,
+        hold: Option<Arc<Hold>>,
+    ) -> Result<Registered, Error> {
         let quiet = registration.quiet;
         let (service, mut instance) = registration.check(&self.inner.options.namespace)?;
         let wildcard = Wildcard::parse(&instance.address);
@@ -174,7 +192,7 @@ impl Client {
             address::replace(&mut instance, wildcard.at(local));
         }
         let address = instance.address.clone();
-        let (standing, _) = self.inner.session.register(service, instance).await?;
+        let (standing, _) = self.inner.session.register(service, instance, hold).await?;
         let route = self.inner.calls.sites().route();
         let problem = route.and_then(|route| address::problem(&address, wildcard, route));
         let service = &standing.name.0;
@@ -253,11 +271,13 @@ impl Registered {
         *self.standing.evicted.borrow()
     }
 
-    /// Whether this handle still keeps the instance registered: it was not evicted, and the client
-    /// is open.
+    /// Whether this handle still keeps the instance registered: it was not evicted, the client
+    /// is open, and a leadership that it is bound to has not ended.
     #[must_use]
     pub fn is_active(&self) -> bool {
-        self.evicted().is_none() && !self.client.closing.is_cancelled()
+        self.evicted().is_none()
+            && !self.standing.has_outlived_leadership()
+            && !self.client.closing.is_cancelled()
     }
 
     /// Resolves when somebody else takes it away for good; see [`Registered::evicted`]. It never
@@ -281,8 +301,11 @@ impl Registered {
     /// [`InvalidArgument`](crate::ErrorCode::InvalidArgument); [`NotFound`](crate::ErrorCode::NotFound) if it was removed by somebody else
     /// or replaced by a later registration; [`Unavailable`](crate::ErrorCode::Unavailable) or [`Timeout`](crate::ErrorCode::Timeout);
     /// [`Closed`](crate::ErrorCode::Closed).
-    pub async fn update(&self, update: InstanceUpdate) -> Result<(), Error> {
-        if let Some(metadata) = &update.metadata {
+    pub async fn update(&self, mut update: InstanceUpdate) -> Result<(), Error> {
+        if let Some(metadata) = &mut update.metadata {
+            if let Some(hold) = &self.standing.hold {
+                metadata.extend(leader::metadata(hold));
+            }
             quorate_types::instance::check_metadata(metadata)?;
         }
         let session = &self.client.session;

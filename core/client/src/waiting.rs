@@ -24,7 +24,7 @@ use crate::lease::{Lease, grant};
 use crate::watch::{EventKind, KeyEvent, watch};
 
 /// How long a failed wait awaits the revocation of its lease, which then continues in the background.
-const WITHDRAWAL: Duration = Duration::from_millis(500);
+pub(crate) const WITHDRAWAL: Duration = Duration::from_millis(500);
 /// The longest pause between a waiter's attempts: until the next one, the lock may have no holder.
 const MAX_BACKOFF: Duration = Duration::from_secs(1);
 

@@ -16,6 +16,7 @@ use tokio::sync::watch;
 
 use super::host::Spellings;
 use super::view::{Freshness, ServiceView};
+use crate::engine::leaders::Leaders;
 use crate::engine::view::{CacheState, Departed, Version};
 use crate::error::is_denial;
 use crate::identity::Identity;
@@ -139,6 +140,7 @@ impl Published {
 /// What the balancer's routes were compiled from.
 #[derive(Default)]
 struct Routing {
+    leaders: Leaders,
     instances: Arc<[Arc<Instance>]>,
     policy: Option<Arc<Policy>>,
     identity: Identity,
@@ -183,8 +185,9 @@ impl Service {
     }
 
     /// Replaces what callers see. Only the session's task calls it.
-    pub(crate) fn publish(&self, published: Published) {
+    pub(crate) fn publish(&self, mut published: Published) {
         let mut routing = self.routing.lock();
+        published.instances = routing.leaders.filter(&published.instances);
         if !Arc::ptr_eq(&routing.instances, &published.instances) {
             routing.instances = Arc::clone(&published.instances);
             let now = self.clock.moment();

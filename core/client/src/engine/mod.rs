@@ -6,6 +6,7 @@ pub(crate) mod cluster;
 pub(crate) mod config;
 pub(crate) mod denied_lease;
 pub(crate) mod layout;
+pub(crate) mod leaders;
 pub(crate) mod leases;
 pub(crate) mod policies;
 pub(crate) mod promotion;

@@ -99,6 +99,8 @@ pub(crate) struct Core {
     pub(crate) engine: Sessions,
     answers: HashMap<Ticket, oneshot::Sender<Result<u64, Error>>>,
     standings: HashMap<Owner, Weak<Standing>>,
+    /// The registrations that end with a leadership.
+    leader_bound: HashMap<Owner, Arc<Standing>>,
     /// For the task.
     pub(crate) outputs: Vec<(Site, Output)>,
     pub(crate) loads: Vec<Load>,
@@ -181,6 +183,7 @@ impl SessionDriver {
                     engine,
                     answers: HashMap::new(),
                     standings: HashMap::new(),
+                    leader_bound: HashMap::new(),
                     outputs: Vec::new(),
                     loads: Vec::new(),
 

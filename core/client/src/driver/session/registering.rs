@@ -9,6 +9,7 @@ use tokio::sync::oneshot;
 use super::{Core, SessionDriver, closed, now};
 use crate::engine::session::Ticket;
 use crate::engine::session::registrations::{InstanceUpdate, Name, Owner};
+use crate::holding::Hold;
 use crate::registration::Standing;
 
 impl SessionDriver {
@@ -18,6 +19,7 @@ impl SessionDriver {
         &self,
         service: ServiceKey,
         instance: Instance,
+        hold: Option<Arc<Hold>>,
     ) -> Result<(Arc<Standing>, u64), Error> {
         let name = Name::new((service, instance.id.clone()));
         let (standing, waiting) = {
@@ -25,7 +27,10 @@ impl SessionDriver {
             let (ticket, answer) = core.ticket()?;
             core.last_number += 1;
             let owner = core.last_number;
-            let standing = Arc::new(Standing::new(Arc::clone(&name), owner));
+            let standing = Arc::new(Standing::new(Arc::clone(&name), owner, hold));
+            if standing.hold.is_some() {
+                core.leader_bound.insert(owner, Arc::clone(&standing));
+            }
             core.standings.insert(owner, Arc::downgrade(&standing));
             self.shared.identify(&mut core, &name.0, &instance);
             let now = now();
@@ -44,7 +49,7 @@ impl SessionDriver {
         self.shared.wake.notify_one();
         let answer = waiting.wait().await;
         if answer.is_err() {
-            self.shared.core.lock().standings.remove(&standing.owner);
+            self.shared.core.lock().forget(standing.owner);
         }
         let revision = answer?;
         standing.set_revision(revision);
@@ -58,6 +63,7 @@ impl SessionDriver {
         update: InstanceUpdate,
     ) -> Result<u64, Error> {
         self.ask(|core, now, ticket| {
+            core.withdraw_former_leaders(now);
             core.engine.change(now, &standing.name, ticket, |primary| {
                 primary.update(now, &standing.name, standing.owner, update, ticket);
             });
@@ -69,7 +75,7 @@ impl SessionDriver {
     /// Ends a registration and waits until a server knows.
     pub(crate) async fn deregister(&self, standing: &Standing) -> Result<(), Error> {
         self.ask(|core, now, ticket| {
-            core.standings.remove(&standing.owner);
+            core.forget(standing.owner);
             core.engine.change(now, &standing.name, ticket, |primary| {
                 primary.deregister(now, &standing.name, standing.owner, Some(ticket));
             });
@@ -77,6 +83,15 @@ impl SessionDriver {
         .wait()
         .await?;
         Ok(())
+    }
+
+    /// The registrations that end with this leadership.
+    pub(crate) fn bound_to(&self, hold: &Arc<Hold>) -> Vec<Arc<Standing>> {
+        let core = self.shared.core.lock();
+        let is_own = |own: &Arc<Hold>| Arc::ptr_eq(own, hold);
+        let bound = core.leader_bound.values();
+        let bound = bound.filter(|standing| standing.hold.as_ref().is_some_and(is_own));
+        bound.cloned().collect()
     }
 
     /// What a check has found.
@@ -93,7 +108,7 @@ impl SessionDriver {
     /// Ends a registration without waiting.
     pub(crate) fn deregister_in_background(&self, name: &Name, owner: Owner) {
         let mut core = self.shared.core.lock();
-        core.standings.remove(&owner);
+        core.forget(owner);
         if !core.closed {
             core.engine.primary.deregister(now(), name, owner, None);
             core.settle();
@@ -115,6 +130,26 @@ impl SessionDriver {
             answer: Some(answer),
             withdraw: None,
         })
+    }
+}
+
+impl Core {
+    /// Deregisters the instances whose leadership has ended, and stops their health checks.
+    pub(super) fn withdraw_former_leaders(&mut self, now: Instant) {
+        let bound = &mut self.leader_bound;
+        for (owner, standing) in bound.extract_if(|_, one| one.has_outlived_leadership()) {
+            self.standings.remove(&owner);
+            standing.checking.lock().take();
+            if !self.closed {
+                let primary = &mut self.engine.primary;
+                primary.deregister(now, &standing.name, owner, None);
+            }
+        }
+    }
+
+    fn forget(&mut self, owner: Owner) {
+        self.standings.remove(&owner);
+        self.leader_bound.remove(&owner);
     }
 }
 

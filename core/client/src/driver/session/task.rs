@@ -135,6 +135,8 @@ impl Task {
             let shared = Arc::clone(&self.shared);
             let mut core = shared.core.lock();
             let now = now();
+            // Before anything is sent: a reconnect must not register a former leader again.
+            core.withdraw_former_leaders(now);
             core.engine.timer(now);
             // A health check's result reaches the backup's session here.
             core.settle();

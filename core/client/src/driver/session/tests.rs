@@ -51,7 +51,7 @@ fn service() -> ServiceKey {
 #[tokio::test]
 async fn what_did_not_get_registered_is_forgotten() {
     let (driver, _task) = start(&options());
-    let mut register = Box::pin(driver.register(service(), Instance::new("h:1")));
+    let mut register = Box::pin(driver.register(service(), Instance::new("h:1"), None));
     assert!(register.as_mut().now_or_never().is_none(), "waits");
     {
         let mut core = driver.shared.core.lock();
@@ -70,13 +70,13 @@ async fn what_did_not_get_registered_is_forgotten() {
 async fn who_waits_hears_when_the_task_ends_without_closing() {
     let (driver, task) = start(&options());
     let followed = driver.follow(service()).unwrap();
-    let mut register = Box::pin(driver.register(service(), Instance::new("h:1")));
+    let mut register = Box::pin(driver.register(service(), Instance::new("h:1"), None));
     assert!(register.as_mut().now_or_never().is_none(), "waits");
     // As when its runtime shuts down.
     drop(task);
     let closed = |error: quorate_types::Error| assert_eq!(error.code(), ErrorCode::Closed);
     closed(register.now_or_never().expect("is told").unwrap_err());
-    let again = driver.register(service(), Instance::new("h:1"));
+    let again = driver.register(service(), Instance::new("h:1"), None);
     closed(again.now_or_never().expect("is told").unwrap_err());
     assert!(followed.published().closed);
     closed(driver.follow(service()).map(|_| ()).unwrap_err());
