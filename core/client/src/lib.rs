@@ -21,6 +21,7 @@
 //! - [`watch`]: changes of keys as a stream;
 //! - `adapters`: all of this inside tower, tonic and reqwest, each a cargo feature;
 //! - [`lock`] and [`election`]: locks, semaphores and leaders, with fencing tokens;
+//! - [`barrier`] and [`once`]: starting together, and one run for each scheduled time;
 //! - `engine`: servers, leases, watches, tickets in a queue: state machines that take events and
 //!   the time and answer with commands. No I/O, no clock, no tokio, so every failure is a unit test;
 //! - `driver`: carries out the commands with tokio and tonic.
@@ -32,6 +33,7 @@ mod acquiring;
 pub mod adapters;
 mod admission;
 mod backup;
+pub mod barrier;
 mod builder;
 mod client;
 pub mod config;
@@ -48,6 +50,7 @@ pub mod kv;
 pub mod lease;
 pub mod lock;
 mod metrics;
+pub mod once;
 mod registration;
 mod security;
 mod status;

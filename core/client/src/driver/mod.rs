@@ -16,6 +16,7 @@ mod login;
 mod multiplex;
 mod policy_file;
 pub(crate) mod promotion;
+pub(crate) mod protocol;
 pub(crate) mod servers;
 pub(crate) mod session;
 pub(crate) mod sites;

@@ -2,14 +2,20 @@
 //! async; randomness is handed in.
 
 pub(crate) mod backoff;
+pub(crate) mod barrier;
 pub(crate) mod cluster;
 pub(crate) mod config;
 pub(crate) mod denied_lease;
+pub(crate) mod double_barrier;
 pub(crate) mod layout;
 pub(crate) mod leaders;
 pub(crate) mod leases;
+#[cfg(test)]
+pub(crate) mod model_store;
+pub(crate) mod once;
 pub(crate) mod policies;
 pub(crate) mod promotion;
+pub(crate) mod protocol;
 pub(crate) mod servers;
 pub(crate) mod session;
 pub(crate) mod shared_ticket;

@@ -11,7 +11,7 @@ use crate::server::{Etcd, soon};
 const ROOT: &str = "--user=root:root";
 
 /// An etcd with the user `app`, which may use `app/` and `kept/` once authentication is on.
-async fn start(tls: bool, flags: &[&str]) -> Option<(Etcd, Client)> {
+pub(crate) async fn start(tls: bool, flags: &[&str]) -> Option<(Etcd, Client)> {
     let etcd = Etcd::start_with(tls, &[&["--bcrypt-cost=4"], flags].concat()).await?;
     for line in [
         "user add root:root",

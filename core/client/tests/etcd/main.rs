@@ -2,6 +2,7 @@
 //! etcdctl beside it; without it these tests say that they are skipped.
 
 mod auth;
+mod barriers;
 mod elections;
 mod keys;
 mod locks;

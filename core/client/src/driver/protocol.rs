@@ -1,0 +1,54 @@
+//! Runs a [`Protocol`] against the servers.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use quorate_types::Error;
+
+use crate::client::Inner;
+use crate::engine::protocol::{Protocol, Step};
+use crate::waiting::{event, patient_txn};
+
+/// How long a protocol may take.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Mode {
+    /// It neither waits for other clients nor for an outage to end.
+    Try,
+    /// It waits for both, once its first request has reached a server.
+    Wait,
+    /// It waits for both: the caller has reached a server already.
+    Continue,
+}
+
+impl Mode {
+    /// `self`, unless the timeout is zero.
+    pub(crate) fn within(self, timeout: Option<Duration>) -> Self {
+        match timeout {
+            Some(Duration::ZERO) => Self::Try,
+            _ => self,
+        }
+    }
+}
+
+/// Returns the protocol's outcome, or `None` if it would have to wait in [`Mode::Try`].
+pub(crate) async fn run<P: Protocol>(
+    inner: &Arc<Inner>,
+    mut protocol: P,
+    mode: Mode,
+) -> Result<Option<P::Outcome>, Error> {
+    let mut retries = mode == Mode::Continue;
+    let mut txn = protocol.read();
+    loop {
+        let result = patient_txn(inner, &txn.into_wire()?, retries).await?;
+        retries = mode != Mode::Try;
+        txn = match protocol.next(&result)? {
+            Step::Send(txn) => txn,
+            Step::Watch { .. } if mode == Mode::Try => return Ok(None),
+            Step::Watch { key, revision } => {
+                event(inner, key, Vec::new(), revision, |_| true).await?;
+                protocol.read()
+            }
+            Step::End(outcome) => return Ok(Some(outcome)),
+        };
+    }
+}

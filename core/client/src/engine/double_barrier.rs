@@ -1,0 +1,255 @@
+//! Entering and leaving a double barrier, in the layout of etcd's recipe.
+//!
+//! | Key | Value |
+//! |---|---|
+//! | `N/waiters/<lease id in hex>`, leased | `{"count": <count>}` |
+//! | `N/ready` | `{"last": <create revision of the round's youngest member>}` |
+//!
+//! Any participant that sees `count` waiters starts a round, by writing `ready`. The round's members are the waiters
+//! that were created at `last` or before, so the round only shrinks, and participants of later rounds can wait under
+//! the same prefix. Any participant that finds no member left deletes `ready`, so no step depends on one process.
+
+use quorate_types::{Error, ErrorCode};
+
+use super::protocol::{Protocol, Step, field, first, object, range};
+use crate::kv::{
+    Compare, Comparison, KeyValue, Op, Order, PutOptions, RangeOptions, SortBy, Txn, TxnResult,
+};
+
+/// The members whose keys are compared when a round starts. A transaction has at most 128 comparisons.
+const MAX_COMPARED: usize = 100;
+
+#[derive(Clone, Debug)]
+struct Keys {
+    waiters: String,
+    ready: String,
+}
+
+impl Keys {
+    fn new(name: &str) -> Self {
+        Self {
+            waiters: format!("{name}/waiters/"),
+            ready: format!("{name}/ready"),
+        }
+    }
+
+    fn by_age(&self, order: Order, limit: u32) -> RangeOptions {
+        let waiters = RangeOptions::prefix(self.waiters.as_str());
+        waiters.sort(SortBy::CreateRevision, order).limit(limit)
+    }
+}
+
+/// The create revision of a round's youngest member. etcd's recipe writes an empty value, once all have entered.
+fn last_member(ready: &KeyValue) -> i64 {
+    let last = field(ready, "last").filter(|last| (1..ready.mod_revision).contains(last));
+    last.unwrap_or(ready.mod_revision)
+}
+
+/// Whether the key `N/ready` holds something other than a round, which must be neither obeyed nor deleted.
+fn is_data(ready: &KeyValue) -> bool {
+    !ready.value.is_empty() && field(ready, "last").is_none()
+}
+
+/// Rejects a name whose keys would be among the waiters of another double barrier.
+pub(crate) fn check_name(name: &str) -> Result<(), Error> {
+    super::layout::check_name("double barrier", name)?;
+    if name.split('/').skip(1).any(|segment| segment == "waiters") {
+        let message = format!("double barrier {name:?}: the segment \"waiters\" is reserved");
+        return Err(Error::new(ErrorCode::InvalidArgument, message));
+    }
+    Ok(())
+}
+
+/// A participant whose round has started.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Member {
+    pub(crate) key: String,
+    pub(crate) token: i64,
+    /// Identifies the round: the create revision of its youngest member.
+    pub(crate) last: i64,
+}
+
+#[derive(Debug)]
+enum Sent {
+    Read,
+    Start,
+    /// A request of this wait for an earlier round to end.
+    Earlier(Exit),
+}
+
+/// Ends when a round has started with this participant in it.
+#[derive(Debug)]
+pub(crate) struct Entry {
+    name: String,
+    keys: Keys,
+    key: String,
+    lease: i64,
+    count: u32,
+    sent: Sent,
+}
+
+impl Entry {
+    pub(crate) fn new(name: &str, count: u32, lease: i64) -> Self {
+        let keys = Keys::new(name);
+        Self {
+            name: name.to_owned(),
+            key: format!("{}{lease:x}", keys.waiters),
+            keys,
+            lease,
+            count,
+            sent: Sent::Read,
+        }
+    }
+
+    /// Creates this participant's key unless it exists, and reads the `oldest` waiters.
+    fn join(&mut self, oldest: u32) -> Txn {
+        self.sent = Sent::Read;
+        let (key, value) = (self.key.as_str(), object("count", self.count.into()));
+        let create = Op::put_with(key, value, PutOptions::new().lease(self.lease));
+        let reads = [
+            Op::get(self.keys.ready.as_str()),
+            Op::range(self.keys.by_age(Order::Ascending, oldest)),
+        ];
+        Txn::new()
+            .when([Compare::missing(key)])
+            .then([create])
+            .then(reads.clone())
+            .otherwise([Op::get(key)])
+            .otherwise(reads)
+    }
+
+    fn joined(&mut self, result: &TxnResult) -> Result<Step<Member>, Error> {
+        let token = first(result, 0).map_or(result.revision, |own| own.create_revision);
+        if first(result, 1).is_some_and(is_data) {
+            let (name, key) = (&self.name, &self.keys.ready);
+            let message = format!(
+                "double barrier {name:?}: the key {key:?} holds other data; use another name"
+            );
+            return Err(Error::new(ErrorCode::Conflict, message));
+        }
+        let round = first(result, 1).map(last_member);
+        if let Some(last) = round.filter(|&last| token <= last) {
+            let key = self.key.clone();
+            return Ok(Step::End(Member { key, token, last }));
+        }
+        let (oldest, total) = range(result, 2).map_or((&[][..], 0), |all| (&all.kvs, all.count));
+        self.check_counts(oldest)?;
+        Ok(if let Some(last) = round {
+            self.sent = Sent::Earlier(Exit::new(&self.name, Some(last)));
+            Step::Send(self.read())
+        } else if total < u64::from(self.count) {
+            Step::watch(self.keys.ready.as_str(), result)
+        } else if oldest.len() < self.count as usize {
+            Step::Send(self.join(self.count))
+        } else {
+            self.sent = Sent::Start;
+            Step::Send(self.start(oldest))
+        })
+    }
+
+    /// The participants of etcd's recipe state no count.
+    fn check_counts(&self, waiters: &[KeyValue]) -> Result<(), Error> {
+        let (name, count) = (&self.name, self.count);
+        let mut counts = waiters.iter().filter_map(|waiter| field(waiter, "count"));
+        let Some(other) = counts.find(|&other| other != i64::from(count)) else {
+            return Ok(());
+        };
+        let message = format!(
+            "double barrier {name:?} is in use with a count of {other}, not {count}; give every participant the same count"
+        );
+        Err(Error::new(ErrorCode::Conflict, message))
+    }
+
+    /// Starts a round, unless one of its members has gone. The oldest is always compared: it would have been in any
+    /// other round that started and ended since it was read.
+    fn start(&self, members: &[KeyValue]) -> Txn {
+        let last = members.last().map_or(0, |member| member.create_revision);
+        let youngest = members.iter().skip(1).rev();
+        let compared = members.iter().take(1).chain(youngest).take(MAX_COMPARED);
+        Txn::new()
+            .when([Compare::missing(self.keys.ready.as_str())])
+            .when(compared.map(|kv| {
+                Compare::create_revision(kv.key.to_vec(), Comparison::Equal, kv.create_revision)
+            }))
+            .then([Op::put(self.keys.ready.as_str(), object("last", last))])
+    }
+}
+
+impl Protocol for Entry {
+    type Outcome = Member;
+
+    fn read(&mut self) -> Txn {
+        match &mut self.sent {
+            Sent::Earlier(exit) => exit.read(),
+            Sent::Read | Sent::Start => self.join(1),
+        }
+    }
+
+    fn next(&mut self, result: &TxnResult) -> Result<Step<Member>, Error> {
+        match &mut self.sent {
+            Sent::Read => self.joined(result),
+            Sent::Start => Ok(Step::Send(self.join(1))),
+            Sent::Earlier(exit) => Ok(match exit.next(result)? {
+                Step::Send(txn) => Step::Send(txn),
+                Step::Watch { key, revision } => Step::Watch { key, revision },
+                Step::End(()) => Step::Send(self.join(1)),
+            }),
+        }
+    }
+}
+
+/// Waits for a round to end, then deletes `ready` if it has no members.
+#[derive(Debug)]
+pub(crate) struct Exit {
+    keys: Keys,
+    /// [`Member::last`] of the round to wait for, if any.
+    round: Option<i64>,
+    is_deleting: bool,
+}
+
+impl Exit {
+    pub(crate) fn new(name: &str, round: Option<i64>) -> Self {
+        Self {
+            keys: Keys::new(name),
+            round,
+            is_deleting: false,
+        }
+    }
+}
+
+impl Protocol for Exit {
+    type Outcome = ();
+
+    fn read(&mut self) -> Txn {
+        // Members tend to leave in the order of their arrival, so the youngest is the best one to watch.
+        let youngest = self.keys.by_age(Order::Descending, 1);
+        let youngest = self.round.map(|last| youngest.max_create_revision(last));
+        Txn::new()
+            .then([Op::get(self.keys.ready.as_str())])
+            .then([Op::range(self.keys.by_age(Order::Ascending, 1))])
+            .then(youngest.map(Op::range))
+    }
+
+    fn next(&mut self, result: &TxnResult) -> Result<Step<()>, Error> {
+        if self.is_deleting {
+            return Ok(Step::End(()));
+        }
+        if let Some(member) = first(result, 2) {
+            return Ok(Step::watch(member.key.to_vec(), result));
+        }
+        let oldest = first(result, 1).map_or(i64::MAX, |waiter| waiter.create_revision);
+        let has_ended = |ready: &&KeyValue| !is_data(ready) && last_member(ready) < oldest;
+        let Some(ready) = first(result, 0).filter(has_ended) else {
+            return Ok(Step::End(()));
+        };
+        self.is_deleting = true;
+        let key = self.keys.ready.as_str();
+        let unchanged = Compare::mod_revision(key, Comparison::Equal, ready.mod_revision);
+        let delete = Txn::new().when([unchanged]).then([Op::delete(key)]);
+        Ok(Step::Send(delete))
+    }
+}
+
+#[cfg(test)]
+#[path = "double_barrier_tests.rs"]
+mod tests;

@@ -1,0 +1,147 @@
+//! Double barriers against the model: any order of requests, lost responses, and participants that die.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::super::model_store::ModelStore;
+use super::super::protocol::Simulated;
+use super::*;
+
+enum Phase {
+    Entering(Simulated<Entry>),
+    Inside(Member),
+    Leaving(i64, Simulated<Exit>),
+}
+
+/// Programs that enter and leave again and again, each time with a new lease.
+#[derive(Default)]
+struct World {
+    store: ModelStore,
+    count: u32,
+    leases: i64,
+    programs: Vec<(i64, Phase)>,
+    /// The leases of each round's members, when it started.
+    rounds: BTreeMap<i64, BTreeSet<i64>>,
+}
+
+impl World {
+    fn arrival(&mut self) -> (i64, Phase) {
+        self.leases += 1;
+        let entry = Entry::new("b", self.count, self.leases);
+        (self.leases, Phase::Entering(Simulated::new(entry)))
+    }
+
+    fn leases_until(&self, last: i64) -> BTreeSet<i64> {
+        let keys = self.store.keys.values();
+        let members = keys.filter(|kv| kv.lease != 0 && kv.create_revision <= last);
+        members.map(|kv| kv.lease).collect()
+    }
+
+    fn advance(&mut self, index: usize, is_disturbed: bool) {
+        let (lease, phase) = &mut self.programs[index];
+        match phase {
+            Phase::Entering(entry) => {
+                if let Some(member) = entry.advance(&mut self.store, is_disturbed).unwrap() {
+                    assert!(self.rounds[&member.last].contains(lease));
+                    *phase = Phase::Inside(member);
+                }
+            }
+            Phase::Inside(member) => {
+                self.store.revoke(*lease);
+                let exit = Exit::new("b", Some(member.last));
+                *phase = Phase::Leaving(member.last, Simulated::new(exit));
+            }
+            Phase::Leaving(last, exit) => {
+                let last = *last;
+                if exit.advance(&mut self.store, is_disturbed) == Ok(Some(())) {
+                    assert_eq!(self.leases_until(last), BTreeSet::new(), "left early");
+                    self.programs[index] = self.arrival();
+                }
+            }
+        }
+        let round = self.store.keys.get(&b"b/ready"[..]).map(last_member);
+        if let Some(last) = round.filter(|last| !self.rounds.contains_key(last)) {
+            let members = self.leases_until(last);
+            assert_eq!(members.len(), self.count as usize);
+            assert!(self.rounds.values().all(|old| old.is_disjoint(&members)));
+            self.rounds.insert(last, members);
+        }
+    }
+}
+
+#[test]
+fn rounds_have_exactly_count_members_never_overlap_and_keep_coming() {
+    for seed in 0..150 {
+        let mut rng = fastrand::Rng::with_seed(seed);
+        let mut world = World {
+            count: rng.u32(1..=4),
+            ..World::default()
+        };
+        let programs = world.count as usize + rng.usize(0..3);
+        world.programs = (0..programs).map(|_| world.arrival()).collect();
+        // A slow program's requests arrive after the others have done whole rounds.
+        let mut slow = 0;
+        for _ in 0..250 {
+            let index = rng.usize(..programs);
+            match rng.u8(..30) {
+                0 => {
+                    world.store.revoke(world.programs[index].0);
+                    world.programs[index] = world.arrival();
+                }
+                1 => slow = index,
+                _ if index == slow => {}
+                roll => world.advance(index, roll < 6),
+            }
+        }
+        let before = world.rounds.len();
+        for step in 0..programs * 45 {
+            world.advance(step % programs, false);
+        }
+        assert!(world.rounds.len() >= before + 2, "seed {seed} is stuck");
+    }
+}
+
+fn entry(count: u32, lease: i64) -> Simulated<Entry> {
+    Simulated::new(Entry::new("b", count, lease))
+}
+
+#[test]
+fn another_count_is_a_conflict_and_starts_no_round() {
+    let mut store = ModelStore::default();
+    let mut first = entry(3, 1);
+    assert_eq!(first.settle(&mut store), Ok(None));
+    let error = entry(2, 2).settle(&mut store).unwrap_err();
+    assert_eq!(error.code(), ErrorCode::Conflict);
+    // The rejected participant's key is still there, and must not complete the round.
+    assert!(entry(3, 3).settle(&mut store).is_err());
+    assert_eq!(first.settle(&mut store), Ok(None));
+}
+
+#[test]
+fn a_round_may_have_more_members_than_a_transaction_has_comparisons() {
+    let mut store = ModelStore::default();
+    for lease in 1..130 {
+        store.txn(Entry::new("b", 130, lease).read());
+    }
+    assert!(entry(130, 130).settle(&mut store).unwrap().is_some());
+    let members: Vec<_> = store.keys.into_values().collect();
+    let start = Entry::new("b", 130, 1).start(&members);
+    assert!(start.into_wire().unwrap().compare.len() <= 128);
+}
+
+#[test]
+fn other_data_in_the_ready_key_is_reported_and_kept() {
+    let mut store = ModelStore::default();
+    store.txn(Txn::new().then([Op::put("b/ready", "true")]));
+    let error = entry(1, 1).settle(&mut store).unwrap_err();
+    assert_eq!(error.code(), ErrorCode::Conflict);
+    store.revoke(1);
+    let mut exit = Simulated::new(Exit::new("b", None));
+    assert_eq!(exit.settle(&mut store), Ok(Some(())));
+    assert_eq!(store.keys.len(), 1);
+}
+
+#[test]
+fn a_name_among_the_waiters_of_another_is_rejected() {
+    assert!(check_name("b/waiters").is_err() && check_name("b/waiters/x").is_err());
+    assert!(check_name("waiters").is_ok() && check_name("b/waiters2").is_ok());
+}

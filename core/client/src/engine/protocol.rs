@@ -1,0 +1,117 @@
+//! The form that barriers and run once share: a sequence of transactions and of waits for one key to change.
+//!
+//! Every transaction is idempotent, so that it can be repeated when its response is lost. A wait may end without a
+//! change, as it does after a compaction, so a protocol always reads again after one.
+
+use quorate_types::Error;
+
+use crate::kv::{KeyValue, OpResult, RangeResult, Txn, TxnResult};
+
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) enum Step<T> {
+    /// Send this, and pass the result to [`Protocol::next`].
+    Send(Txn),
+    /// Wait for a put or deletion of `key` at `revision` or later, then go on with [`Protocol::read`].
+    Watch {
+        key: Vec<u8>,
+        revision: i64,
+    },
+    End(T),
+}
+
+pub(crate) trait Protocol {
+    type Outcome;
+
+    /// The transaction to send first, and after each wait.
+    fn read(&mut self) -> Txn;
+
+    /// The step after a transaction.
+    fn next(&mut self, result: &TxnResult) -> Result<Step<Self::Outcome>, Error>;
+}
+
+impl<T> Step<T> {
+    /// Waits for the first change of `key` after the transaction.
+    pub(crate) fn watch(key: impl Into<Vec<u8>>, after: &TxnResult) -> Self {
+        Self::Watch {
+            key: key.into(),
+            revision: after.revision + 1,
+        }
+    }
+}
+
+/// The result of a transaction's operation, if that is a read.
+pub(crate) fn range(result: &TxnResult, index: usize) -> Option<&RangeResult> {
+    match result.responses.get(index)? {
+        OpResult::Range(range) => Some(range),
+        _ => None,
+    }
+}
+
+/// The first key that a transaction's operation has read.
+pub(crate) fn first(result: &TxnResult, index: usize) -> Option<&KeyValue> {
+    range(result, index)?.kvs.first()
+}
+
+/// A number in a key's JSON object. Other fields are ignored, so that a later release can add some.
+pub(crate) fn field(kv: &KeyValue, name: &str) -> Option<i64> {
+    let object: serde_json::Value = serde_json::from_slice(&kv.value).ok()?;
+    object.get(name)?.as_i64()
+}
+
+/// A JSON object with one number, for [`field`].
+pub(crate) fn object(name: &str, number: i64) -> String {
+    serde_json::json!({ name: number }).to_string()
+}
+
+/// Runs a protocol against the model, one request at a time.
+#[cfg(test)]
+pub(crate) struct Simulated<P: Protocol> {
+    protocol: P,
+    step: Step<P::Outcome>,
+}
+
+#[cfg(test)]
+impl<P: Protocol<Outcome: Clone>> Simulated<P> {
+    pub(crate) fn new(mut protocol: P) -> Self {
+        let step = Step::Send(protocol.read());
+        Self { protocol, step }
+    }
+
+    /// Takes one step, if it can. A disturbed step loses its response, or ends its wait early.
+    pub(crate) fn advance(
+        &mut self,
+        store: &mut super::model_store::ModelStore,
+        is_disturbed: bool,
+    ) -> Result<Option<P::Outcome>, Error> {
+        match &self.step {
+            Step::Send(txn) => {
+                let no_lease = || Error::new(quorate_types::ErrorCode::NotFound, "no such lease");
+                let result = store.txn(txn.clone()).ok_or_else(no_lease)?;
+                if !is_disturbed {
+                    self.step = self.protocol.next(&result)?;
+                }
+            }
+            Step::Watch { key, revision } => {
+                if is_disturbed || store.has_changed(key, *revision) {
+                    self.step = Step::Send(self.protocol.read());
+                }
+            }
+            Step::End(outcome) => return Ok(Some(outcome.clone())),
+        }
+        Ok(None)
+    }
+
+    /// Advances to the end, or to a wait that nothing has ended.
+    pub(crate) fn settle(
+        &mut self,
+        store: &mut super::model_store::ModelStore,
+    ) -> Result<Option<P::Outcome>, Error> {
+        for _ in 0..50 {
+            if let Some(outcome) = self.advance(store, false)? {
+                return Ok(Some(outcome));
+            }
+        }
+        assert!(matches!(self.step, Step::Watch { .. }), "a busy loop");
+        Ok(None)
+    }
+}

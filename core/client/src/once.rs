@@ -1,0 +1,209 @@
+//! Run once: of all replicas that fire for the same scheduled time, one runs the job.
+//!
+//! ```no_run
+//! # async fn example(client: quorate::Client, midnight: std::time::SystemTime) -> Result<(), quorate::Error> {
+//! if let Some(run) = client.once("reports/daily", midnight).acquire().await? {
+//!     run.put("reports/latest", "...").await?;
+//!     run.done().await?;
+//! }
+//! # Ok(())
+//! # }
+//! ```
+//!
+//! The other replicas wait, and one of them takes over if the run ends without being done. A job can therefore start
+//! more than once for the same time, but only one run is ever recorded as done, and none starts after that.
+
+use std::fmt;
+use std::ops::Deref;
+use std::time::{Duration, SystemTime};
+
+use quorate_types::{Error, ErrorCode};
+
+use crate::Client;
+use crate::driver::protocol::{self, Mode};
+use crate::engine::once::{Acquisition, Occurrence, is_completed};
+use crate::holding::Holding;
+use crate::lock::{DEFAULT_TTL, LockGuard};
+use crate::waiting::{Wait, patient_txn, within};
+
+/// How many of a job's latest completed times are remembered.
+pub const KEPT_RUNS: u32 = 1000;
+
+const KIND: &str = "job";
+
+/// One scheduled time of a job; see [`Client::once`].
+#[derive(Clone)]
+#[must_use = "nothing happens until acquire() or run()"]
+pub struct Once {
+    client: Client,
+    wait: Wait,
+    scheduled: SystemTime,
+}
+
+impl Client {
+    /// The run of the job `name` for a scheduled time. All replicas must pass the same time, to the millisecond. It
+    /// only identifies the run, and is not compared with any clock.
+    pub fn once(&self, name: impl Into<String>, scheduled: SystemTime) -> Once {
+        Once {
+            client: self.clone(),
+            wait: Wait {
+                kind: KIND,
+                name: name.into(),
+                ttl: DEFAULT_TTL,
+                timeout: None,
+            },
+            scheduled,
+        }
+    }
+
+    /// Short for `once(name, scheduled).run(job)`.
+    ///
+    /// # Errors
+    /// As [`Once::run`].
+    pub async fn run_once<E: From<Error>>(
+        &self,
+        name: impl Into<String>,
+        scheduled: SystemTime,
+        job: impl AsyncFnOnce(&LockGuard) -> Result<(), E>,
+    ) -> Result<bool, E> {
+        self.once(name, scheduled).run(job).await
+    }
+}
+
+impl Once {
+    /// How long after this program's death another replica takes over. Default: 10 s; rounded up to whole seconds.
+    pub fn ttl(mut self, ttl: Duration) -> Self {
+        self.wait.ttl = ttl;
+        self
+    }
+
+    /// How long to wait while another replica runs the job. Default: as long as it takes. Zero tries once.
+    pub fn timeout(mut self, timeout: Duration) -> Self {
+        self.wait.timeout = Some(timeout);
+        self
+    }
+
+    /// Returns the run, or `None` if this time is done. Waits while another replica has the run. Once it has reached a
+    /// server, the call outlasts any outage.
+    ///
+    /// # Errors
+    /// [`ErrorCode::Timeout`] after [`Once::timeout`]; `OutOfRange` if the time is older than the [`KEPT_RUNS`] that are
+    /// remembered; `InvalidArgument` for an invalid name, or a time outside the years 1970 to 9999; `Unavailable` or
+    /// `Timeout` if it reaches no server within the request timeout.
+    pub async fn acquire(&self) -> Result<Option<Run>, Error> {
+        let (inner, name) = (&self.client.inner, &self.wait.name);
+        let occurrence = Occurrence::new(name, self.scheduled)?;
+        let mode = Mode::Continue.within(self.wait.timeout);
+        let attempt = |lease| {
+            let acquisition = Acquisition::new(occurrence.clone(), lease, KEPT_RUNS);
+            async move {
+                let outcome = protocol::run(inner, acquisition, mode).await?;
+                let busy = || format!("{KIND} {name:?} is being run by another replica");
+                let outcome = outcome.ok_or_else(|| Error::new(ErrorCode::Timeout, busy()))?;
+                Ok(Some(outcome))
+            }
+        };
+        let (lease, token) = self.wait.with_lease(inner, attempt).await?;
+        Ok(token.map(|token| {
+            let key = occurrence.running().into();
+            let guard = LockGuard::new(Holding::new(inner, KIND, name, lease, key, token))
+                .on_finish(move |holding, timeout| complete(holding, occurrence, timeout));
+            Run { guard }
+        }))
+    }
+
+    /// Runs `job` unless this time is done, and returns whether it did. The job is not cancelled if the run is lost:
+    /// it can await [`LockGuard::lost`].
+    ///
+    /// # Errors
+    /// The job's, after which another replica takes over; otherwise as [`Once::acquire`] and [`Run::done`].
+    pub async fn run<E: From<Error>>(
+        &self,
+        job: impl AsyncFnOnce(&LockGuard) -> Result<(), E>,
+    ) -> Result<bool, E> {
+        let Some(run) = self.acquire().await? else {
+            return Ok(false);
+        };
+        if let Err(error) = job(&run.guard).await {
+            // If this fails, the run ends with its lease. The job's error is the one to report.
+            let _ = run.release().await;
+            return Err(error);
+        }
+        run.done().await?;
+        Ok(true)
+    }
+}
+
+impl fmt::Debug for Once {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let mut tuple = f.debug_tuple("Once");
+        tuple.field(&self.wait).field(&self.scheduled).finish()
+    }
+}
+
+/// The right to run a job for one scheduled time. Dropping it lets another replica take over.
+#[derive(Debug)]
+#[must_use = "a dropped run is taken over by another replica"]
+pub struct Run {
+    guard: LockGuard,
+}
+
+impl Run {
+    /// Records that this time is done. In an outage it retries for as long as the run's lease lasts.
+    ///
+    /// # Errors
+    /// [`ErrorCode::LockLost`] if the run was lost before it was recorded; `Unavailable` or `Timeout` if no server
+    /// responds, and it is unknown whether it was recorded.
+    pub async fn done(self) -> Result<(), Error> {
+        self.guard.finish(None).await
+    }
+
+    /// Ends the run without recording it, so that another replica takes over.
+    ///
+    /// # Errors
+    /// As [`LockGuard::unlock`].
+    pub async fn release(self) -> Result<(), Error> {
+        self.guard.unlock().await
+    }
+
+    /// For the bindings: `finish` records the run as done.
+    #[doc(hidden)]
+    pub fn into_guard(self) -> LockGuard {
+        self.guard
+    }
+}
+
+impl Deref for Run {
+    type Target = LockGuard;
+
+    fn deref(&self) -> &LockGuard {
+        &self.guard
+    }
+}
+
+async fn complete(
+    holding: Holding,
+    occurrence: Occurrence,
+    timeout: Option<Duration>,
+) -> Result<(), Error> {
+    let (inner, token, lost) = (
+        holding.inner().clone(),
+        holding.token(),
+        holding.lost_error(),
+    );
+    let lease = holding.into_lease();
+    let txn = occurrence.complete(token).into_wire()?;
+    let retries = timeout != Some(Duration::ZERO);
+    let recording = async {
+        tokio::select! {
+            biased;
+            () = lease.lost() => {}
+            result = patient_txn(&inner, &txn, retries) => return result,
+        }
+        // The server decides: the lease may still exist there, or an earlier attempt may have been applied.
+        patient_txn(&inner, &txn, false).await
+    };
+    let failure = "the completion of the run was not confirmed";
+    let result = within(&inner, timeout, failure, Box::pin(recording)).await?;
+    is_completed(&result, token).then_some(()).ok_or(lost)
+}
