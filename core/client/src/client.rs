@@ -28,6 +28,7 @@ use crate::driver::watches::WatchHub;
 use crate::engine::promotion::Site;
 use crate::error::Operation;
 use crate::metrics::{Counters, Metrics};
+use crate::queue::Markers;
 
 /// A connection to a Quorate or etcd cluster: cheap to clone, safe to share between tasks.
 ///
@@ -48,6 +49,7 @@ pub(crate) struct Inner {
     pub(crate) counters: Arc<Counters>,
     pub(crate) leases: LeaseKeeper,
     pub(crate) watches: WatchHub,
+    pub(crate) markers: Markers,
     /// Seeded so that a forked process, which starts with a copy of everything, draws otherwise.
     rng: Mutex<fastrand::Rng>,
     next_lease_id: AtomicI64,
@@ -112,6 +114,7 @@ impl Client {
                 counters,
                 leases,
                 watches,
+                markers: Markers::default(),
                 next_lease_id: AtomicI64::new(rng.i64(1..1 << 62)),
                 rng: Mutex::new(rng),
                 closing,

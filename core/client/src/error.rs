@@ -201,7 +201,7 @@ impl Failure {
     /// The error of a call that ends with this failure.
     pub(crate) fn into_error(self, operation: Operation<'_>, server: &str, writes: bool) -> Error {
         let outcome = if writes && self.reach == Reach::Unknown {
-            "; the outcome is unknown: it may have taken effect"
+            UNKNOWN_OUTCOME
         } else {
             ""
         };
@@ -210,6 +210,13 @@ impl Failure {
             format!("{operation} at {server}: {}{outcome}", self.cause),
         )
     }
+}
+
+/// Follows the cause in the error of a write that may have reached a server.
+pub(crate) const UNKNOWN_OUTCOME: &str = "; the outcome is unknown: it may have taken effect";
+
+pub(crate) fn has_unknown_outcome(error: &Error) -> bool {
+    error.message().contains(UNKNOWN_OUTCOME)
 }
 
 /// The error of a status that rejects the client's certificate or credentials, or denies a permission.

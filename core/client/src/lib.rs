@@ -22,6 +22,7 @@
 //! - `adapters`: all of this inside tower, tonic and reqwest, each a cargo feature;
 //! - [`lock`] and [`election`]: locks, semaphores and leaders, with fencing tokens;
 //! - [`barrier`] and [`once`]: starting together, and one run for each scheduled time;
+//! - [`queue`]: work queues with acknowledgements;
 //! - `engine`: servers, leases, watches, tickets in a queue: state machines that take events and
 //!   the time and answer with commands. No I/O, no clock, no tokio, so every failure is a unit test;
 //! - `driver`: carries out the commands with tokio and tonic.
@@ -51,6 +52,7 @@ pub mod lease;
 pub mod lock;
 mod metrics;
 pub mod once;
+pub mod queue;
 mod registration;
 mod security;
 mod status;

@@ -6,4 +6,5 @@ mod barriers;
 mod elections;
 mod keys;
 mod locks;
+mod queues;
 mod server;

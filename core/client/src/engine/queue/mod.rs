@@ -1,0 +1,24 @@
+//! Work queues: their keys, the transactions that move an item, and a consumer's state machine.
+//!
+//! ```text
+//!  put            claim              ack
+//! ────► new ────────────► claimed ─────────► deleted
+//!                          ▲   │ release, or the owner's lease ends
+//!                    claim │   ├──────────┐ after the last delivery
+//!                          │   ▼          ▼
+//!                        returned ◄──── dead
+//!                                 requeue
+//! ```
+//! An item is in exactly one key at every revision, and each arrow is one transaction.
+
+pub(crate) mod consumer;
+pub(crate) mod item;
+pub(crate) mod keys;
+pub(crate) mod marker;
+pub(crate) mod settings;
+mod snapshot;
+
+pub(crate) use snapshot::{Counts, ranges};
+
+#[cfg(test)]
+mod tests;

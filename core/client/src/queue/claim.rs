@@ -1,0 +1,193 @@
+//! A claimed item, and the two ways to end its claim.
+
+use std::fmt;
+use std::ops::Deref;
+use std::time::Duration;
+
+use bytes::Bytes;
+use quorate_types::{Error, ErrorCode};
+
+use super::Queue;
+use super::write_once::RESOLUTION_TIMEOUT;
+use crate::driver::call::closed;
+use crate::engine::backoff::Backoff;
+use crate::engine::queue::item::Record;
+use crate::engine::queue::keys::OWNERS;
+use crate::engine::queue::marker::Written;
+use crate::engine::queue::settings::Settings;
+use crate::error::{Operation, has_unknown_outcome};
+use crate::holding::Holding;
+use crate::kv::Txn;
+use crate::lease::Lease;
+use crate::lock::LockGuard;
+use crate::waiting::{pause, within};
+
+/// An item of a queue.
+#[derive(Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Item {
+    /// The value that was put.
+    pub value: Bytes,
+    /// The name that it was put with.
+    pub name: Option<String>,
+    /// Its priority; 0 in a FIFO queue.
+    pub priority: u16,
+    /// How often it has been claimed: 1 in its first claim.
+    pub deliveries: u32,
+}
+
+impl From<Record> for Item {
+    fn from(record: Record) -> Self {
+        Self {
+            name: record.id.name(),
+            priority: record.id.priority(),
+            deliveries: record.deliveries,
+            value: record.value,
+        }
+    }
+}
+
+/// The value is left out, since it may be a secret.
+impl fmt::Debug for Item {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Item")
+            .field("name", &self.name)
+            .field("priority", &self.priority)
+            .field("deliveries", &self.deliveries)
+            .finish_non_exhaustive()
+    }
+}
+
+/// An item that no other consumer gets while this is held. As a [`LockGuard`], it has a fencing token,
+/// reports its loss and offers fenced writes. Dropping it releases the item in the background.
+#[derive(Debug)]
+#[must_use = "a dropped claim returns its item to the queue"]
+pub struct Claim {
+    guard: LockGuard,
+    item: Item,
+}
+
+impl Claim {
+    pub(super) fn new(
+        queue: &Queue,
+        settings: Settings,
+        lease: Lease,
+        record: Record,
+        token: i64,
+    ) -> Self {
+        let key = record.key(&queue.keys, OWNERS);
+        let inner = &queue.client.inner;
+        let holding = Holding::new(inner, "claim in queue", &queue.name, lease, key, token);
+        let (acking, ack) = (queue.clone(), record.ack(&queue.keys, token));
+        let (releasing, released) = (queue.clone(), record.clone());
+        let guard = LockGuard::new(holding)
+            .on_finish(move |holding, timeout| async move {
+                let timeout = timeout.unwrap_or(RESOLUTION_TIMEOUT);
+                acking.end_claim(holding, ack, "ack", timeout).await
+            })
+            .on_unlock(move |holding| async move {
+                let timeout = releasing.client.inner.options.request_timeout;
+                let txn = released.release(&releasing.keys, &settings, token);
+                releasing.end_claim(holding, txn, "release", timeout).await
+            });
+        Self {
+            guard,
+            item: record.into(),
+        }
+    }
+
+    /// The item's value.
+    #[must_use]
+    pub fn value(&self) -> &[u8] {
+        &self.item.value
+    }
+
+    /// The item's name.
+    #[must_use]
+    pub fn name(&self) -> Option<&str> {
+        self.item.name.as_deref()
+    }
+
+    /// The item's priority; 0 in a FIFO queue.
+    #[must_use]
+    pub fn priority(&self) -> u16 {
+        self.item.priority
+    }
+
+    /// How often the item has been claimed, including this time.
+    #[must_use]
+    pub fn deliveries(&self) -> u32 {
+        self.item.deliveries
+    }
+
+    /// Deletes the item. Of all claims of an item, at most one succeeds in this.
+    ///
+    /// # Errors
+    /// [`ErrorCode::LockLost`] if the claim was lost: this call has not deleted the item.
+    /// [`ErrorCode::Timeout`] or [`ErrorCode::Unavailable`] if no server has confirmed it for 30 s:
+    /// the item is then either deleted or delivered again.
+    pub async fn ack(self) -> Result<(), Error> {
+        self.guard.finish(None).await
+    }
+
+    /// Returns the item to the front of the queue, or sets it aside if this was its last delivery.
+    ///
+    /// # Errors
+    /// [`ErrorCode::LockLost`] if the claim was lost; [`ErrorCode::Timeout`] if no server responds.
+    /// The item returns in either case, by the claim's TTL at the latest.
+    pub async fn release(self) -> Result<(), Error> {
+        self.guard.unlock().await
+    }
+
+    /// For bindings: the guard's `finish` acknowledges, and its `unlock` releases.
+    #[doc(hidden)]
+    pub fn into_parts(self) -> (LockGuard, Item) {
+        (self.guard, self.item)
+    }
+}
+
+impl Deref for Claim {
+    type Target = LockGuard;
+
+    fn deref(&self) -> &LockGuard {
+        &self.guard
+    }
+}
+
+impl Queue {
+    /// Runs `txn`, which deletes the claim's key. After any failure the lease is revoked, which releases the item.
+    async fn end_claim(
+        &self,
+        holding: Holding,
+        txn: Txn,
+        action: &'static str,
+        timeout: Duration,
+    ) -> Result<(), Error> {
+        let inner = &self.client.inner;
+        holding.stop_watching();
+        let attempts = async {
+            let mut backoff = Backoff::default();
+            loop {
+                if inner.closing.is_cancelled() {
+                    return Err(closed(Operation::on(action, self.name.as_bytes())));
+                }
+                if holding.is_lost() {
+                    return Ok(Written::Rejected);
+                }
+                match self.write_once(txn.clone(), None).await {
+                    Err(error)
+                        if matches!(error.code(), ErrorCode::Unavailable | ErrorCode::Timeout)
+                            && !has_unknown_outcome(&error) => {}
+                    result => return result,
+                }
+                pause(inner, &mut backoff).await;
+            }
+        };
+        let failure = format!("queue \"{}\": the {action} was not confirmed", self.name);
+        if within(inner, Some(timeout), &failure, Box::pin(attempts)).await? != Written::Applied {
+            return Err(holding.lost_error());
+        }
+        self.idle_leases.keep(inner, holding.into_lease());
+        Ok(())
+    }
+}

@@ -1,0 +1,162 @@
+//! Waiting for an item: executes a consumer's steps, and cleans up after a timeout or a cancellation.
+
+use std::time::Duration;
+
+use quorate_types::{Error, ErrorCode};
+use tokio::task::JoinHandle;
+
+use super::{Claim, Queue};
+use crate::driver::call::closed;
+use crate::engine::backoff::Backoff;
+use crate::engine::queue::consumer::{Consumer, Step, token_of};
+use crate::engine::queue::item::Record;
+use crate::error::Operation;
+use crate::lease::{Lease, grant};
+use crate::waiting::{WITHDRAWAL, deletion, event, pause, retry_if, withdraw, within};
+
+/// One call of [`Queue::claim`]. Dropping it removes its keys in the background.
+struct Claiming<'a> {
+    queue: &'a Queue,
+    waits: bool,
+    attempt: Option<(Lease, Consumer)>,
+}
+
+impl Queue {
+    /// Claims the next item. Waits for one, and for the queue to open, up to `timeout`: `None` is no limit,
+    /// and zero does not wait. Waiting consumers are served in their order of arrival.
+    ///
+    /// Once it has reached a server, the call outlasts any outage. Dropping the future loses no item.
+    ///
+    /// # Errors
+    /// [`ErrorCode::Timeout`] if no item was available in time; [`ErrorCode::Conflict`] for other settings
+    /// than the stored ones; `Unavailable` or `Timeout` if it reaches no server within the request timeout.
+    pub async fn claim(&self, timeout: Option<Duration>) -> Result<Claim, Error> {
+        let mut claiming = Box::new(Claiming {
+            queue: self,
+            waits: timeout != Some(Duration::ZERO),
+            attempt: None,
+        });
+        let failure = format!("queue \"{}\": no item was available", self.name);
+        let attempts = Box::pin(claiming.attempts());
+        let result = within(&self.client.inner, timeout, &failure, attempts).await;
+        if let Some(undoing) = claiming.undo() {
+            let _ = tokio::time::timeout(WITHDRAWAL, undoing).await;
+        }
+        withdraw(claiming.attempt.take().map(|(lease, _)| lease)).await;
+        result?.ok_or_else(|| Error::new(ErrorCode::Timeout, failure))
+    }
+
+    /// Returns the claimed item and the token, or `None` if there is no item and the consumer does not wait.
+    async fn consume(
+        &self,
+        consumer: &mut Consumer,
+        waits: bool,
+    ) -> Result<Option<(Record, i64)>, Error> {
+        let inner = &self.client.inner;
+        let mut step = consumer.read();
+        loop {
+            step = match step {
+                Step::Run(txn) => consumer.responded(&self.run(txn, waits).await?),
+                Step::Reconfigure => {
+                    let store = || self.store_settings(&self.stated);
+                    consumer.reconfigure(retry_if(waits, true, inner, store).await?)
+                }
+                Step::Recover => {
+                    retry_if(waits, true, inner, || self.recover(consumer.settings())).await?;
+                    consumer.read()
+                }
+                Step::AwaitItem(revision) => {
+                    let [items, state] = self.keys.sources().map(|(start, end)| {
+                        event(inner, start, end, revision, |e| self.keys.may_supply(e))
+                    });
+                    tokio::select! {
+                        result = items => result?,
+                        result = state => result?,
+                    }
+                    consumer.read()
+                }
+                Step::AwaitWaiter(key, revision, timer) => {
+                    let deleted = deletion(inner, key.into(), revision);
+                    match tokio::time::timeout(timer, deleted).await {
+                        Ok(result) => result.map(|()| consumer.read())?,
+                        Err(_) => consumer.timer_fired(),
+                    }
+                }
+                Step::Claimed(record, token) => return Ok(Some((record, token))),
+                Step::Empty => return Ok(None),
+            };
+        }
+    }
+}
+
+impl Claiming<'_> {
+    /// Starts again with a new lease whenever one is lost.
+    async fn attempts(&mut self) -> Result<Option<Claim>, Error> {
+        let (queue, waits) = (self.queue, self.waits);
+        let inner = &queue.client.inner;
+        let settings = queue.cached_settings().await?;
+        let mut backoff = Backoff::default();
+        let mut retries = false;
+        loop {
+            let lease = match queue.idle_leases.take() {
+                Some(lease) => lease,
+                None => retry_if(retries, true, inner, || grant(inner, queue.ttl)).await?,
+            };
+            retries = waits;
+            let (keys, rng) = (queue.keys.clone(), inner.fork_rng());
+            let consumer = Consumer::new(keys, settings.clone(), lease.id(), waits, rng);
+            let (lease, consumer) = self.attempt.insert((lease, consumer));
+            let outcome = tokio::select! {
+                biased;
+                () = lease.lost() => None,
+                result = queue.consume(consumer, waits) => match result {
+                    // The lease ended before a key could be attached to it.
+                    Err(error) if error.code() == ErrorCode::NotFound => None,
+                    result => Some(result?),
+                },
+            };
+            let attempt = self.attempt.take().filter(|(lease, _)| !lease.is_lost());
+            match attempt.zip(outcome) {
+                Some(((lease, consumer), Some((record, token)))) => {
+                    let settings = consumer.settings().clone();
+                    return Ok(Some(Claim::new(queue, settings, lease, record, token)));
+                }
+                Some(((lease, consumer), None)) => {
+                    if consumer.has_joined() {
+                        withdraw(Some(lease)).await;
+                    } else {
+                        queue.idle_leases.keep(inner, lease);
+                    }
+                    return Ok(None);
+                }
+                None if inner.closing.is_cancelled() => {
+                    return Err(closed(Operation::on("claim", queue.name.as_bytes())));
+                }
+                None => pause(inner, &mut backoff).await,
+            }
+        }
+    }
+
+    /// Takes back a claim that is in flight, so that it does not count as a delivery. If that
+    /// fails, the lease's revocation still releases the item.
+    fn undo(&mut self) -> Option<JoinHandle<Result<(), Error>>> {
+        let (record, claim) = self.attempt.as_mut()?.1.take_claim_in_flight()?;
+        let (lease, _) = self.attempt.take()?;
+        let queue = self.queue.clone();
+        let undo = async move {
+            // Repeating the claim settles its outcome, so that the first request cannot follow the undo.
+            if let Some(token) = token_of(&queue.run(claim, false).await?, lease.id()) {
+                queue.run(record.undo(&queue.keys, token), false).await?;
+            }
+            lease.revoke().await
+        };
+        let inner = &self.queue.client.inner;
+        Some(inner.tasks.spawn_on(undo, &inner.runtime))
+    }
+}
+
+impl Drop for Claiming<'_> {
+    fn drop(&mut self) {
+        self.undo();
+    }
+}

@@ -1,0 +1,224 @@
+//! Inspecting and controlling a queue: its status, its condition, its dead letters, and recovery from dead consumers.
+
+use quorate_types::{Error, ErrorCode};
+
+use super::{Item, Queue};
+use crate::engine::layout::check_name;
+use crate::engine::queue::item::{self, Record};
+use crate::engine::queue::keys::{DEAD, NAMES, OPEN, RETURNED, SETTINGS, Span, WAITERS};
+use crate::engine::queue::marker::Written;
+use crate::engine::queue::settings::Settings;
+use crate::engine::queue::{Counts, ranges};
+use crate::kv::{KeyValue, Op, OpResult, RangeOptions, Txn, prefix_end};
+
+/// The most dead letters that one call lists.
+pub const MAX_DEAD_LETTERS: usize = 1000;
+const KEYS_PER_PAGE: u32 = 10_000;
+/// Bounds a response at 16 MiB.
+const VALUES_PER_PAGE: u32 = 16;
+/// Below etcd's limit of 128 operations.
+const DELETES_PER_TXN: usize = 100;
+
+/// A queue's state at one revision.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct QueueStatus {
+    /// Items that wait for a consumer.
+    pub ready: u64,
+    /// Items that a consumer holds.
+    pub claimed: u64,
+    /// Items that were set aside after their last delivery.
+    pub dead: u64,
+    /// Consumers that wait for an item.
+    pub waiting: u64,
+    /// False while a conditional queue has not met a condition.
+    pub open: bool,
+}
+
+/// A paged read of a range.
+struct Pages<F> {
+    rest: Option<Span>,
+    /// Sets the page size and other options.
+    options: F,
+}
+
+impl<F: Fn(RangeOptions) -> RangeOptions> Pages<F> {
+    fn new(span: Span, options: F) -> Self {
+        let rest = Some(span);
+        Self { rest, options }
+    }
+
+    async fn next(&mut self, queue: &Queue) -> Result<Option<Vec<KeyValue>>, Error> {
+        let Some((start, end)) = self.rest.take() else {
+            return Ok(None);
+        };
+        let options = (self.options)(RangeOptions::between(start, end.clone()));
+        let page = queue.client.range(options).await?;
+        let last = page.kvs.last().filter(|_| page.more);
+        self.rest = last.map(|last| ([&last.key[..], b"\0"].concat(), end));
+        Ok(Some(page.kvs))
+    }
+}
+
+impl Queue {
+    /// Opens a conditional queue, whatever its conditions. It stays open until [`Queue::reset`].
+    ///
+    /// # Errors
+    /// [`ErrorCode::Conflict`] for other settings than the stored ones; `Unavailable`, `Timeout`.
+    pub async fn release(&self) -> Result<(), Error> {
+        self.store_settings(&self.stated).await?;
+        let open = Txn::new().then([item::open(&self.keys)]);
+        self.run(open, false).await.map(drop)
+    }
+
+    /// Removes the stored settings, and the record that the queue has opened. Items stay.
+    /// Handles that are still in use store their settings again.
+    ///
+    /// # Errors
+    /// [`ErrorCode::InvalidArgument`] for an invalid name; `Unavailable`, `Timeout`.
+    pub async fn reset(&self) -> Result<(), Error> {
+        check_name("queue", &self.name)?;
+        let deletes = [SETTINGS, OPEN].map(|key| Op::delete(self.keys.state(key)));
+        self.client.txn(Txn::new().then(deletes)).await.map(drop)
+    }
+
+    /// Counts items and waiting consumers. It reads the keys of all ready items.
+    ///
+    /// # Errors
+    /// As [`Queue::release`].
+    pub async fn status(&self) -> Result<QueueStatus, Error> {
+        let settings = self.recovered_settings().await?;
+        let count = |directory| Op::range(self.keys.directory(directory).count_only());
+        let txn = Txn::new()
+            .then([RETURNED, DEAD, WAITERS].map(count))
+            .then(Counts::read(&self.keys, &settings));
+        let result = self.run(txn, false).await?;
+        let [returned, dead, waiters] = ranges(&result);
+        let counts = Counts::new(&settings, &result, 3);
+        let mut ready = returned.count + counts.orphans;
+        let mut pages = Pages::new(self.keys.items(), |range: RangeOptions| {
+            let range = range.keys_only().limit(KEYS_PER_PAGE);
+            range.revision(result.revision)
+        });
+        while let Some(page) = pages.next(self).await? {
+            ready += page.iter().filter_map(|kv| self.keys.id_of_new(kv)).count() as u64;
+        }
+        Ok(QueueStatus {
+            ready,
+            claimed: counts.owned,
+            dead: dead.count,
+            waiting: waiters.count,
+            open: counts.is_open(&settings, ready),
+        })
+    }
+
+    /// The first `limit` items that were set aside, in the queue's order.
+    ///
+    /// # Errors
+    /// [`ErrorCode::InvalidArgument`] unless `limit` is from 1 to 1000; otherwise as [`Queue::release`].
+    pub async fn dead_letters(&self, limit: usize) -> Result<Vec<Item>, Error> {
+        if !(1..=MAX_DEAD_LETTERS).contains(&limit) {
+            let cause = format!("the limit must be from 1 to {MAX_DEAD_LETTERS}, not {limit}");
+            return Err(self.error(ErrorCode::InvalidArgument, cause));
+        }
+        self.recovered_settings().await?;
+        let mut pages = self.dead_pages();
+        let mut items = Vec::new();
+        while items.len() < limit
+            && let Some(page) = pages.next(self).await?
+        {
+            let decode = |kv: &KeyValue| Record::decode(self.keys.id_in(DEAD, &kv.key), &kv.value);
+            items.extend(page.iter().map(decode).map(Item::from));
+        }
+        items.truncate(limit);
+        Ok(items)
+    }
+
+    /// Returns all dead letters to the front of the queue, with no deliveries counted. Returns their number.
+    ///
+    /// # Errors
+    /// As [`Queue::release`]. Items move one at a time, so call it again after an error.
+    pub async fn requeue_dead_letters(&self) -> Result<u64, Error> {
+        self.recovered_settings().await?;
+        let mut pages = self.dead_pages();
+        let mut requeued = 0;
+        while let Some(page) = pages.next(self).await? {
+            for dead in &page {
+                let txn = item::requeue(&self.keys, dead);
+                requeued += u64::from(self.write_once(txn, None).await? == Written::Applied);
+            }
+        }
+        Ok(requeued)
+    }
+
+    /// Deletes the ready items and the dead letters, and returns their number. Claimed items stay.
+    ///
+    /// # Errors
+    /// As [`Queue::release`]. Items are deleted in batches, so call it again after an error.
+    pub async fn purge(&self) -> Result<u64, Error> {
+        let mut purged = self.purge_dead_letters().await?;
+        let prefixes = [RETURNED, NAMES].map(|part| Op::delete_prefix(self.keys.state(part)));
+        let start = self.client.txn(Txn::new().then(prefixes)).await?;
+        purged += start.responses.first().map_or(0, deleted);
+        let mut pages = Pages::new(self.keys.items(), |range: RangeOptions| {
+            let range = range.keys_only().limit(KEYS_PER_PAGE);
+            range.max_create_revision(start.revision)
+        });
+        while let Some(mut page) = pages.next(self).await? {
+            page.retain(|kv| self.keys.id_of_new(kv).is_some());
+            for batch in page.chunks(DELETES_PER_TXN) {
+                let txn = Txn::new().then(batch.iter().map(|kv| Op::delete(kv.key.to_vec())));
+                let result = self.client.txn(txn).await?;
+                purged += result.responses.iter().map(deleted).sum::<u64>();
+            }
+        }
+        Ok(purged)
+    }
+
+    /// Deletes the dead letters, and returns their number.
+    ///
+    /// # Errors
+    /// As [`Queue::release`].
+    pub async fn purge_dead_letters(&self) -> Result<u64, Error> {
+        self.recovered_settings().await?;
+        self.client.delete_prefix(self.keys.state(DEAD)).await
+    }
+
+    /// Ends the deliveries whose consumer has died.
+    pub(super) async fn recover(&self, settings: &Settings) -> Result<(), Error> {
+        let listed = self.run(item::list_claims(&self.keys), false).await?;
+        for key in item::orphans(&self.keys, &listed) {
+            if let Some(claimed) = self.client.get(key).await? {
+                let txn = item::recover(&self.keys, settings, &claimed);
+                self.run(txn, false).await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Reads the settings without storing any, and recovers items if the user may write and the store has room.
+    async fn recovered_settings(&self) -> Result<Settings, Error> {
+        let (stored, merged) = self.read_settings(&self.stated).await?;
+        match self.recover(&stored).await.map_err(|e| (e.code(), e)) {
+            Ok(()) | Err((ErrorCode::PermissionDenied | ErrorCode::ResourceExhausted, _)) => {
+                Ok(merged)
+            }
+            Err((_, error)) => Err(error),
+        }
+    }
+
+    fn dead_pages(&self) -> Pages<impl Fn(RangeOptions) -> RangeOptions + use<>> {
+        let prefix = self.keys.state(DEAD);
+        let end = prefix_end(&prefix);
+        Pages::new((prefix, end), |range: RangeOptions| {
+            range.limit(VALUES_PER_PAGE)
+        })
+    }
+}
+
+fn deleted(result: &OpResult) -> u64 {
+    match result {
+        OpResult::Deleted(count) => *count,
+        _ => 0,
+    }
+}

@@ -1,0 +1,141 @@
+//! Runs a write exactly once, or not at all: after an unknown outcome it is repeated, guarded by a marker.
+//!
+//! Markers are attached to leases that are never renewed or revoked, so they outlive the claim and the client.
+
+use std::time::Duration;
+
+use antidote::Mutex;
+use quorate_proto::etcdserverpb::LeaseGrantRequest;
+use quorate_types::{Error, ErrorCode};
+
+use super::Queue;
+use crate::client::Inner;
+use crate::driver::call::Repeat;
+use crate::driver::leases::boot_time;
+use crate::engine::leases::BootTime;
+use crate::engine::queue::marker::{Marker, Written};
+use crate::error::{Operation, UNKNOWN_OUTCOME, has_unknown_outcome};
+use crate::kv::{Txn, txn_call};
+use crate::waiting::{patient_txn, within};
+
+/// How long a write with an unknown outcome is repeated.
+pub(super) const RESOLUTION_TIMEOUT: Duration = Duration::from_secs(30);
+/// How long a lease takes new markers.
+const LEASE_USE: Duration = Duration::from_secs(30);
+/// Leaves a marker 90 s, for the first attempt and the resolution.
+const SLOT_TTL_SECONDS: i64 = 120;
+/// Leaves an idempotency key an hour.
+const IDEMPOTENCY_TTL_SECONDS: i64 = 3660;
+/// With authentication, a server checks all keys of a lease on each put, so they must be few.
+const MAX_IDEMPOTENCY_KEYS_PER_LEASE: u32 = 256;
+
+/// A client's markers, for all its queues.
+#[derive(Default)]
+pub(crate) struct Markers {
+    free_slots: Mutex<Vec<i64>>,
+    slot_lease: Mutex<Option<MarkerLease>>,
+    idempotency_lease: Mutex<Option<MarkerLease>>,
+}
+
+struct MarkerLease {
+    id: i64,
+    usable_until: BootTime,
+    uses_left: u32,
+}
+
+/// A slot in use; dropping it frees it.
+struct Slot<'a>(&'a Markers, i64);
+
+impl<'a> Slot<'a> {
+    fn take(inner: &'a Inner) -> Self {
+        let free = inner.markers.free_slots.lock().pop();
+        Self(&inner.markers, free.unwrap_or_else(|| inner.new_lease_id()))
+    }
+}
+
+impl Drop for Slot<'_> {
+    fn drop(&mut self) {
+        self.0.free_slots.lock().push(self.1);
+    }
+}
+
+/// The id of the lease in `current`, or of a new one that replaces it.
+async fn marker_lease(
+    inner: &Inner,
+    current: &Mutex<Option<MarkerLease>>,
+    ttl: i64,
+    uses: u32,
+) -> Result<i64, Error> {
+    if let Some(lease) = &mut *current.lock()
+        && lease.uses_left > 0
+        && boot_time() < lease.usable_until
+    {
+        lease.uses_left -= 1;
+        return Ok(lease.id);
+    }
+    let usable_until = boot_time() + LEASE_USE;
+    // The server chooses the id. The lease of a repeated request has no keys, and expires.
+    let request = LeaseGrantRequest { ttl, id: 0 };
+    let operation = Operation::plain("grant lease");
+    let granted = inner.calls.send(operation, Repeat::Safe, &request).await?;
+    *current.lock() = Some(MarkerLease {
+        id: granted.id,
+        usable_until,
+        uses_left: uses - 1,
+    });
+    Ok(granted.id)
+}
+
+impl Queue {
+    /// After an error, the write has had no effect unless [`has_unknown_outcome`] says otherwise.
+    pub(super) async fn write_once(
+        &self,
+        txn: Txn,
+        idempotency_key: Option<&str>,
+    ) -> Result<Written, Error> {
+        let inner = &self.client.inner;
+        let slot = Slot::take(inner);
+        // Lease ids are unique, and increase within a client.
+        let tag = inner.new_lease_id();
+        let (marker, current, ttl, uses) = match idempotency_key {
+            None => (
+                Marker::in_slot(&self.keys, slot.1, tag),
+                &inner.markers.slot_lease,
+                SLOT_TTL_SECONDS,
+                u32::MAX,
+            ),
+            Some(key) => (
+                Marker::idempotent(&self.keys, key, tag),
+                &inner.markers.idempotency_lease,
+                IDEMPOTENCY_TTL_SECONDS,
+                MAX_IDEMPOTENCY_KEYS_PER_LEASE,
+            ),
+        };
+        let mut may_replace_lease = true;
+        loop {
+            let lease = marker_lease(inner, current, ttl, uses).await?;
+            let request = marker.mark(txn.clone(), lease).into_wire()?;
+            let result = match txn_call(&inner.calls, &request, Repeat::IfNotTaken).await {
+                Err(error) if error.code() == ErrorCode::NotFound && may_replace_lease => {
+                    // Somebody revoked the lease, or the cluster was restored.
+                    *current.lock() = None;
+                    may_replace_lease = false;
+                    continue;
+                }
+                Err(error) if has_unknown_outcome(&error) => {
+                    let repeated = patient_txn(inner, &request, true);
+                    let resolved = within(inner, Some(RESOLUTION_TIMEOUT), "no response", repeated);
+                    Box::pin(resolved).await.map_err(|cause| {
+                        let code = match cause.code() {
+                            ErrorCode::Closed => ErrorCode::Closed,
+                            _ => error.code(),
+                        };
+                        self.error(code, format_args!("{}{UNKNOWN_OUTCOME}", cause.message()))
+                    })?
+                }
+                result => result?,
+            };
+            return Ok(marker.outcome(&result));
+        }
+    }
+}

@@ -1,0 +1,322 @@
+//! Work queues on a real server: order, redelivery, conditions, cancellation, and lost responses.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use futures::future::join_all;
+use quorate::kv::RangeOptions;
+use quorate::queue::{Claim, ItemOptions, MAX_ITEM_BYTES, Queue};
+use quorate::watch::{EventKind, WatchOptions};
+use quorate::{Client, ErrorCode};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::Notify;
+
+use crate::server::{Etcd, soon};
+
+const AT_ONCE: Option<Duration> = Some(Duration::ZERO);
+
+async fn claim(queue: &Queue) -> Claim {
+    soon(queue.claim(None)).await.unwrap()
+}
+
+/// Acknowledges all available items, and returns their values.
+async fn drain(queue: &Queue) -> Vec<String> {
+    let mut values = Vec::new();
+    loop {
+        match queue.claim(AT_ONCE).await {
+            Ok(claim) => {
+                values.push(String::from_utf8(claim.value().to_vec()).unwrap());
+                claim.ack().await.unwrap();
+            }
+            Err(error) => {
+                assert_eq!(error.code(), ErrorCode::Timeout, "{error}");
+                return values;
+            }
+        }
+    }
+}
+
+/// Ready, claimed, dead and waiting.
+async fn counts(queue: &Queue) -> [u64; 4] {
+    let status = queue.status().await.unwrap();
+    [status.ready, status.claimed, status.dead, status.waiting]
+}
+
+async fn await_counts(queue: &Queue, expected: [u64; 4]) {
+    soon(async { while counts(queue).await != expected {} }).await;
+}
+
+/// Ends a claim's lease on the server, as its consumer's death does.
+async fn expire(etcd: &Etcd, client: &Client, claim: &Claim) {
+    let lease = client.get(claim.key()).await.unwrap().unwrap().lease;
+    let id = format!("{lease:x}");
+    etcd.run_etcdctl(&["lease", "revoke", &id]).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn queues_deliver_in_order_until_an_ack_or_the_last_delivery() {
+    let Some(etcd) = Etcd::start().await else {
+        return;
+    };
+    let client = etcd.client();
+    Box::pin(fifo_order(&client)).await;
+    Box::pin(priority_order(&client)).await;
+    Box::pin(redelivery(&etcd, &client)).await;
+    Box::pin(conditions(&client)).await;
+    Box::pin(settings_and_limits(&client)).await;
+    Box::pin(cancellation(&client)).await;
+    Box::pin(many_consumers(&etcd)).await;
+}
+
+async fn fifo_order(client: &Client) {
+    let queue = client.queue("jobs");
+    let _lock = client.lock("jobs").acquire().await.unwrap();
+    for other in ["jobs2", "jobs/urgent", "jobs/42"] {
+        client.queue(other).put("other").await.unwrap();
+    }
+    queue.put("a").await.unwrap();
+    // A Go producer whose clock is behind.
+    client.put("jobs/1000000000000000000", "b").await.unwrap();
+    queue.put("").await.unwrap();
+    assert_eq!(counts(&queue).await, [3, 0, 0, 0]);
+    assert_eq!(drain(&queue).await, ["a", "b", ""]);
+
+    let once = || queue.put_with("c", ItemOptions::new().idempotency_key("order 1"));
+    assert!(once().await.unwrap());
+    assert_eq!(drain(&queue).await, ["c"]);
+    assert!(!once().await.unwrap());
+    queue.put("d").await.unwrap();
+    assert_eq!(queue.purge().await.unwrap(), 1);
+    assert_eq!(drain(&client.queue("jobs/42")).await, ["other"]);
+}
+
+async fn priority_order(client: &Client) {
+    let queue = client.queue("ranked").priority();
+    let put = |value, priority| queue.put_with(value, ItemOptions::new().priority(priority));
+    put("last", u16::MAX).await.unwrap();
+    put("a", 2).await.unwrap();
+    let go = client.put("ranked/00002/0000000000000001", "b");
+    go.await.unwrap();
+    put("c", 2).await.unwrap();
+    let released = claim(&queue).await;
+    assert_eq!((released.value(), released.priority()), (&b"a"[..], 2));
+    put("first", 1).await.unwrap();
+    released.release().await.unwrap();
+    let order = drain(&client.queue("ranked")).await;
+    assert_eq!(order, ["first", "a", "b", "c", "last"]);
+}
+
+async fn redelivery(etcd: &Etcd, client: &Client) {
+    let queue = client.queue("flaky").max_deliveries(3);
+    let named = ItemOptions::new().name("a/b");
+    queue.put_with("x", named).await.unwrap();
+    let first = claim(&queue).await;
+    let (second, ()) = tokio::join!(claim(&queue), async {
+        await_counts(&queue, [0, 1, 0, 1]).await;
+        expire(etcd, client, &first).await;
+    });
+    assert_eq!((second.deliveries(), second.name()), (2, Some("a/b")));
+    assert!(second.token() > first.token());
+    soon(first.lost()).await;
+    assert_eq!(first.ack().await.unwrap_err().code(), ErrorCode::LockLost);
+    drop(second);
+    claim(&queue).await.release().await.unwrap();
+    assert_eq!(counts(&queue).await, [0, 0, 1, 0]);
+    let dead = queue.dead_letters(10).await.unwrap();
+    assert_eq!((&dead[0].value[..], dead[0].deliveries), (&b"x"[..], 3));
+    assert_eq!(queue.requeue_dead_letters().await.unwrap(), 1);
+
+    let closing = etcd.client();
+    let held = claim(&closing.queue("flaky")).await;
+    assert_eq!(held.deliveries(), 1);
+    closing.close().await;
+    assert_eq!(counts(&queue).await, [1, 0, 0, 0]);
+    assert_eq!(held.ack().await.unwrap_err().code(), ErrorCode::Closed);
+}
+
+async fn conditions(client: &Client) {
+    for name in ["size", "item", "release"] {
+        // The producer does not know of the condition, and comes first.
+        let producer = client.queue(name);
+        producer.put("a").await.unwrap();
+        let queue = match name {
+            "size" => client.queue(name).opens_at_size(2),
+            "item" => client.queue(name).opens_on_item("go"),
+            _ => client.queue(name).opens_on_release(),
+        };
+        let (first, ()) = tokio::join!(claim(&queue), async {
+            await_counts(&producer, [1, 0, 0, 1]).await;
+            assert!(!producer.status().await.unwrap().open);
+            let named = ItemOptions::new().name("go");
+            producer.put_with("b", named).await.unwrap();
+            if name == "release" {
+                assert!(!producer.status().await.unwrap().open);
+                producer.release().await.unwrap();
+            }
+        });
+        assert_eq!(first.value(), b"a");
+        assert_eq!(drain(&producer).await, ["b"]);
+        assert!(queue.status().await.unwrap().open);
+        queue.reset().await.unwrap();
+        queue.put("c").await.unwrap();
+        assert_eq!(drain(&queue).await, [""; 0]);
+    }
+}
+
+async fn settings_and_limits(client: &Client) {
+    let queue = || client.queue("set");
+    queue().max_deliveries(2).put("a").await.unwrap();
+    for other in [queue().max_deliveries(3), queue().priority()] {
+        let errors = [other.put("b").await.err(), other.claim(None).await.err()];
+        for error in errors {
+            assert_eq!(error.unwrap().code(), ErrorCode::Conflict);
+        }
+    }
+    let ranked = ItemOptions::new().priority(1);
+    for error in [
+        queue().put_with("b", ranked).await.err(),
+        queue().put(vec![0; MAX_ITEM_BYTES + 1]).await.err(),
+        queue().max_deliveries(0).put("b").await.err(),
+        queue().opens_at_size(0).put("b").await.err(),
+        queue().dead_letters(0).await.err(),
+        client.queue("").status().await.err(),
+    ] {
+        assert_eq!(error.unwrap().code(), ErrorCode::InvalidArgument);
+    }
+    queue().put(vec![b'x'; MAX_ITEM_BYTES]).await.unwrap();
+    assert_eq!(drain(&queue()).await[1].len(), MAX_ITEM_BYTES);
+}
+
+async fn cancellation(client: &Client) {
+    let queue = client.queue("cancel/q").max_deliveries(1);
+    let brief = Some(Duration::from_millis(50));
+    let error = queue.claim(brief).await.unwrap_err();
+    assert_eq!(error.code(), ErrorCode::Timeout);
+    await_counts(&queue, [0; 4]).await;
+
+    // Drops a claim at its first wake-up, then at its second, and so on.
+    queue.put("a").await.unwrap();
+    for polls in 1.. {
+        let mut claiming = Box::pin(queue.claim(None));
+        let mut left = polls;
+        let polled = std::future::poll_fn(|context| match claiming.as_mut().poll(context) {
+            std::task::Poll::Pending if left > 1 => {
+                left -= 1;
+                std::task::Poll::Pending
+            }
+            poll => std::task::Poll::Ready(poll),
+        });
+        if let std::task::Poll::Ready(claim) = soon(polled).await {
+            assert_eq!(claim.unwrap().deliveries(), 1);
+            assert!(polls > 3);
+            break;
+        }
+    }
+}
+
+async fn many_consumers(etcd: &Etcd) {
+    let (clients, total) = ([etcd.client(), etcd.client()], 160);
+    let queues = clients.each_ref().map(|client| client.queue("many"));
+    let consumers = (0..80).map(|n| {
+        let queue = &queues[n % 2];
+        async move {
+            let (first, second) = (claim(queue).await, claim(queue).await);
+            let values = [first.value().to_vec(), second.value().to_vec()];
+            first.ack().await.unwrap();
+            second.ack().await.unwrap();
+            values
+        }
+    });
+    let producers = async {
+        await_counts(&queues[0], [0, 0, 0, 80]).await;
+        let puts = (0..total).map(|n| queues[n % 2].put(n.to_string()));
+        assert!(join_all(puts).await.iter().all(Result::is_ok));
+    };
+    let (values, ()) = tokio::join!(join_all(consumers), producers);
+    assert_eq!(BTreeSet::from_iter(values.concat()).len(), total);
+    assert_eq!(counts(&queues[0]).await, [0; 4]);
+}
+
+/// A proxy that can discard the server's responses, and then break its connections.
+#[derive(Default)]
+struct Proxy {
+    discards: AtomicBool,
+    breaks: Notify,
+}
+
+impl Proxy {
+    async fn serve(self: Arc<Self>, listener: TcpListener, server: String) {
+        while let Ok((client, _)) = listener.accept().await {
+            let server = TcpStream::connect(&server).await.unwrap();
+            tokio::spawn(self.clone().forward(client, server));
+        }
+    }
+
+    async fn forward(self: Arc<Self>, mut client: TcpStream, mut server: TcpStream) {
+        let ((mut requests, mut to_client), (mut responses, mut to_server)) =
+            (client.split(), server.split());
+        let respond = async {
+            let mut buffer = vec![0; 1 << 16];
+            while let Ok(length @ 1..) = responses.read(&mut buffer).await {
+                if !self.discards.load(Ordering::SeqCst) {
+                    let _ = to_client.write_all(&buffer[..length]).await;
+                }
+            }
+        };
+        tokio::select! {
+            _ = tokio::io::copy(&mut requests, &mut to_server) => {}
+            () = respond => {}
+            () = self.breaks.notified() => {}
+        }
+    }
+
+    /// Runs `call`, whose response is lost after `meanwhile` has ended.
+    async fn losing<T>(&self, call: impl Future<Output = T>, meanwhile: impl Future) -> T {
+        self.discards.store(true, Ordering::SeqCst);
+        let lose = async {
+            soon(meanwhile).await;
+            self.discards.store(false, Ordering::SeqCst);
+            self.breaks.notify_waiters();
+        };
+        tokio::join!(soon(call), lose).0
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_lost_response_neither_doubles_a_put_nor_fails_an_ack() {
+    let Some(etcd) = Etcd::start().await else {
+        return;
+    };
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let address = listener.local_addr().unwrap().to_string();
+    let proxy = Arc::new(Proxy::default());
+    tokio::spawn(proxy.clone().serve(listener, etcd.endpoint()));
+    let proxied = Client::builder().endpoints([address]).build().unwrap();
+    let client = etcd.client();
+    let (queue, direct) = (proxied.queue("jobs"), client.queue("jobs"));
+    queue.put("a").await.unwrap();
+
+    let first = claim(&queue).await;
+    let consumed = async { claim(&direct).await.ack().await.unwrap() };
+    proxy.losing(queue.put("b"), consumed).await.unwrap();
+    assert_eq!(counts(&direct).await, [0, 1, 0, 0]);
+
+    // The claim's lease ends too, and the history is compacted, before the ack is repeated.
+    let owner = client.get(first.key()).await.unwrap().unwrap();
+    let from = WatchOptions::new().start_revision(owner.mod_revision + 1);
+    let mut watch = client.watch(first.key(), from).unwrap();
+    let acked = async {
+        let batch = watch.next().await.unwrap().unwrap();
+        assert_eq!(batch.events[0].kind, EventKind::Delete);
+        let lease = format!("{:x}", owner.lease);
+        etcd.run_etcdctl(&["lease", "revoke", &lease]).await;
+        client.compact(batch.revision).await.unwrap();
+    };
+    proxy.losing(first.ack(), acked).await.unwrap();
+    assert_eq!(counts(&direct).await, [0; 4]);
+    let keys = client.range(RangeOptions::prefix("")).await.unwrap();
+    assert_eq!(keys.count, 3, "the settings, and a marker for each client");
+}
