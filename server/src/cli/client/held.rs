@@ -1,11 +1,15 @@
-//! What `quorate lock` and `quorate elect` share: running a command for as long as a lock or leadership is held.
+//! Running a command for as long as a lock, a leadership or another recipe's guard is held.
 
 use std::future::Future;
 use std::process::ExitCode;
+use std::time::Duration;
+
+use quorate::ErrorCode;
+use quorate::lock::LockGuard;
 
 use super::command::{self, Ended, Lease, Signals};
 use super::failure;
-use crate::failure::{Exit, Failure};
+use crate::failure::{Exit, Failure, warn};
 
 /// The help's last paragraph, for "the lock" or "leadership".
 macro_rules! job_help {
@@ -49,5 +53,33 @@ pub(super) async fn run(
             Exit::Lost,
             format!("{what} was lost; the command was terminated"),
         )),
+    }
+}
+
+/// The same for a guard whose lease has this `ttl`.
+pub(super) async fn run_guarded(
+    what: &str,
+    signals: &mut Signals,
+    line: &[String],
+    environment: &[(&str, String)],
+    guard: &LockGuard,
+    ttl: Duration,
+) -> Result<ExitCode, Failure> {
+    let lease = Lease {
+        ttl,
+        remaining: &|| guard.remaining(),
+        lost: Box::pin(guard.lost()),
+    };
+    run(what, signals, line, environment, lease).await
+}
+
+/// Releases a guard after its command. A loss no longer matters then.
+pub(super) async fn release(what: &str, guard: LockGuard) {
+    if let Err(error) = guard.unlock().await
+        && error.code() != ErrorCode::LockLost
+    {
+        warn(format!(
+            "cannot release {what}, which will expire after its TTL: {error}"
+        ));
     }
 }

@@ -6,6 +6,7 @@ mod admin;
 mod alerts;
 mod auth;
 mod backup;
+mod barrier;
 mod cert;
 mod cluster_version;
 mod command;
@@ -21,6 +22,7 @@ mod lock;
 mod locks;
 mod member;
 mod mirror;
+mod once;
 pub(super) mod output;
 mod overrides;
 mod persistent;
@@ -215,6 +217,12 @@ pub(crate) enum ClientCommand {
     /// List the holders and waiters of locks and elections
     #[command(after_help = locks::EXAMPLES)]
     Locks(With<locks::LocksArguments>),
+    /// Block programs at a barrier, or start and finish commands together
+    #[command(after_help = barrier::EXAMPLES)]
+    Barrier(With<barrier::BarrierArguments>),
+    /// Run a scheduled command on only one of several hosts
+    #[command(after_help = once::EXAMPLES)]
+    Once(With<once::OnceArguments>),
     /// Save, verify or restore a backup
     #[command(after_help = snapshot::EXAMPLES)]
     Snapshot(snapshot::SnapshotArguments),
@@ -311,6 +319,8 @@ async fn answer(command: ClientCommand) -> Ending {
         ClientCommand::Locks(with) => with.run(locks::run).await,
         ClientCommand::Lock(with) => with.run(lock::run).await,
         ClientCommand::Elect(with) => with.run(elect::run).await,
+        ClientCommand::Barrier(with) => Box::pin(with.run(barrier::run)).await,
+        ClientCommand::Once(with) => Box::pin(with.run(once::run)).await,
         ClientCommand::Snapshot(arguments) => snapshot::run(arguments).await,
         ClientCommand::Mirror(arguments) => Box::pin(mirror::run(*arguments)).await,
         ClientCommand::Standby(arguments) => Box::pin(standby::run(arguments)).await,
