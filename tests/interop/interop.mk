@@ -133,3 +133,12 @@ $(INTEROP_DIR)/patroni/bin/patroni:
 interop: interop-mirror
 interop-mirror: $(INTEROP_NEEDS) ## Mirror between the server and etcd 3.7, in both directions
 	$(INTEROP_PYTEST) tests/etcd/test_mirror.py
+
+.PHONY: interop-recipes
+interop: interop-recipes
+interop-recipes: $(INTEROP_NEEDS) python $(ETCD_DIR)/go-recipes ## Mix etcd's Go recipes with the SDK's, on the server and on etcd
+	$(INTEROP_PYTEST) tests/interop/test_recipes.py
+
+$(ETCD_DIR)/go-recipes: tests/interop/recipes/main.go | $(ETCD_DIR)/go.sum
+	mkdir -p $(@D)/recipes && cp $< $(@D)/recipes
+	cd $(@D) && go build -mod=mod -o go-recipes ./recipes
