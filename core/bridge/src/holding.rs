@@ -2,13 +2,15 @@
 
 use std::fmt;
 use std::future::{Future, poll_fn};
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use antidote::Mutex;
 use futures::FutureExt;
+use futures::channel::oneshot;
 use futures::future::{BoxFuture, Shared};
-use quorate_types::Error;
+use quorate::lock::LockGuard;
+use quorate_types::{Error, ErrorCode};
 use tokio::sync::RwLock;
 use tokio_util::sync::CancellationToken;
 
@@ -32,6 +34,8 @@ struct Inner<T> {
     polling: Arc<Mutex<()>>,
     /// Given up: nobody needs to wait for the loss any more.
     given_up: CancellationToken,
+    /// The result of the first [`Holding::finish`], for the calls that repeat it.
+    finished: OnceLock<Shared<oneshot::Receiver<Result<(), Error>>>>,
 }
 
 /// Read by the calls that use it, written by the one that releases it.
@@ -45,6 +49,16 @@ impl<T> Inner<T> {
             lost.poll_unpin(context)
         })
     }
+
+    /// Takes the value, for the first caller only. The future waits for the calls that use it.
+    fn take(&self) -> impl Future<Output = Option<T>> + use<T> {
+        let held = self.held.lock().take();
+        self.given_up.cancel();
+        async move {
+            let held = held?;
+            held.write().await.take()
+        }
+    }
 }
 
 impl<T: Send + Sync + 'static> Holding<T> {
@@ -56,6 +70,7 @@ impl<T: Send + Sync + 'static> Holding<T> {
                 polling: Arc::new(Mutex::new(())),
                 lost: lost.boxed().shared(),
                 given_up: CancellationToken::new(),
+                finished: OnceLock::new(),
             }),
         }
     }
@@ -141,16 +156,66 @@ impl<T: Send + Sync + 'static> Holding<T> {
     where
         F: Future<Output = Result<(), Error>> + Send + 'static,
     {
-        let inner = self.inner.get()?;
-        let held = inner.held.lock().take();
-        inner.given_up.cancel();
+        let held = self.inner.get()?.take();
         Ok(async move {
-            let Some(held) = held else { return Ok(()) };
-            let Some(held) = held.write().await.take() else {
+            let Some(held) = held.await else {
                 return Ok(());
             };
             how(held).await
         })
+    }
+
+    /// [`Holding::finish`], for any value.
+    fn finish_with<F>(
+        &self,
+        how: impl FnOnce(T) -> F + Send + 'static,
+    ) -> Result<impl Future<Output = Result<(), Error>> + Send + 'static, Error>
+    where
+        F: Future<Output = Result<(), Error>> + Send + 'static,
+    {
+        let inner = self.inner.get()?;
+        let mut first = None;
+        let finished = inner.finished.get_or_init(|| {
+            let (sender, receiver) = oneshot::channel();
+            first = Some((inner.take(), sender));
+            receiver.shared()
+        });
+        let finished = finished.clone();
+        Ok(async move {
+            if let Some((held, sender)) = first {
+                let result = match held.await {
+                    Some(held) => how(held).await,
+                    None => Err(Error::new(
+                        ErrorCode::LockLost,
+                        "the claim, run or participant was already released",
+                    )),
+                };
+                // `finished` is the receiver, so this succeeds.
+                let _ = sender.send(result);
+            }
+            finished.await.unwrap_or_else(|_| {
+                Err(Error::new(
+                    ErrorCode::Cancelled,
+                    "an earlier call was cancelled, and may or may not have taken effect",
+                ))
+            })
+        })
+    }
+}
+
+impl Holding<LockGuard> {
+    /// Acknowledges a claim, records a run as done, or leaves a double barrier. Unlike
+    /// [`Holding::give_up`], a repeated call returns the result of the first one, so it never
+    /// reports a completion that did not happen.
+    ///
+    /// # Errors
+    /// `Forked` in a child process. The future has the errors of the completion; `LockLost` after a
+    /// release; `Cancelled` if the first call's future was dropped.
+    pub fn finish(
+        &self,
+        timeout: Option<Duration>,
+    ) -> Result<impl Future<Output = Result<(), Error>> + Send + 'static, Error> {
+        self.finish_with(move |guard| guard.finish(timeout))
     }
 }
 
@@ -168,9 +233,7 @@ mod tests {
     use std::future::pending;
     use std::pin::pin;
 
-    use futures::channel::oneshot;
     use futures::poll;
-    use quorate_types::ErrorCode;
 
     use super::*;
 
@@ -236,6 +299,37 @@ mod tests {
         assert_eq!(Arc::strong_count(&value), 2);
         drop(using);
         assert_eq!(Arc::strong_count(&value), 1);
+    }
+
+    #[tokio::test]
+    async fn a_repeated_finish_returns_the_result_of_the_first() {
+        let unknown = Error::new(ErrorCode::Unavailable, "no server");
+        for result in [Ok(()), Err(unknown)] {
+            let (respond, response) = oneshot::channel();
+            let holding = Holding::new((), pending());
+            let first = holding.finish_with(|()| response.map(Result::unwrap));
+            let mut second = pin!(holding.finish_with(|()| pending()).unwrap());
+            assert!(poll!(&mut second).is_pending());
+            respond.send(result.clone()).unwrap();
+            assert_eq!(first.unwrap().await, result);
+            assert_eq!(second.await, result);
+        }
+    }
+
+    #[tokio::test]
+    async fn a_finish_fails_after_a_release_or_a_cancelled_finish() {
+        let succeed = |()| async { Ok(()) };
+        let released = Holding::new((), pending());
+        released.give_up(succeed).unwrap().await.unwrap();
+        let cancelled = Holding::new((), pending());
+        drop(cancelled.finish_with(succeed).unwrap());
+        for (holding, code) in [
+            (released, ErrorCode::LockLost),
+            (cancelled, ErrorCode::Cancelled),
+        ] {
+            let error = holding.finish_with(succeed).unwrap().await.unwrap_err();
+            assert_eq!(error.code(), code);
+        }
     }
 
     #[tokio::test]
