@@ -30,6 +30,7 @@ use crate::waiting::{Wait, patient_txn, within};
 pub const KEPT_RUNS: u32 = 1000;
 
 const KIND: &str = "job";
+const BUSY: &str = "the run was neither acquired nor completed by another replica";
 
 /// One scheduled time of a job; see [`Client::once`].
 #[derive(Clone)]
@@ -98,12 +99,12 @@ impl Once {
             let acquisition = Acquisition::new(occurrence.clone(), lease, KEPT_RUNS);
             async move {
                 let outcome = protocol::run(inner, acquisition, mode).await?;
-                let busy = || format!("{KIND} {name:?} is being run by another replica");
+                let busy = || format!("{KIND} {name:?}: {BUSY}");
                 let outcome = outcome.ok_or_else(|| Error::new(ErrorCode::Timeout, busy()))?;
                 Ok(Some(outcome))
             }
         };
-        let (lease, token) = self.wait.with_lease(inner, attempt).await?;
+        let (lease, token) = self.wait.with_lease_or(inner, BUSY, attempt).await?;
         Ok(token.map(|token| {
             let key = occurrence.running().into();
             let guard = LockGuard::new(Holding::new(inner, KIND, name, lease, key, token))

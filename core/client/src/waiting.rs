@@ -65,8 +65,21 @@ impl Wait {
     where
         F: Future<Output = Result<Option<T>, Error>>,
     {
+        self.with_lease_or(inner, "not acquired", attempt).await
+    }
+
+    /// The same, with the words for what has not happened when the time is up.
+    pub(crate) async fn with_lease_or<T, F>(
+        &self,
+        inner: &Arc<Inner>,
+        failure: &str,
+        attempt: impl FnMut(i64) -> F,
+    ) -> Result<(Lease, T), Error>
+    where
+        F: Future<Output = Result<Option<T>, Error>>,
+    {
         let mut lease = None;
-        let failure = format!("{} \"{}\": not acquired", self.kind, self.name);
+        let failure = format!("{} \"{}\": {failure}", self.kind, self.name);
         let attempts = Box::pin(self.attempts(inner, &mut lease, attempt));
         let result = within(inner, self.timeout, &failure, attempts).await;
         withdraw(lease).await;

@@ -77,17 +77,18 @@ impl DoubleBarrier {
             return Err(Error::new(ErrorCode::InvalidArgument, message));
         }
         let mode = Mode::Continue.within(self.wait.timeout);
+        let failure = &format!("no round of {count} participants has started with this one");
         let attempt = |lease| async move {
             let departure = Departure::new(inner, name, lease);
             match run(inner, Entry::new(name, count, lease), mode).await? {
                 Some(member) => Ok(Some((member, departure))),
                 None => {
-                    let message = format!("{KIND} {name:?}: no round of {count} could start");
+                    let message = format!("{KIND} {name:?}: {failure}");
                     Err(Error::new(ErrorCode::Timeout, message))
                 }
             }
         };
-        let (lease, (member, departure)) = self.wait.with_lease(inner, attempt).await?;
+        let (lease, (member, departure)) = self.wait.with_lease_or(inner, failure, attempt).await?;
         let holding = Holding::new(inner, KIND, name, lease, member.key.into(), member.token);
         let departure = Arc::new(departure);
         let shared = departure.clone();

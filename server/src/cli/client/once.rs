@@ -78,7 +78,7 @@ pub(super) async fn run(context: &Context, arguments: OnceArguments) -> Ending {
     ];
     let code = held::run_guarded(&what, &mut signals, line, &variables, &run, *ttl).await?;
     if code == ExitCode::SUCCESS {
-        context.call(Box::pin(run.done())).await?;
+        held::acquire(&what, &mut signals, run.done()).await?;
     } else {
         held::release(&what, run.into_guard()).await;
     }
