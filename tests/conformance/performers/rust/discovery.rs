@@ -7,7 +7,7 @@ use quorate::{InstanceStatus, InstanceUpdate, Registration};
 use quorate_tests::conformance::line::{Answer, Fields};
 
 use crate::arguments::Arguments;
-use crate::names::{Thing, unknown};
+use crate::names::{Holding, Thing, Writer, unknown};
 use crate::values::{self, one};
 use crate::{Done, NAMES};
 
@@ -17,7 +17,7 @@ fn status(arguments: &mut Arguments) -> Result<Option<InstanceStatus>, Answer> {
 }
 
 pub(crate) async fn register(arguments: &mut Arguments) -> Done {
-    let client = NAMES.client(arguments)?;
+    let writer = NAMES.writer(arguments)?;
     let name = arguments.needed("as", Arguments::text)?;
     let service = arguments.needed("service", Arguments::text)?;
     let address = arguments.needed("address", Arguments::text)?;
@@ -44,7 +44,13 @@ pub(crate) async fn register(arguments: &mut Arguments) -> Done {
         registration = registration.ttl(ttl);
     }
     arguments.end()?;
-    let registered = client.register(registration).await?;
+    let registered = match writer {
+        Writer::Client(client) => client.register(registration).await?,
+        Writer::Holding(holding) => match &*holding {
+            Holding::Leadership(leadership) => leadership.register(registration).await?,
+            _ => return Err(unknown("no leadership")),
+        },
+    };
     let mut fields = Fields::new();
     fields.set("id", registered.id());
     fields.show("revision", registered.revision());

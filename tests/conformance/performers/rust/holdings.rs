@@ -17,6 +17,13 @@ fn named(name: String, holding: Holding, token: i64, key: &[u8]) -> Fields {
     fields
 }
 
+/// Binds the name to a holding that has a guard, and returns the guard's token and key.
+pub(crate) fn bind(name: String, holding: Holding) -> Done {
+    let guard = holding.guard()?;
+    let (token, key) = (guard.token(), guard.key().to_vec());
+    Ok(named(name, holding, token, &key))
+}
+
 pub(crate) async fn lock(arguments: &mut Arguments) -> Done {
     acquired(arguments, true).await
 }
@@ -28,7 +35,14 @@ pub(crate) async fn try_lock(arguments: &mut Arguments) -> Done {
 async fn acquired(arguments: &mut Arguments, waits: bool) -> Done {
     let client = NAMES.client(arguments)?;
     let name = arguments.needed("as", Arguments::text)?;
-    let mut request = client.lock(arguments.needed("name", Arguments::text)?);
+    let lock = arguments.needed("name", Arguments::text)?;
+    let mut request = match arguments.number("limit")? {
+        Some(limit) => client.semaphore(lock, limit),
+        None => client.lock(lock),
+    };
+    if arguments.flag("shared")? {
+        request = request.shared();
+    }
     if let Some(ttl) = arguments.millis("ttl_ms")? {
         request = request.ttl(ttl);
     }
@@ -40,13 +54,14 @@ async fn acquired(arguments: &mut Arguments, waits: bool) -> Done {
         true => request.acquire().await?,
         false => request.try_acquire().await?,
     };
-    let (token, key) = (guard.token(), guard.key().to_vec());
-    Ok(named(name, Holding::Lock(guard), token, &key))
+    bind(name, Holding::Lock(guard))
 }
 
 pub(crate) async fn unlock(arguments: &mut Arguments) -> Done {
     match given_up(arguments)? {
         Holding::Lock(guard) => guard.unlock().await?,
+        Holding::Claim(claim) => claim.release().await?,
+        Holding::Run(run) => run.release().await?,
         _ => return Err(Answer::refused("performer:unknown_name", "no lock")),
     }
     Ok(Fields::new())
@@ -140,17 +155,18 @@ pub(crate) fn held(arguments: &mut Arguments) -> Done {
     let holding = held_by_name(arguments)?;
     arguments.end()?;
     Ok(match &*holding {
-        Holding::Lock(guard) => {
-            let mut fields = one("lost", guard.is_lost());
-            fields.show("token", guard.token());
-            fields
-        }
         Holding::Leadership(leadership) => {
             let mut fields = one("lost", leadership.is_lost());
             fields.show("token", leadership.token());
             fields
         }
         Holding::Lease(lease) => one("lost", lease.is_lost()),
+        other => {
+            let guard = other.guard()?;
+            let mut fields = one("lost", guard.is_lost());
+            fields.show("token", guard.token());
+            fields
+        }
     })
 }
 
@@ -159,9 +175,9 @@ pub(crate) async fn wait_lost(arguments: &mut Arguments) -> Done {
     let timeout = arguments.millis("timeout_ms")?;
     arguments.end()?;
     let lost: BoxFuture<'static, ()> = match &*holding {
-        Holding::Lock(guard) => Box::pin(guard.lost()),
         Holding::Leadership(leadership) => Box::pin(leadership.lost()),
         Holding::Lease(lease) => Box::pin(lease.lost()),
+        other => Box::pin(other.guard()?.lost()),
     };
     drop(holding);
     let lost = match timeout {
@@ -178,7 +194,7 @@ fn held_by_name(arguments: &mut Arguments) -> Result<Arc<Holding>, Answer> {
     NAMES.holding(&arguments.needed("holding", Arguments::text)?)
 }
 
-fn given_up(arguments: &mut Arguments) -> Result<Holding, Answer> {
+pub(crate) fn given_up(arguments: &mut Arguments) -> Result<Holding, Answer> {
     let name = arguments.needed("holding", Arguments::text)?;
     arguments.end()?;
     NAMES.take_holding(&name)

@@ -7,7 +7,7 @@ use quorate::kv::{
 use quorate_tests::conformance::line::{Answer, Fields};
 
 use crate::arguments::Arguments;
-use crate::names::Holding;
+use crate::names::{Holding, Writer};
 use crate::values::{key_value, one};
 use crate::{Done, NAMES};
 
@@ -45,12 +45,15 @@ fn put_result(result: &PutResult) -> Fields {
 }
 
 pub(crate) async fn put(arguments: &mut Arguments) -> Done {
-    let client = NAMES.client(arguments)?;
+    let writer = NAMES.writer(arguments)?;
     let key = arguments.needed("key", Arguments::bytes)?;
     let value = arguments.needed("value", Arguments::bytes)?;
     let options = put_options(arguments)?;
     arguments.end()?;
-    let result = client.put_with(key, value, options).await?;
+    let result = match writer {
+        Writer::Client(client) => client.put_with(key, value, options).await?,
+        Writer::Holding(holding) => holding.fence()?.put_with(key, value, options).await?,
+    };
     Ok(put_result(&result))
 }
 
@@ -220,10 +223,13 @@ fn txn_result(result: &TxnResult) -> Fields {
 }
 
 pub(crate) async fn txn(arguments: &mut Arguments) -> Done {
-    let client = NAMES.client(arguments)?;
+    let writer = NAMES.writer(arguments)?;
     let txn = transaction(arguments)?;
     arguments.end()?;
-    let result = client.txn(txn).await?;
+    let result = match writer {
+        Writer::Client(client) => client.txn(txn).await?,
+        Writer::Holding(holding) => holding.fence()?.txn(txn).await?,
+    };
     let mut fields = txn_result(&result);
     fields.show("revision", result.revision);
     Ok(fields)

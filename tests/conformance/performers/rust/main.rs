@@ -11,13 +11,17 @@ use quorate_tests::conformance::line::{Answer, Fields};
 use tokio::io::{AsyncBufReadExt, BufReader};
 
 mod arguments;
+mod barriers;
 mod clients;
+mod config;
 mod discovery;
 mod holdings;
 mod keys;
 mod names;
+mod once;
 mod picks;
 mod policies;
+mod queues;
 mod values;
 mod watches;
 
@@ -122,6 +126,31 @@ async fn dispatch(op: &str, arguments: &mut Arguments) -> Done {
         "delete" => keys::delete(arguments).await,
         "txn" => keys::txn(arguments).await,
         "compact" => keys::compact(arguments).await,
+        "queue" => queues::queue(arguments),
+        "enqueue" => queues::enqueue(arguments).await,
+        "claim" => queues::claim(arguments).await,
+        "ack" => queues::ack(arguments).await,
+        "release_queue" => queues::release_queue(arguments).await,
+        "queue_status" => queues::queue_status(arguments).await,
+        "dead_letters" => queues::dead_letters(arguments).await,
+        "requeue_dead_letters" => queues::requeue_dead_letters(arguments).await,
+        "purge_queue" => queues::purge_queue(arguments).await,
+        "reset_queue" => queues::reset_queue(arguments).await,
+        "hold_barrier" => barriers::hold_barrier(arguments).await,
+        "set_barrier" => barriers::set_barrier(arguments).await,
+        "remove_barrier" => barriers::remove_barrier(arguments).await,
+        "wait_barrier" => barriers::wait_barrier(arguments).await,
+        "enter" => barriers::enter(arguments).await,
+        "leave" => barriers::leave(arguments).await,
+        "once" => once::once(arguments).await,
+        "done" => once::done(arguments).await,
+        "run_once" => once::run_once(arguments).await,
+        "config" => config::config(arguments).await,
+        "config_get" => config::config_get(arguments),
+        "config_snapshot" => config::config_snapshot(arguments),
+        "config_status" => config::config_status(arguments),
+        "watch_config" => config::watch_config(arguments),
+        "close_config" => config::close_config(arguments),
         "drop" => names::let_go(arguments),
         "cancel" => cancel(arguments),
         other => Err(Answer::refused("performer:unknown_op", other)),

@@ -4,9 +4,13 @@ use std::collections::HashMap;
 use std::sync::{Arc, Mutex};
 
 use futures::future::AbortHandle;
+use quorate::barrier::Participant;
+use quorate::config::Config;
 use quorate::election::Leadership;
 use quorate::lease::Lease;
-use quorate::lock::LockGuard;
+use quorate::lock::{Fence, LockGuard};
+use quorate::once::Run;
+use quorate::queue::{Claim, Queue};
 use quorate::{Admission, Client, Pick, Registered};
 use quorate_tests::conformance::line::{Answer, Fields};
 
@@ -22,6 +26,8 @@ pub(crate) enum Thing {
     Pick(Pick),
     Admission(Admission),
     Holding(Arc<Holding>),
+    Queue(Queue),
+    Config(Config),
 }
 
 /// A thing that is held.
@@ -29,6 +35,34 @@ pub(crate) enum Holding {
     Lock(LockGuard),
     Leadership(Leadership),
     Lease(Lease),
+    Claim(Claim),
+    Participant(Participant),
+    Run(Run),
+}
+
+impl Holding {
+    /// The guard of everything but a leadership and a lease.
+    pub(crate) fn guard(&self) -> Result<&LockGuard, Answer> {
+        match self {
+            Self::Lock(guard) => Ok(guard),
+            Self::Claim(claim) => Ok(claim),
+            Self::Participant(participant) => Ok(participant),
+            Self::Run(run) => Ok(run),
+            Self::Leadership(_) | Self::Lease(_) => Err(unknown("no guard")),
+        }
+    }
+
+    pub(crate) fn fence(&self) -> Result<Fence, Answer> {
+        match self {
+            Self::Leadership(leadership) => Ok(leadership.fence()),
+            other => Ok(other.guard()?.fence()),
+        }
+    }
+}
+
+pub(crate) enum Writer {
+    Client(Client),
+    Holding(Arc<Holding>),
 }
 
 pub(crate) struct Names {
@@ -67,6 +101,30 @@ impl Names {
         self.find(&name, |thing| match thing {
             Thing::Client(client) => Some(client.clone()),
             _ => None,
+        })
+    }
+
+    pub(crate) fn queue(&self, arguments: &mut Arguments) -> Result<Queue, Answer> {
+        let name = arguments.needed("queue", Arguments::text)?;
+        self.find(&name, |thing| match thing {
+            Thing::Queue(queue) => Some(queue.clone()),
+            _ => None,
+        })
+    }
+
+    pub(crate) fn config(&self, arguments: &mut Arguments) -> Result<Config, Answer> {
+        let name = arguments.needed("config", Arguments::text)?;
+        self.find(&name, |thing| match thing {
+            Thing::Config(config) => Some(config.clone()),
+            _ => None,
+        })
+    }
+
+    /// The client of a write, or the holding that fences it.
+    pub(crate) fn writer(&self, arguments: &mut Arguments) -> Result<Writer, Answer> {
+        Ok(match arguments.text("holding")? {
+            Some(name) => Writer::Holding(self.holding(&name)?),
+            None => Writer::Client(self.client(arguments)?),
         })
     }
 

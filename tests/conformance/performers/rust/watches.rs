@@ -16,7 +16,7 @@ use crate::{Done, NAMES};
 /// Items, as fields.
 pub(crate) type Items = BoxStream<'static, Result<Fields, quorate::Error>>;
 
-fn named(name: String, items: Items) {
+pub(crate) fn named(name: String, items: Items) {
     let (items, handle) = stream::abortable(items);
     let items = Arc::new(tokio::sync::Mutex::new(items.boxed()));
     NAMES.set(name, Thing::Watch(items, handle));

@@ -1,0 +1,137 @@
+//! Work queues and their claims.
+
+use quorate::queue::{ItemOptions, Queue};
+use quorate_tests::conformance::line::{Answer, Fields};
+
+use crate::arguments::Arguments;
+use crate::holdings::{bind, given_up};
+use crate::names::{Holding, Thing, unknown};
+use crate::values::one;
+use crate::{Done, NAMES};
+
+/// The other languages' default `limit` of `dead_letters`. Rust has no default arguments.
+const DEAD_LETTERS: usize = 100;
+
+pub(crate) fn queue(arguments: &mut Arguments) -> Done {
+    let client = NAMES.client(arguments)?;
+    let name = arguments.needed("as", Arguments::text)?;
+    let mut queue = client.queue(arguments.needed("name", Arguments::text)?);
+    if arguments.flag("priority")? {
+        queue = queue.priority();
+    }
+    if let Some(ttl) = arguments.millis("ttl_ms")? {
+        queue = queue.ttl(ttl);
+    }
+    if let Some(deliveries) = arguments.number("max_deliveries")? {
+        queue = queue.max_deliveries(deliveries);
+    }
+    if let Some(size) = arguments.number("opens_at_size")? {
+        queue = queue.opens_at_size(size);
+    }
+    if let Some(item) = arguments.text("opens_on_item")? {
+        queue = queue.opens_on_item(item);
+    }
+    if arguments.flag("opens_on_release")? {
+        queue = queue.opens_on_release();
+    }
+    arguments.end()?;
+    NAMES.set(name, Thing::Queue(queue));
+    Ok(Fields::new())
+}
+
+pub(crate) async fn enqueue(arguments: &mut Arguments) -> Done {
+    let value = arguments.needed("value", Arguments::bytes)?;
+    let mut options = ItemOptions::new();
+    if let Some(priority) = arguments.number("priority")? {
+        options = options.priority(priority);
+    }
+    if let Some(name) = arguments.text("name")? {
+        options = options.name(name);
+    }
+    if let Some(key) = arguments.text("idempotency_key")? {
+        options = options.idempotency_key(key);
+    }
+    let added = last_argument(arguments)?.put_with(value, options).await?;
+    Ok(one("added", added))
+}
+
+pub(crate) async fn claim(arguments: &mut Arguments) -> Done {
+    let name = arguments.needed("as", Arguments::text)?;
+    let timeout = arguments.millis("timeout_ms")?;
+    let claim = last_argument(arguments)?.claim(timeout).await?;
+    let item = item(
+        claim.value(),
+        claim.name(),
+        claim.priority(),
+        claim.deliveries(),
+    );
+    let mut fields = bind(name, Holding::Claim(claim))?;
+    fields.put_under("", item);
+    Ok(fields)
+}
+
+pub(crate) async fn ack(arguments: &mut Arguments) -> Done {
+    let Holding::Claim(claim) = given_up(arguments)? else {
+        return Err(unknown("no claim"));
+    };
+    claim.ack().await?;
+    Ok(Fields::new())
+}
+
+pub(crate) async fn release_queue(arguments: &mut Arguments) -> Done {
+    last_argument(arguments)?.release().await?;
+    Ok(Fields::new())
+}
+
+pub(crate) async fn queue_status(arguments: &mut Arguments) -> Done {
+    let status = last_argument(arguments)?.status().await?;
+    let mut fields = one("ready", status.ready);
+    fields.show("claimed", status.claimed);
+    fields.show("dead", status.dead);
+    fields.show("waiting", status.waiting);
+    fields.show("open", status.open);
+    Ok(fields)
+}
+
+pub(crate) async fn dead_letters(arguments: &mut Arguments) -> Done {
+    let limit = arguments.number("limit")?.unwrap_or(DEAD_LETTERS);
+    let letters = last_argument(arguments)?.dead_letters(limit).await?;
+    let mut fields = one("items", letters.len());
+    for (number, letter) in letters.iter().enumerate() {
+        let name = letter.name.as_deref();
+        let item = item(&letter.value, name, letter.priority, letter.deliveries);
+        fields.put_under(&format!("item.{number}."), item);
+    }
+    Ok(fields)
+}
+
+pub(crate) async fn requeue_dead_letters(arguments: &mut Arguments) -> Done {
+    let count = last_argument(arguments)?.requeue_dead_letters().await?;
+    Ok(one("count", count))
+}
+
+pub(crate) async fn purge_queue(arguments: &mut Arguments) -> Done {
+    Ok(one("count", last_argument(arguments)?.purge().await?))
+}
+
+pub(crate) async fn reset_queue(arguments: &mut Arguments) -> Done {
+    last_argument(arguments)?.reset().await?;
+    Ok(Fields::new())
+}
+
+/// The queue of a command whose other keys have all been read.
+fn last_argument(arguments: &mut Arguments) -> Result<Queue, Answer> {
+    let queue = NAMES.queue(arguments)?;
+    arguments.end()?;
+    Ok(queue)
+}
+
+fn item(value: &[u8], name: Option<&str>, priority: u16, deliveries: u32) -> Fields {
+    let mut fields = one("priority", priority);
+    fields.show("deliveries", deliveries);
+    fields.set("value", value);
+    if let Some(name) = name {
+        fields.set("name", name);
+    }
+    fields
+}
