@@ -15,6 +15,7 @@ mod leases;
 mod locks;
 mod plan;
 mod preload;
+mod recipes;
 mod registers;
 mod registry;
 mod security;
@@ -38,6 +39,7 @@ use tokio::task::JoinSet;
 use crate::clients::Load;
 use crate::hosts::Hosts;
 use crate::plan::{Fault, Step, USUAL_SECONDS, USUAL_SEED};
+use crate::recipes::Recipes;
 
 /// Each cluster under fire is load enough for a small machine.
 static MACHINE: tokio::sync::Mutex<()> = tokio::sync::Mutex::const_new(());
@@ -145,6 +147,7 @@ async fn run(
         Default::default()
     };
     let load = Load::start(cluster, &user, seed)?;
+    let recipes = Recipes::start(cluster, &user, seed)?;
     let (last, until) = watch::channel(i64::MAX);
     let mut watching = JoinSet::new();
     for member in cluster.members() {
@@ -177,8 +180,11 @@ async fn run(
         cluster.member(number).until_ready()?;
     }
     cluster.leader().await?;
-    load.until_served().await?;
-    let (records, held) = load.stop().await?;
+    let stopping = async {
+        load.until_served().await?;
+        load.stop().await
+    };
+    let ((records, held), recipes) = tokio::try_join!(stopping, recipes.finish())?;
     let answered = records.iter().filter(|record| record.revision.is_some());
     println!(
         "{} operations, {} of them answered; the lock was held {} times",
@@ -209,7 +215,8 @@ async fn run(
         watched.iter().all(|events| *events == pasts[0].events),
         "a watch that was open all the time has seen something else than a later one"
     );
-    checks::locks(&held, &pasts[0].events)
+    checks::locks(&held, &pasts[0].events)?;
+    recipes.check(&pasts[0].events)
 }
 
 /// A process that is gone already can't be signalled: then that is how it is.
