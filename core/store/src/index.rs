@@ -13,7 +13,7 @@ mod tree;
 use bytes::Bytes;
 
 use self::queues::Queues;
-pub use self::queues::lock_name;
+pub(crate) use self::queues::queue_of;
 pub(crate) use self::search::{Found, Query, Rank};
 pub(crate) use self::summary::Span;
 use self::summary::Summary;

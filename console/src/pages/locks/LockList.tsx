@@ -7,7 +7,7 @@ import { useCursor, useParam } from '../../lib/url';
 import { Badge, Card, type Column, Empty, Link, Loaded, Page, Pager, SearchField, Table, Toolbar } from '../../ui';
 import { StaleCopy, TimeLeft } from '../keys/notes';
 import { lockHref } from '../keys/paths';
-import { holderOf, LockName, Value } from './cells';
+import { held, holderOf, LockName, Value } from './cells';
 
 const PAGE = 50;
 
@@ -22,11 +22,12 @@ const COLUMNS: Column<Schema<'Lock'>>[] = [
   },
   {
     header: 'State',
-    cell: (lock) => (lock.blocked_by === null ? <Badge tone="ok">Held</Badge> : <Badge tone="warn">Blocked</Badge>),
+    cell: (lock) =>
+      lock.blocked_by === null ? <Badge tone="ok">{held(lock)}</Badge> : <Badge tone="warn">Blocked</Badge>,
   },
   { header: 'Holder’s value', wide: true, cell: (lock) => <Value of={holderOf(lock)} /> },
   { header: 'Token', align: 'right', wide: true, cell: (lock) => holderOf(lock)?.token ?? '–' },
-  { header: 'Waiters', align: 'right', cell: (lock) => count(lock.contender_count - (holderOf(lock) ? 1 : 0)) },
+  { header: 'Waiters', align: 'right', cell: (lock) => count(lock.contender_count - lock.holder_count) },
   {
     header: 'Lease time left',
     wide: true,

@@ -8,7 +8,7 @@ import { useCursor } from '../../lib/url';
 import { Badge, Button, Card, Empty, Link, Loaded, Notice, Page, Pager, Table } from '../../ui';
 import { StaleCopy, TimeLeft } from '../keys/notes';
 import { keyHref, Name } from '../keys/paths';
-import { LockName, Value } from './cells';
+import { held, LockName, Value } from './cells';
 import { Revoke } from './Revoke';
 
 const PAGE = 50;
@@ -25,8 +25,11 @@ export function LockPage({ name }: { name: AnyBytes }) {
       title={<LockName name={name} />}
       crumbs={[{ label: 'Locks and elections', href: '/locks' }]}
       description={
+        lock.data &&
         !!contenders &&
-        (blocker ? `No holder, ${plural(contenders, 'waiter')}` : `Held, with ${plural(contenders - 1, 'waiter')}`)
+        (blocker
+          ? `No holder, ${plural(contenders, 'waiter')}`
+          : `${held(lock.data)}, with ${plural(contenders - lock.data.holder_count, 'waiter')}`)
       }
     >
       <StaleCopy of={lock.data} />
@@ -55,6 +58,11 @@ export function LockPage({ name }: { name: AnyBytes }) {
                 {
                   header: 'State',
                   cell: (one) => (one.is_holder ? <Badge tone="ok">Holder</Badge> : <Badge>Waiter</Badge>),
+                },
+                {
+                  header: 'Mode',
+                  wide: true,
+                  cell: ({ mode, limit }) => (limit === null ? mode : `1 of ${plural(limit, 'permit')}`),
                 },
                 { header: 'Token', align: 'right', cell: (one) => one.token },
                 { header: 'Value', cell: (one) => <Value of={one} /> },

@@ -2,9 +2,16 @@
 
 import type { Schema } from '../../api';
 import type { AnyBytes } from '../../lib/anyBytes';
+import { count } from '../../lib/format';
 import { Name } from '../keys/paths';
 
 export const holderOf = (lock: Schema<'Lock'>) => lock.contenders.find((one) => one.is_holder);
+
+/** "Held", and by how many if several can. */
+export const held = ({ holder_count, contenders }: Schema<'Lock'>) =>
+  holder_count > 1 || contenders.some((one) => one.is_holder && one.mode !== 'exclusive')
+    ? `Held by ${count(holder_count)}`
+    : 'Held';
 
 export function LockName({ name, mono }: { name: AnyBytes; mono?: boolean }) {
   return name === '' ? <i>empty name</i> : <Name value={name} mono={mono} />;

@@ -1,13 +1,14 @@
 //! Finds locks and elections through the index of their wait queues, without looking at other keys.
 //!
-//! The oldest key under `<name>/` wins, whether or not it is a contender for that name.
+//! A lock has a queue for each [`LockMode`] in use. A contender holds it if it waits for no older key.
 
 use quorate_proto::mvccpb::KeyValue;
 
 use super::{MAX_PAGE_BYTES, VisibleKeys, separator, with_prefix};
 use crate::error::{EtcdError, Stop};
-use crate::index::{Query, Rank, lock_name};
+use crate::index::{Query, Rank};
 use crate::key_range::KeyRange;
+use crate::lock_keys::{GO_DIRECTORIES, LockMode, PERMITS, SHARED, contender_of, lock_of_queue};
 use crate::store::Store;
 use crate::view::Reader;
 
@@ -16,13 +17,15 @@ use crate::view::Reader;
 pub struct Lock {
     /// Without the final `/`.
     pub name: Vec<u8>,
-    /// The number of all its contenders, the holder included.
+    /// The number of all its contenders, the holders included.
     pub length: usize,
+    /// The number of its holders.
+    pub holders: usize,
     /// The requested contenders, in the order in which they get the lock.
     pub contenders: Vec<Contender>,
     /// Whether there are more after them.
     pub more: bool,
-    /// The oldest key under the lock's prefix, if that is not a contender.
+    /// If it has no holder: the older key, not a contender, that they wait for.
     pub blocked_by: Option<Vec<u8>>,
 }
 
@@ -31,7 +34,9 @@ pub struct Lock {
 pub struct Contender {
     /// Its key. The create revision is the fencing token.
     pub kv: KeyValue,
-    /// Whether no key under the lock's prefix is older.
+    /// With whom it can hold the lock.
+    pub mode: LockMode,
+    /// False while it waits.
     pub is_holder: bool,
 }
 
@@ -56,8 +61,15 @@ impl Store {
                 if locks.len() >= limit || bytes > MAX_PAGE_BYTES {
                     return Ok((locks, Some(separator(&last, &queue))));
                 }
-                let name = &queue[..queue.len() - 1];
-                if name.starts_with(prefix) && visible.includes(&with_prefix(&queue, &[])) {
+                // A lock is listed at the first of its queues.
+                if let Some((name, _)) = lock_of_queue(&queue)
+                    && name.starts_with(prefix)
+                    && visible.includes(&with_prefix(&[name, b"/"].concat(), &[]))
+                    && reader
+                        .queues(name)?
+                        .first()
+                        .is_some_and(|(first, _)| *first == queue)
+                {
                     locks.extend(reader.lock(name, (0, 0), 1, &mut bytes)?);
                 }
                 rest.start = [&queue[..], &[0]].concat().into();
@@ -96,6 +108,23 @@ impl Reader<'_> {
         Ok(found.map(<[u8]>::to_vec))
     }
 
+    /// The prefix and mode of each of a lock's wait queues, in key order.
+    fn queues(&self, name: &[u8]) -> Result<Vec<(Vec<u8>, LockMode)>, EtcdError> {
+        let index = &self.state_at(self.revision)?.index;
+        let first = |directory: &str| {
+            let range = with_prefix(&[name, b"/", directory.as_bytes()].concat(), &[]);
+            let queue = index.first_queue(&range)?;
+            let (own, mode) = lock_of_queue(queue)?;
+            // `<name>/` can only be the first queue under itself.
+            let is_own = own == name && directory.is_empty() == (mode == LockMode::Exclusive);
+            is_own.then(|| (queue.to_vec(), mode))
+        };
+        Ok(["", PERMITS, SHARED]
+            .into_iter()
+            .filter_map(first)
+            .collect())
+    }
+
     /// Adds what it reads to `bytes`.
     fn lock(
         &self,
@@ -104,37 +133,89 @@ impl Reader<'_> {
         limit: usize,
         bytes: &mut usize,
     ) -> Result<Option<Lock>, Stop> {
-        let prefix = [name, b"/"].concat();
-        let (length, revisions) = {
-            let index = &self.state_at(self.revision)?.index;
-            index.queue(&prefix, after, self.revision, limit + 1)
-        };
-        if length == 0 {
+        let queues = self.queues(name)?;
+        let oldest = self.possible_blockers(name, &queues)?;
+        if oldest.is_empty() {
             return Ok(None);
         }
-        let Some(oldest) = self.oldest(&prefix)? else {
-            return Ok(None);
+        let sizes = oldest.iter().map(|kv| kv.key.len() + kv.value.len());
+        *bytes += sizes.sum::<usize>();
+        let mut lock = Lock {
+            name: name.to_vec(),
+            ..Lock::default()
         };
-        *bytes += oldest.key.len() + oldest.value.len();
-        let mut contenders = Vec::new();
-        for &revision in revisions.iter().take(limit) {
+        let mut page = Vec::new();
+        for (prefix, mode) in queues {
+            let blocker = oldest
+                .iter()
+                .find(|kv| mode.waits_for(name, &kv.key, kv.lease));
+            let is_foreign = |kv: &&KeyValue| {
+                contender_of(&kv.key, kv.lease).is_none_or(|(other, _)| other != name)
+            };
+            let foreign = blocker.filter(is_foreign).map(|kv| kv.key.to_vec());
+            lock.blocked_by = lock.blocked_by.or(foreign);
+
+            let index = &self.state_at(self.revision)?.index;
+            let cutoff = blocker.map_or(self.revision, |kv| kv.create_revision);
+            let (holders, last_holder) = index
+                .arrivals(&prefix)
+                .take_while(|&created| created <= cutoff)
+                .take(mode.limit().map_or(usize::MAX, |limit| limit as usize))
+                .fold((0, 0), |(count, _), created| (count + 1, created));
+            let (length, waiters) = index.queue(&prefix, after, self.revision, limit + 1);
+            lock.length += length;
+            lock.holders += holders;
+            page.extend(
+                waiters
+                    .into_iter()
+                    .map(|one| (one, mode, one.0 <= last_holder)),
+            );
+        }
+        page.sort_unstable_by_key(|&((created, lease, _), ..)| (created, lease));
+        for &((_, _, revision), mode, is_holder) in page.iter().take(limit) {
             let kv = self.key_value(revision)?;
             *bytes += kv.key.len() + kv.value.len();
-            let is_holder = kv.create_revision == oldest.create_revision;
-            contenders.push(Contender { kv, is_holder });
+            lock.contenders.push(Contender {
+                kv,
+                mode,
+                is_holder,
+            });
             if *bytes > MAX_PAGE_BYTES {
                 break;
             }
         }
-        let is_held = lock_name(&oldest.key, oldest.lease) == Some(name)
-            || contenders.iter().any(|one| one.is_holder);
-        Ok(Some(Lock {
-            name: name.to_vec(),
-            length,
-            more: contenders.len() < revisions.len(),
-            contenders,
-            blocked_by: (!is_held).then(|| oldest.key.to_vec()),
-        }))
+        lock.more = lock.contenders.len() < page.len();
+        lock.blocked_by = lock.blocked_by.filter(|_| lock.holders == 0);
+        Ok(Some(lock))
+    }
+
+    /// By age, keys among which is the oldest that each of a lock's queues waits for.
+    fn possible_blockers(
+        &self,
+        name: &[u8],
+        queues: &[(Vec<u8>, LockMode)],
+    ) -> Result<Vec<KeyValue>, Stop> {
+        let mut found = Vec::new();
+        for (prefix, mode) in queues {
+            found.extend(self.oldest(prefix)?);
+            if *mode == LockMode::Exclusive && queues.len() > 1 {
+                // The oldest key under `<name>/` need not be in that queue.
+                let (_, first) = {
+                    let index = &self.state_at(self.revision)?.index;
+                    index.queue(prefix, (0, 0), self.revision, 1)
+                };
+                for (_, _, revision) in first {
+                    found.push(self.key_value(revision)?);
+                }
+            }
+        }
+        if queues.iter().any(|(_, mode)| *mode != LockMode::Exclusive) {
+            for directory in GO_DIRECTORIES {
+                found.extend(self.oldest(&[name, b"/", directory.as_bytes()].concat())?);
+            }
+        }
+        found.sort_by_key(|kv| kv.create_revision);
+        Ok(found)
     }
 
     fn oldest(&self, prefix: &[u8]) -> Result<Option<KeyValue>, Stop> {

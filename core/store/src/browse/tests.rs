@@ -103,7 +103,7 @@ fn contenders_are_in_order_of_arrival_also_with_a_negative_lease() {
     for more in [true, true, false] {
         let lock = fixture.store.lock(b"q", after, 1).unwrap().unwrap();
         assert_eq!((lock.length, lock.more, lock.blocked_by), (3, more, None));
-        let Contender { kv, is_holder } = &lock.contenders[0];
+        let Contender { kv, is_holder, .. } = &lock.contenders[0];
         after = (kv.create_revision, kv.lease);
         found.push((kv.lease, *is_holder));
     }

@@ -3,19 +3,22 @@
 //! A waiter's key is the queue's prefix, which ends in `/`, and its lease id in hexadecimal. Lease ids can be random, and
 //! then every subtree of the index has waiters from all over the queue, so that a search can skip none.
 
+use std::collections::btree_set::Range;
 use std::collections::{BTreeSet, HashMap};
-use std::ops::Bound::{Excluded, Included};
+use std::ops::Bound::{Excluded, Included, Unbounded};
 use std::sync::Arc;
 
 use super::search::Query;
 use super::summary::{Span, Summary};
 use super::tree::visit;
 use super::{Head, Index, Seen};
-use crate::key_range::{KeyRange, RangeEnd};
+use crate::key_range::KeyRange;
 use crate::revision::Revision;
 
 /// About the memory that a waiter takes here.
 const WAITER_BYTES: usize = 96;
+/// The most queues in a range that is searched here. A lock has one for each mode.
+const MAX_QUEUES: usize = 8;
 
 /// The live keys that have the form of a waiter's.
 #[derive(Debug, Default)]
@@ -31,14 +34,8 @@ fn suffix(lease: i64) -> String {
     format!("{sign}{:x}", lease.unsigned_abs())
 }
 
-/// The name of the lock or election that a key with this lease contends for, if it does.
-#[must_use]
-pub fn lock_name(key: &[u8], lease: i64) -> Option<&[u8]> {
-    prefix_of(key, lease)?.strip_suffix(b"/")
-}
-
 /// The queue's prefix, if this is a waiter's key.
-fn prefix_of(key: &[u8], lease: i64) -> Option<&[u8]> {
+pub(crate) fn queue_of(key: &[u8], lease: i64) -> Option<&[u8]> {
     if lease == 0 {
         return None;
     }
@@ -58,7 +55,7 @@ impl Queues {
             return;
         }
         if let Some((created, lease)) = old
-            && let Some((prefix, length)) = prefix_of(key, lease).map(|prefix| self.take(prefix))
+            && let Some((prefix, length)) = queue_of(key, lease).map(|prefix| self.take(prefix))
         {
             self.waiters.remove(&(Arc::clone(&prefix), created, lease));
             if length > 1 {
@@ -68,11 +65,38 @@ impl Queues {
             }
         }
         if let Some((created, lease)) = new
-            && let Some((prefix, length)) = prefix_of(key, lease).map(|prefix| self.take(prefix))
+            && let Some((prefix, length)) = queue_of(key, lease).map(|prefix| self.take(prefix))
         {
             self.waiters.insert((Arc::clone(&prefix), created, lease));
             self.lengths.insert(prefix, length + 1);
         }
+    }
+
+    fn created_in<'a>(
+        &'a self,
+        prefix: &Arc<[u8]>,
+        created: Span,
+    ) -> Range<'a, (Arc<[u8]>, i64, i64)> {
+        let first = (Arc::clone(prefix), created.min, i64::MIN);
+        let last = (Arc::clone(prefix), created.max, i64::MAX);
+        self.waiters.range(first..=last)
+    }
+
+    /// The queues whose prefixes are in `range`. `None` if there are too many, or if the range ends within one.
+    fn within(&self, range: &KeyRange) -> Option<Vec<&Arc<[u8]>>> {
+        let mut queues = Vec::new();
+        let mut from = Included((Arc::from(&range.start[..]), i64::MIN, i64::MIN));
+        while let Some((prefix, ..)) = self.waiters.range((from, Unbounded)).next()
+            && range.ends_after(prefix)
+        {
+            // Every lease id sorts before "fg".
+            if queues.len() == MAX_QUEUES || !range.ends_after(&[prefix, &b"fg"[..]].concat()) {
+                return None;
+            }
+            queues.push(prefix);
+            from = Excluded((Arc::clone(prefix), i64::MAX, i64::MAX));
+        }
+        Some(queues)
     }
 
     /// Removes a queue's length, to be changed and put back.
@@ -90,14 +114,14 @@ impl Index {
         range.ends_after(prefix).then_some(&**prefix)
     }
 
-    /// A queue's length, and the versions at `at` of its first `limit` waiters after a create revision and a lease.
+    /// A queue's length, and the create revision, lease and version at `at` of its first `limit` waiters after a create revision and a lease.
     pub(crate) fn queue(
         &self,
         prefix: &[u8],
         (created, lease): (i64, i64),
         at: i64,
         limit: usize,
-    ) -> (usize, Vec<Revision>) {
+    ) -> (usize, Vec<(i64, i64, Revision)>) {
         let Some((prefix, &length)) = self.queues.lengths.get_key_value(prefix) else {
             return (0, Vec::new());
         };
@@ -106,28 +130,32 @@ impl Index {
         let waiters = self.queues.waiters.range((after, last));
         let versions = waiters
             .take_while(|(_, created, _)| *created <= at)
-            .filter_map(|&(_, _, lease)| {
-                self.live_at(&[prefix, suffix(lease).as_bytes()].concat(), at)
+            .filter_map(|&(_, created, lease)| {
+                let (revision, _) =
+                    self.live_at(&[prefix, suffix(lease).as_bytes()].concat(), at)?;
+                Some((created, lease, revision))
             });
-        (
-            length,
-            versions.map(|(revision, _)| revision).take(limit).collect(),
-        )
+        (length, versions.take(limit).collect())
     }
 
-    /// Versions in key order that include the `query.wanted` most recently created. `None` unless `range` is a queue
-    /// that has only waiters, or if finding them takes more than `budget` visits.
+    /// The create revisions of a queue's waiters, in order.
+    pub(crate) fn arrivals(&self, prefix: &[u8]) -> impl Iterator<Item = i64> {
+        let waiters = self.queues.created_in(&prefix.into(), Span::ALL);
+        waiters.map(|&(_, created, _)| created)
+    }
+
+    /// Versions in key order that include the `query.wanted` most recently created. `None` unless `range` has
+    /// only a few whole queues, or if finding them takes more than `budget` visits.
     pub(crate) fn last_waiters(
         &self,
         range: &KeyRange,
         query: &Query,
         budget: usize,
     ) -> Option<Vec<Seen>> {
-        let (prefix, &length) = self.queues.lengths.get_key_value(&range.start[..])?;
-        let name = &prefix[..prefix.len() - 1];
-        let is_queue =
-            matches!(&range.end, RangeEnd::Before(end) if end.strip_suffix(b"0") == Some(name));
-        if !is_queue
+        let queues = self.queues.within(range)?;
+        let lengths = queues.iter().map(|&prefix| self.queues.lengths[prefix]);
+        let length: usize = lengths.sum();
+        if queues.is_empty()
             || query.modified != Span::ALL
             || query.created.min > query.created.max
             || self.count(range.clone(), i64::MAX, budget) != (length, None)
@@ -147,24 +175,24 @@ impl Index {
                 found.extend(seen.map(|seen| (entry.key.to_vec(), seen)));
             }
         }
-        let first = (Arc::clone(prefix), query.created.min, i64::MIN);
-        let last = (Arc::clone(prefix), query.created.max, i64::MAX);
-        let (mut matches, mut oldest) = (0, i64::MAX);
-        let waiters = self.queues.waiters.range(first..=last).rev();
-        for (visited, &(_, created, lease)) in waiters.enumerate() {
-            // The caller breaks ties by key, so it needs all of them.
-            if matches >= query.wanted && created < oldest {
-                break;
-            }
-            if visited == budget {
-                return None;
-            }
-            visit();
-            let key = [prefix, suffix(lease).as_bytes()].concat();
-            let history = self.root.get(&key)?;
-            if history.changed() <= query.at {
-                found.push((key, history.seen_at(query.at)?));
-                (matches, oldest) = (matches + 1, created);
+        for prefix in queues {
+            let (mut matches, mut oldest) = (0, i64::MAX);
+            let waiters = self.queues.created_in(prefix, query.created).rev();
+            for (visited, &(_, created, lease)) in waiters.enumerate() {
+                // The caller breaks ties by key, so it needs all of them.
+                if matches >= query.wanted && created < oldest {
+                    break;
+                }
+                if visited == budget {
+                    return None;
+                }
+                visit();
+                let key = [prefix, suffix(lease).as_bytes()].concat();
+                let history = self.root.get(&key)?;
+                if history.changed() <= query.at {
+                    found.push((key, history.seen_at(query.at)?));
+                    (matches, oldest) = (matches + 1, created);
+                }
             }
         }
         found.sort_unstable_by(|a, b| a.0.cmp(&b.0));
@@ -181,7 +209,8 @@ mod tests {
     use crate::index::VISITED;
 
     fn key(lease: i64) -> Vec<u8> {
-        format!("q/{lease:x}").into_bytes()
+        let directory = if lease % 3 == 0 { "read/shared/" } else { "" };
+        format!("q/{directory}{lease:x}").into_bytes()
     }
 
     fn before(max: i64, at: i64) -> Query {
@@ -207,6 +236,11 @@ mod tests {
             let newest = found.unwrap().iter().map(|seen| seen.revision.main).max();
             assert_eq!(newest, Some(expected));
             assert!(VISITED.get() - start < 500);
+        }
+        for (end, is_whole) in [(&b"q/g"[..], true), (b"q/7", false)] {
+            let part = KeyRange::borrowed(b"q/", end);
+            let found = index.last_waiters(&part, &before(15_000, 30_001), 1000);
+            assert_eq!(found.is_some(), is_whole);
         }
         for main in (1..=30_000).filter(|&main| main != 15_000) {
             index.delete(&key(lease(main)), Revision::new(30_001 + main, 0));

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use clap::Args;
 use futures::StreamExt;
+use quorate::Registration;
 use quorate::election::Leader;
 use serde_json::json;
 
@@ -16,6 +17,8 @@ pub(crate) const EXAMPLES: &str = concat!("\
 Examples:
   quorate elect scheduler -- ./scheduler
       Wait to become the leader, run the command, then resign
+  quorate elect scheduler --register scheduler --address 8080 -- ./scheduler
+      Also list this machine's port 8080 in the service scheduler while it leads
   quorate elect scheduler --leader
       Print the current leader, or exit with 6 if there is none
   quorate elect scheduler --observe
@@ -39,6 +42,12 @@ pub(crate) struct ElectArguments {
     /// TTL of the leader's lease: how long leadership lasts if this process dies
     #[arg(long, value_name = "DURATION", default_value = "10", value_parser = seconds)]
     ttl: Duration,
+    /// Register an instance of this service while leading, with the fencing token in its metadata
+    #[arg(long, value_name = "SERVICE", requires = "address", conflicts_with_all = ["leader", "observe"])]
+    register: Option<String>,
+    /// Address of that instance; a port alone stands for the local address that reaches the servers
+    #[arg(long, value_name = "HOST:PORT", requires = "register")]
+    address: Option<String>,
     /// Print the current leader instead of campaigning
     #[arg(long, conflicts_with_all = ["observe", "command"])]
     leader: bool,
@@ -113,6 +122,13 @@ async fn campaign(context: &Context, arguments: ElectArguments) -> Ending {
     }
     let what = format!("leadership of {:?}", arguments.name);
     let leadership = held::acquire(&what, &mut signals, election.campaign(value)).await?;
+    let _registered = match arguments.register.zip(arguments.address) {
+        Some((service, address)) => {
+            let registration = Registration::new(service, address);
+            Some(context.call(leadership.register(registration)).await?)
+        }
+        None => None,
+    };
     let environment = [
         ("QUORATE_ELECTION_NAME", arguments.name.clone()),
         ("QUORATE_ELECTION_TOKEN", leadership.token().to_string()),

@@ -2,11 +2,13 @@
 //!
 //! Both have the layout of etcd's `concurrency` package. A contender is the key `<name>/<lease ID in hexadecimal>`,
 //! attached to that lease, and the oldest key under `<name>/` wins, whether or not it is a contender for that name.
+//! Shared contenders and permits are in directories under the name; see [`LockMode`].
 
 use bytes::Bytes;
 use clap::Args;
 use futures::{StreamExt, TryStreamExt, stream};
 use quorate::kv::{KeyValue, RangeOptions};
+use quorate_store::LockMode;
 use quorate_types::input;
 use serde_json::Value;
 
@@ -19,14 +21,14 @@ use crate::readable::lease_id;
 pub(super) const EXAMPLES: &str = "\
 Examples:
   quorate locks
-      List the holders and waiters of all locks and elections
+      List the holders and waiters of all locks, semaphores and elections
   quorate locks nightly
       List those of one lock, in the order in which they get it
   quorate locks --prefix jobs/
 
 The holder of an election is its leader. Locks and elections of etcdctl and of etcd's concurrency package are \
 listed too. BLOCKED BY names the key that a lock's waiters wait for when the lock has no holder: any older key under \
-NAME/ blocks it. To take a lock from its holder, pass its lease ID to 'quorate lease revoke'.
+NAME/ blocks an exclusive lock. MODE is exclusive, shared, or permit for a semaphore with its LIMIT. To take a lock from its holder, pass its lease ID to 'quorate lease revoke'.
 
 Locks are ordinary keys, so the command reads the name of every key that could belong to one: without NAME, all keys.";
 
@@ -56,9 +58,9 @@ struct Key {
 }
 
 impl Key {
-    /// The name of the lock that this key contends for, if it does.
-    fn lock_name(&self) -> Option<&[u8]> {
-        quorate_store::lock_name(&self.key, self.lease)
+    /// The name and mode of the lock that this key contends for, if it does.
+    fn lock(&self) -> Option<(&[u8], LockMode)> {
+        quorate_store::contender_of(&self.key, self.lease)
     }
 }
 
@@ -76,8 +78,10 @@ impl From<KeyValue> for Key {
 struct Contender<'a> {
     name: &'a [u8],
     key: &'a Key,
-    /// The oldest key under the lock's prefix.
-    oldest: &'a Key,
+    mode: LockMode,
+    is_holder: bool,
+    /// The oldest key that it waits for, if that is no contender for this lock.
+    blocked_by: Option<&'a Key>,
 }
 
 pub(super) async fn run(context: &Context, arguments: LocksArguments) -> Ending {
@@ -136,27 +140,34 @@ async fn read_keys(context: &Context, prefix: &str, max: u64) -> Result<(Vec<Key
 
 /// The contenders among keys that are in order, by name and then by age.
 fn contenders(keys: &[Key], is_wanted: impl Fn(&[u8]) -> bool) -> Vec<Contender<'_>> {
-    let named = keys.iter().filter_map(|key| Some((key.lock_name()?, key)));
-    let mut named: Vec<_> = named.filter(|(name, _)| is_wanted(name)).collect();
-    named.sort_by_key(|&(name, key)| (name, key.created));
+    let named = keys.iter().filter_map(|key| Some((key.lock()?, key)));
+    let mut named: Vec<_> = named.filter(|((name, _), _)| is_wanted(name)).collect();
+    named.sort_by_key(|&((name, mode), key)| (name, mode.name(), mode.limit(), key.created));
     let mut contenders = Vec::new();
     for queue in named.chunk_by(|a, b| a.0 == b.0) {
-        let (name, first) = queue[0];
+        let ((name, mode), _) = queue[0];
         let prefix = [name, b"/"].concat();
         let start = keys.partition_point(|key| key.key[..] < prefix[..]);
         let within = keys[start..].iter();
         let within = within.take_while(|key| key.key.starts_with(&prefix));
-        let oldest = within.min_by_key(|key| key.created).unwrap_or(first);
-        contenders.extend(
-            queue
-                .iter()
-                .map(|&(_, key)| Contender { name, key, oldest }),
-        );
+        let blockers = within.filter(|key| mode.waits_for(name, &key.key, key.lease));
+        let oldest = blockers.min_by_key(|key| key.created);
+        for (position, &(_, key)) in (0..).zip(queue) {
+            let blocker = oldest.filter(|oldest| oldest.created < key.created);
+            contenders.push(Contender {
+                name,
+                key,
+                mode,
+                is_holder: blocker.is_none() && mode.limit().is_none_or(|limit| position < limit),
+                blocked_by: blocker.filter(|key| key.lock().is_none_or(|(other, _)| other != name)),
+            });
+        }
     }
+    contenders.sort_by_key(|contender| (contender.name, contender.key.created));
     contenders
 }
 
-const COLUMNS: [&str; 7] = [
+const COLUMNS: [&str; 9] = [
     "name",
     "state",
     "token",
@@ -164,6 +175,8 @@ const COLUMNS: [&str; 7] = [
     "remaining_seconds",
     "value",
     "blocked_by",
+    "mode",
+    "limit",
 ];
 
 async fn row(
@@ -171,15 +184,19 @@ async fn row(
     contender: &Contender<'_>,
     revision: i64,
 ) -> Result<Vec<Value>, Failure> {
-    let Contender { name, key, oldest } = *contender;
+    let Contender {
+        name,
+        key,
+        mode,
+        is_holder,
+        blocked_by,
+    } = *contender;
     let own = RangeOptions::key(&key.key[..]).revision(revision);
     let (own, lease) = tokio::try_join!(
         context.call(context.client.range(own)),
         context.call(context.client.lease_time_to_live(key.lease)),
     )?;
     let value = own.kvs.first().filter(|kv| !kv.value.is_empty());
-    let is_holder = key.created == oldest.created;
-    let is_blocked = !is_holder && oldest.lock_name() != Some(name);
     Ok(vec![
         bytes(name),
         if is_holder { "holder" } else { "waiter" }.into(),
@@ -187,6 +204,8 @@ async fn row(
         lease_id(key.lease).into(),
         lease.map(|lease| lease.remaining.as_secs()).into(),
         value.map(|kv| bytes(&kv.value)).into(),
-        is_blocked.then(|| bytes(&oldest.key)).into(),
+        blocked_by.map(|key| bytes(&key.key)).into(),
+        mode.name().into(),
+        mode.limit().into(),
     ])
 }

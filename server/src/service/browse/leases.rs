@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use quorate_auth::{Access, AuthError, Rights};
 use quorate_proto::log::LeaseRevoke;
-use quorate_store::{Store, VisibleKeys, lock_name};
+use quorate_store::{Store, VisibleKeys, contender_of};
 use serde::Serialize;
 use tokio::time::timeout;
 use tonic::Status;
@@ -88,7 +88,7 @@ impl Service {
                 let named = keys.iter().take(if is_readable { MAX_KEYS } else { 0 });
                 let named = named.map(|key| LeaseKey {
                     key: key[..].into(),
-                    lock: lock_name(key, id).map(AnyBytes::from),
+                    lock: contender_of(key, id).map(|(name, _)| name.into()),
                 });
                 Lease {
                     time,

@@ -46,8 +46,10 @@ pub(crate) struct LockQueue {
 #[derive(Serialize, ToSchema)]
 struct Lock {
     name: AnyBytes,
-    /// The number of all contenders, the holder included.
+    /// The number of all contenders, the holders included.
     contender_count: usize,
+    /// More than 1 for a shared lock or a semaphore.
+    holder_count: usize,
     /// In the order in which they get the lock.
     contenders: Vec<LockContender>,
     /// If nobody holds the lock: the older key under `NAME/` that its contenders wait for.
@@ -60,6 +62,11 @@ struct Lock {
 struct LockContender {
     /// False while it waits.
     is_holder: bool,
+    /// `exclusive`, `shared`, or `permit` for a semaphore.
+    mode: &'static str,
+    /// A semaphore's number of permits.
+    #[schema(required)]
+    limit: Option<u32>,
     /// The fencing token: the revision at which its key was created.
     token: i64,
     key: AnyBytes,
@@ -124,6 +131,7 @@ impl Reading<'_> {
         Lock {
             name: lock.name[..].into(),
             contender_count: lock.length,
+            holder_count: lock.holders,
             blocked_by: lock.blocked_by.as_deref().map(AnyBytes::from),
             contenders: join_all(lock.contenders.into_iter().map(|one| self.contender(one))).await,
         }
@@ -133,6 +141,8 @@ impl Reading<'_> {
         let kv = contender.kv;
         LockContender {
             is_holder: contender.is_holder,
+            mode: contender.mode.name(),
+            limit: contender.mode.limit(),
             token: kv.create_revision,
             key: kv.key[..].into(),
             value: start_of(&kv.value).into(),
