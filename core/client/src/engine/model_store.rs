@@ -27,8 +27,12 @@ fn in_range(key: &[u8], start: &[u8], end: &[u8]) -> bool {
 impl ModelStore {
     /// Applies a transaction; `None`, without any effect, if it attaches a key to a revoked lease.
     pub(crate) fn txn(&mut self, txn: Txn) -> Option<TxnResult> {
+        self.send(&txn.into_wire().unwrap())
+    }
+
+    pub(crate) fn send(&mut self, txn: &TxnRequest) -> Option<TxnResult> {
         let mut next = self.clone();
-        let result = self.apply(&txn.into_wire().unwrap(), &mut next)?;
+        let result = self.apply(txn, &mut next)?;
         *self = next;
         Some(result)
     }
@@ -41,6 +45,12 @@ impl ModelStore {
     /// Whether a watch of `key` from `revision` has had an event.
     pub(crate) fn has_changed(&self, key: &[u8], revision: i64) -> bool {
         self.changed.get(key).is_some_and(|&at| at >= revision)
+    }
+
+    /// The keys for which a watch of a range from `revision` has had an event.
+    pub(crate) fn changed_in(&self, start: &[u8], end: &[u8], revision: i64) -> Vec<&Vec<u8>> {
+        let keys = self.changed.keys().filter(|key| in_range(key, start, end));
+        keys.filter(|key| self.has_changed(key, revision)).collect()
     }
 
     /// As in etcd, nested comparisons see the state before the transaction, and reads see its writes.
@@ -72,8 +82,12 @@ impl ModelStore {
     }
 
     fn holds(&self, compare: &Compare) -> bool {
-        assert!(compare.range_end.is_empty(), "not modelled");
-        let kv = self.keys.get(&compare.key);
+        let selects = |kv: &&KeyValue| in_range(&kv.key, &compare.key, &compare.range_end);
+        let mut kvs = self.keys.values().filter(selects);
+        Self::holds_for(compare, kvs.next()) && kvs.all(|kv| Self::holds_for(compare, Some(kv)))
+    }
+
+    fn holds_for(compare: &Compare, kv: Option<&KeyValue>) -> bool {
         let number = |field: fn(&KeyValue) -> i64| kv.map_or(0, field);
         let ordering = match compare.target_union.as_ref().unwrap() {
             TargetUnion::Version(other) => number(|kv| kv.version).cmp(other),
@@ -93,7 +107,7 @@ impl ModelStore {
         }
     }
 
-    fn range(&self, request: &RangeRequest) -> RangeResult {
+    pub(crate) fn range(&self, request: &RangeRequest) -> RangeResult {
         let selects = |kv: &&KeyValue| in_range(&kv.key, &request.key, &request.range_end);
         let mut kvs: Vec<_> = self.keys.values().filter(selects).cloned().collect();
         let count = kvs.len() as u64;

@@ -156,9 +156,14 @@ impl SharedTicket {
                 ..RangeRequest::default()
             }));
         }
-        // Last, so that the reads see only older keys.
         if self.phase == Phase::Entering {
-            txn.success.push(put(&self.key, Vec::new(), self.lease));
+            // A put first and this read last is how a server recognizes a waiter, for `--max-waiters`.
+            txn.success
+                .insert(0, put(&self.key, Vec::new(), self.lease));
+            txn.success.push(read(RangeRequest {
+                keys_only: true,
+                ..oldest(&self.prefix)
+            }));
         }
         Step::Txn(txn)
     }
@@ -191,8 +196,8 @@ impl SharedTicket {
             return Step::Gone;
         };
         let counts = permits.first().zip(self.limit());
-        let is_full = counts.is_some_and(|(older, limit)| older.count >= u64::from(limit));
-        if is_full {
+        let own = u64::from(self.phase == Phase::Entering);
+        if counts.is_some_and(|(all, limit)| all.count >= u64::from(limit) + own) {
             return if self.waits { self.check() } else { Step::Busy };
         }
         // No successor watches a permit that had fewer than `limit` before it from the start.
@@ -346,3 +351,7 @@ impl SharedTicket {
         [&self.prefix, rest.as_bytes()].concat()
     }
 }
+
+#[cfg(test)]
+#[path = "shared_ticket_tests.rs"]
+mod tests;

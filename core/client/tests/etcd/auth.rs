@@ -36,7 +36,7 @@ fn log_in(etcd: &Etcd, password: &str) -> Client {
         .unwrap()
 }
 
-async fn run(etcd: &Etcd, line: &str) {
+pub(crate) async fn run(etcd: &Etcd, line: &str) {
     etcd.run_etcdctl(&line.split(' ').collect::<Vec<_>>()).await;
 }
 

@@ -8,3 +8,4 @@ mod keys;
 mod locks;
 mod queues;
 mod server;
+mod shared_locks;
