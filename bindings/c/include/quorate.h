@@ -1,5 +1,6 @@
 /*
- * Quorate for C: service discovery, client-side load balancing, locks, elections and key-values.
+ * Quorate for C: service discovery, client-side load balancing, locks, elections, key-values, work
+ * queues, barriers and live configuration.
  * The work is done in-process by the Rust client core, on two threads of its own.
  *
  * Conventions, which hold unless a function says otherwise:
@@ -15,11 +16,11 @@
  * - Threads. All functions may be called from any thread, and all handles used by several at once;
  *   only whoever frees a handle must be the last to use it. Results do not change.
  * - Waiting. Functions that wait take timeout_ms: below 0 (QUORATE_NO_LIMIT) there is no limit but
- *   the client's request timeout, which bounds every call to the servers, though not the time in line
- *   for a lock; 0 gives up at once if it would wait, but tries a lock or a campaign once. And a
- *   quorate_cancel_t *, or NULL, with which another thread or a signal handler withdraws the call. A
- *   signal alone does not end a wait. An unlock, resignation, revocation, deregistration or close
- *   that times out or is cancelled goes on in the background.
+ *   the client's request timeout, which bounds every call to the servers, though not the wait for a
+ *   lock, an item, a barrier or a run; 0 gives up at once if it would wait, but tries those and a
+ *   campaign once. And a quorate_cancel_t *, or NULL, with which another thread or a signal handler
+ *   withdraws the call. A signal alone does not end a wait. An unlock, acknowledgement, resignation,
+ *   revocation, deregistration or close that times out or is cancelled goes on in the background.
  * - Arguments. NULL where something is needed, text that is not UTF-8, a number that is none of its
  *   enum and a handle of another kind are QUORATE_INVALID_ARGUMENT. Text ends with a NUL; bytes have
  *   a size instead, and if that is 0 the pointer may be NULL.
@@ -53,6 +54,11 @@
  * As a `timeout_ms`: no limit but the request timeout, and none for standing in line.
  */
 #define QUORATE_NO_LIMIT -1
+
+/**
+ * The default of a numeric option that has no value unless the program sets one.
+ */
+#define QUORATE_UNSET -1
 
 /**
  * "As it is", for a weight in an update.
@@ -162,39 +168,6 @@ typedef int32_t quorate_code_t;
 #endif // __cplusplus
 
 /**
- * Whether an instance wants calls. Only those that are up receive new ones.
- */
-enum quorate_status_t
-#if defined(__cplusplus) || __STDC_VERSION__ >= 202311L
-  : int32_t
-#endif // defined(__cplusplus) || __STDC_VERSION__ >= 202311L
- {
-  /**
-   * Ready.
-   */
-  QUORATE_STATUS_UP = 1,
-  /**
-   * Registered, not ready yet.
-   */
-  QUORATE_STATUS_STARTING = 2,
-  /**
-   * Finishing what it has.
-   */
-  QUORATE_STATUS_DRAINING = 3,
-  /**
-   * Reports itself unhealthy.
-   */
-  QUORATE_STATUS_DOWN = 4,
-};
-#ifndef __cplusplus
-#if __STDC_VERSION__ >= 202311L
-typedef enum quorate_status_t quorate_status_t;
-#else
-typedef int32_t quorate_status_t;
-#endif // __STDC_VERSION__ >= 202311L
-#endif // __cplusplus
-
-/**
  * Where knowledge of a service comes from, best first.
  */
 enum quorate_state_t
@@ -228,6 +201,39 @@ typedef int32_t quorate_state_t;
 #endif // __cplusplus
 
 /**
+ * Whether an instance wants calls. Only those that are up receive new ones.
+ */
+enum quorate_status_t
+#if defined(__cplusplus) || __STDC_VERSION__ >= 202311L
+  : int32_t
+#endif // defined(__cplusplus) || __STDC_VERSION__ >= 202311L
+ {
+  /**
+   * Ready.
+   */
+  QUORATE_STATUS_UP = 1,
+  /**
+   * Registered, not ready yet.
+   */
+  QUORATE_STATUS_STARTING = 2,
+  /**
+   * Finishing what it has.
+   */
+  QUORATE_STATUS_DRAINING = 3,
+  /**
+   * Reports itself unhealthy.
+   */
+  QUORATE_STATUS_DOWN = 4,
+};
+#ifndef __cplusplus
+#if __STDC_VERSION__ >= 202311L
+typedef enum quorate_status_t quorate_status_t;
+#else
+typedef int32_t quorate_status_t;
+#endif // __STDC_VERSION__ >= 202311L
+#endif // __cplusplus
+
+/**
  * What an event is about.
  */
 enum quorate_event_kind_t
@@ -248,7 +254,7 @@ enum quorate_event_kind_t
    */
   QUORATE_EVENT_LEADER = 3,
   /**
-   * A lock, leadership or lease is lost.
+   * A lock of any kind, leadership or a lease is lost.
    */
   QUORATE_EVENT_LOST = 4,
   /**
@@ -267,6 +273,10 @@ enum quorate_event_kind_t
    * A registered instance is to be checked: answer with quorate_registration_report().
    */
   QUORATE_EVENT_CHECK = 8,
+  /**
+   * A configuration that is watched: see `config`.
+   */
+  QUORATE_EVENT_CONFIG = 9,
 };
 #ifndef __cplusplus
 #if __STDC_VERSION__ >= 202311L
@@ -751,6 +761,11 @@ typedef struct quorate_cancel_t quorate_cancel_t;
 typedef struct quorate_client_t quorate_client_t;
 
 /**
+ * The keys under a prefix, kept current in memory until it is closed or freed.
+ */
+typedef struct quorate_config_t quorate_config_t;
+
+/**
  * Leadership that is held, renewed in the background until it is resigned or freed.
  */
 typedef struct quorate_leadership_t quorate_leadership_t;
@@ -761,7 +776,9 @@ typedef struct quorate_leadership_t quorate_leadership_t;
 typedef struct quorate_lease_t quorate_lease_t;
 
 /**
- * A held lock, renewed in the background until it is unlocked or freed.
+ * A held lock, renewed in the background until it is unlocked or freed. A semaphore's permit, a
+ * work queue's claim, a barrier's hold, a double barrier's participant and a run are locks too:
+ * every `quorate_lock_` function takes them.
  */
 typedef struct quorate_lock_t quorate_lock_t;
 
@@ -797,6 +814,53 @@ typedef struct quorate_txn_t quorate_txn_t;
  * Something that puts events into a queue until it is freed.
  */
 typedef struct quorate_watch_t quorate_watch_t;
+
+/**
+ * A queue of work items in the cluster. Keep one handle per queue for all threads.
+ */
+typedef struct quorate_work_queue_t quorate_work_queue_t;
+
+/**
+ * How to hold a lock of any kind, or leadership. Initialise it with quorate_hold_options_init().
+ */
+typedef struct quorate_hold_options_t {
+  /**
+   * The size of this struct, as the program knows it.
+   */
+  size_t struct_size;
+  /**
+   * How long it outlives a program that vanishes; rounded up to whole seconds, and the server
+   * may raise it. Default: 10000.
+   */
+  int64_t ttl_ms;
+} quorate_hold_options_t;
+
+/**
+ * An error, made by the library and freed with quorate_error_free(). More fields may follow in a
+ * newer library.
+ */
+typedef struct quorate_error_t {
+  /**
+   * What kind of error it is; the same as the function returned.
+   */
+  quorate_code_t code;
+  /**
+   * Whether the same call may succeed later.
+   */
+  bool retryable;
+  /**
+   * One line for a person: what, and where.
+   */
+  const char *message;
+  /**
+   * The code's stable name, such as `invalid_argument`.
+   */
+  const char *name;
+  /**
+   * What the caller can do next, as one clause for a person.
+   */
+  const char *next_step;
+} quorate_error_t;
 
 /**
  * A name and a text of an instance's metadata.
@@ -862,33 +926,6 @@ typedef struct quorate_text_t {
    */
   size_t size;
 } quorate_text_t;
-
-/**
- * An error, made by the library and freed with quorate_error_free(). More fields may follow in a
- * newer library.
- */
-typedef struct quorate_error_t {
-  /**
-   * What kind of error it is; the same as the function returned.
-   */
-  quorate_code_t code;
-  /**
-   * Whether the same call may succeed later.
-   */
-  bool retryable;
-  /**
-   * One line for a person: what, and where.
-   */
-  const char *message;
-  /**
-   * The code's stable name, such as `invalid_argument`.
-   */
-  const char *name;
-  /**
-   * What the caller can do next, as one clause for a person.
-   */
-  const char *next_step;
-} quorate_error_t;
 
 /**
  * What an instance is, apart from its service and address. Initialise it with
@@ -1302,6 +1339,123 @@ typedef struct quorate_server_list_t {
 } quorate_server_list_t;
 
 /**
+ * One key of a configuration. More fields may follow in a newer library.
+ */
+typedef struct quorate_config_value_t {
+  /**
+   * The key without the prefix, followed by a NUL.
+   */
+  const char *key;
+  /**
+   * The key's size, without that NUL.
+   */
+  size_t key_size;
+  /**
+   * The value, followed by a NUL.
+   */
+  const char *value;
+  /**
+   * The value's size, without that NUL.
+   */
+  size_t value_size;
+  /**
+   * The revision of the key's last change.
+   */
+  int64_t mod_revision;
+} quorate_config_value_t;
+
+/**
+ * A whole configuration at one revision. More fields may follow in a newer library.
+ */
+typedef struct quorate_config_snapshot_t {
+  /**
+   * The store's revision at which the prefix had these values.
+   */
+  int64_t revision;
+  /**
+   * The values, sorted by key. NULL follows.
+   */
+  const struct quorate_config_value_t *const *values;
+  /**
+   * How many there are.
+   */
+  size_t value_count;
+} quorate_config_snapshot_t;
+
+/**
+ * Returns NULL to accept a candidate, or the reason to reject it. The library copies the reason
+ * after the return and then frees the candidate, so use a literal or a buffer in `user_data`. Calls
+ * never overlap: they run inside quorate_config_open(), and later on a thread of the
+ * configuration's own. It may call every function of this library; it must not throw or jump out.
+ */
+typedef const char *(*quorate_validator_t)(const struct quorate_config_snapshot_t *candidate,
+                                           void *user_data);
+
+/**
+ * The checks of a configuration. If new values fail one, all of the last good values stay in
+ * force. Initialise it with quorate_config_options_init().
+ */
+typedef struct quorate_config_options_t {
+  /**
+   * The size of this struct, as the program knows it.
+   */
+  size_t struct_size;
+  /**
+   * Checks each candidate as a whole. Default: NULL.
+   */
+  quorate_validator_t validator;
+  /**
+   * Passed to the validator until the configuration is closed, or fails to open.
+   */
+  void *user_data;
+  /**
+   * Not 0 to reject values that are not JSON. They are returned as text all the same.
+   */
+  int32_t json;
+} quorate_config_options_t;
+
+/**
+ * Why a configuration's newest values are not in force. More fields may follow in a newer library.
+ */
+typedef struct quorate_rejection_t {
+  /**
+   * The revision of the rejected values.
+   */
+  int64_t revision;
+  /**
+   * The key whose value is not JSON; otherwise NULL.
+   */
+  const char *key;
+  /**
+   * The reason, such as the validator's.
+   */
+  const char *message;
+} quorate_rejection_t;
+
+/**
+ * How fresh a configuration's values are. More fields may follow in a newer library.
+ */
+typedef struct quorate_config_status_t {
+  /**
+   * QUORATE_STATE_LIVE if they are the cluster's current values; QUORATE_STATE_STALE without
+   * contact or after a rejection; QUORATE_STATE_SNAPSHOT if they come from the disk.
+   */
+  quorate_state_t state;
+  /**
+   * The time since they were last confirmed to be current.
+   */
+  int64_t age_ms;
+  /**
+   * Why the servers cannot be followed now, or NULL.
+   */
+  const struct quorate_error_t *error;
+  /**
+   * NULL unless the newest values were rejected.
+   */
+  const struct quorate_rejection_t *rejection;
+} quorate_config_status_t;
+
+/**
  * One address that serves a service. More fields may follow in a newer library.
  */
 typedef struct quorate_instance_t {
@@ -1436,21 +1590,6 @@ typedef struct quorate_summary_list_t {
    */
   size_t service_count;
 } quorate_summary_list_t;
-
-/**
- * How to hold a lock or leadership. Initialise it with quorate_hold_options_init().
- */
-typedef struct quorate_hold_options_t {
-  /**
-   * The size of this struct, as the program knows it.
-   */
-  size_t struct_size;
-  /**
-   * How long it outlives a program that vanishes; rounded up to whole seconds, and the server
-   * may raise it. Default: 10000.
-   */
-  int64_t ttl_ms;
-} quorate_hold_options_t;
 
 /**
  * Who leads. More fields may follow in a newer library.
@@ -1668,6 +1807,10 @@ typedef struct quorate_event_t {
    * Of QUORATE_EVENT_END: why it ended; NULL if its client was closed.
    */
   const struct quorate_error_t *error;
+  /**
+   * Of QUORATE_EVENT_CONFIG.
+   */
+  const struct quorate_config_snapshot_t *config;
 } quorate_event_t;
 
 /**
@@ -1701,6 +1844,80 @@ typedef struct quorate_put_result_t {
    */
   const struct quorate_key_value_t *previous;
 } quorate_put_result_t;
+
+/**
+ * The records read. More fields may follow in a newer library.
+ */
+typedef struct quorate_range_result_t {
+  /**
+   * The records, in the order asked for. NULL follows.
+   */
+  const struct quorate_key_value_t *const *kvs;
+  /**
+   * How many there are here.
+   */
+  size_t kv_count;
+  /**
+   * How many there are in the range, whatever the limit.
+   */
+  uint64_t count;
+  /**
+   * The store's revision at the read.
+   */
+  int64_t revision;
+  /**
+   * Whether the limit cut some off.
+   */
+  bool more;
+} quorate_range_result_t;
+
+/**
+ * What one operation of a transaction did. More fields may follow in a newer library.
+ */
+typedef struct quorate_op_result_t {
+  /**
+   * What it was.
+   */
+  quorate_op_t op;
+  /**
+   * How many keys are gone.
+   */
+  uint64_t deleted;
+  /**
+   * Of a write; NULL otherwise.
+   */
+  const struct quorate_put_result_t *put;
+  /**
+   * Of a read; NULL otherwise.
+   */
+  const struct quorate_range_result_t *range;
+  /**
+   * Of a transaction; NULL otherwise.
+   */
+  const struct quorate_txn_result_t *txn;
+} quorate_op_result_t;
+
+/**
+ * What a transaction did. More fields may follow in a newer library.
+ */
+typedef struct quorate_txn_result_t {
+  /**
+   * The store's revision right after it.
+   */
+  int64_t revision;
+  /**
+   * One for each operation done, in their order. NULL follows.
+   */
+  const struct quorate_op_result_t *const *results;
+  /**
+   * How many there are.
+   */
+  size_t result_count;
+  /**
+   * Whether all conditions held, so that QUORATE_THEN was done and not QUORATE_OTHERWISE.
+   */
+  bool succeeded;
+} quorate_txn_result_t;
 
 /**
  * Which keys to read, and how: all that begin with `prefix`, or those from `start`, included, to
@@ -1770,32 +1987,6 @@ typedef struct quorate_range_options_t {
 } quorate_range_options_t;
 
 /**
- * The records read. More fields may follow in a newer library.
- */
-typedef struct quorate_range_result_t {
-  /**
-   * The records, in the order asked for. NULL follows.
-   */
-  const struct quorate_key_value_t *const *kvs;
-  /**
-   * How many there are here.
-   */
-  size_t kv_count;
-  /**
-   * How many there are in the range, whatever the limit.
-   */
-  uint64_t count;
-  /**
-   * The store's revision at the read.
-   */
-  int64_t revision;
-  /**
-   * Whether the limit cut some off.
-   */
-  bool more;
-} quorate_range_result_t;
-
-/**
  * Bytes. A NUL follows, which does not count.
  */
 typedef struct quorate_bytes_t {
@@ -1834,6 +2025,12 @@ typedef struct quorate_lease_info_t {
    */
   size_t key_count;
 } quorate_lease_info_t;
+
+/**
+ * The job of quorate_run_once(); returns whether it succeeded. It may use `run` for fenced writes
+ * and to detect a loss, but not after it returns. It must not throw or jump out.
+ */
+typedef bool (*quorate_job_t)(const struct quorate_lock_t *run, void *user_data);
 
 /**
  * What a call wants of its instance. Initialise it with quorate_pick_options_init().
@@ -1921,54 +2118,6 @@ typedef struct quorate_update_t {
 } quorate_update_t;
 
 /**
- * What one operation of a transaction did. More fields may follow in a newer library.
- */
-typedef struct quorate_op_result_t {
-  /**
-   * What it was.
-   */
-  quorate_op_t op;
-  /**
-   * How many keys are gone.
-   */
-  uint64_t deleted;
-  /**
-   * Of a write; NULL otherwise.
-   */
-  const struct quorate_put_result_t *put;
-  /**
-   * Of a read; NULL otherwise.
-   */
-  const struct quorate_range_result_t *range;
-  /**
-   * Of a transaction; NULL otherwise.
-   */
-  const struct quorate_txn_result_t *txn;
-} quorate_op_result_t;
-
-/**
- * What a transaction did. More fields may follow in a newer library.
- */
-typedef struct quorate_txn_result_t {
-  /**
-   * The store's revision right after it.
-   */
-  int64_t revision;
-  /**
-   * One for each operation done, in their order. NULL follows.
-   */
-  const struct quorate_op_result_t *const *results;
-  /**
-   * How many there are.
-   */
-  size_t result_count;
-  /**
-   * Whether all conditions held, so that QUORATE_THEN was done and not QUORATE_OTHERWISE.
-   */
-  bool succeeded;
-} quorate_txn_result_t;
-
-/**
  * Which changes of keys to watch. Initialise it with quorate_watch_options_init().
  */
 typedef struct quorate_watch_options_t {
@@ -1990,6 +2139,132 @@ typedef struct quorate_watch_options_t {
   int32_t previous;
 } quorate_watch_options_t;
 
+/**
+ * A work queue's settings. All but `ttl_ms` are stored with the queue: a handle that leaves one
+ * unset follows the stored value, and one with another value gets QUORATE_CONFLICT. A queue with
+ * conditions hands out items once any of them has been met.
+ * Initialise it with quorate_work_queue_options_init().
+ */
+typedef struct quorate_work_queue_options_t {
+  /**
+   * The size of this struct, as the program knows it.
+   */
+  size_t struct_size;
+  /**
+   * How long this handle's claims outlive a consumer that vanishes. Default: 10000.
+   */
+  int64_t ttl_ms;
+  /**
+   * An item is set aside after so many deliveries without an acknowledgement. Default:
+   * QUORATE_UNSET, which is 10 for a new queue.
+   */
+  int64_t max_deliveries;
+  /**
+   * A condition: the queue has so many items. Default: QUORATE_UNSET.
+   */
+  int64_t opens_at_size;
+  /**
+   * A condition: the queue has an item of this name. Default: NULL.
+   */
+  const char *opens_on_item;
+  /**
+   * Not 0 for the condition that quorate_work_queue_release() has been called.
+   */
+  int32_t opens_on_release;
+  /**
+   * Not 0 for a priority queue. A new queue is FIFO otherwise.
+   */
+  int32_t priority;
+} quorate_work_queue_options_t;
+
+/**
+ * The attributes of a new item. Initialise it with quorate_work_item_options_init().
+ */
+typedef struct quorate_work_item_options_t {
+  /**
+   * The size of this struct, as the program knows it.
+   */
+  size_t struct_size;
+  /**
+   * A name for consumers and for the condition `opens_on_item`. Default: NULL.
+   */
+  const char *name;
+  /**
+   * A put with a key that was used in the last hour adds nothing. Default: NULL.
+   */
+  const char *idempotency_key;
+  /**
+   * In a priority queue: 0 to 65535, lower numbers first. Default: QUORATE_UNSET, which counts as 0.
+   */
+  int64_t priority;
+} quorate_work_item_options_t;
+
+/**
+ * An item of a work queue. More fields may follow in a newer library.
+ */
+typedef struct quorate_work_item_t {
+  /**
+   * The value, followed by a NUL.
+   */
+  const char *value;
+  /**
+   * The value's size, without that NUL.
+   */
+  size_t value_size;
+  /**
+   * The item's name, or NULL.
+   */
+  const char *name;
+  /**
+   * How often it has been delivered: 1 in its first claim.
+   */
+  uint32_t deliveries;
+  /**
+   * Its priority; 0 in a FIFO queue.
+   */
+  uint16_t priority;
+} quorate_work_item_t;
+
+/**
+ * The counts of a work queue. More fields may follow in a newer library.
+ */
+typedef struct quorate_work_queue_status_t {
+  /**
+   * Items that wait for a consumer.
+   */
+  uint64_t ready;
+  /**
+   * Items that are claimed.
+   */
+  uint64_t claimed;
+  /**
+   * Items that were set aside after their last delivery.
+   */
+  uint64_t dead;
+  /**
+   * Consumers that wait for an item.
+   */
+  uint64_t waiting;
+  /**
+   * Whether the queue hands out items.
+   */
+  bool open;
+} quorate_work_queue_status_t;
+
+/**
+ * Items of a work queue, in their order. More fields may follow in a newer library.
+ */
+typedef struct quorate_work_item_list_t {
+  /**
+   * The items. NULL follows.
+   */
+  const struct quorate_work_item_t *const *items;
+  /**
+   * How many there are.
+   */
+  size_t item_count;
+} quorate_work_item_list_t;
+
 #ifdef __cplusplus
 extern "C" {
 #endif // __cplusplus
@@ -1998,6 +2273,85 @@ extern "C" {
  * The version of the library, such as "0.1.0"; that of the header is QUORATE_VERSION.
  */
 const char *quorate_version(void);
+
+/**
+ * Sets a barrier until the hold is unlocked, freed or lost, so the barrier does not outlive this
+ * program. `options` may be NULL. Free the hold with quorate_lock_free().
+ *
+ * Errors: QUORATE_CONFLICT if the barrier is set or held; QUORATE_INVALID_ARGUMENT,
+ * QUORATE_UNAVAILABLE, QUORATE_TIMEOUT, QUORATE_CANCELLED, QUORATE_CLOSED.
+ */
+quorate_code_t quorate_barrier_hold(const struct quorate_client_t *client,
+                                    const char *name,
+                                    const struct quorate_hold_options_t *options,
+                                    int64_t timeout_ms,
+                                    struct quorate_cancel_t *cancel,
+                                    struct quorate_lock_t **hold,
+                                    struct quorate_error_t **error);
+
+/**
+ * Sets a barrier until quorate_barrier_remove(). Succeeds if it is already set.
+ *
+ * Errors: QUORATE_CONFLICT if the barrier is held, or `name` is a key with a value; otherwise as
+ * quorate_put().
+ */
+quorate_code_t quorate_barrier_set(const struct quorate_client_t *client,
+                                   const char *name,
+                                   int64_t timeout_ms,
+                                   struct quorate_cancel_t *cancel,
+                                   struct quorate_error_t **error);
+
+/**
+ * Removes a barrier, so that its waiters continue; a holder loses its hold. Whether it was set or
+ * held goes to `removed`, unless that is NULL.
+ *
+ * Errors: QUORATE_CONFLICT if `name` is a key with a value; otherwise as quorate_put().
+ */
+quorate_code_t quorate_barrier_remove(const struct quorate_client_t *client,
+                                      const char *name,
+                                      int64_t timeout_ms,
+                                      struct quorate_cancel_t *cancel,
+                                      bool *removed,
+                                      struct quorate_error_t **error);
+
+/**
+ * Waits until a barrier is neither set nor held, as long as `timeout_ms` allows; 0 checks once.
+ *
+ * Errors: as quorate_lock().
+ */
+quorate_code_t quorate_barrier_wait(const struct quorate_client_t *client,
+                                    const char *name,
+                                    int64_t timeout_ms,
+                                    struct quorate_cancel_t *cancel,
+                                    struct quorate_error_t **error);
+
+/**
+ * Waits until `count` participants (1 to 10000) have entered, as long as `timeout_ms` allows; 0
+ * tries once. Later arrivals wait for the next round. `options` may be NULL. Free the participant
+ * with quorate_lock_free().
+ *
+ * Errors: QUORATE_CONFLICT if a participant has another count; otherwise as quorate_lock().
+ */
+quorate_code_t quorate_double_barrier_enter(const struct quorate_client_t *client,
+                                            const char *name,
+                                            uint32_t count,
+                                            const struct quorate_hold_options_t *options,
+                                            int64_t timeout_ms,
+                                            struct quorate_cancel_t *cancel,
+                                            struct quorate_lock_t **participant,
+                                            struct quorate_error_t **error);
+
+/**
+ * Leaves a double barrier, and waits until all participants of the round have left or died. After a
+ * timeout or a cancellation this participant has left all the same. A second call returns the result
+ * of the first. The handle still has to be freed.
+ *
+ * Errors: QUORATE_LOCK_LOST if the participant was lost or unlocked; otherwise as quorate_lock().
+ */
+quorate_code_t quorate_double_barrier_leave(struct quorate_lock_t *participant,
+                                            int64_t timeout_ms,
+                                            struct quorate_cancel_t *cancel,
+                                            struct quorate_error_t **error);
 
 /**
  * Writes the defaults into a call of `struct_size` bytes: pass `sizeof call`.
@@ -2159,6 +2513,114 @@ quorate_code_t quorate_server_status(const struct quorate_client_t *client,
  * Frees a list of servers and sets the program's pointer to NULL. Does nothing with NULL.
  */
 void quorate_server_list_free(struct quorate_server_list_t **servers);
+
+/**
+ * Writes the defaults into options of `struct_size` bytes: pass `sizeof options`.
+ */
+void quorate_config_options_init(struct quorate_config_options_t *options, size_t struct_size);
+
+/**
+ * Reads the keys under `prefix` and follows their changes. The prefix is a directory: `app` means
+ * `app/`. If no server is reachable or the values are rejected, it starts from the client's
+ * `cache_dir`. Without a cache it retries as long as `timeout_ms` allows, or for one request timeout
+ * with QUORATE_NO_LIMIT. `options` may be NULL. Free it with quorate_config_free().
+ *
+ * Errors: QUORATE_FAILED_PRECONDITION if the values are rejected; QUORATE_RESOURCE_EXHAUSTED beyond
+ * 10000 keys or 16 MiB; QUORATE_PERMISSION_DENIED, QUORATE_INVALID_ARGUMENT, QUORATE_UNAVAILABLE,
+ * QUORATE_TIMEOUT, QUORATE_CANCELLED, QUORATE_CLOSED.
+ */
+quorate_code_t quorate_config_open(const struct quorate_client_t *client,
+                                   const char *prefix,
+                                   const struct quorate_config_options_t *options,
+                                   int64_t timeout_ms,
+                                   struct quorate_cancel_t *cancel,
+                                   struct quorate_config_t **config,
+                                   struct quorate_error_t **error);
+
+/**
+ * The prefix, with its trailing `/`. The text lives as long as the handle. NULL for no
+ * configuration.
+ */
+const char *quorate_config_prefix(const struct quorate_config_t *config);
+
+/**
+ * Copies one value from memory; NULL if the key is not there. Two calls may see different revisions:
+ * take a snapshot to read keys that belong together. Free it with quorate_config_value_free().
+ *
+ * Errors: QUORATE_INVALID_ARGUMENT, QUORATE_FORKED.
+ */
+quorate_code_t quorate_config_get(const struct quorate_config_t *config,
+                                  const char *key,
+                                  struct quorate_config_value_t **value,
+                                  struct quorate_error_t **error);
+
+/**
+ * Copies all values from memory. Free them with quorate_config_snapshot_free().
+ *
+ * Errors: QUORATE_INVALID_ARGUMENT, QUORATE_FORKED.
+ */
+quorate_code_t quorate_config_snapshot(const struct quorate_config_t *config,
+                                       struct quorate_config_snapshot_t **snapshot,
+                                       struct quorate_error_t **error);
+
+/**
+ * Reads freshness and rejection from memory. Free the status with quorate_config_status_free().
+ *
+ * Errors: QUORATE_INVALID_ARGUMENT, QUORATE_FORKED.
+ */
+quorate_code_t quorate_config_status(const struct quorate_config_t *config,
+                                     struct quorate_config_status_t **status,
+                                     struct quorate_error_t **error);
+
+/**
+ * Frees a status and sets the program's pointer to NULL. Does nothing with NULL.
+ */
+void quorate_config_status_free(struct quorate_config_status_t **status);
+
+/**
+ * Puts QUORATE_EVENT_CONFIG with `user_data` into the queue: the current snapshot, then the later
+ * ones that are accepted. A slow reader skips some, but always gets the newest. QUORATE_EVENT_END
+ * follows when the configuration is closed. Free the watch with quorate_watch_free().
+ *
+ * Errors: QUORATE_INVALID_ARGUMENT, QUORATE_CLOSED.
+ */
+quorate_code_t quorate_config_watch(const struct quorate_config_t *config,
+                                    struct quorate_queue_t *queue,
+                                    void *user_data,
+                                    struct quorate_watch_t **watch,
+                                    struct quorate_error_t **error);
+
+/**
+ * Stops following changes; reads return the last values. Waits for a running validator, unless that
+ * is the caller. The handle still has to be freed.
+ *
+ * Errors: QUORATE_INVALID_ARGUMENT, QUORATE_FORKED.
+ */
+quorate_code_t quorate_config_close(struct quorate_config_t *config,
+                                    struct quorate_error_t **error);
+
+/**
+ * Closes a configuration, frees it and sets the program's pointer to NULL. A running validator may
+ * use the configuration until it returns. Does nothing with NULL.
+ */
+void quorate_config_free(struct quorate_config_t **config);
+
+/**
+ * Finds a key in a snapshot, without allocating. The value lives as long as the snapshot: do not
+ * free it. NULL if the key is not there, or an argument is NULL.
+ */
+const struct quorate_config_value_t *quorate_config_snapshot_get(const struct quorate_config_snapshot_t *snapshot,
+                                                                 const char *key);
+
+/**
+ * Frees a value of quorate_config_get() and sets the program's pointer to NULL. Does nothing with NULL.
+ */
+void quorate_config_value_free(struct quorate_config_value_t **value);
+
+/**
+ * Frees the result of quorate_config_snapshot() and sets the program's pointer to NULL. Does nothing with NULL.
+ */
+void quorate_config_snapshot_free(struct quorate_config_snapshot_t **snapshot);
 
 /**
  * The instances of a service, from memory if it is followed already. The first call waits for a
@@ -2352,6 +2814,77 @@ const char *quorate_code_name(int32_t code);
  * that a callback was given.
  */
 void quorate_event_free(struct quorate_event_t **event);
+
+/**
+ * As quorate_put(), but only while the lock is held, which the server checks in the same
+ * transaction.
+ *
+ * Errors: QUORATE_LOCK_LOST, with nothing written, if it was lost or released; otherwise as
+ * quorate_put().
+ */
+quorate_code_t quorate_lock_put(const struct quorate_lock_t *lock,
+                                const void *key,
+                                size_t key_size,
+                                const void *value,
+                                size_t value_size,
+                                const struct quorate_put_options_t *options,
+                                int64_t timeout_ms,
+                                struct quorate_cancel_t *cancel,
+                                struct quorate_put_result_t **result,
+                                struct quorate_error_t **error);
+
+/**
+ * As quorate_txn_commit(), but only while the lock is held. The result's `succeeded` is about the
+ * transaction's own conditions.
+ *
+ * Errors: as quorate_lock_put().
+ */
+quorate_code_t quorate_lock_txn(const struct quorate_lock_t *lock,
+                                const struct quorate_txn_t *txn,
+                                int64_t timeout_ms,
+                                struct quorate_cancel_t *cancel,
+                                struct quorate_txn_result_t **result,
+                                struct quorate_error_t **error);
+
+/**
+ * As quorate_lock_put(), for leadership.
+ */
+quorate_code_t quorate_leadership_put(const struct quorate_leadership_t *leadership,
+                                      const void *key,
+                                      size_t key_size,
+                                      const void *value,
+                                      size_t value_size,
+                                      const struct quorate_put_options_t *options,
+                                      int64_t timeout_ms,
+                                      struct quorate_cancel_t *cancel,
+                                      struct quorate_put_result_t **result,
+                                      struct quorate_error_t **error);
+
+/**
+ * As quorate_lock_txn(), for leadership.
+ */
+quorate_code_t quorate_leadership_txn(const struct quorate_leadership_t *leadership,
+                                      const struct quorate_txn_t *txn,
+                                      int64_t timeout_ms,
+                                      struct quorate_cancel_t *cancel,
+                                      struct quorate_txn_result_t **result,
+                                      struct quorate_error_t **error);
+
+/**
+ * As quorate_register(), but the instance is listed only while this program leads. Its metadata has
+ * the fencing token under `quorate.leader.token`. It is deregistered for good when leadership is
+ * resigned, freed or lost; that is no eviction, so use quorate_leadership_notify() to learn of it.
+ *
+ * Errors: QUORATE_LOCK_LOST if this is not the leader any more; otherwise as quorate_register().
+ */
+quorate_code_t quorate_leadership_register(const struct quorate_leadership_t *leadership,
+                                           const char *service,
+                                           const char *address,
+                                           const struct quorate_instance_options_t *options,
+                                           int64_t timeout_ms,
+                                           struct quorate_cancel_t *cancel,
+                                           struct quorate_registration_t **registration,
+                                           struct quorate_error_t **error);
 
 /**
  * Writes the defaults into options of `struct_size` bytes: pass `sizeof options`.
@@ -2583,6 +3116,57 @@ quorate_code_t quorate_try_lock(const struct quorate_client_t *client,
                                 struct quorate_error_t **error);
 
 /**
+ * As quorate_lock(), for a reader: shared holders exclude only the other locks of the name. A reader
+ * waits for the writers that arrived before it, so writers do not starve.
+ */
+quorate_code_t quorate_lock_shared(const struct quorate_client_t *client,
+                                   const char *name,
+                                   const struct quorate_hold_options_t *options,
+                                   int64_t timeout_ms,
+                                   struct quorate_cancel_t *cancel,
+                                   struct quorate_lock_t **lock,
+                                   struct quorate_error_t **error);
+
+/**
+ * As quorate_try_lock(), for a reader: QUORATE_CONFLICT if a writer holds the lock or waits for it.
+ */
+quorate_code_t quorate_try_lock_shared(const struct quorate_client_t *client,
+                                       const char *name,
+                                       const struct quorate_hold_options_t *options,
+                                       int64_t timeout_ms,
+                                       struct quorate_cancel_t *cancel,
+                                       struct quorate_lock_t **lock,
+                                       struct quorate_error_t **error);
+
+/**
+ * As quorate_lock(), for one of a semaphore's `limit` permits (1 to 10000).
+ *
+ * Errors: QUORATE_CONFLICT if the semaphore is in use with another limit; otherwise as
+ * quorate_lock().
+ */
+quorate_code_t quorate_semaphore(const struct quorate_client_t *client,
+                                 const char *name,
+                                 uint32_t limit,
+                                 const struct quorate_hold_options_t *options,
+                                 int64_t timeout_ms,
+                                 struct quorate_cancel_t *cancel,
+                                 struct quorate_lock_t **permit,
+                                 struct quorate_error_t **error);
+
+/**
+ * As quorate_try_lock(), for one of a semaphore's `limit` permits: QUORATE_CONFLICT if none is free,
+ * or if the semaphore is in use with another limit.
+ */
+quorate_code_t quorate_try_semaphore(const struct quorate_client_t *client,
+                                     const char *name,
+                                     uint32_t limit,
+                                     const struct quorate_hold_options_t *options,
+                                     int64_t timeout_ms,
+                                     struct quorate_cancel_t *cancel,
+                                     struct quorate_lock_t **permit,
+                                     struct quorate_error_t **error);
+
+/**
  * The lock's name. The text lives as long as the handle. NULL for no lock.
  */
 const char *quorate_lock_name(const struct quorate_lock_t *lock);
@@ -2630,7 +3214,8 @@ quorate_code_t quorate_lock_notify(const struct quorate_lock_t *lock,
 
 /**
  * Releases the lock; the next in line has it when this returns. Does nothing the second time. The
- * handle still has to be freed.
+ * handle still has to be freed. A claim's item returns to its queue, a run is left to another
+ * replica, and a participant leaves without waiting for the others.
  *
  * Errors: QUORATE_LOCK_LOST if it was lost before; QUORATE_UNAVAILABLE, QUORATE_TIMEOUT or
  * QUORATE_CANCELLED if no server answers in time: it is then released in the background, by its
@@ -2658,6 +3243,53 @@ void quorate_lock_free(struct quorate_lock_t **lock);
 quorate_code_t quorate_log(struct quorate_queue_t *queue,
                            int32_t level,
                            struct quorate_error_t **error);
+
+/**
+ * Acquires the run of a scheduled time, given in milliseconds since 1970; `run` is NULL if that run
+ * is done. Waits while another replica has it, as long as `timeout_ms` allows; 0 tries once. Call
+ * quorate_once_done() after the job: a run that is unlocked, freed or lost before that is taken over.
+ * `options` may be NULL. Free the run with quorate_lock_free().
+ *
+ * Errors: QUORATE_OUT_OF_RANGE if the time is older than the records of done runs; otherwise as
+ * quorate_lock().
+ */
+quorate_code_t quorate_once_acquire(const struct quorate_client_t *client,
+                                    const char *name,
+                                    int64_t scheduled_ms,
+                                    const struct quorate_hold_options_t *options,
+                                    int64_t timeout_ms,
+                                    struct quorate_cancel_t *cancel,
+                                    struct quorate_lock_t **run,
+                                    struct quorate_error_t **error);
+
+/**
+ * Records a run as done, so that no replica runs its time again. The handle still has to be freed.
+ *
+ * Timeouts, repeated calls and errors: as quorate_claim_ack().
+ */
+quorate_code_t quorate_once_done(struct quorate_lock_t *run,
+                                 int64_t timeout_ms,
+                                 struct quorate_cancel_t *cancel,
+                                 struct quorate_error_t **error);
+
+/**
+ * Acquires a run as quorate_once_acquire() does, calls `job` with `user_data` on this thread, and
+ * records the run as done. `timeout_ms` and `cancel` apply only to the wait before the job. Whether
+ * the job was called goes to `ran`, unless that is NULL, also if the call fails.
+ *
+ * Errors: QUORATE_FAILED_PRECONDITION if the job returns `false`, which leaves the run to another
+ * replica; those of quorate_once_acquire() and quorate_once_done().
+ */
+quorate_code_t quorate_run_once(const struct quorate_client_t *client,
+                                const char *name,
+                                int64_t scheduled_ms,
+                                const struct quorate_hold_options_t *options,
+                                int64_t timeout_ms,
+                                struct quorate_cancel_t *cancel,
+                                quorate_job_t job,
+                                void *user_data,
+                                bool *ran,
+                                struct quorate_error_t **error);
 
 /**
  * Writes the defaults into options of `struct_size` bytes: pass `sizeof options`.
@@ -3252,6 +3884,169 @@ quorate_code_t quorate_observe(const struct quorate_client_t *client,
  * on the dispatcher's thread may still have it. Does nothing with NULL.
  */
 void quorate_watch_free(struct quorate_watch_t **watch);
+
+/**
+ * Writes the defaults into options of `struct_size` bytes: pass `sizeof options`.
+ */
+void quorate_work_queue_options_init(struct quorate_work_queue_options_t *options,
+                                     size_t struct_size);
+
+/**
+ * Makes a handle of a work queue, without contacting a server. An invalid name or setting fails the
+ * calls that use the handle. `options` may be NULL. Free it with quorate_work_queue_free().
+ *
+ * Errors: QUORATE_INVALID_ARGUMENT.
+ */
+quorate_code_t quorate_work_queue_open(const struct quorate_client_t *client,
+                                       const char *name,
+                                       const struct quorate_work_queue_options_t *options,
+                                       struct quorate_work_queue_t **queue,
+                                       struct quorate_error_t **error);
+
+/**
+ * The work queue's name. The text lives as long as the handle. NULL for no work queue.
+ */
+const char *quorate_work_queue_name(const struct quorate_work_queue_t *queue);
+
+/**
+ * Frees the handle and sets the program's pointer to NULL. The queue and its claims remain. Does
+ * nothing with NULL.
+ */
+void quorate_work_queue_free(struct quorate_work_queue_t **queue);
+
+/**
+ * Writes the defaults into options of `struct_size` bytes: pass `sizeof options`.
+ */
+void quorate_work_item_options_init(struct quorate_work_item_options_t *options,
+                                    size_t struct_size);
+
+/**
+ * Adds an item of at most 1 MiB. The library's own retries never add it twice. After
+ * QUORATE_UNAVAILABLE, QUORATE_TIMEOUT or QUORATE_CANCELLED it may have been added: repeat the call
+ * only with an idempotency key. `added` becomes `false` if that key was used before. `options` and
+ * `added` may be NULL.
+ *
+ * Errors: QUORATE_CONFLICT if the queue has other settings; otherwise as quorate_put().
+ */
+quorate_code_t quorate_work_queue_put(const struct quorate_work_queue_t *queue,
+                                      const void *value,
+                                      size_t value_size,
+                                      const struct quorate_work_item_options_t *options,
+                                      int64_t timeout_ms,
+                                      struct quorate_cancel_t *cancel,
+                                      bool *added,
+                                      struct quorate_error_t **error);
+
+/**
+ * Frees an item and sets the program's pointer to NULL. Does nothing with NULL.
+ */
+void quorate_work_item_free(struct quorate_work_item_t **item);
+
+/**
+ * Waits for the next item, as long as `timeout_ms` allows; 0 tries once. Call quorate_claim_ack()
+ * after the work: if the claim is unlocked, freed or lost before that, the item is delivered again.
+ * Free the claim with quorate_lock_free(), and the item with quorate_work_item_free().
+ *
+ * Errors: QUORATE_CONFLICT if the queue has other settings; otherwise as quorate_lock().
+ */
+quorate_code_t quorate_work_queue_claim(const struct quorate_work_queue_t *queue,
+                                        int64_t timeout_ms,
+                                        struct quorate_cancel_t *cancel,
+                                        struct quorate_lock_t **claim,
+                                        struct quorate_work_item_t **item,
+                                        struct quorate_error_t **error);
+
+/**
+ * Acknowledges a claim, which removes its item for good. If the call times out or is cancelled, the
+ * acknowledgement goes on in the background until the client is closed; call again for its result.
+ * The handle still has to be freed.
+ *
+ * Errors: QUORATE_LOCK_LOST if the claim was lost or unlocked, so that the work may be repeated;
+ * QUORATE_UNAVAILABLE, QUORATE_TIMEOUT, QUORATE_CANCELLED or QUORATE_CLOSED if the outcome is not
+ * known; QUORATE_INVALID_ARGUMENT for another kind of lock.
+ */
+quorate_code_t quorate_claim_ack(struct quorate_lock_t *claim,
+                                 int64_t timeout_ms,
+                                 struct quorate_cancel_t *cancel,
+                                 struct quorate_error_t **error);
+
+/**
+ * Opens a conditional queue, whatever its conditions. To release a claim, use quorate_lock_unlock().
+ *
+ * Errors: as quorate_work_queue_put().
+ */
+quorate_code_t quorate_work_queue_release(const struct quorate_work_queue_t *queue,
+                                          int64_t timeout_ms,
+                                          struct quorate_cancel_t *cancel,
+                                          struct quorate_error_t **error);
+
+/**
+ * Reads a work queue's counts. Free them with quorate_work_queue_status_free().
+ *
+ * Errors: as quorate_work_queue_put().
+ */
+quorate_code_t quorate_work_queue_status(const struct quorate_work_queue_t *queue,
+                                         int64_t timeout_ms,
+                                         struct quorate_cancel_t *cancel,
+                                         struct quorate_work_queue_status_t **status,
+                                         struct quorate_error_t **error);
+
+/**
+ * Frees a status and sets the program's pointer to NULL. Does nothing with NULL.
+ */
+void quorate_work_queue_status_free(struct quorate_work_queue_status_t **status);
+
+/**
+ * Reads the first `limit` items (1 to 1000) that were set aside. Free them with
+ * quorate_work_item_list_free().
+ *
+ * Errors: as quorate_work_queue_put().
+ */
+quorate_code_t quorate_work_queue_dead_letters(const struct quorate_work_queue_t *queue,
+                                               size_t limit,
+                                               int64_t timeout_ms,
+                                               struct quorate_cancel_t *cancel,
+                                               struct quorate_work_item_list_t **items,
+                                               struct quorate_error_t **error);
+
+/**
+ * Frees a list of items and sets the program's pointer to NULL. Does nothing with NULL.
+ */
+void quorate_work_item_list_free(struct quorate_work_item_list_t **items);
+
+/**
+ * Returns the items that were set aside to the queue, and restarts their delivery counts. Their
+ * number goes to `count`, unless that is NULL.
+ *
+ * Errors: as quorate_work_queue_put().
+ */
+quorate_code_t quorate_work_queue_requeue_dead_letters(const struct quorate_work_queue_t *queue,
+                                                       int64_t timeout_ms,
+                                                       struct quorate_cancel_t *cancel,
+                                                       uint64_t *count,
+                                                       struct quorate_error_t **error);
+
+/**
+ * Deletes all items that are not claimed, including those that were set aside. Their number goes to
+ * `count`, unless that is NULL.
+ *
+ * Errors: as quorate_work_queue_put().
+ */
+quorate_code_t quorate_work_queue_purge(const struct quorate_work_queue_t *queue,
+                                        int64_t timeout_ms,
+                                        struct quorate_cancel_t *cancel,
+                                        uint64_t *count,
+                                        struct quorate_error_t **error);
+
+/**
+ * Deletes a work queue's stored settings, and the record that it has opened. The items remain.
+ *
+ * Errors: as quorate_put().
+ */
+quorate_code_t quorate_work_queue_reset(const struct quorate_work_queue_t *queue,
+                                        int64_t timeout_ms,
+                                        struct quorate_cancel_t *cancel,
+                                        struct quorate_error_t **error);
 
 #ifdef __cplusplus
 }  // extern "C"

@@ -260,6 +260,7 @@ class Watch {
   friend class Lock;
   friend class Leadership;
   friend class Lease;
+  friend class Config;
   detail::Owned<quorate_watch_t, quorate_watch_free> handle_;
 };
 
@@ -386,6 +387,7 @@ class Registration {
 
  private:
   friend class Client;
+  friend class Leadership;
   detail::Owned<quorate_registration_t, quorate_registration_free> handle_;
 };
 
@@ -581,133 +583,6 @@ struct Summary {
   std::uint32_t out_of_service = 0;
 };
 
-/* Locks, elections, leases */
-
-/* A held lock; released in the background when it goes. */
-class Lock {
- public:
-  std::string name() const { return quorate_lock_name(handle_.get()); }
-  std::string key() const {
-    std::size_t size = 0;
-    const char *key = quorate_lock_key(handle_.get(), &size);
-    return detail::bytes(key, size);
-  }
-  /* Greater than that of every earlier holder. */
-  std::int64_t token() const noexcept { return quorate_lock_token(handle_.get()); }
-  bool is_lost() const noexcept { return quorate_lock_is_lost(handle_.get()); }
-  /* True once it is lost; false when the time is up or it was unlocked. */
-  bool wait_lost(Wait wait = {}) const {
-    bool lost = false;
-    detail::call([&](auto error) {
-      return quorate_lock_wait_lost(handle_.get(), wait.limit_ms, wait.cancel, &lost, error);
-    });
-    return lost;
-  }
-  Watch notify(const Queue &queue, void *user_data = nullptr) const {
-    Watch watch;
-    detail::call([&](auto error) {
-      return quorate_lock_notify(handle_.get(), queue.get(), user_data,
-                                 detail::Into(watch.handle_), error);
-    });
-    return watch;
-  }
-  void unlock(Wait wait = {}) {
-    detail::call([&](auto error) {
-      return quorate_lock_unlock(handle_.get(), wait.limit_ms, wait.cancel, error);
-    });
-  }
-
- private:
-  friend class Client;
-  detail::Owned<quorate_lock_t, quorate_lock_free> handle_;
-};
-
-/* Leadership that is held; resigned in the background when it goes. */
-class Leadership {
- public:
-  std::string name() const { return quorate_leadership_name(handle_.get()); }
-  std::string key() const {
-    std::size_t size = 0;
-    const char *key = quorate_leadership_key(handle_.get(), &size);
-    return detail::bytes(key, size);
-  }
-  std::int64_t token() const noexcept { return quorate_leadership_token(handle_.get()); }
-  bool is_lost() const noexcept { return quorate_leadership_is_lost(handle_.get()); }
-  bool wait_lost(Wait wait = {}) const {
-    bool lost = false;
-    detail::call([&](auto error) {
-      return quorate_leadership_wait_lost(handle_.get(), wait.limit_ms, wait.cancel, &lost, error);
-    });
-    return lost;
-  }
-  Watch notify(const Queue &queue, void *user_data = nullptr) const {
-    Watch watch;
-    detail::call([&](auto error) {
-      return quorate_leadership_notify(handle_.get(), queue.get(), user_data,
-                                       detail::Into(watch.handle_), error);
-    });
-    return watch;
-  }
-  void proclaim(std::string_view value, Wait wait = {}) {
-    detail::call([&](auto error) {
-      return quorate_leadership_proclaim(handle_.get(), value.data(), value.size(), wait.limit_ms,
-                                         wait.cancel, error);
-    });
-  }
-  void resign(Wait wait = {}) {
-    detail::call([&](auto error) {
-      return quorate_leadership_resign(handle_.get(), wait.limit_ms, wait.cancel, error);
-    });
-  }
-
- private:
-  friend class Client;
-  detail::Owned<quorate_leadership_t, quorate_leadership_free> handle_;
-};
-
-struct Leader {
-  std::string value, key;
-  std::int64_t token;
-};
-
-/* A lease that is renewed; revoked in the background when it goes. */
-class Lease {
- public:
-  std::int64_t id() const noexcept { return quorate_lease_id(handle_.get()); }
-  milliseconds ttl() const noexcept { return milliseconds(quorate_lease_ttl_ms(handle_.get())); }
-  bool is_lost() const noexcept { return quorate_lease_is_lost(handle_.get()); }
-  bool wait_lost(Wait wait = {}) const {
-    bool lost = false;
-    detail::call([&](auto error) {
-      return quorate_lease_wait_lost(handle_.get(), wait.limit_ms, wait.cancel, &lost, error);
-    });
-    return lost;
-  }
-  Watch notify(const Queue &queue, void *user_data = nullptr) const {
-    Watch watch;
-    detail::call([&](auto error) {
-      return quorate_lease_notify(handle_.get(), queue.get(), user_data,
-                                  detail::Into(watch.handle_), error);
-    });
-    return watch;
-  }
-  void revoke(Wait wait = {}) {
-    detail::call([&](auto error) {
-      return quorate_lease_revoke(handle_.get(), wait.limit_ms, wait.cancel, error);
-    });
-  }
-
- private:
-  friend class Client;
-  detail::Owned<quorate_lease_t, quorate_lease_free> handle_;
-};
-
-struct LeaseInfo {
-  std::int64_t id;
-  milliseconds granted, remaining;
-  std::vector<std::string> keys;
-};
-
 /* Keys */
 
 struct KeyValue {
@@ -878,6 +753,8 @@ class Txn {
 
  private:
   friend class Client;
+  friend class Lock;
+  friend class Leadership;
   Txn &when_exists(std::string_view key, bool missing) {
     return add([&](auto error) {
       return quorate_txn_when_exists(handle_.get(), key.data(), key.size(), missing, error);
@@ -889,6 +766,449 @@ class Txn {
     return *this;
   }
   detail::Owned<quorate_txn_t, quorate_txn_free> handle_;
+};
+
+/* Locks, elections, leases */
+
+namespace detail {
+
+/* The put of a client, a lock or leadership. */
+template <typename F, typename H>
+PutResult put(F function, const H &handle, std::string_view key, std::string_view value,
+              const PutOptions &options, Wait wait) {
+  auto given = options_of(options);
+  Owned<quorate_put_result_t, quorate_put_result_free> result;
+  call([&](auto error) {
+    return function(handle.get(), key.data(), key.size(), value.data(), value.size(), &given,
+                    wait.limit_ms, wait.cancel, Into(result), error);
+  });
+  return PutResult(*result);
+}
+
+/* The same for a transaction. */
+template <typename F, typename H>
+TxnResult commit(F function, const H &handle, const quorate_txn_t *txn, Wait wait) {
+  Owned<quorate_txn_result_t, quorate_txn_result_free> result;
+  call([&](auto error) {
+    return function(handle.get(), txn, wait.limit_ms, wait.cancel, Into(result), error);
+  });
+  return TxnResult(*result);
+}
+
+/* The same for a registration. */
+template <typename F, typename H, typename O>
+void register_instance(F function, const H &handle, const std::string &service,
+                       const std::string &address, const InstanceOptions &given, Wait wait,
+                       O &registration) {
+  auto metadata = labels(given.metadata);
+  auto options = options_of(given, metadata);
+  call([&](auto error) {
+    return function(handle.get(), text(service), text(address), &options, wait.limit_ms,
+                    wait.cancel, Into(registration), error);
+  });
+}
+
+}  // namespace detail
+
+/* A held lock, permit or barrier; released in the background when it goes. */
+class Lock {
+ public:
+  std::string name() const { return quorate_lock_name(handle_.get()); }
+  std::string key() const {
+    std::size_t size = 0;
+    const char *key = quorate_lock_key(handle_.get(), &size);
+    return detail::bytes(key, size);
+  }
+  /* Greater than that of every earlier holder. */
+  std::int64_t token() const noexcept { return quorate_lock_token(handle_.get()); }
+  bool is_lost() const noexcept { return quorate_lock_is_lost(handle_.get()); }
+  /* True once it is lost; false when the time is up or it was unlocked. */
+  bool wait_lost(Wait wait = {}) const {
+    bool lost = false;
+    detail::call([&](auto error) {
+      return quorate_lock_wait_lost(handle_.get(), wait.limit_ms, wait.cancel, &lost, error);
+    });
+    return lost;
+  }
+  Watch notify(const Queue &queue, void *user_data = nullptr) const {
+    Watch watch;
+    detail::call([&](auto error) {
+      return quorate_lock_notify(handle_.get(), queue.get(), user_data,
+                                 detail::Into(watch.handle_), error);
+    });
+    return watch;
+  }
+  /* Fenced writes: they throw QUORATE_LOCK_LOST, and write nothing, unless it is still held. */
+  PutResult put(std::string_view key, std::string_view value, const PutOptions &options = {},
+                Wait wait = {}) const {
+    return detail::put(quorate_lock_put, handle_, key, value, options, wait);
+  }
+  TxnResult txn(const Txn &txn, Wait wait = {}) const {
+    return detail::commit(quorate_lock_txn, handle_, txn.handle_.get(), wait);
+  }
+  void unlock(Wait wait = {}) {
+    detail::call([&](auto error) {
+      return quorate_lock_unlock(handle_.get(), wait.limit_ms, wait.cancel, error);
+    });
+  }
+
+ protected:
+  friend class Client;
+  detail::Owned<quorate_lock_t, quorate_lock_free> handle_;
+};
+
+/* Leadership that is held; resigned in the background when it goes. */
+class Leadership {
+ public:
+  std::string name() const { return quorate_leadership_name(handle_.get()); }
+  std::string key() const {
+    std::size_t size = 0;
+    const char *key = quorate_leadership_key(handle_.get(), &size);
+    return detail::bytes(key, size);
+  }
+  std::int64_t token() const noexcept { return quorate_leadership_token(handle_.get()); }
+  bool is_lost() const noexcept { return quorate_leadership_is_lost(handle_.get()); }
+  bool wait_lost(Wait wait = {}) const {
+    bool lost = false;
+    detail::call([&](auto error) {
+      return quorate_leadership_wait_lost(handle_.get(), wait.limit_ms, wait.cancel, &lost, error);
+    });
+    return lost;
+  }
+  Watch notify(const Queue &queue, void *user_data = nullptr) const {
+    Watch watch;
+    detail::call([&](auto error) {
+      return quorate_leadership_notify(handle_.get(), queue.get(), user_data,
+                                       detail::Into(watch.handle_), error);
+    });
+    return watch;
+  }
+  void proclaim(std::string_view value, Wait wait = {}) {
+    detail::call([&](auto error) {
+      return quorate_leadership_proclaim(handle_.get(), value.data(), value.size(), wait.limit_ms,
+                                         wait.cancel, error);
+    });
+  }
+  /* Fenced writes: they throw QUORATE_LOCK_LOST, and write nothing, unless it is still held. */
+  PutResult put(std::string_view key, std::string_view value, const PutOptions &options = {},
+                Wait wait = {}) const {
+    return detail::put(quorate_leadership_put, handle_, key, value, options, wait);
+  }
+  TxnResult txn(const Txn &txn, Wait wait = {}) const {
+    return detail::commit(quorate_leadership_txn, handle_, txn.handle_.get(), wait);
+  }
+  /* An instance that is listed only while this program leads. */
+  Registration register_instance(const std::string &service, const std::string &address,
+                                 const InstanceOptions &given = {}, Wait wait = {}) const {
+    Registration registration;
+    detail::register_instance(quorate_leadership_register, handle_, service, address, given, wait,
+                              registration.handle_);
+    return registration;
+  }
+  void resign(Wait wait = {}) {
+    detail::call([&](auto error) {
+      return quorate_leadership_resign(handle_.get(), wait.limit_ms, wait.cancel, error);
+    });
+  }
+
+ private:
+  friend class Client;
+  detail::Owned<quorate_leadership_t, quorate_leadership_free> handle_;
+};
+
+struct Leader {
+  std::string value, key;
+  std::int64_t token;
+};
+
+/* A lease that is renewed; revoked in the background when it goes. */
+class Lease {
+ public:
+  std::int64_t id() const noexcept { return quorate_lease_id(handle_.get()); }
+  milliseconds ttl() const noexcept { return milliseconds(quorate_lease_ttl_ms(handle_.get())); }
+  bool is_lost() const noexcept { return quorate_lease_is_lost(handle_.get()); }
+  bool wait_lost(Wait wait = {}) const {
+    bool lost = false;
+    detail::call([&](auto error) {
+      return quorate_lease_wait_lost(handle_.get(), wait.limit_ms, wait.cancel, &lost, error);
+    });
+    return lost;
+  }
+  Watch notify(const Queue &queue, void *user_data = nullptr) const {
+    Watch watch;
+    detail::call([&](auto error) {
+      return quorate_lease_notify(handle_.get(), queue.get(), user_data,
+                                  detail::Into(watch.handle_), error);
+    });
+    return watch;
+  }
+  void revoke(Wait wait = {}) {
+    detail::call([&](auto error) {
+      return quorate_lease_revoke(handle_.get(), wait.limit_ms, wait.cancel, error);
+    });
+  }
+
+ private:
+  friend class Client;
+  detail::Owned<quorate_lease_t, quorate_lease_free> handle_;
+};
+
+struct LeaseInfo {
+  std::int64_t id;
+  milliseconds granted, remaining;
+  std::vector<std::string> keys;
+};
+
+/* A participant of a double barrier. Its destructor leaves without waiting for the others. */
+class Participant : public Lock {
+ public:
+  /* Waits until all participants of the round have left. */
+  void leave(Wait wait = {}) {
+    detail::call([&](auto error) {
+      return quorate_double_barrier_leave(handle_.get(), wait.limit_ms, wait.cancel, error);
+    });
+  }
+};
+
+/* The run of a scheduled time. Another replica takes over if it is destroyed before done(). */
+class Run : public Lock {
+ public:
+  void done(Wait wait = {}) {
+    detail::call([&](auto error) {
+      return quorate_once_done(handle_.get(), wait.limit_ms, wait.cancel, error);
+    });
+  }
+};
+
+/* Work queues */
+
+/* See quorate_work_queue_options_t. A setting that is left out follows the stored one. */
+struct WorkQueueOptions {
+  std::optional<milliseconds> ttl = {};
+  std::optional<std::uint32_t> max_deliveries = {};
+  std::optional<std::int64_t> opens_at_size = {};
+  std::optional<std::string> opens_on_item = {};
+  bool opens_on_release = false, priority = false;
+};
+
+struct WorkItemOptions {
+  std::optional<std::string> name = {}, idempotency_key = {};
+  std::optional<std::int64_t> priority = {};
+};
+
+struct WorkItem {
+  explicit WorkItem(const quorate_work_item_t &from)
+      : value(from.value, from.value_size), deliveries(from.deliveries), priority(from.priority) {
+    if (from.name != nullptr) name = from.name;
+  }
+  std::string value;
+  std::optional<std::string> name;
+  std::uint32_t deliveries;
+  std::uint16_t priority;
+};
+
+struct WorkQueueStatus {
+  std::uint64_t ready, claimed, dead, waiting;
+  bool open;
+};
+
+/* A claimed item. It is delivered again if the claim is unlocked, lost or destroyed before ack(). */
+class [[nodiscard]] Claim : public Lock {
+ public:
+  const WorkItem &item() const noexcept { return item_; }
+  void ack(Wait wait = {}) {
+    detail::call([&](auto error) {
+      return quorate_claim_ack(handle_.get(), wait.limit_ms, wait.cancel, error);
+    });
+  }
+
+ private:
+  friend class WorkQueue;
+  Claim(decltype(handle_) handle, const quorate_work_item_t &item) : item_(item) {
+    handle_ = std::move(handle);
+  }
+  WorkItem item_;
+};
+
+/* A queue of work items in the cluster. Keep one per queue for all threads. */
+class WorkQueue {
+ public:
+  std::string name() const { return quorate_work_queue_name(handle_.get()); }
+  /* False if the idempotency key was used before, so that nothing was added. */
+  bool put(std::string_view value, const WorkItemOptions &given = {}, Wait wait = {}) const {
+    quorate_work_item_options_t options;
+    quorate_work_item_options_init(&options, sizeof options);
+    options.name = detail::optional_text(given.name);
+    options.idempotency_key = detail::optional_text(given.idempotency_key);
+    if (given.priority) options.priority = *given.priority;
+    bool added = false;
+    detail::call([&](auto error) {
+      return quorate_work_queue_put(handle_.get(), value.data(), value.size(), &options,
+                                    wait.limit_ms, wait.cancel, &added, error);
+    });
+    return added;
+  }
+  /* Waits for an item as long as `wait` allows; throws QUORATE_TIMEOUT then. */
+  Claim claim(Wait wait = {}) const {
+    detail::Owned<quorate_lock_t, quorate_lock_free> claim;
+    detail::Owned<quorate_work_item_t, quorate_work_item_free> item;
+    detail::call([&](auto error) {
+      return quorate_work_queue_claim(handle_.get(), wait.limit_ms, wait.cancel,
+                                      detail::Into(claim), detail::Into(item), error);
+    });
+    return Claim(std::move(claim), *item);
+  }
+  /* Opens a conditional queue. */
+  void release(Wait wait = {}) const { call(quorate_work_queue_release, wait); }
+  WorkQueueStatus status(Wait wait = {}) const {
+    detail::Owned<quorate_work_queue_status_t, quorate_work_queue_status_free> status;
+    call(quorate_work_queue_status, wait, detail::Into(status));
+    return {status->ready, status->claimed, status->dead, status->waiting, status->open};
+  }
+  std::vector<WorkItem> dead_letters(std::size_t limit = 100, Wait wait = {}) const {
+    detail::Owned<quorate_work_item_list_t, quorate_work_item_list_free> list;
+    detail::call([&](auto error) {
+      return quorate_work_queue_dead_letters(handle_.get(), limit, wait.limit_ms, wait.cancel,
+                                             detail::Into(list), error);
+    });
+    std::vector<WorkItem> items;
+    for (std::size_t i = 0; i < list->item_count; i++) items.emplace_back(*list->items[i]);
+    return items;
+  }
+  /* These two return the number of items. */
+  std::uint64_t requeue_dead_letters(Wait wait = {}) const {
+    std::uint64_t count = 0;
+    call(quorate_work_queue_requeue_dead_letters, wait, &count);
+    return count;
+  }
+  std::uint64_t purge(Wait wait = {}) const {
+    std::uint64_t count = 0;
+    call(quorate_work_queue_purge, wait, &count);
+    return count;
+  }
+  /* Deletes the stored settings; the items remain. */
+  void reset(Wait wait = {}) const { call(quorate_work_queue_reset, wait); }
+
+ private:
+  friend class Client;
+  template <typename F, typename... A>
+  void call(F function, Wait wait, A &&...results) const {
+    detail::call([&](auto error) {
+      return function(handle_.get(), wait.limit_ms, wait.cancel, results..., error);
+    });
+  }
+  detail::Owned<quorate_work_queue_t, quorate_work_queue_free> handle_;
+};
+
+/* Live configuration */
+
+/* A whole configuration at one revision; its keys are relative to the prefix. */
+struct ConfigSnapshot {
+  explicit ConfigSnapshot(const quorate_config_snapshot_t &from) : revision(from.revision) {
+    for (std::size_t i = 0; i < from.value_count; i++) {
+      const quorate_config_value_t &one = *from.values[i];
+      values.emplace_hint(values.end(), detail::bytes(one.key, one.key_size),
+                          detail::bytes(one.value, one.value_size));
+    }
+  }
+  std::int64_t revision;
+  std::map<std::string, std::string, std::less<>> values;
+};
+
+struct ConfigOptions {
+  /* Rejects a candidate by throwing; see quorate_validator_t for its thread. */
+  std::function<void(const ConfigSnapshot &)> validator = {};
+  bool json = false;
+};
+
+struct Rejection {
+  std::int64_t revision;
+  std::optional<std::string> key;
+  std::string message;
+};
+
+/* See quorate_config_status_t. */
+struct ConfigStatus {
+  explicit ConfigStatus(const quorate_config_status_t &from) : state(from.state), age(from.age_ms) {
+    if (const quorate_error_t *why = from.error) {
+      error.emplace(why->code, why->message, why->retryable, why->next_step);
+    }
+    if (from.rejection == nullptr) return;
+    rejection = Rejection{from.rejection->revision, std::nullopt, from.rejection->message};
+    if (from.rejection->key != nullptr) rejection->key = from.rejection->key;
+  }
+  quorate_state_t state;
+  milliseconds age;
+  std::optional<Error> error;
+  std::optional<Rejection> rejection;
+};
+
+/* The keys under a prefix, kept current in memory. */
+class Config {
+ public:
+  Config(Config &&) = default;
+  /* Assigning would destroy the old validator while it may run. */
+  Config &operator=(Config &&) = delete;
+  /* Waits for a running validator while it can still use this object. */
+  ~Config() { quorate_config_close(handle_.get(), nullptr); }
+
+  std::string prefix() const { return quorate_config_prefix(handle_.get()); }
+  /* Two calls may see different revisions: read keys that belong together from one snapshot(). */
+  std::optional<std::string> get(const std::string &key) const {
+    detail::Owned<quorate_config_value_t, quorate_config_value_free> found;
+    detail::call([&](auto error) {
+      return quorate_config_get(handle_.get(), detail::text(key), detail::Into(found), error);
+    });
+    if (!found) return std::nullopt;
+    return detail::bytes(found->value, found->value_size);
+  }
+  ConfigSnapshot snapshot() const {
+    detail::Owned<quorate_config_snapshot_t, quorate_config_snapshot_free> snapshot;
+    detail::call([&](auto error) {
+      return quorate_config_snapshot(handle_.get(), detail::Into(snapshot), error);
+    });
+    return ConfigSnapshot(*snapshot);
+  }
+  ConfigStatus status() const {
+    detail::Owned<quorate_config_status_t, quorate_config_status_free> status;
+    detail::call([&](auto error) {
+      return quorate_config_status(handle_.get(), detail::Into(status), error);
+    });
+    return ConfigStatus(*status);
+  }
+  Watch watch(const Queue &queue, void *user_data = nullptr) const {
+    Watch watch;
+    detail::call([&](auto error) {
+      return quorate_config_watch(handle_.get(), queue.get(), user_data,
+                                  detail::Into(watch.handle_), error);
+    });
+    return watch;
+  }
+  void close() {
+    detail::call([&](auto error) { return quorate_config_close(handle_.get(), error); });
+  }
+
+ private:
+  friend class Client;
+  struct Validator {
+    std::function<void(const ConfigSnapshot &)> check;
+    std::string reason;
+  };
+  Config() = default;
+  static const char *validate(const quorate_config_snapshot_t *candidate, void *data) noexcept {
+    auto &validator = *static_cast<Validator *>(data);
+    try {
+      validator.check(ConfigSnapshot(*candidate));
+      return nullptr;
+    } catch (const std::exception &error) {
+      validator.reason = error.what();
+      return validator.reason.c_str();
+    } catch (...) {
+      return "the validator threw an exception";
+    }
+  }
+  std::unique_ptr<Validator> validator_;
+  detail::Owned<quorate_config_t, quorate_config_free> handle_;
 };
 
 /* The client */
@@ -1029,14 +1349,9 @@ class Client {
 
   Registration register_instance(const std::string &service, const std::string &address,
                                  const InstanceOptions &given = {}, Wait wait = {}) const {
-    auto labels = detail::labels(given.metadata);
-    auto options = detail::options_of(given, labels);
     Registration registration;
-    detail::call([&](auto error) {
-      return quorate_register(handle_.get(), detail::text(service), detail::text(address), &options,
-                              wait.limit_ms, wait.cancel, detail::Into(registration.handle_),
-                              error);
-    });
+    detail::register_instance(quorate_register, handle_, service, address, given, wait,
+                              registration.handle_);
     return registration;
   }
   View discover(const std::string &service, Wait wait = {}) const {
@@ -1136,29 +1451,31 @@ class Client {
   /* Waits in line as long as `wait` allows; throws QUORATE_TIMEOUT then. */
   Lock lock(const std::string &name, Wait wait = {},
             std::optional<milliseconds> ttl = std::nullopt) const {
-    Lock lock;
-    auto options = hold(ttl);
-    detail::call([&](auto error) {
-      return quorate_lock(handle_.get(), detail::text(name), &options, wait.limit_ms, wait.cancel,
-                          detail::Into(lock.handle_), error);
-    });
-    return lock;
+    return acquire<Lock>(quorate_lock, wait, ttl, detail::text(name));
   }
   /* None if somebody holds it or waits for it. */
   std::optional<Lock> try_lock(const std::string &name, Wait wait = {},
                                std::optional<milliseconds> ttl = std::nullopt) const {
-    Lock lock;
-    auto options = hold(ttl);
-    quorate_error_t *error = nullptr;
-    quorate_code_t code =
-        quorate_try_lock(handle_.get(), detail::text(name), &options, wait.limit_ms, wait.cancel,
-                         detail::Into(lock.handle_), &error);
-    if (code == QUORATE_CONFLICT) {
-      quorate_error_free(&error);
-      return std::nullopt;
-    }
-    if (code != QUORATE_OK) throw detail::taken(error, code);
-    return lock;
+    return try_acquire(quorate_try_lock, wait, ttl, detail::text(name));
+  }
+  Lock lock_shared(const std::string &name, Wait wait = {},
+                   std::optional<milliseconds> ttl = std::nullopt) const {
+    return acquire<Lock>(quorate_lock_shared, wait, ttl, detail::text(name));
+  }
+  /* None if a writer holds it or waits for it. */
+  std::optional<Lock> try_lock_shared(const std::string &name, Wait wait = {},
+                                      std::optional<milliseconds> ttl = std::nullopt) const {
+    return try_acquire(quorate_try_lock_shared, wait, ttl, detail::text(name));
+  }
+  /* One of `limit` permits; throws QUORATE_CONFLICT if another limit is in use. */
+  Lock semaphore(const std::string &name, std::uint32_t limit, Wait wait = {},
+                 std::optional<milliseconds> ttl = std::nullopt) const {
+    return acquire<Lock>(quorate_semaphore, wait, ttl, detail::text(name), limit);
+  }
+  /* None if no permit is free, or if another limit is in use. */
+  std::optional<Lock> try_semaphore(const std::string &name, std::uint32_t limit, Wait wait = {},
+                                    std::optional<milliseconds> ttl = std::nullopt) const {
+    return try_acquire(quorate_try_semaphore, wait, ttl, detail::text(name), limit);
   }
   Leadership campaign(const std::string &election, std::string_view value, Wait wait = {},
                       std::optional<milliseconds> ttl = std::nullopt) const {
@@ -1213,13 +1530,7 @@ class Client {
 
   PutResult put(std::string_view key, std::string_view value, const PutOptions &options = {},
                 Wait wait = {}) const {
-    auto given = detail::options_of(options);
-    detail::Owned<quorate_put_result_t, quorate_put_result_free> result;
-    detail::call([&](auto error) {
-      return quorate_put(handle_.get(), key.data(), key.size(), value.data(), value.size(), &given,
-                         wait.limit_ms, wait.cancel, detail::Into(result), error);
-    });
-    return PutResult(*result);
+    return detail::put(quorate_put, handle_, key, value, options, wait);
   }
   std::optional<KeyValue> get(std::string_view key, std::int64_t revision = 0,
                               bool serializable = false, Wait wait = {}) const {
@@ -1249,12 +1560,7 @@ class Client {
     return deleted;
   }
   TxnResult txn(const Txn &txn, Wait wait = {}) const {
-    detail::Owned<quorate_txn_result_t, quorate_txn_result_free> result;
-    detail::call([&](auto error) {
-      return quorate_txn_commit(handle_.get(), txn.handle_.get(), wait.limit_ms, wait.cancel,
-                                detail::Into(result), error);
-    });
-    return TxnResult(*result);
+    return detail::commit(quorate_txn_commit, handle_, txn.handle_.get(), wait);
   }
   void compact(std::int64_t revision, Wait wait = {}) const {
     detail::call([&](auto error) {
@@ -1276,9 +1582,125 @@ class Client {
     return watch;
   }
 
+  WorkQueue work_queue(const std::string &name, const WorkQueueOptions &given = {}) const {
+    quorate_work_queue_options_t options;
+    quorate_work_queue_options_init(&options, sizeof options);
+    if (given.ttl) options.ttl_ms = given.ttl->count();
+    if (given.max_deliveries) options.max_deliveries = *given.max_deliveries;
+    if (given.opens_at_size) options.opens_at_size = *given.opens_at_size;
+    options.opens_on_item = detail::optional_text(given.opens_on_item);
+    options.opens_on_release = given.opens_on_release;
+    options.priority = given.priority;
+    WorkQueue queue;
+    detail::call([&](auto error) {
+      return quorate_work_queue_open(handle_.get(), detail::text(name), &options,
+                                     detail::Into(queue.handle_), error);
+    });
+    return queue;
+  }
+
+  /* Sets a barrier for as long as the result is held. */
+  [[nodiscard]] Lock hold_barrier(const std::string &name, Wait wait = {},
+                                  std::optional<milliseconds> ttl = std::nullopt) const {
+    return acquire<Lock>(quorate_barrier_hold, wait, ttl, detail::text(name));
+  }
+  /* Sets a barrier until remove_barrier(). */
+  void set_barrier(const std::string &name, Wait wait = {}) const {
+    detail::call([&](auto error) {
+      return quorate_barrier_set(handle_.get(), detail::text(name), wait.limit_ms, wait.cancel,
+                                 error);
+    });
+  }
+  /* Returns whether it was set or held. */
+  bool remove_barrier(const std::string &name, Wait wait = {}) const {
+    bool removed = false;
+    detail::call([&](auto error) {
+      return quorate_barrier_remove(handle_.get(), detail::text(name), wait.limit_ms, wait.cancel,
+                                    &removed, error);
+    });
+    return removed;
+  }
+  void wait_barrier(const std::string &name, Wait wait = {}) const {
+    detail::call([&](auto error) {
+      return quorate_barrier_wait(handle_.get(), detail::text(name), wait.limit_ms, wait.cancel,
+                                  error);
+    });
+  }
+  /* Waits until `count` participants have entered. */
+  [[nodiscard]] Participant enter_double_barrier(
+      const std::string &name, std::uint32_t count, Wait wait = {},
+      std::optional<milliseconds> ttl = std::nullopt) const {
+    return acquire<Participant>(quorate_double_barrier_enter, wait, ttl, detail::text(name), count);
+  }
+
+  /* The run of a scheduled time; none if it is done. Waits while another replica has it. */
+  [[nodiscard]] std::optional<Run> once(const std::string &name,
+                                        std::chrono::system_clock::time_point scheduled,
+                                        Wait wait = {},
+                                        std::optional<milliseconds> ttl = std::nullopt) const {
+    auto unix_time = std::chrono::round<milliseconds>(scheduled.time_since_epoch());
+    Run run = acquire<Run>(quorate_once_acquire, wait, ttl, detail::text(name), unix_time.count());
+    if (!run.handle_) return std::nullopt;
+    return run;
+  }
+  /* Returns whether `job` ran here. An exception from it leaves the run to another replica. */
+  bool run_once(const std::string &name, std::chrono::system_clock::time_point scheduled,
+                const std::function<void(const Lock &)> &job, Wait wait = {},
+                std::optional<milliseconds> ttl = std::nullopt) const {
+    std::optional<Run> run = once(name, scheduled, wait, ttl);
+    if (!run) return false;
+    job(*run);
+    run->done();
+    return true;
+  }
+
+  Config config(const std::string &prefix, const ConfigOptions &given = {}, Wait wait = {}) const {
+    Config config;
+    quorate_config_options_t options;
+    quorate_config_options_init(&options, sizeof options);
+    options.json = given.json;
+    if (given.validator) {
+      config.validator_ = std::make_unique<Config::Validator>();
+      config.validator_->check = given.validator;
+      options.validator = &Config::validate;
+      options.user_data = config.validator_.get();
+    }
+    detail::call([&](auto error) {
+      return quorate_config_open(handle_.get(), detail::text(prefix), &options, wait.limit_ms,
+                                 wait.cancel, detail::Into(config.handle_), error);
+    });
+    return config;
+  }
+
   quorate_client_t *get() const noexcept { return handle_.get(); }
 
  private:
+  /* Calls a function that makes a guard; `leading` are its arguments before the options. */
+  template <typename Guard, typename F, typename... A>
+  Guard acquire(F function, Wait wait, std::optional<milliseconds> ttl, A... leading) const {
+    Guard guard;
+    auto options = hold(ttl);
+    detail::call([&](auto error) {
+      return function(handle_.get(), leading..., &options, wait.limit_ms, wait.cancel,
+                      detail::Into(guard.handle_), error);
+    });
+    return guard;
+  }
+  template <typename F, typename... A>
+  std::optional<Lock> try_acquire(F function, Wait wait, std::optional<milliseconds> ttl,
+                                  A... leading) const {
+    Lock lock;
+    auto options = hold(ttl);
+    quorate_error_t *error = nullptr;
+    quorate_code_t code = function(handle_.get(), leading..., &options, wait.limit_ms, wait.cancel,
+                                   detail::Into(lock.handle_), &error);
+    if (code == QUORATE_CONFLICT) {
+      quorate_error_free(&error);
+      return std::nullopt;
+    }
+    if (code != QUORATE_OK) throw detail::taken(error, code);
+    return lock;
+  }
   static quorate_hold_options_t hold(std::optional<milliseconds> ttl) {
     quorate_hold_options_t options;
     quorate_hold_options_init(&options, sizeof options);

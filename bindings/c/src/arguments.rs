@@ -158,6 +158,19 @@ pub(crate) fn timeout(milliseconds: i64) -> Option<Duration> {
     u64::try_from(milliseconds).ok().map(Duration::from_millis)
 }
 
+/// The default of a numeric option that has no value unless the program sets one.
+pub const QUORATE_UNSET: i32 = -1;
+
+/// A numeric option that may be [`QUORATE_UNSET`].
+pub(crate) fn optional_number<T: TryFrom<i64>>(value: i64, what: &str) -> Result<Option<T>, Error> {
+    if value == i64::from(QUORATE_UNSET) {
+        return Ok(None);
+    }
+    let number =
+        T::try_from(value).map_err(|_| invalid(format!("{what} is out of range: {value}")));
+    number.map(Some)
+}
+
 /// What a number of an enum of the header stands for.
 pub(crate) fn choice<T: Copy>(number: i32, what: &str, all: &[(i32, T)]) -> Result<T, Error> {
     let found = all.iter().find(|(other, _)| *other == number);
@@ -185,6 +198,17 @@ pub(crate) unsafe fn place<T>(place: *mut *mut T, what: &str) -> Result<Place<T>
     // SAFETY: as the caller promises.
     unsafe { place.write(ptr::null_mut()) };
     Ok(Place(place))
+}
+
+/// Writes a number or a flag that the program may ignore by passing NULL.
+///
+/// # Safety
+/// `place` is null or can be written to.
+pub(crate) unsafe fn write_optional<T: Copy>(place: *mut T, value: T) {
+    if !place.is_null() {
+        // SAFETY: as the caller promises.
+        unsafe { place.write(value) };
+    }
 }
 
 /// A place that can be written to; NULL is there until it is.

@@ -6,10 +6,11 @@ use std::ptr;
 use bumpalo::Bump;
 use futures::FutureExt;
 use quorate::election::{Leader, Leadership};
+use quorate::lock::Fence;
 use quorate::{Error, ErrorCode};
-use quorate_bridge::Holding;
+use quorate_bridge::{Holding, Inherited};
 
-use crate::arguments::{self, bytes, milliseconds, place, text, timeout};
+use crate::arguments::{bytes, place, text, timeout};
 use crate::cancel::{block, quorate_cancel_t};
 use crate::client::{client, quorate_client_t};
 use crate::error::{entry, plain, quorate_code_t, quorate_error_t};
@@ -28,6 +29,7 @@ opaque!(quorate_leadership_t, State, "leadership", b"QUleader");
 
 pub(crate) struct State {
     holding: Holding<Leadership>,
+    pub(crate) fence: Inherited<Fence>,
     name: CString,
     key: Vec<u8>,
     token: i64,
@@ -57,10 +59,7 @@ pub unsafe extern "C" fn quorate_campaign(
             let client = self::client(client)?;
             let name = text(election, "election")?;
             let value = bytes(value, value_size, "value")?;
-            let options = arguments::options(options)?;
-            let mut election = client
-                .election(name)
-                .ttl(milliseconds(options.ttl_ms, "ttl_ms")?);
+            let mut election = client.election(name).ttl(lock::ttl(options)?);
             if let Some(timeout) = timeout(timeout_ms) {
                 election = election.timeout(timeout);
             }
@@ -68,6 +67,7 @@ pub unsafe extern "C" fn quorate_campaign(
             let leads = block(election.campaign(value), -1, cancel)?;
             let lost = leads.lost();
             place.put(give(State {
+                fence: Inherited::new(leads.fence()),
                 name: c_text(name),
                 key: [leads.key(), b"\0"].concat(),
                 token: leads.token(),

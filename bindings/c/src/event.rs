@@ -5,11 +5,13 @@ use std::ptr;
 use std::time::UNIX_EPOCH;
 
 use bumpalo::Bump;
+use quorate::config::ConfigSnapshot;
 use quorate::election::Leader;
 use quorate::watch::{EventKind, WatchBatch};
 use quorate::{Error, RemovalReason, ServiceEvent, ServiceView};
 use quorate_bridge::{LogLevel, LogRecord};
 
+use crate::config_snapshot::{self, quorate_config_snapshot_t};
 use crate::election::{self, quorate_leader_t};
 use crate::error::{self, plain, quorate_error_t};
 use crate::kv::{key_value, quorate_key_value_t};
@@ -21,6 +23,7 @@ pub(crate) enum Event {
     Service(ServiceEvent, ServiceView),
     Keys(WatchBatch),
     Leader(Leader),
+    Config(ConfigSnapshot),
     Lost,
     Check,
     Evicted(RemovalReason),
@@ -40,7 +43,7 @@ pub enum quorate_event_kind_t {
     QUORATE_EVENT_KEYS = 2,
     /// An election that is observed: see `leader`.
     QUORATE_EVENT_LEADER = 3,
-    /// A lock, leadership or lease is lost.
+    /// A lock of any kind, leadership or a lease is lost.
     QUORATE_EVENT_LOST = 4,
     /// Somebody else removed a registered instance for good: see `reason`.
     QUORATE_EVENT_EVICTED = 5,
@@ -50,6 +53,8 @@ pub enum quorate_event_kind_t {
     QUORATE_EVENT_END = 7,
     /// A registered instance is to be checked: answer with quorate_registration_report().
     QUORATE_EVENT_CHECK = 8,
+    /// A configuration that is watched: see `config`.
+    QUORATE_EVENT_CONFIG = 9,
 }
 
 /// What happened to a key.
@@ -150,6 +155,8 @@ pub struct quorate_event_t {
     pub log: *const quorate_log_record_t,
     /// Of QUORATE_EVENT_END: why it ended; NULL if its client was closed.
     pub error: *const quorate_error_t,
+    /// Of QUORATE_EVENT_CONFIG.
+    pub config: *const quorate_config_snapshot_t,
 }
 
 impl Event {
@@ -169,6 +176,7 @@ impl Event {
             leader: ptr::null(),
             log: ptr::null(),
             error: ptr::null(),
+            config: ptr::null(),
         };
         event.kind = match self {
             Self::Service(change, after) => {
@@ -182,6 +190,10 @@ impl Event {
             Self::Leader(leader) => {
                 event.leader = one(memory, election::leader(memory, leader));
                 Kind::QUORATE_EVENT_LEADER
+            }
+            Self::Config(snapshot) => {
+                event.config = one(memory, config_snapshot::snapshot(memory, snapshot));
+                Kind::QUORATE_EVENT_CONFIG
             }
             Self::Check => Kind::QUORATE_EVENT_CHECK,
             Self::Lost => Kind::QUORATE_EVENT_LOST,

@@ -7,7 +7,7 @@ use bumpalo::Bump;
 use quorate::Error;
 use quorate::kv::{KeyValue, Order, PutOptions, PutResult, RangeOptions, RangeResult, SortBy};
 
-use crate::arguments::{self, Options, bytes, choice, initialise, place};
+use crate::arguments::{self, Options, bytes, choice, initialise, place, write_optional};
 use crate::cancel::{block, quorate_cancel_t};
 use crate::client::{client, quorate_client_t};
 use crate::error::{entry, plain, quorate_code_t, quorate_error_t};
@@ -445,9 +445,7 @@ pub unsafe extern "C" fn quorate_delete(
             } else {
                 block(client.delete(key), timeout_ms, cancel)?
             };
-            if !deleted.is_null() {
-                deleted.write(gone);
-            }
+            write_optional(deleted, gone);
             Ok(())
         })
     }

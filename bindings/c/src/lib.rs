@@ -8,8 +8,10 @@
 //! - [`queue`], [`event`], [`watch`], [`log`]: what comes by itself, through a pollable queue;
 //! - [`client`], [`options`], [`discovery`], [`view`], [`pick`], [`registration`], [`kv`], [`txn`],
 //!   [`lock`], [`election`], [`lease`]: the operations;
+//! - [`fence`], [`work_queue`], [`barrier`], [`once`], [`config`], [`config_snapshot`]: the recipes;
 //! - [`call`], [`route`], [`policy`]: a call's attributes, a policy's effect on a pick, and admission;
-//! - [`runtime`]: the client's threads, and their end with the process.
+//! - [`runtime`]: the client's threads, and their end with the process; [`callback_thread`]: the
+//!   threads that call the program.
 //!
 //! # Contract of the exported functions
 //!
@@ -26,19 +28,25 @@
 #![allow(non_camel_case_types)]
 
 pub mod arguments;
+pub mod barrier;
 pub mod call;
+mod callback_thread;
 pub mod cancel;
 pub mod client;
+pub mod config;
+pub mod config_snapshot;
 pub mod discovery;
 pub mod election;
 pub mod error;
 pub mod event;
+pub mod fence;
 mod handle;
 pub mod kv;
 pub mod lease;
 pub mod lock;
 pub mod log;
 mod memory;
+pub mod once;
 pub mod options;
 pub mod pick;
 pub mod policy;
@@ -49,6 +57,7 @@ mod runtime;
 pub mod txn;
 pub mod view;
 pub mod watch;
+pub mod work_queue;
 
 use std::ffi::{CStr, c_char};
 

@@ -1,10 +1,12 @@
-//! Locks that are held.
+//! The guard of every recipe that holds something, and acquiring locks and permits.
 
 use std::ffi::{CString, c_char, c_void};
 use std::ptr;
+use std::time::Duration;
 
-use quorate::lock::{self, LockGuard};
-use quorate_bridge::Holding;
+use quorate::lock::{self, Fence, LockGuard, LockRequest};
+use quorate::{Client, Error};
+use quorate_bridge::{Holding, Inherited};
 
 use crate::arguments::{self, Options, initialise, milliseconds, place, text, timeout};
 use crate::cancel::{block, quorate_cancel_t};
@@ -14,34 +16,89 @@ use crate::event::Event;
 use crate::handle::{borrow, give, opaque, take};
 use crate::queue::{self, quorate_queue_t};
 use crate::registration::c_text;
+use crate::runtime;
 use crate::watch::{Source, quorate_watch_t};
 
-/// A held lock, renewed in the background until it is unlocked or freed.
+/// A held lock, renewed in the background until it is unlocked or freed. A semaphore's permit, a
+/// work queue's claim, a barrier's hold, a double barrier's participant and a run are locks too:
+/// every `quorate_lock_` function takes them.
 pub struct quorate_lock_t {
     _opaque: [u8; 0],
 }
 opaque!(quorate_lock_t, State, "lock", b"QUlocked");
 
+/// The recipe that a guard belongs to, if it has a function that finishes it.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Kind {
+    Lock,
+    Claim,
+    Participant,
+    Run,
+}
+
 pub(crate) struct State {
     holding: Holding<LockGuard>,
+    pub(crate) fence: Inherited<Fence>,
+    kind: Kind,
     name: CString,
     key: Vec<u8>,
     token: i64,
 }
 
-impl State {
-    fn new(guard: LockGuard) -> Self {
-        let lost = guard.lost();
-        Self {
-            name: c_text(guard.name()),
-            key: [guard.key(), b"\0"].concat(),
-            token: guard.token(),
-            holding: Holding::new(guard, lost),
-        }
-    }
+/// A new handle that owns a guard.
+pub(crate) fn handle(guard: LockGuard, kind: Kind) -> *mut quorate_lock_t {
+    let lost = guard.lost();
+    give(State {
+        fence: Inherited::new(guard.fence()),
+        kind,
+        name: c_text(guard.name()),
+        key: [guard.key(), b"\0"].concat(),
+        token: guard.token(),
+        holding: Holding::new(guard, lost),
+    })
 }
 
-/// How to hold a lock or leadership. Initialise it with quorate_hold_options_init().
+/// The guard behind a handle, which must be of this kind.
+///
+/// # Safety
+/// As [`borrow`].
+pub(crate) unsafe fn guard<'a>(
+    lock: *const quorate_lock_t,
+    kind: Kind,
+) -> Result<&'a Holding<LockGuard>, Error> {
+    // SAFETY: as the caller promises.
+    let state = unsafe { borrow(lock) }?;
+    if state.kind == kind {
+        return Ok(&state.holding);
+    }
+    let instead = match state.kind {
+        Kind::Lock => "a lock: use quorate_lock_unlock()",
+        Kind::Claim => "a claim: use quorate_claim_ack()",
+        Kind::Participant => "a participant: use quorate_double_barrier_leave()",
+        Kind::Run => "a run: use quorate_once_done()",
+    };
+    Err(arguments::invalid(format!("the handle is {instead}")))
+}
+
+/// Records that the work of a claim or a run is done. That happens in a task, so a timeout or a
+/// cancellation ends only the wait, and does not cause the work to be repeated.
+///
+/// # Safety
+/// Both pointers as [`borrow`] wants them.
+pub(crate) unsafe fn record_done(
+    lock: *const quorate_lock_t,
+    kind: Kind,
+    timeout_ms: i64,
+    cancel: *mut quorate_cancel_t,
+) -> Result<(), Error> {
+    // SAFETY: as the caller promises.
+    let guard = unsafe { guard(lock, kind) }?;
+    runtime::handle()?.spawn(guard.finish(None)?);
+    // SAFETY: as the caller promises. The repeated call waits for the result of the first.
+    unsafe { block(guard.finish(None)?, timeout_ms, cancel) }
+}
+
+/// How to hold a lock of any kind, or leadership. Initialise it with quorate_hold_options_init().
 #[repr(C)]
 #[derive(Clone, Copy)]
 pub struct quorate_hold_options_t {
@@ -74,6 +131,56 @@ pub unsafe extern "C" fn quorate_hold_options_init(
     plain((), || unsafe { initialise(options, struct_size) });
 }
 
+/// The TTL in options that may be NULL.
+///
+/// # Safety
+/// As [`arguments::options`].
+pub(crate) unsafe fn ttl(options: *const quorate_hold_options_t) -> Result<Duration, Error> {
+    // SAFETY: as the caller promises.
+    milliseconds(unsafe { arguments::options(options) }?.ttl_ms, "ttl_ms")
+}
+
+/// The response to a lock that is not free.
+#[derive(Clone, Copy)]
+enum Busy {
+    Wait,
+    Fail,
+}
+
+/// Runs an exported function that acquires the lock of `request`.
+///
+/// # Safety
+/// The crate's contract for callers.
+unsafe fn acquire(
+    request: impl FnOnce(&Client, &str) -> LockRequest,
+    busy: Busy,
+    client: *const quorate_client_t,
+    name: *const c_char,
+    options: *const quorate_hold_options_t,
+    timeout_ms: i64,
+    cancel: *mut quorate_cancel_t,
+    lock: *mut *mut quorate_lock_t,
+    error: *mut *mut quorate_error_t,
+) -> quorate_code_t {
+    // SAFETY: as the caller promises.
+    unsafe {
+        entry(error, || {
+            let place = place(lock, "lock")?;
+            let client = self::client(client)?;
+            let request = request(client, text(name, "name")?).ttl(ttl(options)?);
+            let guard = match (busy, timeout(timeout_ms)) {
+                // The request keeps the time, as it also leaves the wait queue.
+                (Busy::Wait, Some(limit)) => block(request.timeout(limit).acquire(), -1, cancel),
+                (Busy::Wait, None) => block(request.acquire(), -1, cancel),
+                (Busy::Fail, Some(Duration::ZERO)) => block(request.try_acquire(), -1, cancel),
+                (Busy::Fail, _) => block(request.try_acquire(), timeout_ms, cancel),
+            };
+            place.put(handle(guard?, Kind::Lock));
+            Ok(())
+        })
+    }
+}
+
 /// Waits for a lock, first come, first served, as long as `timeout_ms` allows; 0 tries once. Once
 /// the call has reached a server, it outlasts an outage. `options` may be NULL. A call that fails
 /// leaves the wait queue. Free the lock with quorate_lock_free().
@@ -90,24 +197,20 @@ pub unsafe extern "C" fn quorate_lock(
     lock: *mut *mut quorate_lock_t,
     error: *mut *mut quorate_error_t,
 ) -> quorate_code_t {
-    // SAFETY: as the crate's page asks of every caller.
+    let request = |client: &Client, name: &str| client.lock(name);
+    // SAFETY: the crate's contract for callers.
     unsafe {
-        entry(error, || {
-            let place = place(lock, "lock")?;
-            let client = self::client(client)?;
-            let name = text(name, "name")?;
-            let options = arguments::options(options)?;
-            let mut request = client
-                .lock(name)
-                .ttl(milliseconds(options.ttl_ms, "ttl_ms")?);
-            if let Some(timeout) = timeout(timeout_ms) {
-                request = request.timeout(timeout);
-            }
-            // The request keeps the time, as it also withdraws.
-            let guard = block(request.acquire(), -1, cancel)?;
-            place.put(give(State::new(guard)));
-            Ok(())
-        })
+        acquire(
+            request,
+            Busy::Wait,
+            client,
+            name,
+            options,
+            timeout_ms,
+            cancel,
+            lock,
+            error,
+        )
     }
 }
 
@@ -125,21 +228,139 @@ pub unsafe extern "C" fn quorate_try_lock(
     lock: *mut *mut quorate_lock_t,
     error: *mut *mut quorate_error_t,
 ) -> quorate_code_t {
-    // SAFETY: as the crate's page asks of every caller.
+    let request = |client: &Client, name: &str| client.lock(name);
+    // SAFETY: the crate's contract for callers.
     unsafe {
-        entry(error, || {
-            let place = place(lock, "lock")?;
-            let client = self::client(client)?;
-            let name = text(name, "name")?;
-            let options = arguments::options(options)?;
-            let request = client
-                .lock(name)
-                .ttl(milliseconds(options.ttl_ms, "ttl_ms")?);
-            let timeout_ms = if timeout_ms == 0 { -1 } else { timeout_ms };
-            let guard = block(request.try_acquire(), timeout_ms, cancel)?;
-            place.put(give(State::new(guard)));
-            Ok(())
-        })
+        acquire(
+            request,
+            Busy::Fail,
+            client,
+            name,
+            options,
+            timeout_ms,
+            cancel,
+            lock,
+            error,
+        )
+    }
+}
+
+/// As quorate_lock(), for a reader: shared holders exclude only the other locks of the name. A reader
+/// waits for the writers that arrived before it, so writers do not starve.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn quorate_lock_shared(
+    client: *const quorate_client_t,
+    name: *const c_char,
+    options: *const quorate_hold_options_t,
+    timeout_ms: i64,
+    cancel: *mut quorate_cancel_t,
+    lock: *mut *mut quorate_lock_t,
+    error: *mut *mut quorate_error_t,
+) -> quorate_code_t {
+    let request = |client: &Client, name: &str| client.lock(name).shared();
+    // SAFETY: the crate's contract for callers.
+    unsafe {
+        acquire(
+            request,
+            Busy::Wait,
+            client,
+            name,
+            options,
+            timeout_ms,
+            cancel,
+            lock,
+            error,
+        )
+    }
+}
+
+/// As quorate_try_lock(), for a reader: QUORATE_CONFLICT if a writer holds the lock or waits for it.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn quorate_try_lock_shared(
+    client: *const quorate_client_t,
+    name: *const c_char,
+    options: *const quorate_hold_options_t,
+    timeout_ms: i64,
+    cancel: *mut quorate_cancel_t,
+    lock: *mut *mut quorate_lock_t,
+    error: *mut *mut quorate_error_t,
+) -> quorate_code_t {
+    let request = |client: &Client, name: &str| client.lock(name).shared();
+    // SAFETY: the crate's contract for callers.
+    unsafe {
+        acquire(
+            request,
+            Busy::Fail,
+            client,
+            name,
+            options,
+            timeout_ms,
+            cancel,
+            lock,
+            error,
+        )
+    }
+}
+
+/// As quorate_lock(), for one of a semaphore's `limit` permits (1 to 10000).
+///
+/// Errors: QUORATE_CONFLICT if the semaphore is in use with another limit; otherwise as
+/// quorate_lock().
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn quorate_semaphore(
+    client: *const quorate_client_t,
+    name: *const c_char,
+    limit: u32,
+    options: *const quorate_hold_options_t,
+    timeout_ms: i64,
+    cancel: *mut quorate_cancel_t,
+    permit: *mut *mut quorate_lock_t,
+    error: *mut *mut quorate_error_t,
+) -> quorate_code_t {
+    let request = |client: &Client, name: &str| client.semaphore(name, limit);
+    // SAFETY: the crate's contract for callers.
+    unsafe {
+        acquire(
+            request,
+            Busy::Wait,
+            client,
+            name,
+            options,
+            timeout_ms,
+            cancel,
+            permit,
+            error,
+        )
+    }
+}
+
+/// As quorate_try_lock(), for one of a semaphore's `limit` permits: QUORATE_CONFLICT if none is free,
+/// or if the semaphore is in use with another limit.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn quorate_try_semaphore(
+    client: *const quorate_client_t,
+    name: *const c_char,
+    limit: u32,
+    options: *const quorate_hold_options_t,
+    timeout_ms: i64,
+    cancel: *mut quorate_cancel_t,
+    permit: *mut *mut quorate_lock_t,
+    error: *mut *mut quorate_error_t,
+) -> quorate_code_t {
+    let request = |client: &Client, name: &str| client.semaphore(name, limit);
+    // SAFETY: the crate's contract for callers.
+    unsafe {
+        acquire(
+            request,
+            Busy::Fail,
+            client,
+            name,
+            options,
+            timeout_ms,
+            cancel,
+            permit,
+            error,
+        )
     }
 }
 
@@ -225,7 +446,7 @@ pub(crate) unsafe fn wait_lost<T: Send + Sync + 'static>(
     timeout_ms: i64,
     cancel: *mut quorate_cancel_t,
     lost: *mut bool,
-) -> Result<(), quorate::Error> {
+) -> Result<(), Error> {
     if lost.is_null() {
         return Err(arguments::invalid(
             "the output pointer for the result is NULL",
@@ -268,7 +489,7 @@ pub(crate) unsafe fn notify<T: Send + Sync + 'static>(
     queue: *mut quorate_queue_t,
     user_data: *mut c_void,
     watch: *mut *mut quorate_watch_t,
-) -> Result<(), quorate::Error> {
+) -> Result<(), Error> {
     // SAFETY: as the caller promises.
     let (place, queue) = unsafe { (place(watch, "watch")?, queue::queue(queue)?) };
     let end = holding.wait_lost(None)?;
@@ -278,7 +499,8 @@ pub(crate) unsafe fn notify<T: Send + Sync + 'static>(
 }
 
 /// Releases the lock; the next in line has it when this returns. Does nothing the second time. The
-/// handle still has to be freed.
+/// handle still has to be freed. A claim's item returns to its queue, a run is left to another
+/// replica, and a participant leaves without waiting for the others.
 ///
 /// Errors: QUORATE_LOCK_LOST if it was lost before; QUORATE_UNAVAILABLE, QUORATE_TIMEOUT or
 /// QUORATE_CANCELLED if no server answers in time: it is then released in the background, by its

@@ -50,6 +50,11 @@ pub(crate) fn text(memory: &Bump, text: &str) -> *const c_char {
     bytes(memory, text.as_bytes())
 }
 
+/// A copy with a NUL behind it, or NULL.
+pub(crate) fn optional_text(memory: &Bump, optional: Option<&str>) -> *const c_char {
+    optional.map_or(ptr::null(), |optional| text(memory, optional))
+}
+
 /// A copy with a NUL behind it, which does not count.
 pub(crate) fn bytes(memory: &Bump, bytes: &[u8]) -> *const c_char {
     let copy = memory.alloc_slice_fill_copy(bytes.len() + 1, 0u8);

@@ -5,12 +5,10 @@ use std::ffi::c_void;
 use std::io::{Read, Write};
 use std::os::fd::{AsFd, AsRawFd};
 use std::os::unix::net::UnixStream;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, OnceLock};
-use std::thread::{self, JoinHandle, ThreadId};
 use std::time::{Duration, Instant};
 
-use antidote::Mutex;
 use quorate::{Error, ErrorCode};
 use quorate_bridge::{EventQueue, Inherited};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
@@ -18,12 +16,12 @@ use tokio::sync::OwnedSemaphorePermit;
 use tokio_util::sync::CancellationToken;
 
 use crate::arguments::{invalid, place, timeout};
+use crate::callback_thread::CallbackThread;
 use crate::cancel::{Cancel, cancelled, optional, quorate_cancel_t};
 use crate::error::{entry, plain, quorate_code_t, quorate_error_t};
 use crate::event::{Event, quorate_event_free, quorate_event_t};
 use crate::handle::{borrow, give, opaque, peek, take};
 use crate::log;
-use crate::runtime::with_signals_blocked;
 use crate::watch::Origin;
 
 /// A queue of events. One is enough for a program; there may be several.
@@ -59,10 +57,7 @@ pub(crate) struct Queue {
     closed: CancellationToken,
     /// Whether a callback takes the events.
     dispatched: AtomicBool,
-    /// The thread that calls back. Its lock is held while somebody waits for its end, so that
-    /// everybody who closes the queue does.
-    dispatcher: Mutex<Option<JoinHandle<()>>>,
-    dispatcher_id: OnceLock<ThreadId>,
+    dispatcher: CallbackThread,
 }
 
 fn ring(bell: &UnixStream) {
@@ -84,8 +79,7 @@ impl Queue {
             rung,
             closed: CancellationToken::new(),
             dispatched: AtomicBool::new(false),
-            dispatcher: Mutex::new(None),
-            dispatcher_id: OnceLock::new(),
+            dispatcher: CallbackThread::new(),
         })
     }
 
@@ -194,15 +188,7 @@ impl Queue {
         self.closed.cancel();
         self.waiting.close();
         ring(&self.bell);
-        if self.dispatcher_id.get() == Some(&thread::current().id()) {
-            return;
-        }
-        let mut dispatcher = self.dispatcher.lock();
-        if let Some(thread) = dispatcher.take() {
-            // It ends with a panic only if the callback did, which has said so.
-            let _ = thread.join();
-        }
-        drop(dispatcher);
+        self.dispatcher.join();
         while self.waiting.pop().is_some() {}
     }
 }
@@ -319,29 +305,14 @@ pub unsafe extern "C" fn quorate_queue_dispatch(
             let user_data = user_data.expose_provenance();
             let taken = Arc::clone(&queue);
             let dispatch = move || {
-                let _ = taken.dispatcher_id.set(thread::current().id());
                 while let Ok(mut event) = taken.next(None, None) {
                     let user_data = std::ptr::with_exposed_provenance_mut(user_data);
                     callback(event, user_data);
                     quorate_event_free(&raw mut event);
                 }
             };
-            // Until it is there for those who close the queue.
-            let mut dispatcher = queue.dispatcher.lock();
-            let thread = with_signals_blocked(|| {
-                thread::Builder::new()
-                    .name("quorate-events".to_owned())
-                    .spawn(dispatch)
-            });
-            let thread = thread.map_err(|error| {
-                queue.dispatched.store(false, Ordering::SeqCst);
-                Error::new(
-                    ErrorCode::ResourceExhausted,
-                    format!("cannot start the callback thread: {error}"),
-                )
-            })?;
-            *dispatcher = Some(thread);
-            Ok(())
+            let started = queue.dispatcher.start("quorate-events", dispatch);
+            started.inspect_err(|_| queue.dispatched.store(false, Ordering::SeqCst))
         })
     }
 }

@@ -44,6 +44,49 @@ pub(crate) fn c_text(text: &str) -> CString {
     CString::new(text).unwrap_or_default()
 }
 
+/// The registration that the arguments describe.
+///
+/// # Safety
+/// The texts as [`text`] wants them, and `options` as [`arguments::options`].
+pub(crate) unsafe fn wanted(
+    service: *const c_char,
+    address: *const c_char,
+    options: *const quorate_instance_options_t,
+) -> Result<Registration, Error> {
+    // SAFETY: as the caller promises.
+    unsafe {
+        let service = text(service, "service")?;
+        let address = text(address, "address")?;
+        let options = arguments::options(options)?;
+        let mut wanted = Registration::new(service, address)
+            .weight(arguments::weight(options.weight)?)
+            .zone(optional_text(options.zone, "zone")?.unwrap_or_default())
+            .version(optional_text(options.version, "version")?.unwrap_or_default())
+            .status(status(options.status)?)
+            .ttl(milliseconds(options.ttl_ms, "ttl_ms")?);
+        if let Some(id) = optional_text(options.id, "id")? {
+            wanted = wanted.id(id);
+        }
+        for (key, value) in labels(options.metadata, options.metadata_count)? {
+            wanted = wanted.metadata(key, value);
+        }
+        Ok(wanted)
+    }
+}
+
+/// A new handle that owns a registered instance.
+pub(crate) fn handle(registered: Registered) -> *mut quorate_registration_t {
+    let evicted = registered.eviction().map(drop);
+    give(State {
+        question: Inherited::new(Arc::default()),
+        id: c_text(registered.id()),
+        namespace: c_text(registered.service().namespace()),
+        service: c_text(registered.service().name()),
+        address: c_text(registered.address()),
+        holding: Holding::new(registered, evicted),
+    })
+}
+
 /// Registers an instance; returns when a server has it, at most after `timeout_ms` and the request
 /// timeout. `options` may be NULL. Registering the same id of a service again replaces the earlier
 /// registration. Nothing stays registered if it fails, times out or is cancelled. Free the
@@ -71,33 +114,8 @@ pub unsafe extern "C" fn quorate_register(
         entry(error, || {
             let place = place(registration, "registration")?;
             let client = self::client(client)?;
-            let service = text(service, "service")?;
-            let address = text(address, "address")?;
-            let options = arguments::options(options)?;
-            let mut wanted = Registration::new(service, address)
-                .weight(arguments::weight(options.weight)?)
-                .zone(optional_text(options.zone, "zone")?.unwrap_or_default())
-                .version(optional_text(options.version, "version")?.unwrap_or_default())
-                .status(status(options.status)?)
-                .ttl(milliseconds(options.ttl_ms, "ttl_ms")?);
-            if let Some(id) = optional_text(options.id, "id")? {
-                wanted = wanted.id(id);
-            }
-            for (key, value) in labels(options.metadata, options.metadata_count)? {
-                wanted = wanted.metadata(key, value);
-            }
-            let registered = block(client.register(wanted), timeout_ms, cancel)?;
-            place.put(give(State {
-                question: Inherited::new(Arc::default()),
-                id: c_text(registered.id()),
-                namespace: c_text(registered.service().namespace()),
-                service: c_text(registered.service().name()),
-                address: c_text(registered.address()),
-                holding: {
-                    let evicted = registered.eviction().map(drop);
-                    Holding::new(registered, evicted)
-                },
-            }));
+            let wanted = wanted(service, address, options)?;
+            place.put(handle(block(client.register(wanted), timeout_ms, cancel)?));
             Ok(())
         })
     }

@@ -380,7 +380,7 @@ pub struct quorate_txn_result_t {
     pub succeeded: bool,
 }
 
-fn txn_result(memory: &Bump, result: &TxnResult) -> quorate_txn_result_t {
+pub(crate) fn txn_result(memory: &Bump, result: &TxnResult) -> quorate_txn_result_t {
     let results = result.responses.iter().map(|response| {
         let mut done = quorate_op_result_t {
             op: quorate_op_t::QUORATE_OP_DELETE,

@@ -44,7 +44,7 @@ pub(crate) struct Origin {
 }
 
 /// The program's pointer, which is handed back and never looked at.
-struct UserData(*mut c_void);
+pub(crate) struct UserData(pub(crate) *mut c_void);
 
 // SAFETY: it is a number here; that what it points to may be used by the thread that takes the
 // event is for the program to see to.

@@ -1,0 +1,195 @@
+//! Fenced operations: writes and registrations that need a lock or leadership to be held.
+
+use std::ffi::{c_char, c_void};
+
+use quorate::Error;
+use quorate::lock::Fence;
+
+use crate::arguments::{bytes, place};
+use crate::cancel::{block, quorate_cancel_t};
+use crate::election::quorate_leadership_t;
+use crate::error::{entry, quorate_code_t, quorate_error_t};
+use crate::handle::borrow;
+use crate::kv::{put_options, put_result, quorate_put_options_t, quorate_put_result_t};
+use crate::lock::quorate_lock_t;
+use crate::memory;
+use crate::options::quorate_instance_options_t;
+use crate::registration::{self, quorate_registration_t};
+use crate::txn::{quorate_txn_result_t, quorate_txn_t, txn_result};
+
+/// A fenced put. An error in `fence` is returned after `result` has been set to NULL.
+///
+/// # Safety
+/// The crate's contract for callers.
+unsafe fn put(
+    fence: Result<&Fence, Error>,
+    key: *const c_void,
+    key_size: usize,
+    value: *const c_void,
+    value_size: usize,
+    options: *const quorate_put_options_t,
+    timeout_ms: i64,
+    cancel: *mut quorate_cancel_t,
+    result: *mut *mut quorate_put_result_t,
+) -> Result<(), Error> {
+    // SAFETY: as the caller promises.
+    unsafe {
+        let place = place(result, "result");
+        let fence = fence?;
+        let (key, value) = (
+            bytes(key, key_size, "key")?,
+            bytes(value, value_size, "value")?,
+        );
+        let put = fence.put_with(key, value, put_options(options)?);
+        let done = block(put, timeout_ms, cancel)?;
+        if let Ok(place) = place {
+            place.put(memory::own(|memory| put_result(memory, &done)));
+        }
+        Ok(())
+    }
+}
+
+/// A fenced transaction.
+///
+/// # Safety
+/// The crate's contract for callers.
+unsafe fn commit(
+    fence: Result<&Fence, Error>,
+    txn: *const quorate_txn_t,
+    timeout_ms: i64,
+    cancel: *mut quorate_cancel_t,
+    result: *mut *mut quorate_txn_result_t,
+) -> Result<(), Error> {
+    // SAFETY: as the caller promises.
+    unsafe {
+        let place = place(result, "result")?;
+        let txn = borrow(txn)?.lock().clone();
+        let done = block(fence?.txn(txn), timeout_ms, cancel)?;
+        place.put(memory::own(|memory| txn_result(memory, &done)));
+        Ok(())
+    }
+}
+
+/// As quorate_put(), but only while the lock is held, which the server checks in the same
+/// transaction.
+///
+/// Errors: QUORATE_LOCK_LOST, with nothing written, if it was lost or released; otherwise as
+/// quorate_put().
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn quorate_lock_put(
+    lock: *const quorate_lock_t,
+    key: *const c_void,
+    key_size: usize,
+    value: *const c_void,
+    value_size: usize,
+    options: *const quorate_put_options_t,
+    timeout_ms: i64,
+    cancel: *mut quorate_cancel_t,
+    result: *mut *mut quorate_put_result_t,
+    error: *mut *mut quorate_error_t,
+) -> quorate_code_t {
+    // SAFETY: the crate's contract for callers.
+    unsafe {
+        entry(error, || {
+            let fence = borrow(lock).and_then(|state| state.fence.get());
+            put(
+                fence, key, key_size, value, value_size, options, timeout_ms, cancel, result,
+            )
+        })
+    }
+}
+
+/// As quorate_txn_commit(), but only while the lock is held. The result's `succeeded` is about the
+/// transaction's own conditions.
+///
+/// Errors: as quorate_lock_put().
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn quorate_lock_txn(
+    lock: *const quorate_lock_t,
+    txn: *const quorate_txn_t,
+    timeout_ms: i64,
+    cancel: *mut quorate_cancel_t,
+    result: *mut *mut quorate_txn_result_t,
+    error: *mut *mut quorate_error_t,
+) -> quorate_code_t {
+    // SAFETY: the crate's contract for callers.
+    unsafe {
+        entry(error, || {
+            let fence = borrow(lock).and_then(|state| state.fence.get());
+            commit(fence, txn, timeout_ms, cancel, result)
+        })
+    }
+}
+
+/// As quorate_lock_put(), for leadership.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn quorate_leadership_put(
+    leadership: *const quorate_leadership_t,
+    key: *const c_void,
+    key_size: usize,
+    value: *const c_void,
+    value_size: usize,
+    options: *const quorate_put_options_t,
+    timeout_ms: i64,
+    cancel: *mut quorate_cancel_t,
+    result: *mut *mut quorate_put_result_t,
+    error: *mut *mut quorate_error_t,
+) -> quorate_code_t {
+    // SAFETY: the crate's contract for callers.
+    unsafe {
+        entry(error, || {
+            let fence = borrow(leadership).and_then(|state| state.fence.get());
+            put(
+                fence, key, key_size, value, value_size, options, timeout_ms, cancel, result,
+            )
+        })
+    }
+}
+
+/// As quorate_lock_txn(), for leadership.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn quorate_leadership_txn(
+    leadership: *const quorate_leadership_t,
+    txn: *const quorate_txn_t,
+    timeout_ms: i64,
+    cancel: *mut quorate_cancel_t,
+    result: *mut *mut quorate_txn_result_t,
+    error: *mut *mut quorate_error_t,
+) -> quorate_code_t {
+    // SAFETY: the crate's contract for callers.
+    unsafe {
+        entry(error, || {
+            let fence = borrow(leadership).and_then(|state| state.fence.get());
+            commit(fence, txn, timeout_ms, cancel, result)
+        })
+    }
+}
+
+/// As quorate_register(), but the instance is listed only while this program leads. Its metadata has
+/// the fencing token under `quorate.leader.token`. It is deregistered for good when leadership is
+/// resigned, freed or lost; that is no eviction, so use quorate_leadership_notify() to learn of it.
+///
+/// Errors: QUORATE_LOCK_LOST if this is not the leader any more; otherwise as quorate_register().
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn quorate_leadership_register(
+    leadership: *const quorate_leadership_t,
+    service: *const c_char,
+    address: *const c_char,
+    options: *const quorate_instance_options_t,
+    timeout_ms: i64,
+    cancel: *mut quorate_cancel_t,
+    registration: *mut *mut quorate_registration_t,
+    error: *mut *mut quorate_error_t,
+) -> quorate_code_t {
+    // SAFETY: the crate's contract for callers.
+    unsafe {
+        entry(error, || {
+            let place = place(registration, "registration")?;
+            let fence = borrow(leadership)?.fence.get()?;
+            let wanted = registration::wanted(service, address, options)?;
+            let registered = block(fence.register(wanted), timeout_ms, cancel)?;
+            place.put(registration::handle(registered));
+            Ok(())
+        })
+    }
+}

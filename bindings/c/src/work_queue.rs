@@ -1,0 +1,501 @@
+//! Work queues: putting, claiming and acknowledging items, and administration.
+
+use std::ffi::{CString, c_char, c_void};
+use std::ptr;
+
+use bumpalo::Bump;
+use quorate::Error;
+use quorate::queue::{Item, ItemOptions, Queue};
+use quorate_bridge::Inherited;
+
+use crate::arguments::{
+    self, Options, QUORATE_UNSET, bytes, initialise, milliseconds, optional_number, optional_text,
+    place, text, timeout, write_optional,
+};
+use crate::cancel::{block, quorate_cancel_t};
+use crate::client::{client, quorate_client_t};
+use crate::error::{entry, plain, quorate_code_t, quorate_error_t};
+use crate::handle::{borrow, give, opaque, take};
+use crate::lock::{self, Kind, quorate_hold_options_t, quorate_lock_t};
+use crate::memory::{self, list, one};
+use crate::registration::c_text;
+
+/// A queue of work items in the cluster. Keep one handle per queue for all threads.
+pub struct quorate_work_queue_t {
+    _opaque: [u8; 0],
+}
+opaque!(quorate_work_queue_t, State, "work queue", b"QUworkqu");
+
+pub(crate) struct State {
+    queue: Inherited<Queue>,
+    name: CString,
+}
+
+/// The queue behind a handle, in the process that made it.
+///
+/// # Safety
+/// As [`borrow`].
+unsafe fn queue<'a>(queue: *const quorate_work_queue_t) -> Result<&'a Queue, Error> {
+    // SAFETY: as the caller promises.
+    unsafe { borrow(queue) }?.queue.get()
+}
+
+/// A work queue's settings. All but `ttl_ms` are stored with the queue: a handle that leaves one
+/// unset follows the stored value, and one with another value gets QUORATE_CONFLICT. A queue with
+/// conditions hands out items once any of them has been met.
+/// Initialise it with quorate_work_queue_options_init().
+#[repr(C)]
+#[derive(Clone, Copy)]
+pub struct quorate_work_queue_options_t {
+    /// The size of this struct, as the program knows it.
+    pub struct_size: usize,
+    /// How long this handle's claims outlive a consumer that vanishes. Default: 10000.
+    pub ttl_ms: i64,
+    /// An item is set aside after so many deliveries without an acknowledgement. Default:
+    /// QUORATE_UNSET, which is 10 for a new queue.
+    pub max_deliveries: i64,
+    /// A condition: the queue has so many items. Default: QUORATE_UNSET.
+    pub opens_at_size: i64,
+    /// A condition: the queue has an item of this name. Default: NULL.
+    pub opens_on_item: *const c_char,
+    /// Not 0 for the condition that quorate_work_queue_release() has been called.
+    pub opens_on_release: i32,
+    /// Not 0 for a priority queue. A new queue is FIFO otherwise.
+    pub priority: i32,
+}
+
+// SAFETY: pointers and numbers, any bytes are a value; it starts with its size.
+unsafe impl Options for quorate_work_queue_options_t {
+    const NAME: &'static str = "quorate_work_queue_options_t";
+
+    fn defaults() -> Self {
+        Self {
+            struct_size: size_of::<Self>(),
+            ttl_ms: quorate_hold_options_t::defaults().ttl_ms,
+            max_deliveries: QUORATE_UNSET.into(),
+            opens_at_size: QUORATE_UNSET.into(),
+            opens_on_item: ptr::null(),
+            opens_on_release: 0,
+            priority: 0,
+        }
+    }
+}
+
+/// Writes the defaults into options of `struct_size` bytes: pass `sizeof options`.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn quorate_work_queue_options_init(
+    options: *mut quorate_work_queue_options_t,
+    struct_size: usize,
+) {
+    // SAFETY: the crate's contract for callers.
+    plain((), || unsafe { initialise(options, struct_size) });
+}
+
+/// Makes a handle of a work queue, without contacting a server. An invalid name or setting fails the
+/// calls that use the handle. `options` may be NULL. Free it with quorate_work_queue_free().
+///
+/// Errors: QUORATE_INVALID_ARGUMENT.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn quorate_work_queue_open(
+    client: *const quorate_client_t,
+    name: *const c_char,
+    options: *const quorate_work_queue_options_t,
+    queue: *mut *mut quorate_work_queue_t,
+    error: *mut *mut quorate_error_t,
+) -> quorate_code_t {
+    // SAFETY: the crate's contract for callers.
+    unsafe {
+        entry(error, || {
+            let place = place(queue, "work queue")?;
+            let client = self::client(client)?;
+            let name = text(name, "name")?;
+            let given = arguments::options(options)?;
+            let mut queue = client
+                .queue(name)
+                .ttl(milliseconds(given.ttl_ms, "ttl_ms")?);
+            if let Some(deliveries) = optional_number(given.max_deliveries, "max_deliveries")? {
+                queue = queue.max_deliveries(deliveries);
+            }
+            if let Some(size) = optional_number(given.opens_at_size, "opens_at_size")? {
+                queue = queue.opens_at_size(size);
+            }
+            if let Some(item) = optional_text(given.opens_on_item, "opens_on_item")? {
+                queue = queue.opens_on_item(item);
+            }
+            if given.opens_on_release != 0 {
+                queue = queue.opens_on_release();
+            }
+            if given.priority != 0 {
+                queue = queue.priority();
+            }
+            place.put(give(State {
+                queue: Inherited::new(queue),
+                name: c_text(name),
+            }));
+            Ok(())
+        })
+    }
+}
+
+/// The work queue's name. The text lives as long as the handle. NULL for no work queue.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn quorate_work_queue_name(
+    queue: *const quorate_work_queue_t,
+) -> *const c_char {
+    // SAFETY: the crate's contract for callers.
+    let state = unsafe { borrow(queue) };
+    state.map_or(ptr::null(), |state| state.name.as_ptr())
+}
+
+/// Frees the handle and sets the program's pointer to NULL. The queue and its claims remain. Does
+/// nothing with NULL.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn quorate_work_queue_free(queue: *mut *mut quorate_work_queue_t) {
+    // SAFETY: the crate's contract for callers.
+    plain((), || drop(unsafe { take(queue) }));
+}
+
+/// The attributes of a new item. Initialise it with quorate_work_item_options_init().
+#[repr(C)]
+#[derive(Clone, Copy)]
+pub struct quorate_work_item_options_t {
+    /// The size of this struct, as the program knows it.
+    pub struct_size: usize,
+    /// A name for consumers and for the condition `opens_on_item`. Default: NULL.
+    pub name: *const c_char,
+    /// A put with a key that was used in the last hour adds nothing. Default: NULL.
+    pub idempotency_key: *const c_char,
+    /// In a priority queue: 0 to 65535, lower numbers first. Default: QUORATE_UNSET, which counts as 0.
+    pub priority: i64,
+}
+
+// SAFETY: pointers and numbers, any bytes are a value; it starts with its size.
+unsafe impl Options for quorate_work_item_options_t {
+    const NAME: &'static str = "quorate_work_item_options_t";
+
+    fn defaults() -> Self {
+        Self {
+            struct_size: size_of::<Self>(),
+            name: ptr::null(),
+            idempotency_key: ptr::null(),
+            priority: QUORATE_UNSET.into(),
+        }
+    }
+}
+
+/// Writes the defaults into options of `struct_size` bytes: pass `sizeof options`.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn quorate_work_item_options_init(
+    options: *mut quorate_work_item_options_t,
+    struct_size: usize,
+) {
+    // SAFETY: the crate's contract for callers.
+    plain((), || unsafe { initialise(options, struct_size) });
+}
+
+/// Adds an item of at most 1 MiB. The library's own retries never add it twice. After
+/// QUORATE_UNAVAILABLE, QUORATE_TIMEOUT or QUORATE_CANCELLED it may have been added: repeat the call
+/// only with an idempotency key. `added` becomes `false` if that key was used before. `options` and
+/// `added` may be NULL.
+///
+/// Errors: QUORATE_CONFLICT if the queue has other settings; otherwise as quorate_put().
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn quorate_work_queue_put(
+    queue: *const quorate_work_queue_t,
+    value: *const c_void,
+    value_size: usize,
+    options: *const quorate_work_item_options_t,
+    timeout_ms: i64,
+    cancel: *mut quorate_cancel_t,
+    added: *mut bool,
+    error: *mut *mut quorate_error_t,
+) -> quorate_code_t {
+    // SAFETY: the crate's contract for callers.
+    unsafe {
+        entry(error, || {
+            let queue = self::queue(queue)?;
+            let value = bytes(value, value_size, "value")?;
+            let given = arguments::options(options)?;
+            let mut options = ItemOptions::new();
+            if let Some(name) = optional_text(given.name, "item's name")? {
+                options = options.name(name);
+            }
+            if let Some(key) = optional_text(given.idempotency_key, "idempotency key")? {
+                options = options.idempotency_key(key);
+            }
+            if let Some(priority) = optional_number(given.priority, "priority")? {
+                options = options.priority(priority);
+            }
+            write_optional(
+                added,
+                block(queue.put_with(value, options), timeout_ms, cancel)?,
+            );
+            Ok(())
+        })
+    }
+}
+
+/// An item of a work queue. More fields may follow in a newer library.
+#[repr(C)]
+pub struct quorate_work_item_t {
+    /// The value, followed by a NUL.
+    pub value: *const c_char,
+    /// The value's size, without that NUL.
+    pub value_size: usize,
+    /// The item's name, or NULL.
+    pub name: *const c_char,
+    /// How often it has been delivered: 1 in its first claim.
+    pub deliveries: u32,
+    /// Its priority; 0 in a FIFO queue.
+    pub priority: u16,
+}
+
+fn work_item(memory: &Bump, item: &Item) -> quorate_work_item_t {
+    quorate_work_item_t {
+        value: memory::bytes(memory, &item.value),
+        value_size: item.value.len(),
+        name: memory::optional_text(memory, item.name.as_deref()),
+        deliveries: item.deliveries,
+        priority: item.priority,
+    }
+}
+
+/// Frees an item and sets the program's pointer to NULL. Does nothing with NULL.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn quorate_work_item_free(item: *mut *mut quorate_work_item_t) {
+    // SAFETY: the crate's contract for callers.
+    plain((), || unsafe { memory::free(item) });
+}
+
+/// Waits for the next item, as long as `timeout_ms` allows; 0 tries once. Call quorate_claim_ack()
+/// after the work: if the claim is unlocked, freed or lost before that, the item is delivered again.
+/// Free the claim with quorate_lock_free(), and the item with quorate_work_item_free().
+///
+/// Errors: QUORATE_CONFLICT if the queue has other settings; otherwise as quorate_lock().
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn quorate_work_queue_claim(
+    queue: *const quorate_work_queue_t,
+    timeout_ms: i64,
+    cancel: *mut quorate_cancel_t,
+    claim: *mut *mut quorate_lock_t,
+    item: *mut *mut quorate_work_item_t,
+    error: *mut *mut quorate_error_t,
+) -> quorate_code_t {
+    // SAFETY: the crate's contract for callers.
+    unsafe {
+        entry(error, || {
+            // Both are NULL after a failure, also if one pointer is missing.
+            let (claim, item) = (place(claim, "claim"), place(item, "item"));
+            let (claim, item) = (claim?, item?);
+            let queue = self::queue(queue)?;
+            let (guard, claimed) =
+                block(queue.claim(timeout(timeout_ms)), -1, cancel)?.into_parts();
+            claim.put(lock::handle(guard, Kind::Claim));
+            item.put(memory::own(|memory| work_item(memory, &claimed)));
+            Ok(())
+        })
+    }
+}
+
+/// Acknowledges a claim, which removes its item for good. If the call times out or is cancelled, the
+/// acknowledgement goes on in the background until the client is closed; call again for its result.
+/// The handle still has to be freed.
+///
+/// Errors: QUORATE_LOCK_LOST if the claim was lost or unlocked, so that the work may be repeated;
+/// QUORATE_UNAVAILABLE, QUORATE_TIMEOUT, QUORATE_CANCELLED or QUORATE_CLOSED if the outcome is not
+/// known; QUORATE_INVALID_ARGUMENT for another kind of lock.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn quorate_claim_ack(
+    claim: *mut quorate_lock_t,
+    timeout_ms: i64,
+    cancel: *mut quorate_cancel_t,
+    error: *mut *mut quorate_error_t,
+) -> quorate_code_t {
+    // SAFETY: the crate's contract for callers.
+    unsafe {
+        entry(error, || {
+            lock::record_done(claim, Kind::Claim, timeout_ms, cancel)
+        })
+    }
+}
+
+/// Opens a conditional queue, whatever its conditions. To release a claim, use quorate_lock_unlock().
+///
+/// Errors: as quorate_work_queue_put().
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn quorate_work_queue_release(
+    queue: *const quorate_work_queue_t,
+    timeout_ms: i64,
+    cancel: *mut quorate_cancel_t,
+    error: *mut *mut quorate_error_t,
+) -> quorate_code_t {
+    // SAFETY: the crate's contract for callers.
+    unsafe {
+        entry(error, || {
+            block(self::queue(queue)?.release(), timeout_ms, cancel)
+        })
+    }
+}
+
+/// The counts of a work queue. More fields may follow in a newer library.
+#[repr(C)]
+pub struct quorate_work_queue_status_t {
+    /// Items that wait for a consumer.
+    pub ready: u64,
+    /// Items that are claimed.
+    pub claimed: u64,
+    /// Items that were set aside after their last delivery.
+    pub dead: u64,
+    /// Consumers that wait for an item.
+    pub waiting: u64,
+    /// Whether the queue hands out items.
+    pub open: bool,
+}
+
+/// Reads a work queue's counts. Free them with quorate_work_queue_status_free().
+///
+/// Errors: as quorate_work_queue_put().
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn quorate_work_queue_status(
+    queue: *const quorate_work_queue_t,
+    timeout_ms: i64,
+    cancel: *mut quorate_cancel_t,
+    status: *mut *mut quorate_work_queue_status_t,
+    error: *mut *mut quorate_error_t,
+) -> quorate_code_t {
+    // SAFETY: the crate's contract for callers.
+    unsafe {
+        entry(error, || {
+            let place = place(status, "status")?;
+            let status = block(self::queue(queue)?.status(), timeout_ms, cancel)?;
+            place.put(memory::own(|_| quorate_work_queue_status_t {
+                ready: status.ready,
+                claimed: status.claimed,
+                dead: status.dead,
+                waiting: status.waiting,
+                open: status.open,
+            }));
+            Ok(())
+        })
+    }
+}
+
+/// Frees a status and sets the program's pointer to NULL. Does nothing with NULL.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn quorate_work_queue_status_free(
+    status: *mut *mut quorate_work_queue_status_t,
+) {
+    // SAFETY: the crate's contract for callers.
+    plain((), || unsafe { memory::free(status) });
+}
+
+/// Items of a work queue, in their order. More fields may follow in a newer library.
+#[repr(C)]
+pub struct quorate_work_item_list_t {
+    /// The items. NULL follows.
+    pub items: *const *const quorate_work_item_t,
+    /// How many there are.
+    pub item_count: usize,
+}
+
+/// Reads the first `limit` items (1 to 1000) that were set aside. Free them with
+/// quorate_work_item_list_free().
+///
+/// Errors: as quorate_work_queue_put().
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn quorate_work_queue_dead_letters(
+    queue: *const quorate_work_queue_t,
+    limit: usize,
+    timeout_ms: i64,
+    cancel: *mut quorate_cancel_t,
+    items: *mut *mut quorate_work_item_list_t,
+    error: *mut *mut quorate_error_t,
+) -> quorate_code_t {
+    // SAFETY: the crate's contract for callers.
+    unsafe {
+        entry(error, || {
+            let place = place(items, "items")?;
+            let dead = block(self::queue(queue)?.dead_letters(limit), timeout_ms, cancel)?;
+            place.put(memory::own(|memory| {
+                let items = dead.iter().map(|item| one(memory, work_item(memory, item)));
+                quorate_work_item_list_t {
+                    items: list(memory, items),
+                    item_count: dead.len(),
+                }
+            }));
+            Ok(())
+        })
+    }
+}
+
+/// Frees a list of items and sets the program's pointer to NULL. Does nothing with NULL.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn quorate_work_item_list_free(items: *mut *mut quorate_work_item_list_t) {
+    // SAFETY: the crate's contract for callers.
+    plain((), || unsafe { memory::free(items) });
+}
+
+/// Returns the items that were set aside to the queue, and restarts their delivery counts. Their
+/// number goes to `count`, unless that is NULL.
+///
+/// Errors: as quorate_work_queue_put().
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn quorate_work_queue_requeue_dead_letters(
+    queue: *const quorate_work_queue_t,
+    timeout_ms: i64,
+    cancel: *mut quorate_cancel_t,
+    count: *mut u64,
+    error: *mut *mut quorate_error_t,
+) -> quorate_code_t {
+    // SAFETY: the crate's contract for callers.
+    unsafe {
+        entry(error, || {
+            let queue = self::queue(queue)?;
+            write_optional(
+                count,
+                block(queue.requeue_dead_letters(), timeout_ms, cancel)?,
+            );
+            Ok(())
+        })
+    }
+}
+
+/// Deletes all items that are not claimed, including those that were set aside. Their number goes to
+/// `count`, unless that is NULL.
+///
+/// Errors: as quorate_work_queue_put().
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn quorate_work_queue_purge(
+    queue: *const quorate_work_queue_t,
+    timeout_ms: i64,
+    cancel: *mut quorate_cancel_t,
+    count: *mut u64,
+    error: *mut *mut quorate_error_t,
+) -> quorate_code_t {
+    // SAFETY: the crate's contract for callers.
+    unsafe {
+        entry(error, || {
+            let queue = self::queue(queue)?;
+            write_optional(count, block(queue.purge(), timeout_ms, cancel)?);
+            Ok(())
+        })
+    }
+}
+
+/// Deletes a work queue's stored settings, and the record that it has opened. The items remain.
+///
+/// Errors: as quorate_put().
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn quorate_work_queue_reset(
+    queue: *const quorate_work_queue_t,
+    timeout_ms: i64,
+    cancel: *mut quorate_cancel_t,
+    error: *mut *mut quorate_error_t,
+) -> quorate_code_t {
+    // SAFETY: the crate's contract for callers.
+    unsafe {
+        entry(error, || {
+            block(self::queue(queue)?.reset(), timeout_ms, cancel)
+        })
+    }
+}
