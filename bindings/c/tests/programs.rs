@@ -54,6 +54,11 @@ fn locks() {
 }
 
 #[test]
+fn recipes() {
+    passes("recipes");
+}
+
+#[test]
 fn discovery() {
     passes("discovery");
 }
@@ -145,7 +150,14 @@ fn exit_is_bounded_when_no_server_answers() {
 fn valgrind() {
     require("valgrind");
     let server = Server::start().expect("a server starts");
-    for name in ["keys", "locks", "discovery", "misuse", "callbacks"] {
+    for name in [
+        "keys",
+        "locks",
+        "discovery",
+        "misuse",
+        "callbacks",
+        "recipes",
+    ] {
         let mut command = Command::new("valgrind");
         command
             .args(["--quiet", "--error-exitcode=99", "--leak-check=full"])

@@ -16,7 +16,34 @@ struct parent {
   quorate_service_t *service;
   quorate_pick_t *pick;
   quorate_cancel_t *cancel;
+  quorate_work_queue_t *jobs;
+  quorate_lock_t *claim;
+  quorate_config_t *config;
 };
+
+static const char *accept_all(const quorate_config_snapshot_t *candidate, void *user_data) {
+  (void)candidate;
+  return user_data;
+}
+
+static void open_recipes(struct parent *p) {
+  OK(quorate_work_queue_open(p->client, "jobs", NULL, &p->jobs, &error));
+  OK(quorate_work_queue_put(p->jobs, TEXT("x"), NULL, SOON, NULL, NULL, &error));
+  quorate_work_item_t *item = NULL;
+  OK(quorate_work_queue_claim(p->jobs, SOON, NULL, &p->claim, &item, &error));
+  quorate_work_item_free(&item);
+  quorate_config_options_t options;
+  quorate_config_options_init(&options, sizeof options);
+  options.validator = accept_all;
+  OK(quorate_config_open(p->client, "app", &options, SOON, NULL, &p->config, &error));
+}
+
+/* In the child, this must not wait for the validator's thread, which only the parent has. */
+static void free_recipes(struct parent *p) {
+  quorate_config_free(&p->config);
+  quorate_lock_free(&p->claim);
+  quorate_work_queue_free(&p->jobs);
+}
 
 static void child(struct parent *p) {
   quorate_view_t *view = NULL;
@@ -32,6 +59,13 @@ static void child(struct parent *p) {
   FAILS(QUORATE_FORKED, quorate_queue_next(p->queue, 0, NULL, &event, &error));
   FAILS(QUORATE_FORKED, quorate_service_pick(p->service, NULL, &pick, &error));
   FAILS(QUORATE_FORKED, quorate_pick_report(p->pick, QUORATE_OUTCOME_OK, -1, -1, &error));
+  quorate_config_value_t *value = NULL;
+  FAILS(QUORATE_FORKED, quorate_config_get(p->config, "k", &value, &error));
+  FAILS(QUORATE_FORKED, quorate_work_queue_purge(p->jobs, SOON, NULL, NULL, &error));
+  FAILS(QUORATE_FORKED, quorate_claim_ack(p->claim, SOON, NULL, &error));
+  FAILS(QUORATE_FORKED,
+        quorate_lock_put(p->claim, TEXT("k"), TEXT("v"), NULL, SOON, NULL, NULL, &error));
+  free_recipes(p);
   CHECK(quorate_queue_fd(p->queue) == -1 && quorate_lock_is_lost(p->lock));
   CHECK(quorate_registration_revision(p->registration) == 0);
   /* What does not change can still be read. */
@@ -82,6 +116,7 @@ int main(int argc, char **argv) {
   } while (view->instance_count != 1);
   quorate_view_free(&view);
   OK(quorate_service_pick(p.service, NULL, &p.pick, &error));
+  open_recipes(&p);
 
   pid_t pid = fork();
   CHECK(pid >= 0);
@@ -100,6 +135,8 @@ int main(int argc, char **argv) {
   OK(quorate_discover(p.client, "forked", SOON, NULL, &view, &error));
   CHECK(view->instance_count == 1);
   quorate_view_free(&view);
+  OK(quorate_claim_ack(p.claim, SOON, NULL, &error));
+  free_recipes(&p);
   OK(quorate_lock_unlock(p.lock, SOON, NULL, &error));
   OK(quorate_registration_deregister(p.registration, SOON, NULL, &error));
   quorate_cancel_free(&p.cancel);

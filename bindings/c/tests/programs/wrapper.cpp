@@ -33,6 +33,7 @@ constexpr bool move_only = std::is_move_constructible_v<T> && !std::is_copy_cons
 static_assert(move_only<quorate::Client> && move_only<quorate::Lock> && move_only<quorate::Lease>);
 static_assert(move_only<quorate::Registration> && move_only<quorate::Queue>);
 static_assert(move_only<quorate::Pick> && move_only<quorate::Watch> && move_only<quorate::Event>);
+static_assert(move_only<quorate::WorkQueue> && move_only<quorate::Claim> && move_only<quorate::Config>);
 
 static void locks(const quorate::Client &client) {
   std::int64_t first = 0;
@@ -169,6 +170,77 @@ static void policies(const quorate::Client &client) {
   CHECK(!client.admit("governed", call).audited());
 }
 
+static void guards(const quorate::Client &client) {
+  auto reader = client.lock_shared("cpp-book");
+  CHECK(client.try_lock_shared("cpp-book") && !client.try_lock("cpp-book"));
+  auto permit = client.semaphore("cpp-pool", 1, 60s, 5s);
+  CHECK(!client.try_semaphore("cpp-pool", 1));
+  quorate::Txn read;
+  read.get(QUORATE_THEN, "cpp/fenced");
+  permit.put("cpp/fenced", "one");
+  CHECK(permit.txn(read).results.at(0).range->kvs.at(0).value == "one");
+  permit.unlock();
+  fails(QUORATE_LOCK_LOST, [&] { permit.put("cpp/fenced", "late"); });
+  auto leadership = client.campaign("cpp-primary", "anna");
+  CHECK(leadership.put("cpp/fenced", "two", {0, true}).previous->value == "one");
+  CHECK(leadership.txn(read).succeeded);
+  CHECK(leadership.register_instance("cpp-db", "10.0.0.3:80").service() == "cpp-db");
+
+  auto hold = client.hold_barrier("cpp-gate");
+  fails(QUORATE_TIMEOUT, [&] { client.wait_barrier("cpp-gate", 0s); });
+  hold.unlock();
+  client.set_barrier("cpp-gate");
+  CHECK(client.remove_barrier("cpp-gate") && !client.remove_barrier("cpp-gate"));
+  client.enter_double_barrier("cpp-step", 1).leave();
+
+  auto now = std::chrono::system_clock::now();
+  auto write_nothing = [](const quorate::Lock &run) { run.put("", ""); };
+  fails(QUORATE_INVALID_ARGUMENT, [&] { client.run_once("cpp-daily", now, write_nothing); });
+  CHECK(client.run_once("cpp-daily", now, [](const auto &) {}, 60s));
+  CHECK(!client.run_once("cpp-daily", now, write_nothing) && !client.once("cpp-daily", now));
+}
+
+static void work_queues(const quorate::Client &client) {
+  quorate::WorkQueueOptions options;
+  options.priority = options.opens_on_release = true;
+  options.max_deliveries = 1;
+  auto queue = client.work_queue("cpp-jobs", options);
+  CHECK(queue.put("later", {{}, "key", 9}) && !queue.put("later", {{}, "key", 9}));
+  CHECK(queue.put("sooner", {"named", {}, 1}) && !queue.status().open);
+  queue.release();
+  quorate::Claim claim = queue.claim(60s);
+  CHECK(claim.item().value == "sooner" && claim.item().name == "named");
+  CHECK(claim.item().priority == 1 && claim.item().deliveries == 1);
+  claim.ack();
+  claim = queue.claim(60s);
+  claim.unlock();
+  CHECK(queue.status().dead == 1 && queue.dead_letters().at(0).value == "later");
+  CHECK(queue.requeue_dead_letters() == 1 && queue.purge() == 1 && queue.name() == "cpp-jobs");
+  queue.reset();
+}
+
+static void configuration(const quorate::Client &client) {
+  quorate::ConfigOptions options;
+  options.json = true;
+  options.validator = [](const quorate::ConfigSnapshot &candidate) {
+    if (candidate.values.at("limit") == "0") throw std::runtime_error("no capacity");
+  };
+  fails(QUORATE_FAILED_PRECONDITION, [&] { client.config("cpp-app", options); });
+  client.put("cpp-app/limit", "1");
+  quorate::Config opened = client.config("cpp-app", options);
+  options.validator = nullptr;
+  quorate::Config config = std::move(opened);
+  quorate::Queue queue;
+  auto watch = config.watch(queue);
+  CHECK(quorate::ConfigSnapshot(*(*queue.next(60s))->config).values.at("limit") == "1");
+  client.put("cpp-app/limit", "0");
+  while (!config.status().rejection) std::this_thread::yield();
+  config.close();
+  CHECK(config.status().rejection->message == "no capacity" && config.status().error);
+  CHECK(config.get("limit") == "1" && !config.get("none") && config.prefix() == "cpp-app/");
+  CHECK(config.snapshot().values.size() == 1);
+}
+
 int main(int argc, char **argv) {
   CHECK(argc == 2);
   quorate::Options options;
@@ -183,6 +255,9 @@ int main(int argc, char **argv) {
   keys(client);
   services(client);
   policies(client);
+  guards(client);
+  work_queues(client);
+  configuration(client);
   client.close();
   fails(QUORATE_CLOSED, [&] { client.put("k", "v"); });
   options.balancer = {{"no such thing", 1}};

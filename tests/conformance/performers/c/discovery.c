@@ -204,13 +204,17 @@ static void register_instance(struct command *command) {
   quorate_label_t *labels = NULL;
   options.metadata_count = get_metadata(command, &labels);
   options.metadata = labels;
-  struct thing *of = client_of(command);
+  struct thing *of = client_or_holding(command);
   struct thing made = {.kind = REGISTRATION};
   quorate_error_t *error = NULL;
   if (of != NULL && ready(command) &&
       succeeded(command,
-                quorate_register(of->client, service, address, &options, QUORATE_NO_LIMIT,
-                                 command->cancel, &made.registration, &error),
+                of->kind == LEADERSHIP
+                    ? quorate_leadership_register(of->leadership, service, address, &options,
+                                                  QUORATE_NO_LIMIT, command->cancel,
+                                                  &made.registration, &error)
+                    : quorate_register(of->client, service, address, &options, QUORATE_NO_LIMIT,
+                                       command->cancel, &made.registration, &error),
                 &error)) {
     put_text(command, "id", quorate_registration_id(made.registration));
     put_number(command, "revision", (int64_t)quorate_registration_revision(made.registration));

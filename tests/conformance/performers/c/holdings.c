@@ -9,7 +9,7 @@ static void put_key(struct command *command, const char *key, size_t size) {
   put_bytes(command, "key", key, size);
 }
 
-static void put_lock(struct command *command, const char *as, struct thing made) {
+void put_lock(struct command *command, const char *as, struct thing made) {
   size_t size = 0;
   const char *key = quorate_lock_key(made.lock, &size);
   put_number(command, "token", quorate_lock_token(made.lock));
@@ -17,62 +17,67 @@ static void put_lock(struct command *command, const char *as, struct thing made)
   name_it(as, made);
 }
 
-static void lock(struct command *command) {
-  const char *as = need_text(command, "as");
-  const char *name = need_text(command, "name");
+quorate_hold_options_t hold_options(struct command *command) {
   quorate_hold_options_t options;
   quorate_hold_options_init(&options, sizeof options);
   options.ttl_ms = get_number(command, options.ttl_ms, INT64_MIN, INT64_MAX, "ttl_ms");
-  int64_t limit = get_number(command, QUORATE_NO_LIMIT, 0, INT64_MAX, "timeout_ms");
+  return options;
+}
+
+static void acquire(struct command *command, bool waits) {
+  const char *as = need_text(command, "as");
+  const char *name = need_text(command, "name");
+  quorate_hold_options_t options = hold_options(command);
+  int64_t timeout = get_number(command, QUORATE_NO_LIMIT, 0, INT64_MAX, "timeout_ms");
+  int64_t limit = get_number(command, -1, 0, UINT32_MAX, "limit");
+  bool shared = get_bool(command, false, "shared");
   struct thing *of = client_of(command);
-  struct thing made = {.kind = LOCK};
-  quorate_error_t *error = NULL;
-  if (of != NULL && ready(command) &&
-      succeeded(command,
-                quorate_lock(of->client, name, &options, limit, command->cancel, &made.lock,
-                             &error),
-                &error)) {
-    put_lock(command, as, made);
+  if (of != NULL && ready(command)) {
+    struct thing made = {.kind = LOCK};
+    quorate_error_t *error = NULL;
+    quorate_code_t code;
+    if (limit >= 0) {
+      code = (waits ? quorate_semaphore : quorate_try_semaphore)(
+          of->client, name, (uint32_t)limit, &options, timeout, command->cancel, &made.lock, &error);
+    } else if (shared) {
+      code = (waits ? quorate_lock_shared : quorate_try_lock_shared)(
+          of->client, name, &options, timeout, command->cancel, &made.lock, &error);
+    } else {
+      code = (waits ? quorate_lock : quorate_try_lock)(
+          of->client, name, &options, timeout, command->cancel, &made.lock, &error);
+    }
+    if (succeeded(command, code, &error)) put_lock(command, as, made);
   }
   let_go(of);
 }
 
+static void lock(struct command *command) {
+  acquire(command, true);
+}
+
 static void try_lock(struct command *command) {
-  const char *as = need_text(command, "as");
-  const char *name = need_text(command, "name");
-  quorate_hold_options_t options;
-  quorate_hold_options_init(&options, sizeof options);
-  options.ttl_ms = get_number(command, options.ttl_ms, INT64_MIN, INT64_MAX, "ttl_ms");
-  struct thing *of = client_of(command);
-  struct thing made = {.kind = LOCK};
-  quorate_error_t *error = NULL;
-  if (of != NULL && ready(command) &&
-      succeeded(command,
-                quorate_try_lock(of->client, name, &options, QUORATE_NO_LIMIT, command->cancel,
-                                 &made.lock, &error),
-                &error)) {
-    put_lock(command, as, made);
+  acquire(command, false);
+}
+
+void end_lock(struct command *command, ending end) {
+  int64_t timeout = get_number(command, QUORATE_NO_LIMIT, 0, INT64_MAX, "timeout_ms");
+  struct thing *of = named(command, "holding");
+  if (of != NULL && ready(command)) {
+    quorate_error_t *error = NULL;
+    succeeded(command, end(of->lock, timeout, command->cancel, &error), &error);
   }
   let_go(of);
 }
 
 static void unlock(struct command *command) {
-  struct thing *of = named(command, "holding");
-  if (of != NULL && ready(command)) {
-    quorate_error_t *error = NULL;
-    succeeded(command, quorate_lock_unlock(of->lock, QUORATE_NO_LIMIT, command->cancel, &error),
-              &error);
-  }
-  let_go(of);
+  end_lock(command, quorate_lock_unlock);
 }
 
 static void campaign(struct command *command) {
   const char *as = need_text(command, "as");
   const char *name = need_text(command, "name");
   struct bytes value = need_bytes(command, "value");
-  quorate_hold_options_t options;
-  quorate_hold_options_init(&options, sizeof options);
-  options.ttl_ms = get_number(command, options.ttl_ms, INT64_MIN, INT64_MAX, "ttl_ms");
+  quorate_hold_options_t options = hold_options(command);
   int64_t limit = get_number(command, QUORATE_NO_LIMIT, 0, INT64_MAX, "timeout_ms");
   struct thing *of = client_of(command);
   struct thing made = {.kind = LEADERSHIP};

@@ -65,17 +65,31 @@ static quorate_range_options_t range_options(struct command *command, const char
   return options;
 }
 
+static quorate_code_t put_through(struct thing *of, struct bytes key, struct bytes value,
+                                  const quorate_put_options_t *options, quorate_cancel_t *cancel,
+                                  quorate_put_result_t **result, quorate_error_t **error) {
+  switch (of->kind) {
+    case LOCK:
+      return quorate_lock_put(of->lock, key.data, key.size, value.data, value.size, options,
+                              QUORATE_NO_LIMIT, cancel, result, error);
+    case LEADERSHIP:
+      return quorate_leadership_put(of->leadership, key.data, key.size, value.data, value.size,
+                                    options, QUORATE_NO_LIMIT, cancel, result, error);
+    default:
+      return quorate_put(of->client, key.data, key.size, value.data, value.size, options,
+                         QUORATE_NO_LIMIT, cancel, result, error);
+  }
+}
+
 static void put(struct command *command) {
   struct bytes key = need_bytes(command, "key");
   struct bytes value = need_bytes(command, "value");
   quorate_put_options_t options = put_options(command, "");
-  struct thing *of = client_of(command);
+  struct thing *of = client_or_holding(command);
   quorate_put_result_t *result = NULL;
   quorate_error_t *error = NULL;
   if (of != NULL && ready(command) &&
-      succeeded(command,
-                quorate_put(of->client, key.data, key.size, value.data, value.size, &options,
-                            QUORATE_NO_LIMIT, command->cancel, &result, &error),
+      succeeded(command, put_through(of, key, value, &options, command->cancel, &result, &error),
                 &error)) {
     put_number(command, "revision", result->revision);
     if (result->previous != NULL) {
@@ -293,16 +307,26 @@ static void put_results(struct command *command, const char *prefix,
   }
 }
 
+static quorate_code_t commit_through(struct thing *of, const quorate_txn_t *txn,
+                                     quorate_cancel_t *cancel, quorate_txn_result_t **done,
+                                     quorate_error_t **error) {
+  switch (of->kind) {
+    case LOCK:
+      return quorate_lock_txn(of->lock, txn, QUORATE_NO_LIMIT, cancel, done, error);
+    case LEADERSHIP:
+      return quorate_leadership_txn(of->leadership, txn, QUORATE_NO_LIMIT, cancel, done, error);
+    default:
+      return quorate_txn_commit(of->client, txn, QUORATE_NO_LIMIT, cancel, done, error);
+  }
+}
+
 static void txn(struct command *command) {
-  struct thing *of = client_of(command);
+  struct thing *of = client_or_holding(command);
   quorate_txn_t *wanted = of != NULL ? read_txn(command, "") : NULL;
   quorate_txn_result_t *done = NULL;
   quorate_error_t *error = NULL;
   if (wanted != NULL && ready(command) &&
-      succeeded(command,
-                quorate_txn_commit(of->client, wanted, QUORATE_NO_LIMIT, command->cancel, &done,
-                                   &error),
-                &error)) {
+      succeeded(command, commit_through(of, wanted, command->cancel, &done, &error), &error)) {
     put_number(command, "revision", done->revision);
     put_results(command, "", done);
   }

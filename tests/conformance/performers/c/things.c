@@ -17,6 +17,9 @@ static void destroy(struct thing *thing) {
   quorate_leadership_free(&thing->leadership);
   quorate_lease_free(&thing->lease);
   quorate_registration_free(&thing->registration);
+  quorate_work_queue_free(&thing->work_queue);
+  quorate_config_free(&thing->config);
+  free(thing->reject_key);
   quorate_client_free(&thing->client);
   free(thing->name);
   free(thing);
@@ -76,4 +79,8 @@ bool forget(const char *name) {
 
 struct thing *client_of(struct command *command) {
   return named(command, "client");
+}
+
+struct thing *client_or_holding(struct command *command) {
+  return named(command, has(command, "holding") ? "holding" : "client");
 }

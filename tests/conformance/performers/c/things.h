@@ -4,7 +4,7 @@
 
 #include "lines.h"
 
-enum kind { CLIENT, REGISTRATION, WATCH, PICK, ADMISSION, LOCK, LEADERSHIP, LEASE };
+enum kind { CLIENT, REGISTRATION, WATCH, PICK, ADMISSION, LOCK, LEADERSHIP, LEASE, QUEUE, CONFIG };
 
 struct thing {
   char *name;
@@ -20,6 +20,9 @@ struct thing {
   quorate_lock_t *lock;
   quorate_leadership_t *leadership;
   quorate_lease_t *lease;
+  quorate_work_queue_t *work_queue;
+  quorate_config_t *config;
+  char *reject_key; /* of the configuration's validator */
   struct thing *next;
 };
 
@@ -35,5 +38,7 @@ bool forget(const char *name);
 
 /* The client of a command, with which the command must end. */
 struct thing *client_of(struct command *command);
+/* The same, or the holding of a fenced command. */
+struct thing *client_or_holding(struct command *command);
 
 #endif

@@ -72,6 +72,21 @@ static void observe(struct command *command) {
   let_go(of);
 }
 
+static void watch_config(struct command *command) {
+  const char *as = need_text(command, "as");
+  struct thing *of = named(command, "config");
+  if (of != NULL && ready(command)) {
+    struct thing made = {.kind = WATCH};
+    quorate_error_t *error = NULL;
+    if (open_queue(command, &made)) {
+      succeeded(command, quorate_config_watch(of->config, made.queue, NULL, &made.watch, &error),
+                &error);
+    }
+    settle(command, as, made);
+  }
+  let_go(of);
+}
+
 static void put_ids(struct command *command, const char *key,
                     const quorate_instance_t *const *instances, size_t count) {
   put_list(command, key);
@@ -155,6 +170,9 @@ static void next(struct command *command) {
         put_bytes(command, "key", event->leader->key, event->leader->key_size);
         put_number(command, "token", event->leader->token);
         break;
+      case QUORATE_EVENT_CONFIG:
+        put_snapshot(command, event->config);
+        break;
       case QUORATE_EVENT_END:
         of->ended = true;
         if (event->error == NULL) {
@@ -188,5 +206,6 @@ static void drop(struct command *command) {
 const struct entry watch_operations[] = {
     {"watch", watch}, {"watch_service", watch_service}, {"observe", observe},
     {"next", next},   {"close_watch", close_watch},     {"drop", drop},
+    {"watch_config", watch_config},
     {NULL, NULL},
 };

@@ -1,0 +1,174 @@
+/* The commands of work queues. */
+#include "operations.h"
+
+#include <stdio.h>
+
+static void put_item(struct command *command, const char *prefix, const quorate_work_item_t *item) {
+  put_bytes(command, key_of("%svalue", prefix), item->value, item->value_size);
+  put_number(command, key_of("%spriority", prefix), item->priority);
+  put_number(command, key_of("%sdeliveries", prefix), item->deliveries);
+  if (item->name != NULL) put_text(command, key_of("%sname", prefix), item->name);
+}
+
+static void queue(struct command *command) {
+  const char *as = need_text(command, "as");
+  const char *name = need_text(command, "name");
+  quorate_work_queue_options_t options;
+  quorate_work_queue_options_init(&options, sizeof options);
+  options.ttl_ms = get_number(command, options.ttl_ms, INT64_MIN, INT64_MAX, "ttl_ms");
+  options.max_deliveries =
+      get_number(command, options.max_deliveries, INT64_MIN, INT64_MAX, "max_deliveries");
+  options.opens_at_size =
+      get_number(command, options.opens_at_size, INT64_MIN, INT64_MAX, "opens_at_size");
+  options.opens_on_item = get_text(command, "opens_on_item");
+  options.opens_on_release = get_bool(command, false, "opens_on_release");
+  options.priority = get_bool(command, false, "priority");
+  struct thing made = {.kind = QUEUE};
+  struct thing *of = client_of(command);
+  if (of != NULL && ready(command)) {
+    quorate_error_t *error = NULL;
+    quorate_code_t code =
+        quorate_work_queue_open(of->client, name, &options, &made.work_queue, &error);
+    if (succeeded(command, code, &error)) name_it(as, made);
+  }
+  let_go(of);
+}
+
+static void enqueue(struct command *command) {
+  struct bytes value = need_bytes(command, "value");
+  quorate_work_item_options_t options;
+  quorate_work_item_options_init(&options, sizeof options);
+  options.name = get_text(command, "name");
+  options.idempotency_key = get_text(command, "idempotency_key");
+  options.priority = get_number(command, options.priority, INT64_MIN, INT64_MAX, "priority");
+  bool added = false;
+  struct thing *of = named(command, "queue");
+  if (of != NULL && ready(command)) {
+    quorate_error_t *error = NULL;
+    quorate_code_t code = quorate_work_queue_put(of->work_queue, value.data, value.size, &options,
+                                                 QUORATE_NO_LIMIT, command->cancel, &added, &error);
+    if (succeeded(command, code, &error)) put_bool(command, "added", added);
+  }
+  let_go(of);
+}
+
+static void claim(struct command *command) {
+  const char *as = need_text(command, "as");
+  int64_t timeout = get_number(command, QUORATE_NO_LIMIT, 0, INT64_MAX, "timeout_ms");
+  struct thing made = {.kind = LOCK};
+  quorate_work_item_t *item = NULL;
+  struct thing *of = named(command, "queue");
+  if (of != NULL && ready(command)) {
+    quorate_error_t *error = NULL;
+    quorate_code_t code = quorate_work_queue_claim(of->work_queue, timeout, command->cancel,
+                                                   &made.lock, &item, &error);
+    if (succeeded(command, code, &error)) {
+      put_item(command, "", item);
+      put_lock(command, as, made);
+    }
+    quorate_work_item_free(&item);
+  }
+  let_go(of);
+}
+
+static void ack(struct command *command) { end_lock(command, quorate_claim_ack); }
+
+static void release_queue(struct command *command) {
+  struct thing *of = named(command, "queue");
+  if (of != NULL && ready(command)) {
+    quorate_error_t *error = NULL;
+    quorate_code_t code =
+        quorate_work_queue_release(of->work_queue, QUORATE_NO_LIMIT, command->cancel, &error);
+    succeeded(command, code, &error);
+  }
+  let_go(of);
+}
+
+static void queue_status(struct command *command) {
+  quorate_work_queue_status_t *status = NULL;
+  struct thing *of = named(command, "queue");
+  if (of != NULL && ready(command)) {
+    quorate_error_t *error = NULL;
+    quorate_code_t code = quorate_work_queue_status(of->work_queue, QUORATE_NO_LIMIT,
+                                                    command->cancel, &status, &error);
+    if (succeeded(command, code, &error)) {
+      put_number(command, "ready", (int64_t)status->ready);
+      put_number(command, "claimed", (int64_t)status->claimed);
+      put_number(command, "dead", (int64_t)status->dead);
+      put_number(command, "waiting", (int64_t)status->waiting);
+      put_bool(command, "open", status->open);
+    }
+    quorate_work_queue_status_free(&status);
+  }
+  let_go(of);
+}
+
+static void dead_letters(struct command *command) {
+  size_t limit = (size_t)get_number(command, 100, 0, INT64_MAX, "limit");
+  quorate_work_item_list_t *dead = NULL;
+  struct thing *of = named(command, "queue");
+  if (of != NULL && ready(command)) {
+    quorate_error_t *error = NULL;
+    quorate_code_t code = quorate_work_queue_dead_letters(of->work_queue, limit, QUORATE_NO_LIMIT,
+                                                          command->cancel, &dead, &error);
+    if (succeeded(command, code, &error)) {
+      put_number(command, "items", (int64_t)dead->item_count);
+      for (size_t i = 0; i < dead->item_count; i++) {
+        char prefix[32];
+        snprintf(prefix, sizeof prefix, "item.%zu.", i);
+        put_item(command, prefix, dead->items[i]);
+      }
+    }
+    quorate_work_item_list_free(&dead);
+  }
+  let_go(of);
+}
+
+static void requeue_dead_letters(struct command *command) {
+  uint64_t count = 0;
+  struct thing *of = named(command, "queue");
+  if (of != NULL && ready(command)) {
+    quorate_error_t *error = NULL;
+    quorate_code_t code = quorate_work_queue_requeue_dead_letters(of->work_queue, QUORATE_NO_LIMIT,
+                                                                  command->cancel, &count, &error);
+    if (succeeded(command, code, &error)) put_number(command, "count", (int64_t)count);
+  }
+  let_go(of);
+}
+
+static void purge_queue(struct command *command) {
+  uint64_t count = 0;
+  struct thing *of = named(command, "queue");
+  if (of != NULL && ready(command)) {
+    quorate_error_t *error = NULL;
+    quorate_code_t code =
+        quorate_work_queue_purge(of->work_queue, QUORATE_NO_LIMIT, command->cancel, &count, &error);
+    if (succeeded(command, code, &error)) put_number(command, "count", (int64_t)count);
+  }
+  let_go(of);
+}
+
+static void reset_queue(struct command *command) {
+  struct thing *of = named(command, "queue");
+  if (of != NULL && ready(command)) {
+    quorate_error_t *error = NULL;
+    quorate_code_t code =
+        quorate_work_queue_reset(of->work_queue, QUORATE_NO_LIMIT, command->cancel, &error);
+    succeeded(command, code, &error);
+  }
+  let_go(of);
+}
+
+const struct entry queue_operations[] = {
+    {"queue", queue},
+    {"enqueue", enqueue},
+    {"claim", claim},
+    {"ack", ack},
+    {"release_queue", release_queue},
+    {"queue_status", queue_status},
+    {"dead_letters", dead_letters},
+    {"requeue_dead_letters", requeue_dead_letters},
+    {"purge_queue", purge_queue},
+    {"reset_queue", reset_queue},
+    {NULL, NULL},
+};
