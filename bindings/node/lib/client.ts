@@ -18,18 +18,27 @@ import type {
 } from '../native/index.js';
 import { admit } from './admission.js';
 import type { Admission, AdmitOptions } from './admission.js';
+import { Barrier, DoubleBarrier } from './barrier.js';
 import { describe } from './call.js';
+import { Config } from './config.js';
+import type { ConfigOptions } from './config.js';
 import { fromNative } from './errors.js';
 import { closed, opened } from './exit.js';
-import { Leadership, Lease, LockGuard } from './held.js';
+import { Leadership, LockGuard } from './guards.js';
+import { Lease } from './held.js';
 import type { Keeper } from './held.js';
 import { call, native, run } from './native.js';
-import type { Waiting } from './native.js';
-import { known, milliseconds } from './options.js';
+import type { Timeout, Ttl, Waiting } from './native.js';
+import { Once } from './once.js';
+import type { Run } from './once.js';
+import { callable, count, known, milliseconds } from './options.js';
 import type { Duration } from './options.js';
 import { Picks, Service, wishes } from './pick.js';
 import type { Pick, PickOptions } from './pick.js';
-import { Registration } from './registration.js';
+import { Queue } from './queue.js';
+import type { QueueOptions } from './queue.js';
+import { register } from './registration.js';
+import type { RegisterOptions, Registration } from './registration.js';
 import { Stream } from './stream.js';
 import { leaseId, RANGE, transaction, writing } from './txn.js';
 import type { Bytes, LeaseLike, PutOptions, RangeOptions, Txn } from './txn.js';
@@ -132,24 +141,10 @@ const OPTIONS = [
   ...SECURITY,
 ] as const;
 
-/** What callers of an instance should know. */
-export interface RegisterOptions extends Omit<InstanceDescription, 'address' | 'ttlMs'>, Waiting {
-  /** How long it stays when the program vanishes, 1 s to 1 h; 10,000 ms by default. */
-  ttlMs?: Duration | undefined;
-}
-
-const REGISTER = ['id', 'weight', 'zone', 'version', 'metadata', 'status', 'ttlMs', 'signal'] as const;
-
-/** Waits at most so long. */
-export interface Timeout extends Waiting {
-  /** Milliseconds. */
-  timeoutMs?: Duration | undefined;
-}
-
-/** What is held outlives a program that vanishes by `ttlMs`. */
-export interface Ttl extends Waiting {
-  /** Milliseconds, rounded up to whole seconds; 10,000 by default. */
-  ttlMs?: Duration | undefined;
+/** The mode of a lock. */
+export interface LockMode {
+  /** A read lock: shared holders exclude only exclusive ones. */
+  shared?: boolean | undefined;
 }
 
 /** How to read a key. */
@@ -244,13 +239,7 @@ export class Client implements AsyncDisposable {
   /** Registers an instance at `host:port`, or at a port alone; ready when a server has it. A missing or
    * wildcard host becomes the local address of the connection to the server. */
   async register(service: string, address: string | number, options?: RegisterOptions): Promise<Registration> {
-    const { signal, ...instance } = known(options, REGISTER);
-    const text = typeof address === 'number' ? String(address) : address;
-    const registration = await run(
-      (cancel) => this.#core.register(service, { ...instance, address: text }, cancel),
-      signal,
-    );
-    return new Registration(registration, this.#keeper);
+    return register(this.#core, this.#keeper, service, address, options);
   }
 
   /** The instances of a service, from memory if it is followed already. The first call waits for a
@@ -327,18 +316,23 @@ export class Client implements AsyncDisposable {
   // Locks, elections, leases
 
   /** Waits for a lock, first come, first served, and takes it. */
-  async lock(name: string, options?: Ttl & Timeout): Promise<LockGuard> {
-    const { ttlMs, timeoutMs, signal } = known(options, ['ttlMs', 'timeoutMs', 'signal']);
-    const guard = await run((cancel) => this.#core.lock(name, ttlMs, timeoutMs, cancel), signal);
-    return new LockGuard(guard, this.#keeper);
+  async lock(name: string, options?: LockMode & Ttl & Timeout): Promise<LockGuard> {
+    const { signal, ...lock } = known(options, ['shared', 'ttlMs', 'timeoutMs', 'signal']);
+    return new LockGuard(await run((cancel) => this.#core.lock({ ...lock, name }, cancel), signal), this.#keeper);
   }
 
-  /** Takes the lock if nobody holds it and nobody waits for it; otherwise rejects with
-   * `ConflictError`. */
-  async tryLock(name: string, options?: Ttl): Promise<LockGuard> {
-    const { ttlMs, signal } = known(options, ['ttlMs', 'signal']);
-    const guard = await run((cancel) => this.#core.tryLock(name, ttlMs, cancel), signal);
-    return new LockGuard(guard, this.#keeper);
+  /** Takes the lock if that needs no wait; otherwise rejects with `ConflictError`. */
+  async tryLock(name: string, options?: LockMode & Ttl): Promise<LockGuard> {
+    const { signal, ...lock } = known(options, ['shared', 'ttlMs', 'signal']);
+    return new LockGuard(await run((cancel) => this.#core.tryLock({ ...lock, name }, cancel), signal), this.#keeper);
+  }
+
+  /** Waits for one of `limit` permits, in the order of arrival; `timeoutMs: 0` tries once. Rejects with
+   * `ConflictError` while the semaphore is in use with another limit. */
+  async semaphore(name: string, limit: number | string, options?: Ttl & Timeout): Promise<LockGuard> {
+    const { signal, ...wait } = known(options, ['ttlMs', 'timeoutMs', 'signal']);
+    const permit = { ...wait, name, limit: count('limit', limit) };
+    return new LockGuard(await run((cancel) => this.#core.lock(permit, cancel), signal), this.#keeper, 'a permit of');
   }
 
   /** An election, in which leadership outlives a program that vanishes by `ttlMs`. */
@@ -358,6 +352,54 @@ export class Client implements AsyncDisposable {
   async leaseTimeToLive(lease: LeaseLike, options?: Waiting): Promise<LeaseInfo | null> {
     const { signal } = known(options, ['signal']);
     return (await run((cancel) => this.#core.leaseTimeToLive(leaseId(lease), cancel), signal)) ?? null;
+  }
+
+  // Queues, barriers, scheduled jobs, configuration
+
+  /** A work queue. Keep the handle: it reuses its settings and leases. */
+  queue(name: string, options?: QueueOptions): Queue {
+    return new Queue(this.#core, this.#keeper, name, options);
+  }
+
+  /** A barrier, which blocks its waiters while it is set or held. */
+  barrier(name: string): Barrier {
+    return new Barrier(this.#core, this.#keeper, name);
+  }
+
+  /** A barrier that `participants` programs enter together and leave together, round after round. */
+  doubleBarrier(name: string, participants: number | string, options?: Omit<Ttl, 'signal'>): DoubleBarrier {
+    const { ttlMs } = known(options, ['ttlMs']);
+    return new DoubleBarrier(this.#core, this.#keeper, name, count('count', participants), ttlMs);
+  }
+
+  /** The run of a job for one scheduled time: a `Date`, or milliseconds since 1970. Every replica must
+   * pass the same time, so pass that of the schedule, not `Date.now()`. */
+  once(name: string, scheduled: Date | number, options?: Omit<Ttl, 'signal'>): Once {
+    const { ttlMs } = known(options, ['ttlMs']);
+    return new Once(this.#core, this.#keeper, name, scheduled, ttlMs);
+  }
+
+  /** Calls `job` unless the run for that time is done, and resolves to whether it did. Waits while
+   * another replica runs it. If `job` throws, the run is released for another replica to take over. */
+  async runOnce(
+    name: string,
+    scheduled: Date | number,
+    job: (run: Run) => unknown,
+    options?: Ttl & Timeout,
+  ): Promise<boolean> {
+    const { ttlMs, ...wait } = known(options, ['ttlMs', 'timeoutMs', 'signal']);
+    callable('job', job);
+    const acquired = await this.once(name, scheduled, { ttlMs }).acquire(wait);
+    await acquired?.finishAfter(job);
+    return acquired !== null;
+  }
+
+  /** The keys under `prefix`, kept current in memory; with the client's `cacheDir`, also on disk. Values
+   * are `Buffer`s, or with `json` frozen JSON values, whose types `Values` can name by key. */
+  config(prefix: string, options?: ConfigOptions<Record<string, Buffer>> & { json?: false | undefined }): Promise<Config>;
+  config<Values = Record<string, unknown>>(prefix: string, options: ConfigOptions<Values>): Promise<Config<Values>>;
+  config<Values>(prefix: string, options?: ConfigOptions<Values>): Promise<Config<Values>> {
+    return Config.open(this.#core, prefix, options);
   }
 
   // Keys

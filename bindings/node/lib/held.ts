@@ -1,4 +1,4 @@
-/** What is held until it is given up: locks, leaderships, leases. */
+/** The base classes of handles that are held until they are released, and leases. */
 
 import { EventEmitter } from 'node:events';
 import { LockLostError, SessionExpiredError } from './errors.js';
@@ -84,7 +84,7 @@ export abstract class Kept<Events extends Record<keyof Events, unknown[]>> exten
 }
 
 /** Something that is renewed in the background. It emits `lost` if it is lost. */
-abstract class Held extends Kept<HeldEvents> {
+export abstract class Held extends Kept<HeldEvents> {
   readonly #losable: Losable;
   #abort: AbortController | undefined;
 
@@ -121,76 +121,6 @@ abstract class Held extends Kept<HeldEvents> {
   }
 
   protected abstract lostError(): LockLostError | SessionExpiredError;
-}
-
-/** A held lock. Locks are lost when no server answers for their time to live. */
-export class LockGuard extends Held implements AsyncDisposable {
-  readonly #guard: native.Guard;
-  /** The lock's name. */
-  readonly name: string;
-  /** The key that stands for this holder. */
-  readonly key: Buffer;
-  /** The fencing token: greater than that of every earlier holder. */
-  readonly token: number;
-
-  /** @internal */
-  constructor(guard: native.Guard, keeper: Keeper) {
-    super(guard, keeper);
-    this.#guard = guard;
-    ({ name: this.name, key: this.key, token: this.token } = guard);
-  }
-
-  /** Releases the lock; the next in line has it then. Does nothing the second time. Rejects with
-   * `LockLostError` if it was lost before. */
-  async unlock(options?: Waiting): Promise<void> {
-    await this.giveUp((cancel) => this.#guard.unlock(cancel), options);
-  }
-
-  async [Symbol.asyncDispose](): Promise<void> {
-    await this.unlock();
-  }
-
-  protected override lostError(): LockLostError {
-    return new LockLostError(`lock "${this.name}" was lost`);
-  }
-}
-
-/** Leadership of an election. */
-export class Leadership extends Held implements AsyncDisposable {
-  readonly #leadership: native.Leadership;
-  /** The election's name. */
-  readonly name: string;
-  /** The key that stands for this leader. */
-  readonly key: Buffer;
-  /** The fencing token: greater than that of every earlier leader. */
-  readonly token: number;
-
-  /** @internal */
-  constructor(leadership: native.Leadership, keeper: Keeper) {
-    super(leadership, keeper);
-    this.#leadership = leadership;
-    ({ name: this.name, key: this.key, token: this.token } = leadership);
-  }
-
-  /** Changes what others see of the leader. Rejects with `LockLostError`. */
-  async proclaim(value: string | Uint8Array, options?: Waiting): Promise<void> {
-    const { signal } = known(options, ['signal']);
-    await run((cancel) => this.#leadership.proclaim(value, cancel), signal);
-  }
-
-  /** Gives leadership up; the next in line leads then. Does nothing the second time. Rejects with
-   * `LockLostError` if it was lost before. */
-  async resign(options?: Waiting): Promise<void> {
-    await this.giveUp((cancel) => this.#leadership.resign(cancel), options);
-  }
-
-  async [Symbol.asyncDispose](): Promise<void> {
-    await this.resign();
-  }
-
-  protected override lostError(): LockLostError {
-    return new LockLostError(`leadership of "${this.name}" was lost`);
-  }
 }
 
 /** A lease; keys put with it are deleted when it ends. */

@@ -1,5 +1,5 @@
 /**
- * Quorate: service discovery, load balancing, locks, elections and key-values.
+ * Quorate: service discovery, load balancing, locks, elections, queues, live configuration and key-values.
  *
  * One `Client` serves a whole program. Times are in milliseconds, or text such as `'1m30s'`.
  * Revisions, tokens and versions are numbers: they count up from 1 and stay exact to 2^53; ids of
@@ -8,16 +8,17 @@
 
 export { Admission } from './admission.js';
 export type { AdmitOptions } from './admission.js';
+export { Barrier, DoubleBarrier, Participant } from './barrier.js';
 export type { CallOptions, Labels } from './call.js';
 export { Client, Election } from './client.js';
 export type {
   ClientOptions,
   GetOptions,
-  RegisterOptions,
-  Timeout,
-  Ttl,
+  LockMode,
   WatchOptions,
 } from './client.js';
+export { Config, ConfigSnapshot } from './config.js';
+export type { ConfigFreshness, ConfigOptions } from './config.js';
 export { callContext, currentBaggage, currentLane, laneOf, withLane } from './context.js';
 export type { CallContext } from './context.js';
 export {
@@ -43,15 +44,19 @@ export {
   UnavailableError,
   UnimplementedError,
 } from './errors.js';
-export { Leadership, Lease, LockGuard } from './held.js';
+export { Leadership, LockGuard } from './guards.js';
+export { Lease } from './held.js';
 export type { HeldEvents, WaitingLost } from './held.js';
 export { setLogger } from './logs.js';
-export type { Waiting } from './native.js';
+export type { Timeout, Ttl, Waiting } from './native.js';
+export { Once, Run } from './once.js';
 export type { Duration } from './options.js';
 export { Pick, Service } from './pick.js';
 export type { PickOptions, ReportOptions } from './pick.js';
+export { Claim, Queue } from './queue.js';
+export type { ItemOptions, QueueOptions } from './queue.js';
 export { Registration } from './registration.js';
-export type { CheckOptions, RegistrationEvents, UpdateOptions } from './registration.js';
+export type { CheckOptions, RegisterOptions, RegistrationEvents, UpdateOptions } from './registration.js';
 export { Stream } from './stream.js';
 export type { StreamEvents } from './stream.js';
 export { Compare, Op } from './txn.js';
@@ -59,6 +64,7 @@ export type { Bytes, ComparisonSymbol, LeaseLike, PutOptions, RangeOptions, Txn 
 export type {
   Algorithm,
   CacheState,
+  ConfigRejection,
   Fallback,
   Freshness,
   Instance,
@@ -73,6 +79,8 @@ export type {
   Outcome,
   Policy,
   PutResult,
+  QueueItem,
+  QueueStatus,
   RangeResult,
   RemovalReason,
   Removed,

@@ -2,6 +2,7 @@
 
 import * as native from '../native/index.js';
 import { CancelledError, fromNative } from './errors.js';
+import type { Duration } from './options.js';
 
 export { native };
 
@@ -9,6 +10,18 @@ export { native };
 export interface Waiting {
   /** Withdraws the call when it is aborted; it then rejects with `CancelledError`. */
   signal?: AbortSignal | undefined;
+}
+
+/** Waits at most so long. */
+export interface Timeout extends Waiting {
+  /** Milliseconds. */
+  timeoutMs?: Duration | undefined;
+}
+
+/** What is held outlives a program that vanishes by `ttlMs`. */
+export interface Ttl extends Waiting {
+  /** Milliseconds, rounded up to whole seconds; 10,000 by default. */
+  ttlMs?: Duration | undefined;
 }
 
 /** Awaits a call, which its signal withdraws. */

@@ -7,7 +7,7 @@ import { call, native } from './native.js';
 export type Duration = number | string;
 
 /** The options that may be text. A time is recognized by a name that ends in `Ms`. */
-type MayBeText = `${string}Ms` | 'weight' | 'majority' | 'ignorePolicies';
+type MayBeText = `${string}Ms` | 'weight' | 'maxDeliveries' | 'opensAtSize' | 'majority' | 'ignorePolicies';
 
 /** Options in which that text is parsed. */
 export type Parsed<T> = { [K in keyof T]: K extends MayBeText ? Exclude<T[K], string> : T[K] };
@@ -15,6 +15,18 @@ export type Parsed<T> = { [K in keyof T]: K extends MayBeText ? Exclude<T[K], st
 /** The time that was passed as the argument `name`, as a number. */
 export function milliseconds(name: string, time: Duration): number {
   return typeof time === 'string' ? call(() => native.parseMilliseconds(name, time)) : time;
+}
+
+/** The count that was passed as the argument `name`, as a number. */
+export function count(name: string, value: number | string): number {
+  if (typeof value === 'string') return call(() => native.parseCount(name, value));
+  if (typeof value !== 'number') throw new InvalidArgumentError(`${name} must be a number, got ${typeof value}`);
+  return value;
+}
+
+/** Throws unless the argument `name` is a function. */
+export function callable(name: string, value: unknown): void {
+  if (typeof value !== 'function') throw new InvalidArgumentError(`the ${name} must be a function`);
 }
 
 /** Options, of which only these names are known, with their text parsed. */
@@ -31,7 +43,7 @@ export function known<T extends object>(options: T | undefined, names: readonly 
     const value = options[name as keyof T];
     if (typeof value !== 'string') continue;
     if (name.endsWith('Ms')) parsed = { ...parsed, [name]: milliseconds(name, value) };
-    if (name === 'weight') parsed = { ...parsed, [name]: call(() => native.parseCount(name, value)) };
+    if (name === 'weight' || name === 'maxDeliveries' || name === 'opensAtSize') parsed = { ...parsed, [name]: count(name, value) };
     if (name === 'majority' || name === 'ignorePolicies') parsed = { ...parsed, [name]: call(() => native.parseBoolean(name, value)) };
   }
   return parsed as Parsed<Partial<T>>;

@@ -1,18 +1,39 @@
 /** A registration that is kept alive. */
 
-import type { InstanceStatus, RemovalReason } from '../native/index.js';
-import { InvalidArgumentError } from './errors.js';
+import type { InstanceDescription, InstanceStatus, RemovalReason } from '../native/index.js';
 import { Kept } from './held.js';
 import type { Keeper } from './held.js';
 import { call, native, run } from './native.js';
 import type { Waiting } from './native.js';
-import { known } from './options.js';
+import { callable, known } from './options.js';
 import type { Duration } from './options.js';
 import { Stream } from './stream.js';
 
 /** The events of a registration. */
 export interface RegistrationEvents {
   evicted: [reason: RemovalReason];
+}
+
+/** What callers of an instance should know. */
+export interface RegisterOptions extends Omit<InstanceDescription, 'address' | 'ttlMs'>, Waiting {
+  /** How long it stays when the program vanishes, 1 s to 1 h; 10,000 ms by default. */
+  ttlMs?: Duration | undefined;
+}
+
+const REGISTER = ['id', 'weight', 'zone', 'version', 'metadata', 'status', 'ttlMs', 'signal'] as const;
+
+/** Registers an instance through a client or a leadership. */
+export async function register(
+  registrar: native.Core | native.Leadership,
+  keeper: Keeper,
+  service: string,
+  address: string | number,
+  options: RegisterOptions | undefined,
+): Promise<Registration> {
+  const { signal, ...instance } = known(options, REGISTER);
+  const text = typeof address === 'number' ? String(address) : address;
+  const registration = await run((cancel) => registrar.register(service, { ...instance, address: text }, cancel), signal);
+  return new Registration(registration, keeper);
 }
 
 /** What of a registered instance changes. */
@@ -74,7 +95,7 @@ export class Registration extends Kept<RegistrationEvents> implements AsyncDispo
    */
   check(healthy: () => boolean | Promise<boolean>, options?: CheckOptions): void {
     const { intervalMs = 3_000 } = known(options, ['intervalMs']);
-    if (typeof healthy !== 'function') throw new InvalidArgumentError('the health check must be a function');
+    callable('health check', healthy);
     const questions = call(() => this.#native.checks(intervalMs));
     new Stream<native.Check>(questions, undefined).on('data', async (question) => {
       // A promise that never settles must not hold up the next check.

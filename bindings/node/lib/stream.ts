@@ -24,11 +24,13 @@ export class Stream<T> extends EventEmitter<StreamEvents<T>> implements AsyncIte
   readonly #native: native.Stream;
   readonly #signal: AbortSignal | undefined;
   readonly #abort = (): void => this.close();
+  readonly #convert: (item: unknown) => T | undefined;
   #flowing = false;
 
-  /** @internal */
-  constructor(stream: native.Stream, signal: AbortSignal | undefined) {
+  /** @internal `convert` skips an item by returning `undefined`. */
+  constructor(stream: native.Stream, signal: AbortSignal | undefined, convert = (item: unknown) => item as T | undefined) {
     super();
+    this.#convert = convert;
     this.#native = stream;
     this.#signal = signal;
     if (signal?.aborted) {
@@ -51,8 +53,12 @@ export class Stream<T> extends EventEmitter<StreamEvents<T>> implements AsyncIte
   }
 
   async #read(background: boolean, signal?: AbortSignal): Promise<IteratorResult<T, undefined>> {
-    const item = (await run((cancel) => this.#native.next(background, cancel), signal)) as T | null;
-    if (item !== null) return { done: false, value: item };
+    for (;;) {
+      const item = await run((cancel) => this.#native.next(background, cancel), signal);
+      if (item === null) break;
+      const value = this.#convert(item);
+      if (value !== undefined) return { done: false, value };
+    }
     this.#signal?.removeEventListener('abort', this.#abort);
     return { done: true, value: undefined };
   }

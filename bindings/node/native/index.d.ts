@@ -51,6 +51,28 @@ export declare class Check {
   report(healthy: boolean): void
 }
 
+/** A live configuration. */
+export declare class Config {
+  /** The prefix, with its trailing slash. */
+  get prefix(): string
+  /** Waits for the next candidate. */
+  nextCandidate(background: boolean, cancel?: Cancel | undefined | null): Promise<Candidate>
+  /** Puts the candidate in force. */
+  accept(): void
+  /** Keeps the last accepted snapshot in force. */
+  reject(message: string): void
+  /** Waits until the accepted snapshot is on disk. */
+  saved(cancel?: Cancel | undefined | null): Promise<undefined>
+  /** How current the values are. */
+  freshness(): ConfigState
+  /** Why the newest values are not in force. */
+  rejection(): ConfigRejection | null
+  /** One item now, and one after each accepted snapshot, coalesced. */
+  changes(): Stream
+  /** Stops the updates. */
+  close(): void
+}
+
 /** A client. */
 export declare class Core {
   /** Registers an instance. */
@@ -71,10 +93,10 @@ export declare class Core {
   mayRetry(service: string): boolean
   /** The services of a namespace. */
   listServices(namespace?: string | undefined, cancel?: Cancel | undefined | null): Promise<Array<ServiceSummary>>
-  /** Takes a lock, first come, first served. */
-  lock(name: string, ttlMs?: number | undefined | null, timeoutMs?: number | undefined | null, cancel?: Cancel | undefined | null): Promise<Guard>
-  /** Takes a lock if nobody holds it and nobody waits for it. */
-  tryLock(name: string, ttlMs?: number | undefined | null, cancel?: Cancel | undefined | null): Promise<Guard>
+  /** Takes a lock or a permit, first come, first served. */
+  lock(lock: LockDescription, cancel?: Cancel | undefined | null): Promise<Guard>
+  /** Takes a lock or a permit if that needs no wait. */
+  tryLock(lock: LockDescription, cancel?: Cancel | undefined | null): Promise<Guard>
   /** Waits to become the leader. */
   campaign(name: string, value: string | Uint8Array, ttlMs?: number | undefined | null, timeoutMs?: number | undefined | null, cancel?: Cancel | undefined | null): Promise<Leadership>
   /** Who leads now. */
@@ -109,6 +131,22 @@ export declare class Core {
   tryAdmit(service: string, call: CallDescription): Admission | Refusal | null
   /** Waits until `tryAdmit` can decide. */
   policyKnown(service: string, cancel?: Cancel | undefined | null): Promise<undefined>
+  /** A work queue. */
+  queue(name: string, settings: QueueSettings): Queue
+  /** Starts to load a configuration; JavaScript accepts or rejects its candidates. */
+  config(prefix: string, json: boolean, hasValidator: boolean, timeoutMs?: number | undefined | null): Config
+  /** Holds a barrier under a lease. */
+  holdBarrier(name: string, ttlMs?: number | undefined | null, cancel?: Cancel | undefined | null): Promise<Guard>
+  /** Sets a barrier until it is removed. */
+  setBarrier(name: string, cancel?: Cancel | undefined | null): Promise<undefined>
+  /** Removes a barrier; gives whether it was set or held. */
+  removeBarrier(name: string, cancel?: Cancel | undefined | null): Promise<boolean>
+  /** Waits until a barrier is absent. */
+  waitBarrier(name: string, timeoutMs?: number | undefined | null, cancel?: Cancel | undefined | null): Promise<undefined>
+  /** Enters a double barrier. */
+  enterBarrier(name: string, participants: number, ttlMs?: number | undefined | null, timeoutMs?: number | undefined | null, cancel?: Cancel | undefined | null): Promise<Guard>
+  /** Acquires the run for a time in Unix milliseconds; gives nothing if that run is done. */
+  acquireRun(name: string, scheduledMs: number, ttlMs?: number | undefined | null, timeoutMs?: number | undefined | null, cancel?: Cancel | undefined | null): Promise<Guard | undefined | null>
   /** Does not connect yet. */
   constructor(options: CoreOptions)
   /** Waits until a server answers. */
@@ -121,7 +159,7 @@ export declare class Core {
   serverStatus(cancel?: Cancel | undefined | null): Promise<Array<ServerStatus>>
 }
 
-/** r" A held lock. */
+/** r" A held lock, permit, barrier, claim, run or participant of a double barrier. */
 export declare class Guard {
   /** The name of the lock or election. */
   get name(): string
@@ -129,12 +167,18 @@ export declare class Guard {
   get key(): Buffer
   /** The fencing token. */
   get token(): number
+  /** Writes a key if this is still held. */
+  put(key: string | Uint8Array, value: string | Uint8Array, options: Put, cancel?: Cancel | undefined | null): Promise<PutResult>
+  /** Runs a transaction if this is still held. */
+  txn(txn: Transaction, cancel?: Cancel | undefined | null): Promise<TxnResult>
   /** Whether it is lost. */
   isLost(): boolean
   /** `true` when it is lost; `false` when the time is up or it was given up. */
   waitLost(timeoutMs: number | undefined | null, background: boolean, cancel?: Cancel | undefined | null): Promise<boolean>
   /** Gives it up; does nothing the second time. */
   unlock(cancel?: Cancel | undefined | null): Promise<undefined>
+  /** Acknowledges a claim, records a run as done, or leaves a double barrier. */
+  finish(timeoutMs?: number | undefined | null, cancel?: Cancel | undefined | null): Promise<undefined>
 }
 
 /** r" Leadership that is held. */
@@ -145,6 +189,10 @@ export declare class Leadership {
   get key(): Buffer
   /** The fencing token. */
   get token(): number
+  /** Writes a key if this is still held. */
+  put(key: string | Uint8Array, value: string | Uint8Array, options: Put, cancel?: Cancel | undefined | null): Promise<PutResult>
+  /** Runs a transaction if this is still held. */
+  txn(txn: Transaction, cancel?: Cancel | undefined | null): Promise<TxnResult>
   /** Whether it is lost. */
   isLost(): boolean
   /** `true` when it is lost; `false` when the time is up or it was given up. */
@@ -153,6 +201,8 @@ export declare class Leadership {
   resign(cancel?: Cancel | undefined | null): Promise<undefined>
   /** Changes what others see of the leader. */
   proclaim(value: string | Uint8Array, cancel?: Cancel | undefined | null): Promise<undefined>
+  /** Registers an instance for as long as this leadership lasts. */
+  register(service: string, instance: InstanceDescription, cancel?: Cancel | undefined | null): Promise<Registration>
 }
 
 /** A lease that is renewed. */
@@ -185,6 +235,26 @@ export declare class Picker {
    * pick.
    */
   report(ticket: number, outcome: Outcome, latencyMs?: number | undefined | null, retryAfterMs?: number | undefined | null): void
+}
+
+/** A work queue. */
+export declare class Queue {
+  /** Adds an item; gives `false` if its idempotency key was used before. */
+  put(value: string | Uint8Array, item: ItemDescription, cancel?: Cancel | undefined | null): Promise<boolean>
+  /** Waits for the next item and claims it. */
+  claim(timeoutMs?: number | undefined | null, cancel?: Cancel | undefined | null): Promise<Claimed>
+  /** Opens a conditional queue. */
+  release(cancel?: Cancel | undefined | null): Promise<undefined>
+  /** Counts the items and the waiting consumers. */
+  status(cancel?: Cancel | undefined | null): Promise<QueueStatus>
+  /** The items that were set aside. */
+  deadLetters(limit: number, cancel?: Cancel | undefined | null): Promise<Array<QueueItem>>
+  /** Returns those items to the queue; gives how many. */
+  requeueDeadLetters(cancel?: Cancel | undefined | null): Promise<number>
+  /** Deletes every item that is not claimed; gives how many. */
+  purge(cancel?: Cancel | undefined | null): Promise<number>
+  /** Forgets the stored settings, and that the queue was opened. */
+  reset(cancel?: Cancel | undefined | null): Promise<undefined>
 }
 
 /** A registered instance. */
@@ -264,6 +334,24 @@ export interface CallDescription {
 /** The service that a verified certificate, in DER, names. */
 export declare function callerOfCertificate(der: Uint8Array): string | null
 
+/** A snapshot that waits to be accepted or rejected. */
+export interface Candidate {
+  /** The store's revision. */
+  revision: number
+  /** All keys, in order. */
+  keys: Array<string>
+  /** The value of each key; `null` if the accepted snapshot has the same. */
+  values: Array<Buffer | undefined | null>
+}
+
+/** A claimed item. */
+export interface Claimed {
+  /** The guard of the claim. */
+  guard: Guard
+  /** The item. */
+  item: QueueItem
+}
+
 /** One of the stable codes. */
 export interface CodeInfo {
   /** The stable name. */
@@ -292,6 +380,34 @@ export interface Comparison {
   lease?: bigint
   /** For every key that begins with `key`. */
   prefix?: boolean
+}
+
+/** Why the servers cannot be watched. */
+export interface ConfigFailure {
+  /** The stable name of the error's code. */
+  code: string
+  /** The error's message. */
+  message: string
+}
+
+/** Why the newest values of a configuration are not in force. */
+export interface ConfigRejection {
+  /** The revision of the rejected values. */
+  revision: number
+  /** The key whose value is not JSON, if that is the reason. */
+  key: string | null
+  /** The reason, such as the message of the validator's error. */
+  message: string
+}
+
+/** How current the values are. */
+export interface ConfigState {
+  /** Their source. */
+  state: 'live' | 'stale' | 'snapshot'
+  /** Milliseconds since they were last confirmed as current. */
+  ageMs: number
+  /** Why the servers cannot be watched now. */
+  error: ConfigFailure | null
 }
 
 /** What a client is told; what is left out has the core's default. */
@@ -445,6 +561,16 @@ export interface InstanceDescription {
   ttlMs?: number
 }
 
+/** The options of a put. */
+export interface ItemDescription {
+  /** Lower numbers are claimed first. */
+  priority?: number
+  /** The item's name. */
+  name?: string
+  /** A later put with the same key adds nothing. */
+  idempotencyKey?: string
+}
+
 /** A change of one key. */
 export interface KeyEvent {
   /** What happened. */
@@ -494,6 +620,20 @@ export interface LeaseInfo {
   remainingMs: number
   /** The keys that go with it. */
   keys: Array<Buffer>
+}
+
+/** Which lock to take, and how. */
+export interface LockDescription {
+  /** The name of the lock or semaphore. */
+  name: string
+  /** The number of permits of a semaphore; a lock has none. */
+  limit?: number
+  /** Whether other shared holders are admitted. */
+  shared?: boolean
+  /** The time to live of the holder's lease. */
+  ttlMs?: number
+  /** The longest wait. */
+  timeoutMs?: number
 }
 
 /** One record. */
@@ -581,6 +721,48 @@ export interface PutResult {
   revision: number
   /** The value before, if it was asked for and there was one. */
   previous: KeyValue | null
+}
+
+/** An item of a work queue. */
+export interface QueueItem {
+  /** Its content. */
+  value: Buffer
+  /** The name that it was put with. */
+  name: string | null
+  /** Its priority; 0 in a FIFO queue. */
+  priority: number
+  /** How many times it has been claimed. */
+  deliveries: number
+}
+
+/** The settings of a queue; one that is left out follows the stored one. */
+export interface QueueSettings {
+  /** Whether it is a priority queue. */
+  priority?: boolean
+  /** The time to live of this handle's claims. */
+  ttlMs?: number
+  /** An item is set aside after so many deliveries. */
+  maxDeliveries?: number
+  /** It opens at this size. */
+  opensAtSize?: number
+  /** It opens when an item has this name. */
+  opensOnItem?: string
+  /** It opens when a controller releases it. */
+  opensOnRelease?: boolean
+}
+
+/** The counts of a work queue. */
+export interface QueueStatus {
+  /** Items that wait for a consumer. */
+  ready: number
+  /** Items that a consumer holds. */
+  claimed: number
+  /** Items that were set aside. */
+  dead: number
+  /** Consumers that wait for an item. */
+  waiting: number
+  /** False until a conditional queue has opened. */
+  open: boolean
 }
 
 /** Which keys to read, and how. */

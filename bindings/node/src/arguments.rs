@@ -146,11 +146,19 @@ pub(crate) fn whole(what: &str, number: f64) -> Result<i64> {
     }
 }
 
+/// A whole number that fits in `T`.
+pub(crate) fn count<T: TryFrom<i64>>(what: &str, number: f64) -> Result<T> {
+    T::try_from(whole(what, number)?).map_err(|_| invalid(format!("{what} {number} is too large")))
+}
+
+/// A weight or a priority.
+pub(crate) fn sixteen_bits(what: &str, number: f64) -> Result<u16> {
+    count(what, number)
+        .map_err(|_| invalid(format!("{what} must be between 0 and 65535, got {number}")))
+}
+
 pub(crate) fn weight(weight: f64) -> Result<u16> {
-    let whole = whole("weight", weight).ok();
-    whole
-        .and_then(|weight| u16::try_from(weight).ok())
-        .ok_or_else(|| invalid(format!("weight must be between 0 and 65535, got {weight}")))
+    sixteen_bits("weight", weight)
 }
 
 pub(crate) fn limit(limit: f64) -> Result<u32> {

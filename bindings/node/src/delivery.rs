@@ -56,6 +56,12 @@ impl IntoJs for bool {
     }
 }
 
+impl IntoJs for u64 {
+    fn into_js(self, env: &Env) -> Result<sys::napi_value> {
+        give(env, crate::values::number(self))
+    }
+}
+
 /// A value that napi-rs knows how to make.
 pub(crate) fn give(env: &Env, value: impl ToNapiValue) -> Result<sys::napi_value> {
     Ok(value.into_unknown(env).map_err(of_node)?.raw())
@@ -184,6 +190,20 @@ impl Deliveries {
             cancel.ticket.set(Some(ticket));
         }
         Ok(PromiseRaw::new(env.raw(), promise))
+    }
+
+    /// Runs an awaited call on something that is held. The outer error is that of the handle.
+    pub(crate) fn call<'env, T: IntoJs, V>(
+        &self,
+        env: &'env Env,
+        cancel: Option<&Cancel>,
+        work: std::result::Result<
+            impl Future<Output = std::result::Result<T, Error>> + Send + 'static,
+            Error,
+        >,
+    ) -> Result<PromiseRaw<'env, V>> {
+        let work = work.map_err(|error| raise(&error))?;
+        self.start(env, Pending::KeepsAlive, cancel, work)
     }
 
     /// Settles what is done, in the order in which it was.

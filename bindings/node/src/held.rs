@@ -39,10 +39,8 @@ macro_rules! held {
                 env: &'env Env,
                 cancel: Option<&Cancel>,
             ) -> Result<PromiseRaw<'env, ()>> {
-                let given_up = self.holding.give_up($how);
-                let given_up = given_up.map_err(|error| raise(&error))?;
                 self.deliveries
-                    .start(env, Pending::KeepsAlive, cancel, given_up)
+                    .call(env, cancel, self.holding.give_up($how))
             }
         }
     };

@@ -5,6 +5,7 @@
 //! - [`client`]: the operations;
 //! - [`delivery`]: how their results reach the event loop, as promises;
 //! - [`stream`], [`locks`], [`registration`], [`held`]: handles of what is read from or held;
+//! - [`queue`], [`config`]: handles of work queues and live configuration;
 //! - [`pick`]: the hot path;
 //! - [`policy`]: routing decisions, admission and baggage;
 //! - [`arguments`], [`options`], [`txn`], [`values`], [`errors`]: translation in both directions;
@@ -21,6 +22,7 @@
 
 mod arguments;
 mod client;
+mod config;
 mod delivery;
 mod errors;
 mod held;
@@ -29,6 +31,7 @@ mod logs;
 mod options;
 mod pick;
 mod policy;
+mod queue;
 mod registration;
 mod runtime;
 mod stream;

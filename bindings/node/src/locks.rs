@@ -6,14 +6,18 @@ use futures::FutureExt;
 use napi::bindgen_prelude::{BigInt, BufferSlice, PromiseRaw};
 use napi::{Env, sys};
 use napi_derive::napi;
-use quorate::lock::LockGuard;
+use quorate::lock::{Fence, LockGuard};
 use quorate::{Error, ErrorCode, election, lease};
 use quorate_bridge::Holding;
 
-use crate::arguments::Bytes;
+use crate::arguments::{Bytes, Text, milliseconds};
 use crate::delivery::{Cancel, Deliveries, IntoJs, Pending, give};
 use crate::errors::{Result, of_node, raise};
 use crate::held::held;
+use crate::options::InstanceDescription;
+use crate::registration::Registration;
+use crate::txn::{Put, Transaction};
+use crate::values::{PutResult, TxnResult};
 
 /// Declares the handle of what one of many holds, by a key that stands for it.
 macro_rules! fenced {
@@ -24,21 +28,28 @@ macro_rules! fenced {
             name: String,
             key: Vec<u8>,
             token: i64,
+            fence: Fence,
             holding: Holding<$held>,
             deliveries: Rc<Deliveries>,
         }
 
+        impl $handle {
+            pub(crate) fn new(env: &Env, held: $held) -> Result<Self> {
+                let lost = held.lost();
+                Ok(Self {
+                    name: held.name().to_owned(),
+                    key: held.key().to_vec(),
+                    token: held.token(),
+                    fence: held.fence(),
+                    holding: Holding::new(held, lost),
+                    deliveries: Deliveries::of(env)?,
+                })
+            }
+        }
+
         impl IntoJs for $held {
             fn into_js(self, env: &Env) -> Result<sys::napi_value> {
-                let lost = self.lost();
-                let handle = $handle {
-                    name: self.name().to_owned(),
-                    key: self.key().to_vec(),
-                    token: self.token(),
-                    holding: Holding::new(self, lost),
-                    deliveries: Deliveries::of(env)?,
-                };
-                give(env, handle)
+                give(env, $handle::new(env, self)?)
             }
         }
 
@@ -61,15 +72,65 @@ macro_rules! fenced {
             pub fn token(&self) -> i64 {
                 self.token
             }
+
+            /// Writes a key if this is still held.
+            #[napi]
+            pub fn put<'env>(
+                &self,
+                env: &'env Env,
+                #[napi(ts_arg_type = "string | Uint8Array")] key: Bytes,
+                #[napi(ts_arg_type = "string | Uint8Array")] value: Bytes,
+                options: Put,
+                cancel: Option<&Cancel>,
+            ) -> Result<PromiseRaw<'env, PutResult<'env>>> {
+                let (fence, options) = (self.fence.clone(), options.options()?);
+                let put = async move { fence.put_with(key.0, value.0, options).await };
+                self.deliveries.start(env, Pending::KeepsAlive, cancel, put)
+            }
+
+            /// Runs a transaction if this is still held.
+            #[napi]
+            pub fn txn<'env>(
+                &self,
+                env: &'env Env,
+                txn: Transaction,
+                cancel: Option<&Cancel>,
+            ) -> Result<PromiseRaw<'env, TxnResult<'env>>> {
+                let (fence, txn) = (self.fence.clone(), txn.txn()?);
+                let txn = async move { fence.txn(txn).await };
+                self.deliveries.start(env, Pending::KeepsAlive, cancel, txn)
+            }
         }
     };
 }
 
 fenced! {
-    /// A held lock.
+    /// A held lock, permit, barrier, claim, run or participant of a double barrier.
     Guard: LockGuard
 }
 held!(Guard, unlock: LockGuard::unlock);
+
+#[napi]
+impl Guard {
+    /// Acknowledges a claim, records a run as done, or leaves a double barrier.
+    #[napi]
+    pub fn finish<'env>(
+        &self,
+        env: &'env Env,
+        timeout_ms: Option<f64>,
+        cancel: Option<&Cancel>,
+    ) -> Result<PromiseRaw<'env, ()>> {
+        let timeout = timeout_ms.map(milliseconds).transpose()?;
+        self.deliveries
+            .call(env, cancel, self.holding.finish(timeout))
+    }
+}
+
+impl IntoJs for Option<LockGuard> {
+    fn into_js(self, env: &Env) -> Result<sys::napi_value> {
+        give(env, self.map(|held| Guard::new(env, held)).transpose()?)
+    }
+}
 
 fenced! {
     /// Leadership that is held.
@@ -97,9 +158,24 @@ impl Leadership {
                 )
             },
         );
-        let proclaimed = proclaimed.map_err(|error| raise(&error))?;
+        self.deliveries.call(env, cancel, proclaimed)
+    }
+
+    /// Registers an instance for as long as this leadership lasts.
+    #[napi]
+    pub fn register<'env>(
+        &self,
+        env: &'env Env,
+        #[napi(ts_arg_type = "string")] service: Text,
+        instance: InstanceDescription,
+        cancel: Option<&Cancel>,
+    ) -> Result<PromiseRaw<'env, Registration>> {
+        // JavaScript emits the warning about the address.
+        let registration = instance.registration(service.0)?.quiet();
+        let fence = self.fence.clone();
+        let registered = async move { fence.register(registration).await };
         self.deliveries
-            .start(env, Pending::KeepsAlive, cancel, proclaimed)
+            .start(env, Pending::KeepsAlive, cancel, registered)
     }
 }
 

@@ -151,9 +151,7 @@ impl Registration {
                 )
             },
         );
-        let updated = updated.map_err(|error| raise(&error))?;
-        self.deliveries
-            .start(env, Pending::KeepsAlive, cancel, updated)
+        self.deliveries.call(env, cancel, updated)
     }
 }
 

@@ -2,9 +2,9 @@
 
 import { isIPv6 } from 'node:net';
 import type { AddressInfo } from 'node:net';
-import type { Client, RegisterOptions } from '../client.js';
+import type { Client } from '../client.js';
 import { InvalidArgumentError, QuorateError } from '../errors.js';
-import type { Registration } from '../registration.js';
+import type { RegisterOptions, Registration } from '../registration.js';
 
 /** How a server is registered: what `Client.register` takes, and where it is reached. */
 export interface ServeOptions extends Omit<RegisterOptions, 'signal'> {

@@ -3,50 +3,75 @@
 use napi::Env;
 use napi::bindgen_prelude::{BigInt, PromiseRaw};
 use napi_derive::napi;
+use quorate::Client;
+use quorate::lock::LockRequest;
 
 use super::Core;
-use crate::arguments::{Bytes, Text, lease_id, milliseconds};
+use crate::arguments::{Bytes, Text, count, lease_id, milliseconds};
 use crate::delivery::Cancel;
 use crate::errors::Result;
 use crate::locks::{Guard, Leadership, Lease};
 use crate::stream::Stream;
 use crate::values::{Leader, LeaseInfo};
 
+/// Which lock to take, and how.
+#[napi(object, object_to_js = false)]
+pub struct LockDescription {
+    /// The name of the lock or semaphore.
+    #[napi(ts_type = "string")]
+    pub name: Text,
+    /// The number of permits of a semaphore; a lock has none.
+    pub limit: Option<f64>,
+    /// Whether other shared holders are admitted.
+    pub shared: Option<bool>,
+    /// The time to live of the holder's lease.
+    pub ttl_ms: Option<f64>,
+    /// The longest wait.
+    pub timeout_ms: Option<f64>,
+}
+
+impl LockDescription {
+    fn request(self, client: &Client) -> Result<LockRequest> {
+        let mut request = match self.limit {
+            Some(limit) => client.semaphore(self.name.0, count("limit", limit)?),
+            None => client.lock(self.name.0),
+        };
+        if self.shared == Some(true) {
+            request = request.shared();
+        }
+        if let Some(ttl) = self.ttl_ms {
+            request = request.ttl(milliseconds(ttl)?);
+        }
+        if let Some(timeout) = self.timeout_ms {
+            request = request.timeout(milliseconds(timeout)?);
+        }
+        Ok(request)
+    }
+}
+
 #[napi]
 impl Core {
-    /// Takes a lock, first come, first served.
+    /// Takes a lock or a permit, first come, first served.
     #[napi]
     pub fn lock<'env>(
         &self,
         env: &'env Env,
-        #[napi(ts_arg_type = "string")] name: Text,
-        ttl_ms: Option<f64>,
-        timeout_ms: Option<f64>,
+        lock: LockDescription,
         cancel: Option<&Cancel>,
     ) -> Result<PromiseRaw<'env, Guard>> {
-        let mut request = self.client.lock(name.0);
-        if let Some(ttl) = ttl_ms {
-            request = request.ttl(milliseconds(ttl)?);
-        }
-        if let Some(timeout) = timeout_ms {
-            request = request.timeout(milliseconds(timeout)?);
-        }
+        let request = lock.request(&self.client)?;
         self.run(env, cancel, |_| request.acquire())
     }
 
-    /// Takes a lock if nobody holds it and nobody waits for it.
+    /// Takes a lock or a permit if that needs no wait.
     #[napi]
     pub fn try_lock<'env>(
         &self,
         env: &'env Env,
-        #[napi(ts_arg_type = "string")] name: Text,
-        ttl_ms: Option<f64>,
+        lock: LockDescription,
         cancel: Option<&Cancel>,
     ) -> Result<PromiseRaw<'env, Guard>> {
-        let mut request = self.client.lock(name.0);
-        if let Some(ttl) = ttl_ms {
-            request = request.ttl(milliseconds(ttl)?);
-        }
+        let request = lock.request(&self.client)?;
         self.run(env, cancel, |_| request.try_acquire())
     }
 

@@ -6,6 +6,7 @@ mod discovery;
 mod holdings;
 mod keys;
 mod policy;
+mod recipes;
 
 use std::collections::HashMap;
 use std::future::Future;

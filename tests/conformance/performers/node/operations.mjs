@@ -3,19 +3,12 @@
 import { setTimeout } from 'node:timers/promises';
 import * as quorate from '../../../../bindings/node/dist/index.mjs';
 import { Fields, given, Refused } from './lines.mjs';
+import { hold, named, nothing, thing, things, writer } from './things.mjs';
 import * as values from './values.mjs';
 
+export * from './recipes.mjs';
+
 const { Client, Compare, Op } = quorate;
-const things = new Map();
-
-function thing(name) {
-  const found = things.get(name);
-  if (found === undefined) throw new Refused('performer:unknown_name', name);
-  return found;
-}
-
-const named = (args, key) => thing(args.neededText(key));
-const nothing = new Fields();
 
 // Clients
 
@@ -98,7 +91,7 @@ export async function server_status(args, signal) {
 // Registrations
 
 export async function register(args, signal) {
-  const client = named(args, 'client');
+  const client = writer(args);
   const name = args.neededText('as');
   const service = args.neededText('service');
   const address = args.neededText('address');
@@ -374,17 +367,14 @@ export async function close_watch(args) {
 
 // Locks, elections, leases
 
-function hold(name, holding) {
-  things.set(name, holding);
-  return new Fields({ token: holding.token, key: holding.key });
-}
-
 export async function lock(args, signal) {
   const client = named(args, 'client');
   const name = args.neededText('as');
   const lock = args.neededText('name');
-  const options = given({ ttlMs: args.duration('ttl'), timeoutMs: args.duration('timeout') });
+  const limit = args.number('limit');
+  const options = given({ shared: args.flag('shared'), ttlMs: args.duration('ttl'), timeoutMs: args.duration('timeout') });
   args.end();
+  if (limit !== undefined) return hold(name, await client.semaphore(lock, limit, { ...options, signal }));
   return hold(name, await client.lock(lock, { ...options, signal }));
 }
 
@@ -392,7 +382,7 @@ export async function try_lock(args, signal) {
   const client = named(args, 'client');
   const name = args.neededText('as');
   const lock = args.neededText('name');
-  const options = given({ ttlMs: args.duration('ttl') });
+  const options = given({ shared: args.flag('shared'), ttlMs: args.duration('ttl') });
   args.end();
   return hold(name, await client.tryLock(lock, { ...options, signal }));
 }
@@ -400,7 +390,7 @@ export async function try_lock(args, signal) {
 export async function unlock(args, signal) {
   const holding = named(args, 'holding');
   args.end();
-  await holding.unlock({ signal });
+  await (holding.unlock ?? holding.release).call(holding, { signal });
   return nothing;
 }
 
@@ -508,7 +498,7 @@ function rangeOptions(args) {
 }
 
 export async function put(args, signal) {
-  const client = named(args, 'client');
+  const client = writer(args);
   const key = args.needed('key');
   const value = args.needed('value');
   const options = putOptions(args);
@@ -546,7 +536,7 @@ async function delete_(args, signal) {
 export { delete_ as delete };
 
 export async function txn(args, signal) {
-  const client = named(args, 'client');
+  const client = writer(args);
   const options = transaction(args);
   args.end();
   const result = await client.txn(options, { signal });

@@ -59,8 +59,24 @@ function result(one) {
 
 /** What a stream gives. */
 export function item(one) {
+  if (Symbol.iterator in one) return snapshot(one);
   if ('token' in one) return leader(one);
   return 'events' in one ? batch(one) : serviceEvent(one);
+}
+
+export function queueItem({ value, name, priority, deliveries }, fields = new Fields()) {
+  fields.set('value', value).set('priority', priority).set('deliveries', deliveries);
+  return name === null ? fields : fields.set('name', name);
+}
+
+export function configValue(value) {
+  return Buffer.isBuffer(value) ? value : JSON.stringify(value);
+}
+
+export function snapshot(shown) {
+  const fields = new Fields({ revision: shown.revision, values: shown.size });
+  for (const [key, value] of shown) fields.set(`value.${key}`, configValue(value));
+  return fields;
 }
 
 export function leader({ value, key, token }) {

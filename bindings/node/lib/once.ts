@@ -1,0 +1,60 @@
+/** Scheduled jobs that one of many replicas runs. */
+
+import { isDate } from 'node:util/types';
+import { InvalidArgumentError } from './errors.js';
+import { Finishable } from './guards.js';
+import type { Keeper } from './held.js';
+import { type native, run, type Timeout, type Waiting } from './native.js';
+import { known } from './options.js';
+
+/** A job at one scheduled time. */
+export class Once {
+  readonly #core: native.Core;
+  readonly #keeper: Keeper;
+  readonly #scheduledMs: number;
+  readonly #ttlMs: number | undefined;
+  readonly name: string;
+
+  /** @internal */
+  constructor(core: native.Core, keeper: Keeper, name: string, scheduled: Date | number, ttlMs: number | undefined) {
+    if (typeof scheduled !== 'number' && !isDate(scheduled)) {
+      throw new InvalidArgumentError(
+        `the scheduled time must be a Date or milliseconds since 1970, got ${typeof scheduled}`,
+      );
+    }
+    this.#core = core;
+    this.#keeper = keeper;
+    this.name = name;
+    this.#scheduledMs = Number(scheduled);
+    this.#ttlMs = ttlMs;
+  }
+
+  /** Takes the run; `null` if it is done. Waits while another replica has it. Rejects with `OutOfRangeError`
+   * if the time is older than the job's records. */
+  async acquire(options?: Timeout): Promise<Run | null> {
+    const { timeoutMs, signal } = known(options, ['timeoutMs', 'signal']);
+    const guard = await run(
+      (cancel) => this.#core.acquireRun(this.name, this.#scheduledMs, this.#ttlMs, timeoutMs, cancel),
+      signal,
+    );
+    return guard ? new Run(guard, this.#keeper) : null;
+  }
+}
+
+/** The right to run a job for one time. Another replica takes over if it is released, disposed or lost
+ * before `done`. */
+export class Run extends Finishable {
+  /** The job's name. */
+  readonly name: string;
+
+  /** @internal */
+  constructor(guard: native.Guard, keeper: Keeper) {
+    super(guard, keeper, 'the run of');
+    this.name = guard.name;
+  }
+
+  /** Records the run as done. Rejects with `LockLostError` if it was lost or released before. */
+  async done(options?: Waiting): Promise<void> {
+    await this.finish(known(options, ['signal']));
+  }
+}

@@ -1,0 +1,152 @@
+/** Work queues, and the claims of their items. */
+
+import type { QueueItem, QueueStatus } from '../native/index.js';
+import { ClosedError } from './errors.js';
+import { Finishable } from './guards.js';
+import type { Keeper } from './held.js';
+import { call, type native, run, type Timeout, type Waiting } from './native.js';
+import { callable, count, type Duration, known } from './options.js';
+import type { Bytes } from './txn.js';
+
+/** The settings of a queue. All but `ttlMs` are stored with it: a handle that leaves one out follows the stored
+ * one, and the calls of a handle that contradicts one reject with `ConflictError`. */
+export interface QueueOptions {
+  /** A priority queue instead of a FIFO queue. */
+  priority?: boolean | undefined;
+  /** Milliseconds after which the item of a consumer that died comes back; 10,000 by default. */
+  ttlMs?: Duration | undefined;
+  /** An item is set aside after so many deliveries without an acknowledgement; 10 by default. */
+  maxDeliveries?: number | string | undefined;
+  /** Claims wait until the queue has had so many items at once. */
+  opensAtSize?: number | string | undefined;
+  /** Claims wait until an item with this name is put. */
+  opensOnItem?: string | undefined;
+  /** Claims wait until some program calls the queue's `release`. */
+  opensOnRelease?: boolean | undefined;
+}
+
+const SETTINGS = ['priority', 'ttlMs', 'maxDeliveries', 'opensAtSize', 'opensOnItem', 'opensOnRelease'] as const;
+
+/** The options of a queue's `put`. */
+export interface ItemOptions extends Waiting {
+  /** In a priority queue: 0, the default, is claimed first and 65535 last. */
+  priority?: number | string | undefined;
+  /** A name for the consumer, and for `opensOnItem`. */
+  name?: string | undefined;
+  /** For at least an hour, another put with the same key adds nothing. */
+  idempotencyKey?: string | undefined;
+}
+
+/** A work queue. An item stays until a consumer acknowledges it, so it is delivered at least once. */
+export class Queue {
+  readonly #queue: native.Queue;
+  readonly #keeper: Keeper;
+  readonly name: string;
+
+  /** @internal */
+  constructor(core: native.Core, keeper: Keeper, name: string, options: QueueOptions | undefined) {
+    this.#queue = call(() => core.queue(name, known(options, SETTINGS)));
+    this.#keeper = keeper;
+    this.name = name;
+  }
+
+  /** Adds an item. Resolves to `false` if its `idempotencyKey` was used before. */
+  async put(value: Bytes, options?: ItemOptions): Promise<boolean> {
+    const { signal, priority, ...rest } = known(options, ['priority', 'name', 'idempotencyKey', 'signal']);
+    const item = { ...rest, priority: priority === undefined ? undefined : count('priority', priority) };
+    return run((cancel) => this.#queue.put(value, item, cancel), signal);
+  }
+
+  /** Waits for the next item and claims it. Rejects with `TimeoutError` after `timeoutMs`; 0 tries once. */
+  async claim(options?: Timeout): Promise<Claim> {
+    const { timeoutMs, signal } = known(options, ['timeoutMs', 'signal']);
+    return new Claim(await run((cancel) => this.#queue.claim(timeoutMs, cancel), signal), this.#keeper);
+  }
+
+  /** Claims one item and calls `handler`. Acknowledges the item when that returns, and resolves to its result;
+   * releases the item if it throws. The options apply only to the wait for the item. */
+  async process<T>(handler: (claim: Claim) => T, options?: Timeout): Promise<Awaited<T>> {
+    callable('handler', handler);
+    return (await this.claim(options)).finishAfter(handler);
+  }
+
+  /** Claims one item after another, until the client closes. The loop's body must `ack`: a claim that it leaves
+   * open is released when the iteration ends. */
+  async *claims(options?: Waiting): AsyncGenerator<Claim, void, undefined> {
+    const { signal } = known(options, ['signal']);
+    for (;;) {
+      let claim: Claim;
+      try {
+        claim = await this.claim({ signal });
+      } catch (error) {
+        if (error instanceof ClosedError) return;
+        throw error;
+      }
+      try {
+        yield claim;
+      } finally {
+        // The item comes back even if this fails.
+        await claim.release().catch(() => {});
+      }
+    }
+  }
+
+  /** Opens a conditional queue, whatever its conditions. */
+  async release(options?: Waiting): Promise<void> {
+    const { signal } = known(options, ['signal']);
+    await run((cancel) => this.#queue.release(cancel), signal);
+  }
+
+  /** Counts the items and the waiting consumers. */
+  async status(options?: Waiting): Promise<QueueStatus> {
+    const { signal } = known(options, ['signal']);
+    return run((cancel) => this.#queue.status(cancel), signal);
+  }
+
+  /** The first `limit` items that were set aside: 100 by default, at most 1,000. */
+  async deadLetters(options?: { limit?: number | undefined } & Waiting): Promise<QueueItem[]> {
+    const { limit = 100, signal } = known(options, ['limit', 'signal']);
+    return run((cancel) => this.#queue.deadLetters(count('limit', limit), cancel), signal);
+  }
+
+  /** Returns the items that were set aside to the queue, with new delivery counts. Resolves to their number. */
+  async requeueDeadLetters(options?: Waiting): Promise<number> {
+    const { signal } = known(options, ['signal']);
+    return run((cancel) => this.#queue.requeueDeadLetters(cancel), signal);
+  }
+
+  /** Deletes the items that are ready or set aside. Resolves to their number. */
+  async purge(options?: Waiting): Promise<number> {
+    const { signal } = known(options, ['signal']);
+    return run((cancel) => this.#queue.purge(cancel), signal);
+  }
+
+  /** Forgets the stored settings, and that the queue was opened. The items stay. */
+  async reset(options?: Waiting): Promise<void> {
+    const { signal } = known(options, ['signal']);
+    await run((cancel) => this.#queue.reset(cancel), signal);
+  }
+}
+
+/** A claimed item. It comes back to the queue if the claim is released, disposed or lost before `ack`. */
+export class Claim extends Finishable {
+  readonly value: Buffer;
+  /** The name that the item was put with. */
+  readonly name: string | null;
+  /** 0 in a FIFO queue. */
+  readonly priority: number;
+  /** 1 on the first delivery. */
+  readonly deliveries: number;
+
+  /** @internal */
+  constructor({ guard, item }: native.Claimed, keeper: Keeper) {
+    super(guard, keeper, 'the claim on an item of the queue');
+    ({ value: this.value, name: this.name, priority: this.priority, deliveries: this.deliveries } = item);
+  }
+
+  /** Removes the item for good. Rejects with `LockLostError` if the claim was lost or released before. After
+   * `UnavailableError`, `TimeoutError` or an abort, the item may or may not come back. */
+  async ack(options?: Waiting): Promise<void> {
+    await this.finish(known(options, ['signal']));
+  }
+}

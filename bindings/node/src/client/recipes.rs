@@ -1,0 +1,158 @@
+//! Barriers and scheduled runs, and opening queues and configurations.
+
+use std::time::UNIX_EPOCH;
+
+use napi::Env;
+use napi::bindgen_prelude::PromiseRaw;
+use napi_derive::napi;
+use quorate::barrier::Participant;
+use quorate::lock::DEFAULT_TTL;
+use quorate::once::Run;
+
+use super::Core;
+use crate::arguments::{Text, count, milliseconds};
+use crate::config::Config;
+use crate::delivery::Cancel;
+use crate::errors::{Result, invalid, raise};
+use crate::locks::Guard;
+use crate::queue::{Queue, QueueSettings};
+
+#[napi]
+impl Core {
+    /// A work queue.
+    #[napi]
+    pub fn queue(
+        &self,
+        #[napi(ts_arg_type = "string")] name: Text,
+        settings: QueueSettings,
+    ) -> Result<Queue> {
+        Queue::new(&self.deliveries, self.client.queue(name.0), settings)
+    }
+
+    /// Starts to load a configuration; JavaScript accepts or rejects its candidates.
+    #[napi]
+    pub fn config(
+        &self,
+        #[napi(ts_arg_type = "string")] prefix: Text,
+        json: bool,
+        has_validator: bool,
+        timeout_ms: Option<f64>,
+    ) -> Result<Config> {
+        let mut request = self.client.config(prefix.0);
+        if json {
+            request = request.json();
+        }
+        if let Some(timeout) = timeout_ms {
+            request = request.timeout(milliseconds(timeout)?);
+        }
+        let config = request.start(has_validator);
+        let config = config.map_err(|error| raise(&error))?;
+        Ok(Config::new(&self.deliveries, config))
+    }
+
+    /// Holds a barrier under a lease.
+    #[napi]
+    pub fn hold_barrier<'env>(
+        &self,
+        env: &'env Env,
+        #[napi(ts_arg_type = "string")] name: Text,
+        ttl_ms: Option<f64>,
+        cancel: Option<&Cancel>,
+    ) -> Result<PromiseRaw<'env, Guard>> {
+        let ttl = ttl_ms.map_or(Ok(DEFAULT_TTL), milliseconds)?;
+        let barrier = self.client.barrier(name.0);
+        self.run(env, cancel, |_| async move { barrier.hold(ttl).await })
+    }
+
+    /// Sets a barrier until it is removed.
+    #[napi]
+    pub fn set_barrier<'env>(
+        &self,
+        env: &'env Env,
+        #[napi(ts_arg_type = "string")] name: Text,
+        cancel: Option<&Cancel>,
+    ) -> Result<PromiseRaw<'env, ()>> {
+        let barrier = self.client.barrier(name.0);
+        self.run(env, cancel, |_| async move { barrier.set().await })
+    }
+
+    /// Removes a barrier; gives whether it was set or held.
+    #[napi]
+    pub fn remove_barrier<'env>(
+        &self,
+        env: &'env Env,
+        #[napi(ts_arg_type = "string")] name: Text,
+        cancel: Option<&Cancel>,
+    ) -> Result<PromiseRaw<'env, bool>> {
+        let barrier = self.client.barrier(name.0);
+        self.run(env, cancel, |_| async move { barrier.remove().await })
+    }
+
+    /// Waits until a barrier is absent.
+    #[napi]
+    pub fn wait_barrier<'env>(
+        &self,
+        env: &'env Env,
+        #[napi(ts_arg_type = "string")] name: Text,
+        timeout_ms: Option<f64>,
+        cancel: Option<&Cancel>,
+    ) -> Result<PromiseRaw<'env, ()>> {
+        let timeout = timeout_ms.map(milliseconds).transpose()?;
+        let barrier = self.client.barrier(name.0);
+        self.run(env, cancel, |_| async move { barrier.wait(timeout).await })
+    }
+
+    /// Enters a double barrier.
+    #[napi]
+    pub fn enter_barrier<'env>(
+        &self,
+        env: &'env Env,
+        #[napi(ts_arg_type = "string")] name: Text,
+        participants: f64,
+        ttl_ms: Option<f64>,
+        timeout_ms: Option<f64>,
+        cancel: Option<&Cancel>,
+    ) -> Result<PromiseRaw<'env, Guard>> {
+        let participants = count("count", participants)?;
+        let mut barrier = self.client.double_barrier(name.0, participants);
+        if let Some(ttl) = ttl_ms {
+            barrier = barrier.ttl(milliseconds(ttl)?);
+        }
+        if let Some(timeout) = timeout_ms {
+            barrier = barrier.timeout(milliseconds(timeout)?);
+        }
+        self.run(env, cancel, |_| async move {
+            barrier.enter().await.map(Participant::into_guard)
+        })
+    }
+
+    /// Acquires the run for a time in Unix milliseconds; gives nothing if that run is done.
+    #[napi]
+    pub fn acquire_run<'env>(
+        &self,
+        env: &'env Env,
+        #[napi(ts_arg_type = "string")] name: Text,
+        scheduled_ms: f64,
+        ttl_ms: Option<f64>,
+        timeout_ms: Option<f64>,
+        cancel: Option<&Cancel>,
+    ) -> Result<PromiseRaw<'env, Option<Guard>>> {
+        let scheduled = milliseconds(scheduled_ms).ok();
+        let scheduled = scheduled.and_then(|since| UNIX_EPOCH.checked_add(since));
+        let scheduled = scheduled.ok_or_else(|| {
+            invalid(format!(
+                "the scheduled time must be a valid Date or milliseconds since 1970, got {scheduled_ms}"
+            ))
+        })?;
+        let mut once = self.client.once(name.0, scheduled);
+        if let Some(ttl) = ttl_ms {
+            once = once.ttl(milliseconds(ttl)?);
+        }
+        if let Some(timeout) = timeout_ms {
+            once = once.timeout(milliseconds(timeout)?);
+        }
+        self.run(env, cancel, |_| async move {
+            Ok(once.acquire().await?.map(Run::into_guard))
+        })
+    }
+}

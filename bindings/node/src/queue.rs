@@ -1,0 +1,285 @@
+//! The handle of a work queue, and the values that it takes and returns.
+
+use std::rc::Rc;
+
+use napi::bindgen_prelude::{BufferSlice, PromiseRaw};
+use napi::{Env, sys};
+use napi_derive::napi;
+use quorate::{Error, queue};
+
+use crate::arguments::{Bytes, Text, count, milliseconds, sixteen_bits};
+use crate::delivery::{Cancel, Deliveries, IntoJs, Pending, give};
+use crate::errors::Result;
+use crate::locks::Guard;
+use crate::values::{buffer, number};
+
+/// The settings of a queue; one that is left out follows the stored one.
+#[napi(object, object_to_js = false)]
+pub struct QueueSettings {
+    /// Whether it is a priority queue.
+    pub priority: Option<bool>,
+    /// The time to live of this handle's claims.
+    pub ttl_ms: Option<f64>,
+    /// An item is set aside after so many deliveries.
+    pub max_deliveries: Option<f64>,
+    /// It opens at this size.
+    pub opens_at_size: Option<f64>,
+    /// It opens when an item has this name.
+    #[napi(ts_type = "string")]
+    pub opens_on_item: Option<Text>,
+    /// It opens when a controller releases it.
+    pub opens_on_release: Option<bool>,
+}
+
+/// The options of a put.
+#[napi(object, object_to_js = false)]
+pub struct ItemDescription {
+    /// Lower numbers are claimed first.
+    pub priority: Option<f64>,
+    /// The item's name.
+    #[napi(ts_type = "string")]
+    pub name: Option<Text>,
+    /// A later put with the same key adds nothing.
+    #[napi(ts_type = "string")]
+    pub idempotency_key: Option<Text>,
+}
+
+/// An item of a work queue.
+#[napi(object, object_from_js = false, use_nullable = true)]
+pub struct QueueItem<'env> {
+    /// Its content.
+    pub value: BufferSlice<'env>,
+    /// The name that it was put with.
+    pub name: Option<String>,
+    /// Its priority; 0 in a FIFO queue.
+    pub priority: u32,
+    /// How many times it has been claimed.
+    pub deliveries: u32,
+}
+
+impl<'env> QueueItem<'env> {
+    fn new(env: &'env Env, item: queue::Item) -> Result<Self> {
+        Ok(Self {
+            value: buffer(env, &item.value)?,
+            name: item.name,
+            priority: item.priority.into(),
+            deliveries: item.deliveries,
+        })
+    }
+}
+
+impl IntoJs for Vec<queue::Item> {
+    fn into_js(self, env: &Env) -> Result<sys::napi_value> {
+        let items = self.into_iter().map(|item| QueueItem::new(env, item));
+        give(env, items.collect::<Result<Vec<_>>>()?)
+    }
+}
+
+/// A claimed item.
+#[napi(object, object_from_js = false)]
+pub struct Claimed<'env> {
+    /// The guard of the claim.
+    pub guard: Guard,
+    /// The item.
+    pub item: QueueItem<'env>,
+}
+
+impl IntoJs for queue::Claim {
+    fn into_js(self, env: &Env) -> Result<sys::napi_value> {
+        let (guard, item) = self.into_parts();
+        let claimed = Claimed {
+            guard: Guard::new(env, guard)?,
+            item: QueueItem::new(env, item)?,
+        };
+        give(env, claimed)
+    }
+}
+
+/// The counts of a work queue.
+#[napi(object, object_from_js = false)]
+pub struct QueueStatus {
+    /// Items that wait for a consumer.
+    pub ready: f64,
+    /// Items that a consumer holds.
+    pub claimed: f64,
+    /// Items that were set aside.
+    pub dead: f64,
+    /// Consumers that wait for an item.
+    pub waiting: f64,
+    /// False until a conditional queue has opened.
+    pub open: bool,
+}
+
+impl IntoJs for queue::QueueStatus {
+    fn into_js(self, env: &Env) -> Result<sys::napi_value> {
+        let status = QueueStatus {
+            ready: number(self.ready),
+            claimed: number(self.claimed),
+            dead: number(self.dead),
+            waiting: number(self.waiting),
+            open: self.open,
+        };
+        give(env, status)
+    }
+}
+
+/// A work queue.
+#[napi]
+pub struct Queue {
+    queue: queue::Queue,
+    deliveries: Rc<Deliveries>,
+}
+
+impl Queue {
+    pub(crate) fn new(
+        deliveries: &Rc<Deliveries>,
+        mut queue: queue::Queue,
+        settings: QueueSettings,
+    ) -> Result<Self> {
+        if settings.priority == Some(true) {
+            queue = queue.priority();
+        }
+        if let Some(ttl) = settings.ttl_ms {
+            queue = queue.ttl(milliseconds(ttl)?);
+        }
+        if let Some(max) = settings.max_deliveries {
+            queue = queue.max_deliveries(count("maxDeliveries", max)?);
+        }
+        if let Some(size) = settings.opens_at_size {
+            queue = queue.opens_at_size(count("opensAtSize", size)?);
+        }
+        if let Some(name) = settings.opens_on_item {
+            queue = queue.opens_on_item(name.0);
+        }
+        if settings.opens_on_release == Some(true) {
+            queue = queue.opens_on_release();
+        }
+        Ok(Self {
+            queue,
+            deliveries: Rc::clone(deliveries),
+        })
+    }
+
+    fn run<'env, T, V, F>(
+        &self,
+        env: &'env Env,
+        cancel: Option<&Cancel>,
+        call: impl FnOnce(queue::Queue) -> F,
+    ) -> Result<PromiseRaw<'env, V>>
+    where
+        T: IntoJs,
+        F: Future<Output = std::result::Result<T, Error>> + Send + 'static,
+    {
+        self.deliveries
+            .start(env, Pending::KeepsAlive, cancel, call(self.queue.clone()))
+    }
+}
+
+#[napi]
+impl Queue {
+    /// Adds an item; gives `false` if its idempotency key was used before.
+    #[napi]
+    pub fn put<'env>(
+        &self,
+        env: &'env Env,
+        #[napi(ts_arg_type = "string | Uint8Array")] value: Bytes,
+        item: ItemDescription,
+        cancel: Option<&Cancel>,
+    ) -> Result<PromiseRaw<'env, bool>> {
+        let mut options = queue::ItemOptions::new();
+        if let Some(priority) = item.priority {
+            options = options.priority(sixteen_bits("priority", priority)?);
+        }
+        if let Some(name) = item.name {
+            options = options.name(name.0);
+        }
+        if let Some(key) = item.idempotency_key {
+            options = options.idempotency_key(key.0);
+        }
+        self.run(env, cancel, |queue| async move {
+            queue.put_with(value.0, options).await
+        })
+    }
+
+    /// Waits for the next item and claims it.
+    #[napi]
+    pub fn claim<'env>(
+        &self,
+        env: &'env Env,
+        timeout_ms: Option<f64>,
+        cancel: Option<&Cancel>,
+    ) -> Result<PromiseRaw<'env, Claimed<'env>>> {
+        let timeout = timeout_ms.map(milliseconds).transpose()?;
+        self.run(
+            env,
+            cancel,
+            |queue| async move { queue.claim(timeout).await },
+        )
+    }
+
+    /// Opens a conditional queue.
+    #[napi]
+    pub fn release<'env>(
+        &self,
+        env: &'env Env,
+        cancel: Option<&Cancel>,
+    ) -> Result<PromiseRaw<'env, ()>> {
+        self.run(env, cancel, |queue| async move { queue.release().await })
+    }
+
+    /// Counts the items and the waiting consumers.
+    #[napi]
+    pub fn status<'env>(
+        &self,
+        env: &'env Env,
+        cancel: Option<&Cancel>,
+    ) -> Result<PromiseRaw<'env, QueueStatus>> {
+        self.run(env, cancel, |queue| async move { queue.status().await })
+    }
+
+    /// The items that were set aside.
+    #[napi]
+    pub fn dead_letters<'env>(
+        &self,
+        env: &'env Env,
+        limit: f64,
+        cancel: Option<&Cancel>,
+    ) -> Result<PromiseRaw<'env, Vec<QueueItem<'env>>>> {
+        let limit = count("limit", limit)?;
+        self.run(env, cancel, |queue| async move {
+            queue.dead_letters(limit).await
+        })
+    }
+
+    /// Returns those items to the queue; gives how many.
+    #[napi]
+    pub fn requeue_dead_letters<'env>(
+        &self,
+        env: &'env Env,
+        cancel: Option<&Cancel>,
+    ) -> Result<PromiseRaw<'env, f64>> {
+        self.run(env, cancel, |queue| async move {
+            queue.requeue_dead_letters().await
+        })
+    }
+
+    /// Deletes every item that is not claimed; gives how many.
+    #[napi]
+    pub fn purge<'env>(
+        &self,
+        env: &'env Env,
+        cancel: Option<&Cancel>,
+    ) -> Result<PromiseRaw<'env, f64>> {
+        self.run(env, cancel, |queue| async move { queue.purge().await })
+    }
+
+    /// Forgets the stored settings, and that the queue was opened.
+    #[napi]
+    pub fn reset<'env>(
+        &self,
+        env: &'env Env,
+        cancel: Option<&Cancel>,
+    ) -> Result<PromiseRaw<'env, ()>> {
+        self.run(env, cancel, |queue| async move { queue.reset().await })
+    }
+}

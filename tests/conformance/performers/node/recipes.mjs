@@ -1,0 +1,187 @@
+// The operations of queues, barriers, scheduled runs and live configuration.
+import { Fields, given } from './lines.mjs';
+import { hold, named, nothing, things } from './things.mjs';
+import * as values from './values.mjs';
+
+/** An operation that calls one method of the handle named by `key`, with no argument but a timeout. */
+function method(key, name, respond = () => nothing) {
+  return async (args, signal) => {
+    const handle = named(args, key);
+    const options = given({ timeoutMs: args.duration('timeout'), signal });
+    args.end();
+    return respond(await handle[name](options));
+  };
+}
+
+const counted = (count) => new Fields({ count });
+
+// Queues
+
+export async function queue(args) {
+  const client = named(args, 'client');
+  const as = args.neededText('as');
+  const name = args.neededText('name');
+  const options = given({
+    priority: args.flag('priority'),
+    ttlMs: args.duration('ttl'),
+    maxDeliveries: args.number('max_deliveries'),
+    opensAtSize: args.number('opens_at_size'),
+    opensOnItem: args.text('opens_on_item'),
+    opensOnRelease: args.flag('opens_on_release'),
+  });
+  args.end();
+  things.set(as, client.queue(name, options));
+  return nothing;
+}
+
+export async function enqueue(args, signal) {
+  const queue = named(args, 'queue');
+  const value = args.needed('value');
+  const options = given({
+    priority: args.number('priority'),
+    name: args.text('name'),
+    idempotencyKey: args.text('idempotency_key'),
+    signal,
+  });
+  args.end();
+  return new Fields({ added: await queue.put(value, options) });
+}
+
+export async function claim(args, signal) {
+  const as = args.neededText('as');
+  return method('queue', 'claim', (claim) => values.queueItem(claim, hold(as, claim)))(args, signal);
+}
+
+export async function dead_letters(args, signal) {
+  const queue = named(args, 'queue');
+  const options = given({ limit: args.number('limit'), signal });
+  args.end();
+  const items = await queue.deadLetters(options);
+  const fields = new Fields({ items: items.length });
+  for (const [index, item] of items.entries()) fields.putUnder(`item.${index}.`, values.queueItem(item));
+  return fields;
+}
+
+export const ack = method('holding', 'ack');
+export const release_queue = method('queue', 'release');
+export const queue_status = method('queue', 'status', (status) => new Fields(status));
+export const requeue_dead_letters = method('queue', 'requeueDeadLetters', counted);
+export const purge_queue = method('queue', 'purge', counted);
+export const reset_queue = method('queue', 'reset');
+
+// Barriers and run once
+
+const barrierOf = (args) => named(args, 'client').barrier(args.neededText('name'));
+
+export async function hold_barrier(args, signal) {
+  const barrier = barrierOf(args);
+  const as = args.neededText('as');
+  const options = given({ ttlMs: args.duration('ttl'), signal });
+  args.end();
+  return hold(as, await barrier.hold(options));
+}
+
+export async function set_barrier(args, signal) {
+  const barrier = barrierOf(args);
+  args.end();
+  await barrier.set({ signal });
+  return nothing;
+}
+
+export async function remove_barrier(args, signal) {
+  const barrier = barrierOf(args);
+  args.end();
+  return new Fields({ removed: await barrier.remove({ signal }) });
+}
+
+export async function wait_barrier(args, signal) {
+  const barrier = barrierOf(args);
+  const options = given({ timeoutMs: args.duration('timeout'), signal });
+  args.end();
+  await barrier.wait(options);
+  return nothing;
+}
+
+export async function enter(args, signal) {
+  const ttl = given({ ttlMs: args.duration('ttl') });
+  const barrier = named(args, 'client').doubleBarrier(args.neededText('name'), args.number('count'), ttl);
+  const as = args.neededText('as');
+  const options = given({ timeoutMs: args.duration('timeout'), signal });
+  args.end();
+  return hold(as, await barrier.enter(options));
+}
+
+export async function once(args, signal) {
+  const ttl = given({ ttlMs: args.duration('ttl') });
+  const job = named(args, 'client').once(args.neededText('name'), args.number('scheduled_ms'), ttl);
+  const as = args.neededText('as');
+  const options = given({ timeoutMs: args.duration('timeout'), signal });
+  args.end();
+  const run = await job.acquire(options);
+  return run === null ? new Fields({ none: true }) : hold(as, run);
+}
+
+export async function run_once(args, signal) {
+  const client = named(args, 'client');
+  const name = args.neededText('name');
+  const scheduled = new Date(args.number('scheduled_ms'));
+  const key = args.needed('key');
+  const failure = args.flag('fail') ? new Error('the job failed') : undefined;
+  args.end();
+  const job = async (run) => {
+    await run.put(key, 'ran');
+    if (failure) throw failure;
+  };
+  try {
+    return new Fields({ value: await client.runOnce(name, scheduled, job, { signal }) });
+  } catch (error) {
+    if (error === failure) return new Fields({ failed: true });
+    throw error;
+  }
+}
+
+export const leave = method('holding', 'leave');
+export const done = method('holding', 'done');
+
+// Live configuration
+
+export async function config(args, signal) {
+  const client = named(args, 'client');
+  const as = args.neededText('as');
+  const prefix = args.neededText('prefix');
+  const forbidden = args.text('reject_key');
+  const options = given({ json: args.flag('json'), timeoutMs: args.duration('timeout'), signal });
+  args.end();
+  if (forbidden !== undefined) {
+    options.validator = (snapshot) => {
+      if (snapshot.has(forbidden)) throw new Error('forbidden key');
+    };
+  }
+  things.set(as, await client.config(prefix, options));
+  return nothing;
+}
+
+export async function config_get(args) {
+  const value = named(args, 'config').get(args.neededText('key'));
+  args.end();
+  return new Fields(value === undefined ? { none: true } : { value: values.configValue(value) });
+}
+
+export async function config_status(args) {
+  const { freshness, rejection } = named(args, 'config');
+  args.end();
+  const fields = new Fields({ state: freshness.state, age_ms: Math.floor(freshness.ageMs) });
+  if (rejection === null) return fields;
+  return fields.putUnder('rejection.', new Fields(given({ ...rejection, key: rejection.key ?? undefined })));
+}
+
+export async function watch_config(args) {
+  const config = named(args, 'config');
+  const as = args.neededText('as');
+  args.end();
+  things.set(as, config.changes());
+  return nothing;
+}
+
+export const config_snapshot = method('config', 'snapshot', values.snapshot);
+export const close_config = method('config', 'close');
