@@ -53,6 +53,30 @@ def ranges(option: str, rust: str, node: str, c: str) -> Row:
     return row(f"range.{option}", rust, python, each("Client.range Op.range", f"({node})"), c)
 
 
+def camel(name: str) -> str:
+    first, *rest = name.split("_")
+    return first + "".join(map(str.capitalize, rest))
+
+
+def fenced(name: str, handle: str, c: str) -> list[Row]:
+    return [
+        row(f"{name}.put", f"{handle}::put {handle}::put_with", *[f"{handle}.put {handle}.put(lease) {handle}.put(previous)"] * 2, f"{c}_put"),
+        row(f"{name}.txn", f"{handle}::txn", *[f"{handle}.txn " + " ".join(f"{handle}.txn({part})" for part in ("when", "then", "otherwise"))] * 2, f"{c}_txn"),
+    ]
+
+
+def timed(name: str, rust: str, python: str, node_ttl: str, node_wait: str, c: str) -> list[Row]:
+    return [
+        row(f"{name}.ttl", f"{rust}::ttl", f"{python}(ttl)", f"{node_ttl}(ttlMs)", "quorate_hold_options_t.ttl_ms"),
+        row(f"{name}.timeout", f"{rust}::timeout", f"{python}(timeout)", f"{node_wait}(timeoutMs)", f"{c}(timeout_ms)"),
+    ]
+
+
+#: In Python and Node.js these classes have every member that the rows `guard.*` list for `LockGuard`.
+GUARDS = ("Claim", "Participant", "Run")
+
+INSTANCE = ("id", "weight", "zone", "version", "metadata", "status")
+NO_HANDLE = lacks("There is no handle: each operation takes the name.")
 IN_ADAPTERS = lacks("The adapters and the middleware do this themselves.")
 
 GROUPS: dict[str, list[Row]] = {
@@ -162,13 +186,18 @@ GROUPS: dict[str, list[Row]] = {
         row("lock", "Client::lock LockRequest::acquire", "Client.lock Lock.acquire", "Client.lock", "quorate_lock"),
         row("lock.ttl", "LockRequest::ttl", "Client.lock(ttl)", "Client.lock(ttlMs)", "quorate_hold_options_t.ttl_ms"),
         row("lock.timeout", "LockRequest::timeout", "Client.lock(timeout)", "Client.lock(timeoutMs)", "quorate_lock(timeout_ms)"),
+        row("lock.shared", "LockRequest::shared", "Client.lock(shared)", "Client.lock(shared)", "quorate_lock_shared"),
         row("try_lock", "LockRequest::try_acquire", "Client.try_lock", "Client.tryLock", "quorate_try_lock"),
         row("try_lock.ttl", "LockRequest::ttl", "Client.try_lock(ttl)", "Client.tryLock(ttlMs)", "quorate_hold_options_t.ttl_ms"),
+        row("try_lock.shared", "LockRequest::shared", "Client.try_lock(shared)", "Client.tryLock(shared)", "quorate_try_lock_shared"),
+        row("semaphore", "Client::semaphore", "Client.semaphore", "Client.semaphore", "quorate_semaphore quorate_try_semaphore"),
+        *timed("semaphore", "LockRequest", "Client.semaphore", "Client.semaphore", "Client.semaphore", "quorate_semaphore"),
         *(
             row(f"guard.{name}", f"LockGuard::{name}", f"LockGuard.{name}", f"LockGuard.{node}", f"quorate_lock_{name}")
             for name, node in (("name", "name"), ("key", "key"), ("token", "token"), ("is_lost", "isLost"))
         ),
         row("guard.lost", "LockGuard::lost", "LockGuard.lost LostSignal.is_set LostSignal.wait LostSignal.wait(timeout)", "LockGuard:lost LockGuard.signal LockGuard.waitLost LockGuard.waitLost(timeoutMs)", "quorate_lock_wait_lost quorate_lock_notify"),
+        *fenced("guard", "LockGuard", "quorate_lock"),
         row("unlock", "LockGuard::unlock", "LockGuard.unlock", "LockGuard.unlock", "quorate_lock_unlock"),
         row("election", "Client::election", "Client.election", "Client.election", lacks("There is no election handle: each operation takes the election's name.")),
         row("campaign", "Election::campaign", "Election.campaign", "Election.campaign", "quorate_campaign"),
@@ -181,6 +210,14 @@ GROUPS: dict[str, list[Row]] = {
             for name, node in (("name", "name"), ("key", "key"), ("token", "token"), ("is_lost", "isLost"))
         ),
         row("leadership.lost", "Leadership::lost", "Leadership.lost", "Leadership:lost Leadership.signal Leadership.waitLost Leadership.waitLost(timeoutMs)", "quorate_leadership_wait_lost quorate_leadership_notify"),
+        *fenced("leadership", "Leadership", "quorate_leadership"),
+        row(
+            "leadership.register",
+            "Leadership::register",
+            "Leadership.register " + " ".join(f"Leadership.register({name})" for name in (*INSTANCE, "ttl")),
+            "Leadership.register " + " ".join(f"Leadership.register({name})" for name in (*INSTANCE, "ttlMs")),
+            "quorate_leadership_register",
+        ),
         row("proclaim", "Leadership::proclaim", "Leadership.proclaim", "Leadership.proclaim", "quorate_leadership_proclaim"),
         row("resign", "Leadership::resign", "Leadership.resign", "Leadership.resign", "quorate_leadership_resign"),
         row("lease", "Client::lease", "Client.lease", "Client.lease", "quorate_lease"),
@@ -190,6 +227,77 @@ GROUPS: dict[str, list[Row]] = {
         row("lease.lost", "Lease::lost", "Lease.lost", "Lease:lost Lease.signal Lease.waitLost Lease.waitLost(timeoutMs)", "quorate_lease_wait_lost quorate_lease_notify"),
         row("lease_time_to_live", "Client::lease_time_to_live", "Client.lease_time_to_live Lease.time_to_live", "Client.leaseTimeToLive Lease.timeToLive", "quorate_lease_time_to_live"),
         row("revoke", "Lease::revoke", "Lease.revoke", "Lease.revoke", "quorate_lease_revoke"),
+    ],
+    "Queues": [
+        row("queue", "Client::queue", "Client.queue", "Client.queue", "quorate_work_queue_open"),
+        row("queue.name", "Queue::name", "Queue.name", "Queue.name", "quorate_work_queue_name"),
+        row("queue.ttl", "Queue::ttl", "Client.queue(ttl)", "Client.queue(ttlMs)", "quorate_work_queue_options_t.ttl_ms"),
+        *(
+            row(f"queue.{name}", f"Queue::{name}", f"Client.queue({name})", f"Client.queue({camel(name)})", f"quorate_work_queue_options_t.{name}")
+            for name in ("priority", "max_deliveries", "opens_at_size", "opens_on_item", "opens_on_release")
+        ),
+        row("enqueue", "Queue::put Queue::put_with", "Queue.put", "Queue.put", "quorate_work_queue_put"),
+        *(
+            row(f"enqueue.{name}", f"ItemOptions::{name}", f"Queue.put({name})", f"Queue.put({camel(name)})", f"quorate_work_item_options_t.{name}")
+            for name in ("priority", "name", "idempotency_key")
+        ),
+        row("claim", "Queue::claim", "Queue.claim", "Queue.claim", "quorate_work_queue_claim"),
+        row("claim.timeout", "Queue::claim", "Queue.claim(timeout)", "Queue.claim(timeoutMs)", "quorate_work_queue_claim(timeout_ms)"),
+        *(
+            row(f"claim.{name}", f"Claim::{name}", f"Claim.{name}", f"Claim.{name}", "quorate_work_queue_claim(item)")
+            for name in ("value", "name", "priority", "deliveries")
+        ),
+        row("ack", "Claim::ack", "Claim.ack", "Claim.ack", "quorate_claim_ack"),
+        row("release_claim", "Claim::release", "Claim.release", "Claim.release", "quorate_lock_unlock"),
+        row("release_queue", "Queue::release", "Queue.release", "Queue.release", "quorate_work_queue_release"),
+        row("queue_status", "Queue::status", "Queue.status", "Queue.status", "quorate_work_queue_status"),
+        row("dead_letters", "Queue::dead_letters", "Queue.dead_letters", "Queue.deadLetters", "quorate_work_queue_dead_letters"),
+        row("dead_letters.limit", "Queue::dead_letters", "Queue.dead_letters(limit)", "Queue.deadLetters(limit)", "quorate_work_queue_dead_letters(limit)"),
+        row("requeue_dead_letters", "Queue::requeue_dead_letters", "Queue.requeue_dead_letters", "Queue.requeueDeadLetters", "quorate_work_queue_requeue_dead_letters"),
+        row("purge_queue", "Queue::purge", "Queue.purge", "Queue.purge", "quorate_work_queue_purge"),
+        row("reset_queue", "Queue::reset", "Queue.reset", "Queue.reset", "quorate_work_queue_reset"),
+    ],
+    "Barriers": [
+        row("barrier", "Client::barrier Barrier::name", "Client.barrier Barrier.name", "Client.barrier Barrier.name", NO_HANDLE),
+        *(
+            row(f"{name}_barrier", f"Barrier::{name}", f"Barrier.{name}", f"Barrier.{name}", f"quorate_barrier_{name}")
+            for name in ("set", "remove", "hold")
+        ),
+        row("hold_barrier.ttl", "Barrier::hold", "Barrier.hold(ttl)", "Barrier.hold(ttlMs)", "quorate_hold_options_t.ttl_ms"),
+        row("wait_barrier", "Barrier::wait", "Barrier.wait", "Barrier.wait", "quorate_barrier_wait"),
+        row("wait_barrier.timeout", "Barrier::wait", "Barrier.wait(timeout)", "Barrier.wait(timeoutMs)", "quorate_barrier_wait(timeout_ms)"),
+        row("double_barrier", "Client::double_barrier", "Client.double_barrier DoubleBarrier.name", "Client.doubleBarrier DoubleBarrier.name", NO_HANDLE),
+        row("enter", "DoubleBarrier::enter", "DoubleBarrier.enter", "DoubleBarrier.enter", "quorate_double_barrier_enter"),
+        *timed("enter", "DoubleBarrier", "Client.double_barrier", "Client.doubleBarrier", "DoubleBarrier.enter", "quorate_double_barrier_enter"),
+        row("leave", "Participant::leave", "Participant.leave", "Participant.leave", "quorate_double_barrier_leave"),
+        row("leave.timeout", "Participant::leave", "Participant.leave(timeout)", "Participant.leave(timeoutMs)", "quorate_double_barrier_leave(timeout_ms)"),
+        row("leave_without_waiting", lacks("Drop the participant."), "Participant.unlock", "Participant.release", "quorate_lock_unlock"),
+    ],
+    "Run once": [
+        row("once", "Client::once", "Client.once Once.name", "Client.once Once.name", NO_HANDLE),
+        row("acquire_run", "Once::acquire", "Once.acquire", "Once.acquire", "quorate_once_acquire"),
+        *timed("acquire_run", "Once", "Client.once", "Client.once", "Once.acquire", "quorate_once_acquire"),
+        row("done", "Run::done", "Run.done", "Run.done", "quorate_once_done"),
+        row("release_run", "Run::release", "Run.release", "Run.release", "quorate_lock_unlock"),
+        row("run_once", "Client::run_once Once::run", "Client.run_once", "Client.runOnce", "quorate_run_once"),
+        *timed("run_once", "Once", "Client.run_once", "Client.runOnce", "Client.runOnce", "quorate_run_once"),
+    ],
+    "Live configuration": [
+        row("config", "Client::config ConfigRequest::open", "Client.config", "Client.config", "quorate_config_open"),
+        row("config.json", "ConfigRequest::json", "Client.config(json)", "Client.config(json)", "quorate_config_options_t.json"),
+        row("config.validator", "ConfigRequest::validator", "Client.config(validator)", "Client.config(validator)", "quorate_config_options_t.validator quorate_config_options_t.user_data"),
+        row("config.timeout", "ConfigRequest::timeout", "Client.config(timeout)", "Client.config(timeoutMs)", "quorate_config_open(timeout_ms)"),
+        *(
+            row(f"config.{name}", f"Config::{name}", f"Config.{name}", f"Config.{name}", f"quorate_config_{c}")
+            for name, c in (("prefix", "prefix"), ("freshness", "status"), ("rejection", "status"))
+        ),
+        row("config_get", "Config::get", "Config.get", "Config.get", "quorate_config_get"),
+        row("config_snapshot", "Config::snapshot", "Config.snapshot", "Config.snapshot", "quorate_config_snapshot"),
+        row("config_snapshot.revision", "ConfigSnapshot::revision", "ConfigSnapshot.revision", "ConfigSnapshot.revision", "quorate_config_snapshot"),
+        row("config_snapshot.get", "ConfigSnapshot::get", "ConfigSnapshot.get", "ConfigSnapshot.get", "quorate_config_snapshot_get"),
+        row("config_snapshot.values", "ConfigSnapshot::iter ConfigSnapshot::len ConfigSnapshot::is_empty", "ConfigSnapshot.items", "ConfigSnapshot.keys ConfigSnapshot.has ConfigSnapshot.size", "quorate_config_snapshot"),
+        row("watch_config", "Config::changes", "Config.changes", "Config.changes", "quorate_config_watch"),
+        row("close_config", "Config::close", "Config.close", "Config.close", "quorate_config_close"),
     ],
     "Keys": [
         row("put", "Client::put Client::put_with", "Client.put", "Client.put", "quorate_put"),
@@ -259,6 +367,11 @@ BESIDE: dict[str, dict[str, str]] = {
         "Call::label": "Reads one of a call's labels.",
         "Call::lane": "Reads the lane in a call's baggage.",
         "baggage::merge": "Merges two `baggage` headers. In Python and Node.js, the call context does.",
+        "*::fence": "Fenced writes for another task, without the guard. The other SDKs share the guard itself.",
+        "Fence::*": "The fenced writes of a guard.",
+        "Queue::purge_dead_letters": "Deletes only the items that were set aside, for the command line.",
+        "ConfigValue::*": "A configuration value with its key. The other SDKs return the bytes or the decoded value.",
+        "ConfigSnapshot::changed_keys": "The keys in which two snapshots differ.",
         "CacheState::name": "The state as a string.",
         "ServiceView::instance": "Looks up an instance by id. In the other SDKs, search the view's instance list.",
     },
@@ -280,6 +393,8 @@ BESIDE: dict[str, dict[str, str]] = {
         "Stream.next": "Part of JavaScript's async iterator protocol.",
         "Stream.return": "Part of JavaScript's async iterator protocol.",
         "Stream:*": "Events, as an alternative to iteration.",
+        "Queue.process*": "Acknowledges when its callback returns and releases when it throws, like Python's context manager.",
+        "Queue.claims": "An async iterator of claims.",
         "Pick.run": "Reports the outcome automatically, like Python's context manager.",
         "Election.name": "The name that the election was created with.",
     },

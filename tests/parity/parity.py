@@ -12,7 +12,7 @@ from collections.abc import Callable, Iterable
 from fnmatch import fnmatchcase
 from pathlib import Path
 
-from operations import BESIDE, GROUPS, LANGUAGES, Lacks
+from operations import BESIDE, GROUPS, GUARDS, LANGUAGES, Lacks
 from quorate import _quorate
 from surfaces import c, node, python, rust
 
@@ -37,8 +37,12 @@ def differences(language: str, surface: set[str]) -> Iterable[str]:
         spelled = row.spelled[language]
         if isinstance(spelled, Lacks):
             continue
-        claimed |= set(spelled.split())
-        for name in spelled.split():
+        names = spelled.split()
+        if row.name.startswith("guard.") and language in ("Python", "asyncio", "Node.js"):
+            members = [name.removeprefix("LockGuard") for name in names if name.startswith("LockGuard")]
+            names += [guard + member for guard in GUARDS for member in members]
+        claimed |= set(names)
+        for name in names:
             if name not in surface:
                 yield f"{language} lacks {row.name}: there is no {name}"
     used: set[str] = set()
@@ -74,6 +78,7 @@ def page(codes: dict[str, dict[str, str]]) -> str:
         "- A dash means that the language has no such name; the numbered [note](#notes) says why.",
         "- Durations are `Duration` in Rust, seconds in Python, and milliseconds in Node.js and C.",
         "- Python's asyncio classes have the prefix `Async`, as in `AsyncClient`.",
+        "- A claim, a participant and a run are guards too: the rows `guard.*` apply to them.",
         "",
         "[Balancer settings](balancer-settings.md) have the same names in every language.",
     ]

@@ -20,6 +20,12 @@ def test_a_lacking_operation_and_a_lacking_option_are_named() -> None:
     ]
 
 
+def test_a_claim_needs_the_members_of_a_guard() -> None:
+    assert list(differences("Python", python.surface() - {"Claim.token"})) == [
+        "Python lacks guard.token: there is no Claim.token"
+    ]
+
+
 def test_what_the_list_does_not_know_is_named() -> None:
     more = python.surface() | {"Client.put(colour)", "Client.paint"}
     assert list(differences("Python", more)) == [

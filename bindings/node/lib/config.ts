@@ -83,7 +83,7 @@ function frozenJson(bytes: Buffer): unknown {
 }
 
 /** The keys under a prefix, kept current until it or its client is closed. Reads come from memory, and change only
- * between turns of the event loop. It does not keep the process alive. */
+ * across an `await`. It does not keep the process alive. */
 export class Config<Values = Record<string, Buffer>> implements Disposable {
   readonly #config: native.Config;
   readonly #json: boolean;

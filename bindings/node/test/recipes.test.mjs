@@ -92,7 +92,10 @@ test('an abort after the grant but before its delivery loses no item', async () 
   const observer = `
     const queue = new (require('quorate').Client)(process.argv[1]).queue(process.argv[2]);
     (async () => { while ((await queue.status()).claimed === 0); })();`;
-  execFileSync(process.execPath, ['--eval', observer, address, queue.name], { cwd: import.meta.dirname, timeout: SOON });
+  execFileSync(process.execPath, ['--eval', observer, address, queue.name], {
+    cwd: import.meta.dirname,
+    timeout: SOON,
+  });
   abort.abort();
   await assert.rejects(claiming, CancelledError);
   assert.equal(await within(queue.process((claim) => String(claim.value))), 'a');
