@@ -13,7 +13,7 @@ const GROUPS: [(&str, &str); 8] = [
         "services instances why register deregister persistent override audit",
     ),
     ("Traffic", "policy rollout top graph alerts"),
-    ("Keys and leases", "get put del watch lease"),
+    ("Keys and leases", "get put del watch lease config"),
     ("Locks and elections", "lock elect locks barrier once"),
     (
         "Cluster",

@@ -11,11 +11,13 @@ mod cert;
 mod cluster_version;
 mod command;
 mod compact;
+mod config;
 mod defrag;
 mod deregister;
 mod doctor;
 mod elect;
 mod held;
+mod input_file;
 mod kv;
 mod lease;
 mod lock;
@@ -205,6 +207,9 @@ pub(crate) enum ClientCommand {
     Del(With<kv::DelArguments>),
     /// Watch a key, or all keys with a prefix, for changes
     Watch(With<kv::WatchArguments>),
+    /// Export, import or roll back the configuration under a prefix, or list its history
+    #[command(after_help = config::EXAMPLES)]
+    Config(With<config::ConfigArguments>),
     /// Grant, list, renew or revoke leases
     #[command(after_help = lease::EXAMPLES)]
     Lease(With<lease::LeaseArguments>),
@@ -315,6 +320,7 @@ async fn answer(command: ClientCommand) -> Ending {
         ClientCommand::Put(with) => with.run(kv::put).await,
         ClientCommand::Del(with) => with.run(kv::del).await,
         ClientCommand::Watch(with) => with.run(kv::watch).await,
+        ClientCommand::Config(with) => Box::pin(with.run(config::run)).await,
         ClientCommand::Lease(with) => with.run(lease::run).await,
         ClientCommand::Locks(with) => with.run(locks::run).await,
         ClientCommand::Lock(with) => with.run(lock::run).await,

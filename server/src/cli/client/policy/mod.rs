@@ -7,7 +7,6 @@ mod change;
 mod read;
 mod status;
 
-use std::io::{IsTerminal, Read};
 use std::path::{Path, PathBuf};
 
 use clap::{Args, Subcommand};
@@ -16,10 +15,11 @@ use quorate_proto::v1::ServiceKey;
 use quorate_proto::v1::policies_client::PoliciesClient;
 use quorate_types::input;
 
+use super::input_file::{file_name, read_text};
 use super::output::Printer;
 use super::reach::Channel;
 use super::{Connection, Ending, failure};
-use crate::failure::{Exit, Failure, warn};
+use crate::failure::{Failure, warn};
 use crate::member::policies::file::MAX_FILE_BYTES;
 use crate::member::policies::{key_of, scope_of};
 use crate::printable::printable;
@@ -180,39 +180,9 @@ fn print(connection: &Connection, text: &str) -> Result<(), Failure> {
     Printer::new(connection.output).raw(lines.join("\n").as_bytes())
 }
 
-fn file_name(path: &Path) -> String {
-    match path.to_str() {
-        Some("-") => "stdin".to_owned(),
-        _ => path.display().to_string(),
-    }
-}
-
 /// The text of a file, or of stdin for `-`.
 fn read_file(path: &Path) -> Result<String, Failure> {
-    let failed = |why: String| {
-        Failure::new(
-            Exit::Usage,
-            format!("cannot read {}: {why}", file_name(path)),
-        )
-    };
-    let source: Box<dyn Read> = if path == Path::new("-") {
-        if std::io::stdin().is_terminal() {
-            warn("reading the policy from the terminal; end it with Ctrl-D");
-        }
-        Box::new(std::io::stdin())
-    } else {
-        Box::new(std::fs::File::open(path).map_err(|error| failed(error.to_string()))?)
-    };
-    // UTF-16 takes twice the bytes.
-    let (limit, mut bytes) = (2 * MAX_FILE_BYTES + 2, Vec::new());
-    let read = source.take(limit as u64 + 1).read_to_end(&mut bytes);
-    if read.map_err(|error| failed(error.to_string()))? > limit {
-        return Err(failed(format!(
-            "it is larger than {} KiB; split it",
-            MAX_FILE_BYTES >> 10
-        )));
-    }
-    crate::config::decode(&bytes).map_err(failed)
+    read_text(path, "policy", MAX_FILE_BYTES)
 }
 
 /// Prints each line of a rejection on stderr, after the name of what was rejected.
