@@ -1,6 +1,6 @@
 //! Reading what Python passes.
 
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use pyo3::exceptions::PyTypeError;
 use pyo3::prelude::*;
@@ -124,6 +124,41 @@ pub(crate) fn duration(seconds: impl Into<f64>) -> PyResult<Duration> {
             "expected a non-negative number of seconds, got {seconds}"
         ))
     })
+}
+
+/// A point in time: a `datetime` with a time zone, or Unix seconds.
+pub(crate) struct Time(pub(crate) SystemTime);
+
+impl<'a, 'py> FromPyObject<'a, 'py> for Time {
+    type Error = PyErr;
+
+    fn extract(object: Borrowed<'a, 'py, PyAny>) -> PyResult<Self> {
+        let seconds: f64 = if object.hasattr("timestamp")? {
+            // Hosts in different time zones would read a naive datetime as different times.
+            if object.call_method0("utcoffset")?.is_none() {
+                return Err(invalid(
+                    "the datetime has no time zone; pass tzinfo, such as datetime.timezone.utc",
+                ));
+            }
+            object.call_method0("timestamp")?.extract()?
+        } else {
+            object.extract().map_err(|_: PyErr| {
+                PyTypeError::new_err("expected a datetime with a time zone, or Unix seconds")
+            })?
+        };
+        let elapsed = Duration::try_from_secs_f64(seconds).ok();
+        let time = elapsed.and_then(|elapsed| SystemTime::UNIX_EPOCH.checked_add(elapsed));
+        time.map(Self).ok_or_else(|| {
+            invalid(format!(
+                "expected a time between 1970 and 9999, got {seconds} Unix seconds"
+            ))
+        })
+    }
+}
+
+/// A non-negative integer that fits `T`, or its text.
+pub(crate) fn count<T: TryFrom<u64>>(name: &str, value: &Bound<'_, PyAny>) -> PyResult<T> {
+    input::named(name, value.str()?.to_str()?, input::count).map_err(|error| raise(&error))
 }
 
 pub(crate) fn status(name: &str) -> PyResult<InstanceStatus> {

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use pyo3::prelude::*;
 use pyo3::types::{PyDict, PyString};
 use quorate::kv::RangeOptions;
+use quorate::lock::LockRequest;
 use quorate::watch::WatchOptions;
 use quorate::{Client, Error, Instance};
 use quorate_bridge::Inherited;
@@ -18,8 +19,8 @@ use crate::admission::Admission;
 use crate::arguments::{self, Bytes, Hash, LeaseId, Seconds, duration, invalid};
 use crate::call::{self, Labels};
 use crate::errors::raise;
-use crate::locks::{Guard, Leadership, Lease};
-use crate::operation::Operation;
+use crate::locks::{Fence, Guard, Leadership, Lease};
+use crate::operation::{Operation, object};
 use crate::pick::{Pick, Service};
 use crate::registration::Registration;
 use crate::security::Security;
@@ -34,8 +35,14 @@ pub(crate) struct Core {
 }
 
 impl Core {
-    fn client(&self) -> PyResult<&Client> {
+    pub(crate) fn client(&self) -> PyResult<&Client> {
         Ok(self.client.get().map_err(|error| raise(&error))?)
+    }
+
+    fn lock_request(&self, name: String, shared: &Bound<'_, PyAny>) -> PyResult<LockRequest> {
+        let request = self.client()?.lock(name);
+        let shared = arguments::boolean("shared", shared)?;
+        Ok(if shared { request.shared() } else { request })
     }
 
     /// An operation on the client.
@@ -49,12 +56,18 @@ impl Core {
     }
 }
 
-/// The Python object of a handle.
-fn object<T: pyo3::PyClass + Into<pyo3::PyClassInitializer<T>>>(
-    py: Python<'_>,
-    handle: T,
-) -> PyResult<Py<PyAny>> {
-    Ok(Py::new(py, handle)?.into_any())
+fn acquire(
+    mut request: LockRequest,
+    ttl: Seconds,
+    timeout: Option<Seconds>,
+) -> PyResult<Operation> {
+    if let Some(timeout) = timeout {
+        request = request.timeout(duration(timeout)?);
+    }
+    let acquire = request.ttl(duration(ttl)?).acquire();
+    Ok(Operation::new(acquire, |py, guard| {
+        object(py, Guard::new(guard))
+    }))
 }
 
 #[pymethods]
@@ -157,6 +170,7 @@ impl Core {
 
     // Discovery
 
+    /// With the fence of a leadership, the instance is listed only while that is held.
     fn register(
         &self,
         service: String,
@@ -168,7 +182,9 @@ impl Core {
         metadata: BTreeMap<String, String>,
         status: &str,
         ttl: Seconds,
+        leader: Option<&Fence>,
     ) -> PyResult<Operation> {
+        let leader = leader.map(|fence| fence.0.cloned()).transpose()?;
         let mut registration = quorate::Registration::new(service, address)
             .weight(arguments::weight(weight)?)
             .zone(zone)
@@ -182,7 +198,12 @@ impl Core {
             registration = registration.metadata(key, value);
         }
         self.run(
-            |client| async move { client.register(registration).await },
+            |client| async move {
+                match leader {
+                    Some(leader) => leader.register(registration).await,
+                    None => client.register(registration).await,
+                }
+            },
             |py, registered| {
                 let address = registered.address().to_owned();
                 object(py, Registration::new(registered, address))
@@ -290,19 +311,37 @@ impl Core {
 
     // Locks, elections, leases
 
-    fn lock(&self, name: String, ttl: Seconds, timeout: Option<Seconds>) -> PyResult<Operation> {
-        let mut request = self.client()?.lock(name).ttl(duration(ttl)?);
-        if let Some(timeout) = timeout {
-            request = request.timeout(duration(timeout)?);
-        }
-        let acquire = request.acquire();
-        Ok(Operation::new(acquire, |py, guard| {
-            object(py, Guard::new(guard))
-        }))
+    fn lock(
+        &self,
+        name: String,
+        ttl: Seconds,
+        timeout: Option<Seconds>,
+        shared: &Bound<'_, PyAny>,
+    ) -> PyResult<Operation> {
+        acquire(self.lock_request(name, shared)?, ttl, timeout)
     }
 
-    fn try_lock(&self, name: String, ttl: Seconds) -> PyResult<Operation> {
-        let acquire = self.client()?.lock(name).ttl(duration(ttl)?).try_acquire();
+    fn semaphore(
+        &self,
+        name: String,
+        limit: &Bound<'_, PyAny>,
+        ttl: Seconds,
+        timeout: Option<Seconds>,
+    ) -> PyResult<Operation> {
+        let limit = arguments::count("limit", limit)?;
+        acquire(self.client()?.semaphore(name, limit), ttl, timeout)
+    }
+
+    fn try_lock(
+        &self,
+        name: String,
+        ttl: Seconds,
+        shared: &Bound<'_, PyAny>,
+    ) -> PyResult<Operation> {
+        let acquire = self
+            .lock_request(name, shared)?
+            .ttl(duration(ttl)?)
+            .try_acquire();
         Ok(Operation::new(acquire, |py, guard| {
             object(py, Guard::new(guard))
         }))
@@ -403,7 +442,7 @@ impl Core {
                     client.delete(key.0).await
                 }
             },
-            |py, count| Ok(count.into_pyobject(py)?.into_any().unbind()),
+            object,
         )
     }
 

@@ -5,10 +5,11 @@ use std::future::Future;
 use futures::future::BoxFuture;
 use pyo3::prelude::*;
 use quorate::Error;
+use quorate::lock::LockGuard;
 
 use crate::arguments::{Seconds, duration};
 use crate::errors::raise;
-use crate::operation::Operation;
+use crate::operation::{Operation, object};
 
 /// A lock, leadership, a lease, a registration.
 pub(crate) struct Holding<T>(quorate_bridge::Holding<T>);
@@ -49,10 +50,7 @@ impl<T: Send + Sync + 'static> Holding<T> {
     pub(crate) fn wait_lost(&self, timeout: Option<Seconds>) -> PyResult<Operation> {
         let timeout = timeout.map(duration).transpose()?;
         let lost = self.0.wait_lost(timeout).map_err(|error| raise(&error))?;
-        Ok(Operation::new(
-            async move { Ok(lost.await) },
-            |py, lost: bool| Ok(lost.into_pyobject(py)?.to_owned().into_any().unbind()),
-        ))
+        Ok(Operation::new(async move { Ok(lost.await) }, object))
     }
 
     /// Gives it up with `how`; does nothing the second time.
@@ -65,5 +63,13 @@ impl<T: Send + Sync + 'static> Holding<T> {
     {
         let given_up = self.0.give_up(how).map_err(|error| raise(&error))?;
         Ok(Operation::unit(given_up))
+    }
+}
+
+impl Holding<LockGuard> {
+    /// Completes the recipe: acknowledges a claim, records a run, or leaves a double barrier.
+    pub(crate) fn finish(&self, timeout: Option<Seconds>) -> PyResult<Operation> {
+        let finished = self.0.finish(timeout.map(duration).transpose()?);
+        Ok(Operation::unit(finished.map_err(|error| raise(&error))?))
     }
 }

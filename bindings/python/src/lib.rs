@@ -5,6 +5,7 @@
 //! - [`operation`], [`completions`], [`stream`], [`wakeup`]: how they are waited for, without the
 //!   interpreter's lock ever being taken on one of the client's threads;
 //! - [`locks`], [`registration`], on [`holding`]: handles of what is held until given up;
+//! - [`queue`], [`barrier`], [`once`], [`config`]: the recipes;
 //! - [`pick`], [`admission`], on [`call`]: the hot paths of callers and providers;
 //! - [`arguments`], [`txn`], [`values`], [`errors`]: translation in both directions;
 //! - [`runtime`], [`logs`]: the client's threads and what they have to say.
@@ -16,15 +17,19 @@ use pyo3::prelude::*;
 
 mod admission;
 mod arguments;
+mod barrier;
 mod call;
 mod client;
 mod completions;
+mod config;
 mod errors;
 mod holding;
 mod locks;
 mod logs;
+mod once;
 mod operation;
 mod pick;
+mod queue;
 mod registration;
 mod runtime;
 mod security;
@@ -38,21 +43,29 @@ mod _quorate {
     #[pymodule_export]
     use crate::admission::Admission;
     #[pymodule_export]
+    use crate::barrier::{Barrier, DoubleBarrier};
+    #[pymodule_export]
     use crate::call::{caller_of_certificate, lane_of, merge_baggage, with_lane};
     #[pymodule_export]
     use crate::client::Core;
     #[pymodule_export]
     use crate::completions::Completions;
     #[pymodule_export]
+    use crate::config::{Candidate, Config};
+    #[pymodule_export]
     use crate::errors::error_codes;
     #[pymodule_export]
-    use crate::locks::{Guard, Leadership, Lease};
+    use crate::locks::{Fence, Guard, Leadership, Lease};
     #[pymodule_export]
     use crate::logs::{log_fileno, next_logs, set_log_level};
+    #[pymodule_export]
+    use crate::once::Once;
     #[pymodule_export]
     use crate::operation::Operation;
     #[pymodule_export]
     use crate::pick::{Pick, Service, http_outcome};
+    #[pymodule_export]
+    use crate::queue::Queue;
     #[pymodule_export]
     use crate::registration::{Check, Registration};
     #[pymodule_export]

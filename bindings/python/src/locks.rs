@@ -1,18 +1,49 @@
-//! Locks, leaderships and leases that are held.
+//! Guards, leaderships and leases that are held, and fenced writes.
 
 use futures::FutureExt;
 use pyo3::prelude::*;
 use pyo3::types::PyBytes;
 use quorate::election;
 use quorate::lease;
-use quorate::lock::LockGuard;
+use quorate::lock::{self, LockGuard};
 use quorate::{Error, ErrorCode};
 
-use crate::arguments::{Bytes, Seconds};
+use crate::arguments::{Bytes, LeaseId, Seconds};
 use crate::holding::Holding;
-use crate::operation::Operation;
+use crate::operation::{Operation, Shared};
+use crate::txn::{self, Compare, Op};
+use crate::values;
 
-/// A held lock.
+/// Writes that succeed only while a guard or leadership is held. It does not keep that held.
+#[pyclass(frozen, module = "quorate._quorate")]
+pub(crate) struct Fence(pub(crate) Shared<lock::Fence>);
+
+#[pymethods]
+impl Fence {
+    fn put(
+        &self,
+        key: Bytes,
+        value: Bytes,
+        lease: Option<LeaseId>,
+        previous: bool,
+    ) -> PyResult<Operation> {
+        let options = txn::put_options(lease, previous);
+        self.0.run(
+            |fence| async move { fence.put_with(key.0, value.0, options).await },
+            values::put_result,
+        )
+    }
+
+    fn txn(&self, when: Vec<Compare>, then: Vec<Op>, otherwise: Vec<Op>) -> PyResult<Operation> {
+        let txn = txn::txn(when, then, otherwise);
+        self.0.run(
+            |fence| async move { fence.txn(txn).await },
+            values::txn_result,
+        )
+    }
+}
+
+/// A held lock, permit, claim, barrier, run or participation in a double barrier.
 #[pyclass(frozen, module = "quorate._quorate")]
 pub(crate) struct Guard {
     #[pyo3(get)]
@@ -20,6 +51,7 @@ pub(crate) struct Guard {
     key: Vec<u8>,
     #[pyo3(get)]
     token: i64,
+    fence: Shared<lock::Fence>,
     holding: Holding<LockGuard>,
 }
 
@@ -30,6 +62,7 @@ impl Guard {
             name: guard.name().to_owned(),
             key: guard.key().to_vec(),
             token: guard.token(),
+            fence: Shared::new(guard.fence()),
             holding: Holding::new(guard, lost),
         }
     }
@@ -55,12 +88,20 @@ impl Guard {
         self.holding.wait_lost(timeout)
     }
 
+    fn fence(&self) -> PyResult<Fence> {
+        Ok(Fence(Shared::new(self.fence.cloned()?)))
+    }
+
     fn is_released(&self) -> PyResult<bool> {
         Ok(self.holding.ask(|_| ())?.is_none())
     }
 
     fn unlock(&self) -> PyResult<Operation> {
         self.holding.give_up(LockGuard::unlock)
+    }
+
+    fn finish(&self, timeout: Option<Seconds>) -> PyResult<Operation> {
+        self.holding.finish(timeout)
     }
 }
 
@@ -72,6 +113,7 @@ pub(crate) struct Leadership {
     key: Vec<u8>,
     #[pyo3(get)]
     token: i64,
+    fence: Shared<lock::Fence>,
     holding: Holding<election::Leadership>,
 }
 
@@ -82,6 +124,7 @@ impl Leadership {
             name: leadership.name().to_owned(),
             key: leadership.key().to_vec(),
             token: leadership.token(),
+            fence: Shared::new(leadership.fence()),
             holding: Holding::new(leadership, lost),
         }
     }
@@ -105,6 +148,10 @@ impl Leadership {
 
     fn wait_lost(&self, timeout: Option<Seconds>) -> PyResult<Operation> {
         self.holding.wait_lost(timeout)
+    }
+
+    fn fence(&self) -> PyResult<Fence> {
+        Ok(Fence(Shared::new(self.fence.cloned()?)))
     }
 
     fn proclaim(&self, value: Bytes) -> PyResult<Operation> {

@@ -5,6 +5,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 
 use antidote::Mutex;
+use pyo3::IntoPyObjectExt;
 use pyo3::exceptions::PyRuntimeError;
 use pyo3::prelude::*;
 use pyo3::sync::PyOnceLock;
@@ -170,5 +171,40 @@ impl Operation {
         };
         drop(waiting);
         Ok(())
+    }
+}
+
+/// The conversion of a result that pyo3 can convert itself, such as a number or a handle.
+pub(crate) fn object<T>(py: Python<'_>, value: T) -> PyResult<Py<PyAny>>
+where
+    T: for<'py> IntoPyObject<'py>,
+{
+    value.into_py_any(py)
+}
+
+/// A handle of the core of which each operation gets a clone. It fails in a forked child.
+pub(crate) struct Shared<H>(Inherited<H>);
+
+impl<H: Clone> Shared<H> {
+    pub(crate) fn new(handle: H) -> Self {
+        Self(Inherited::new(handle))
+    }
+
+    pub(crate) fn get(&self) -> PyResult<&H> {
+        self.0.get().map_err(|error| raise(&error))
+    }
+
+    pub(crate) fn cloned(&self) -> PyResult<H> {
+        self.get().cloned()
+    }
+
+    /// An operation on the handle.
+    pub(crate) fn run<T, F, C>(&self, call: impl FnOnce(H) -> F, convert: C) -> PyResult<Operation>
+    where
+        T: Send + 'static,
+        F: Future<Output = Result<T, Error>> + Send + 'static,
+        C: FnOnce(Python<'_>, T) -> PyResult<Py<PyAny>> + Send + 'static,
+    {
+        Ok(Operation::new(call(self.cloned()?), convert))
     }
 }

@@ -3,14 +3,18 @@
 use pyo3::prelude::*;
 use pyo3::sync::PyOnceLock;
 use pyo3::types::{PyBytes, PyDict, PyTuple};
+use quorate::config::{ConfigFreshness, Rejection};
 use quorate::election::Leader;
 use quorate::kv::{KeyValue, OpResult, PutResult, RangeResult, TxnResult};
 use quorate::lease::LeaseInfo;
+use quorate::queue::{Item, QueueStatus};
 use quorate::watch::{EventKind, WatchBatch};
 use quorate::{
     Freshness, Instance, Metrics, Outcome, Removed, RetryOn, ServerStatus, ServiceEvent,
     ServicePolicy, ServiceSummary, ServiceView,
 };
+
+use crate::errors::raise;
 
 type Object = PyResult<Py<PyAny>>;
 
@@ -33,6 +37,10 @@ struct Classes {
     server_status: Py<PyAny>,
     policy: Py<PyAny>,
     outcome: Py<PyAny>,
+    queue_item: Py<PyAny>,
+    queue_status: Py<PyAny>,
+    config_freshness: Py<PyAny>,
+    config_rejection: Py<PyAny>,
 }
 
 fn classes(py: Python<'_>) -> PyResult<&'static Classes> {
@@ -58,6 +66,10 @@ fn classes(py: Python<'_>) -> PyResult<&'static Classes> {
             server_status: class("ServerStatus")?,
             policy: class("Policy")?,
             outcome: class("Outcome")?,
+            queue_item: class("QueueItem")?,
+            queue_status: class("QueueStatus")?,
+            config_freshness: class("ConfigFreshness")?,
+            config_rejection: class("ConfigRejection")?,
         })
     })
 }
@@ -283,6 +295,38 @@ pub(crate) fn optional_lease_info(py: Python<'_>, info: Option<LeaseInfo>) -> Ob
             keys,
         ),
     )
+}
+
+pub(crate) fn queue_item(py: Python<'_>, item: &Item) -> Object {
+    let value = PyBytes::new(py, &item.value);
+    let fields = (value, item.name.as_deref(), item.priority, item.deliveries);
+    classes(py)?.queue_item.call1(py, fields)
+}
+
+pub(crate) fn queue_items(py: Python<'_>, items: Vec<Item>) -> Object {
+    tuple(py, items.iter().map(|item| queue_item(py, item)))
+}
+
+pub(crate) fn queue_status(py: Python<'_>, status: QueueStatus) -> Object {
+    let fields = (
+        status.ready,
+        status.claimed,
+        status.dead,
+        status.waiting,
+        status.open,
+    );
+    classes(py)?.queue_status.call1(py, fields)
+}
+
+pub(crate) fn config_freshness(py: Python<'_>, freshness: ConfigFreshness) -> Object {
+    let error = freshness.error.map(|error| raise(&error).into_value(py));
+    let fields = (freshness.state.name(), freshness.age.as_secs_f64(), error);
+    classes(py)?.config_freshness.call1(py, fields)
+}
+
+pub(crate) fn config_rejection(py: Python<'_>, rejection: Rejection) -> Object {
+    let fields = (rejection.revision, rejection.key, rejection.message);
+    classes(py)?.config_rejection.call1(py, fields)
 }
 
 pub(crate) fn server_statuses(py: Python<'_>, all: Vec<ServerStatus>) -> Object {

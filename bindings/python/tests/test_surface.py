@@ -21,6 +21,14 @@ FACES = [
     (quorate.Leadership, quorate.AsyncLeadership),
     (quorate.Lease, quorate.AsyncLease),
     (quorate.Registration, quorate.AsyncRegistration),
+    (quorate.Queue, quorate.AsyncQueue),
+    (quorate.Claim, quorate.AsyncClaim),
+    (quorate.Barrier, quorate.AsyncBarrier),
+    (quorate.DoubleBarrier, quorate.AsyncDoubleBarrier),
+    (quorate.Participant, quorate.AsyncParticipant),
+    (quorate.Once, quorate.AsyncOnce),
+    (quorate.Run, quorate.AsyncRun),
+    (quorate.Config, quorate.AsyncConfig),
     (quorate.Stream, quorate.AsyncStream),
     (quorate.LostSignal, quorate.AsyncLostSignal),
 ]
@@ -49,6 +57,8 @@ def test_both_faces_have_the_same_members(sync: type, async_: type) -> None:
         for key, parameter in there.items():
             if parameter.annotation == "Callable[[], Awaitable[bool]]":
                 there[key] = parameter.replace(annotation="Callable[[], bool]")
+            elif parameter.annotation == "Callable[[AsyncRun], object]":
+                there[key] = parameter.replace(annotation="Callable[[Run], object]")
         assert list(here.values()) == list(there.values()), f"{sync.__name__}.{name}"
 
 
@@ -57,7 +67,13 @@ def test_whatever_waits_is_awaited() -> None:
     return_something_to_enter_or_iterate = {
         "lock",
         "try_lock",
+        "semaphore",
         "election",
+        "queue",
+        "barrier",
+        "double_barrier",
+        "once",
+        "config",
         "lease",
         "register",
         "watch",
@@ -128,6 +144,10 @@ def samples() -> list[object]:
         quorate.LeaseInfo(1, 5.0, 4.0, (b"k",)),
         quorate.ServerStatus("127.0.0.1:1"),
         quorate.Policy(1, "{}"),
+        quorate.QueueItem(b"v", None, 0, 1),
+        quorate.QueueStatus(1, 0, 0, 0, True),
+        quorate.ConfigFreshness("stale", 0.5, quorate.UnavailableError("no server")),
+        quorate.ConfigRejection(2, "k", "invalid JSON"),
     ]
 
 

@@ -1,4 +1,4 @@
-"""Quorate: service discovery, load balancing, locks, elections and key-values.
+"""Quorate: service discovery, load balancing, locks, queues, configuration and key-values.
 
 ``Client`` blocks, ``AsyncClient`` is for asyncio; they are otherwise the same. One client serves
 a whole program, from all its threads or tasks.
@@ -19,6 +19,15 @@ from quorate._async_handles import (
     AsyncStream,
     Entering,
 )
+from quorate._barrier import (
+    AsyncBarrier,
+    AsyncDoubleBarrier,
+    AsyncParticipant,
+    Barrier,
+    DoubleBarrier,
+    Participant,
+)
+from quorate._config import AsyncConfig, Config
 from quorate._context import call_context, current_baggage, current_lane
 from quorate._errors import (
     CancelledError,
@@ -44,8 +53,11 @@ from quorate._errors import (
     UnimplementedError,
 )
 from quorate._exit import close_on_sigterm
+from quorate._once import AsyncOnce, AsyncRun, Once, Run
 from quorate._ownership import DroppedHandleWarning
+from quorate._queue import AsyncClaim, AsyncQueue, Claim, Queue
 from quorate._quorate import Admission, Compare, Op, Pick, Service, lane_of, with_lane
+from quorate._snapshot import ConfigSnapshot
 from quorate._sync import Client
 from quorate._sync_handles import (
     Election,
@@ -59,6 +71,8 @@ from quorate._sync_handles import (
 )
 from quorate._values import (
     CacheState,
+    ConfigFreshness,
+    ConfigRejection,
     Duration,
     Freshness,
     Instance,
@@ -71,6 +85,8 @@ from quorate._values import (
     Outcome,
     Policy,
     PutResult,
+    QueueItem,
+    QueueStatus,
     RangeResult,
     RemovalReason,
     Removed,
@@ -84,22 +100,37 @@ from quorate._values import (
 
 __all__ = [
     "Admission",
+    "AsyncBarrier",
+    "AsyncClaim",
     "AsyncClient",
+    "AsyncConfig",
+    "AsyncDoubleBarrier",
     "AsyncElection",
     "AsyncLeadership",
     "AsyncLease",
     "AsyncLock",
     "AsyncLockGuard",
     "AsyncLostSignal",
+    "AsyncOnce",
+    "AsyncParticipant",
+    "AsyncQueue",
     "AsyncRegistration",
+    "AsyncRun",
     "AsyncStream",
+    "Barrier",
     "CacheState",
     "CancelledError",
+    "Claim",
     "Client",
     "ClosedError",
     "Compare",
+    "Config",
+    "ConfigFreshness",
+    "ConfigRejection",
+    "ConfigSnapshot",
     "ConflictError",
     "CorruptError",
+    "DoubleBarrier",
     "DroppedHandleWarning",
     "Duration",
     "Election",
@@ -125,13 +156,18 @@ __all__ = [
     "LostSignal",
     "NoEndpointsError",
     "NotFoundError",
+    "Once",
     "Op",
     "OutOfRangeError",
     "Outcome",
+    "Participant",
     "PermissionDeniedError",
     "Pick",
     "Policy",
     "PutResult",
+    "Queue",
+    "QueueItem",
+    "QueueStatus",
     "QuorateError",
     "QuorateTimeoutError",
     "RangeResult",
@@ -139,6 +175,7 @@ __all__ = [
     "RemovalReason",
     "Removed",
     "ResourceExhaustedError",
+    "Run",
     "ServerStatus",
     "Service",
     "ServiceEvent",

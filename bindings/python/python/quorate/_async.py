@@ -3,7 +3,9 @@ in the background."""
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping
+from datetime import datetime
+from functools import partial
 
 from quorate import _loop, _quorate
 from quorate._async_handles import (
@@ -15,8 +17,13 @@ from quorate._async_handles import (
     AsyncStream,
     Entering,
 )
+from quorate._barrier import AsyncBarrier, AsyncDoubleBarrier
 from quorate._base import BaseClient, SortBy, decided
+from quorate._config import AsyncConfig, Updater, Validator
+from quorate._handles import registering
+from quorate._once import AsyncOnce, AsyncRun
 from quorate._ownership import call_site, hand_over
+from quorate._queue import AsyncQueue
 from quorate._values import (
     Duration,
     HasId,
@@ -87,9 +94,8 @@ class AsyncClient(BaseClient):
         site = call_site()
 
         async def make() -> AsyncRegistration:
-            text = str(address) if isinstance(address, int) else address
-            operation = self._core.register(
-                service, text, id, weight, zone, version, dict(metadata or {}), status, ttl
+            operation = registering(
+                self._core, service, address, id, weight, zone, version, metadata, status, ttl
             )
             registration = AsyncRegistration(await _loop.run(operation), site)
             return hand_over(registration, self._core, site, keep)
@@ -150,24 +156,48 @@ class AsyncClient(BaseClient):
         ttl: Duration = 10.0,
         timeout: Duration | None = None,
         cancel_on_loss: bool = True,
+        shared: bool = False,
     ) -> AsyncLock:
         """A lock, which outlives a program that vanishes by ``ttl`` seconds. ``timeout``: seconds
-        to wait; 0 tries once. ``cancel_on_loss``: cancel the block's task when the lock is lost."""
-        return AsyncLock(self._core, name, ttl, timeout, cancel_on_loss)
+        to wait; 0 tries once. ``cancel_on_loss``: cancel the block's task when the lock is lost.
+        ``shared``: a read lock, held together with other shared holders."""
+        request = partial(self._core.lock, name, ttl, timeout, shared)
+        return AsyncLock(self._core, name, request, cancel_on_loss)
 
     def try_lock(
-        self, name: str, *, ttl: Duration = 10.0, cancel_on_loss: bool = True, keep: bool = False
+        self,
+        name: str,
+        *,
+        ttl: Duration = 10.0,
+        cancel_on_loss: bool = True,
+        keep: bool = False,
+        shared: bool = False,
     ) -> Entering[AsyncLockGuard]:
         """Takes the lock if nobody holds it and nobody waits for it, or raises
         ``ConflictError``. Await it, or enter it with ``async with``. ``keep``: hold it without a
-        variable, until ``unlock()`` or ``close()``."""
+        variable, until ``unlock()`` or ``close()``. ``shared``: a read lock, which other shared
+        holders do not block."""
         site = call_site()
 
         async def make() -> AsyncLockGuard:
-            guard = await _loop.run(self._core.try_lock(name, ttl))
+            guard = await _loop.run(self._core.try_lock(name, ttl, shared))
             return hand_over(AsyncLockGuard(guard, cancel_on_loss), self._core, site, keep)
 
         return Entering(make)
+
+    def semaphore(
+        self,
+        name: str,
+        limit: int,
+        *,
+        ttl: Duration = 10.0,
+        timeout: Duration | None = None,
+        cancel_on_loss: bool = True,
+    ) -> AsyncLock:
+        """A lock with up to ``limit`` holders, admitted in the order of arrival. Acquiring it raises
+        ``ConflictError`` while it is in use with another limit."""
+        request = partial(self._core.semaphore, name, limit, ttl, timeout)
+        return AsyncLock(self._core, name, request, cancel_on_loss)
 
     def election(self, name: str, *, ttl: Duration = 10.0) -> AsyncElection:
         """An election, in which leadership outlives a program that vanishes by ``ttl`` seconds."""
@@ -187,6 +217,100 @@ class AsyncClient(BaseClient):
     async def lease_time_to_live(self, lease: HasId | int) -> LeaseInfo | None:
         """What is left of a lease, also of another program's; ``None`` if there is none."""
         return await _loop.run(self._core.lease_time_to_live(lease))
+
+    # Recipes
+
+    def queue(
+        self,
+        name: str,
+        *,
+        priority: bool = False,
+        ttl: Duration = 10.0,
+        max_deliveries: int | None = None,
+        opens_at_size: int | None = None,
+        opens_on_item: str | None = None,
+        opens_on_release: bool = False,
+    ) -> AsyncQueue:
+        """A work queue. Keep the object and share it: it caches settings and leases.
+
+        ``priority``: deliver by priority, lower numbers first, instead of in the order of arrival.
+        ``ttl``: seconds after which the item of a consumer that died is delivered again.
+        ``max_deliveries``: deliveries after which an item is set aside; 10 by default.
+        ``opens_at_size``, ``opens_on_item``, ``opens_on_release``: deliver nothing until the queue
+        has so many items, an item of this name is put, or ``release()`` is called.
+
+        All but ``ttl`` are stored on first use. An option that is left out follows the stored
+        setting, and a different one makes calls raise ``ConflictError``.
+        """
+        conditions = opens_at_size, opens_on_item, opens_on_release
+        queue = _quorate.Queue(self._core, name, priority, ttl, max_deliveries, *conditions)
+        return AsyncQueue(self._core, name, queue)
+
+    def barrier(self, name: str) -> AsyncBarrier:
+        """A barrier, at which programs wait while it is set or held."""
+        return AsyncBarrier(self._core, name)
+
+    def double_barrier(
+        self, name: str, count: int, *, ttl: Duration = 10.0, timeout: Duration | None = None
+    ) -> AsyncDoubleBarrier:
+        """A barrier that ``count`` participants enter together and leave together. ``timeout``:
+        seconds to wait when entering, and again at the end of a block."""
+        return AsyncDoubleBarrier(self._core, name, count, ttl, timeout)
+
+    def once(
+        self,
+        name: str,
+        scheduled: datetime | float,
+        *,
+        ttl: Duration = 10.0,
+        timeout: Duration | None = None,
+    ) -> AsyncOnce:
+        """One scheduled time of a job that only one replica is to run; see ``run_once``."""
+        return AsyncOnce(self._core, name, scheduled, ttl, timeout)
+
+    async def run_once(
+        self,
+        name: str,
+        scheduled: datetime | float,
+        job: Callable[[AsyncRun], object],
+        *,
+        ttl: Duration = 10.0,
+        timeout: Duration | None = None,
+        cancel_on_loss: bool = True,
+    ) -> bool:
+        """Awaits ``job(run)`` unless a replica has completed the job for the time ``scheduled``, and
+        returns whether it did. While another replica runs the job, it waits, at most ``timeout``
+        seconds, and takes over if that replica fails or dies.
+
+        ``scheduled``: the time in the schedule, not the current time, as a ``datetime`` with a time
+        zone or as Unix seconds. Raises ``OutOfRangeError`` if it is older than the records.
+        """
+        return await self.once(name, scheduled, ttl=ttl, timeout=timeout).run(job, cancel_on_loss=cancel_on_loss)
+
+    def config(
+        self,
+        prefix: str,
+        *,
+        json: bool = False,
+        validator: Validator | None = None,
+        timeout: Duration | None = None,
+    ) -> Entering[AsyncConfig]:
+        """Loads the keys under ``prefix`` and keeps them up to date in memory. With the client's
+        ``cache_dir``, it starts from disk if no server is reachable. Await it, or enter it with
+        ``async with``.
+
+        ``json``: decode each value; otherwise values are ``bytes``.
+        ``validator``: a plain function that gets each new snapshot, and rejects it by raising an
+        exception or returning ``False``. The last good one then stays in force. After the first
+        snapshot it runs on a background thread.
+        ``timeout``: seconds to wait for the first snapshot; ``request_timeout`` by default.
+        """
+
+        async def make() -> AsyncConfig:
+            updater = Updater(self._core, prefix, json, validator, timeout)
+            return AsyncConfig(await updater.load_async())
+
+        return Entering(make)
 
     # Keys
 

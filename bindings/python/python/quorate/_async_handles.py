@@ -4,17 +4,26 @@ from __future__ import annotations
 
 import asyncio
 import sys
-from collections.abc import Awaitable, Callable, Generator, Mapping
+from collections.abc import Awaitable, Callable, Generator, Iterable, Mapping
 from contextlib import suppress
 from types import TracebackType
-from typing import Any, Generic, TypeVar
+from typing import Any, ClassVar, Generic, TypeVar
 
 from quorate import _loop, _quorate
 from quorate._errors import ForkedClientError, LockLostError, QuorateError
-from quorate._handles import Fenced, Leased, Losable, Registered, Renewed, not_given_up
+from quorate._handles import Fenced, Leased, Losable, Registered, Renewed, not_given_up, registering
 from quorate._logging import logger
 from quorate._ownership import Acquisitions, call_site, hand_over
-from quorate._values import Duration, InstanceStatus, Leader, LeaseInfo, RemovalReason
+from quorate._values import (
+    Duration,
+    HasId,
+    InstanceStatus,
+    Leader,
+    LeaseInfo,
+    PutResult,
+    RemovalReason,
+    TxnResult,
+)
 
 T = TypeVar("T")
 Self = TypeVar("Self", bound="_AsyncHeld")
@@ -144,6 +153,9 @@ class _AsyncHeld:
             if error is None or isinstance(error, asyncio.CancelledError):
                 raise self._lost_error() from None
             return
+        await self._end_block(error)
+
+    async def _end_block(self, error: BaseException | None) -> None:
         try:
             await self._give_up()
         except QuorateError as failure:
@@ -183,11 +195,35 @@ class Entering(Generic[Held]):
         await held.__aexit__(kind, error, traceback)
 
 
-class AsyncLockGuard(Fenced, _AsyncRenewed):
-    """A held lock, renewed in the background. Losing the last reference releases it, with a
-    ``DroppedHandleWarning``."""
+class _AsyncFenced(Fenced, _AsyncRenewed):
+    """Offers fenced writes."""
 
-    _consequence = "the lock was released"
+    async def put(
+        self,
+        key: str | bytes,
+        value: str | bytes,
+        *,
+        lease: HasId | int | None = None,
+        previous: bool = False,
+    ) -> PutResult:
+        """Writes a key if the server finds that this is still held. Otherwise it writes nothing and
+        raises ``LockLostError``."""
+        return await _loop.run(self._fence.put(key, value, lease, previous))
+
+    async def txn(
+        self,
+        when: Iterable[_quorate.Compare] = (),
+        then: Iterable[_quorate.Op] = (),
+        otherwise: Iterable[_quorate.Op] = (),
+    ) -> TxnResult:
+        """Runs a transaction if the server finds that this is still held. Otherwise it runs neither
+        branch and raises ``LockLostError``."""
+        return await _loop.run(self._fence.txn(list(when), list(then), list(otherwise)))
+
+
+class _AsyncGuard(_AsyncFenced):
+    #: What is held, for errors.
+    _kind: ClassVar[str]
 
     def __init__(self, guard: _quorate.Guard, cancel_on_loss: bool) -> None:
         super().__init__(guard)
@@ -195,38 +231,64 @@ class AsyncLockGuard(Fenced, _AsyncRenewed):
         if cancel_on_loss:
             self._guarded = guard
 
-    async def unlock(self) -> None:
-        """Releases the lock; the next in line has it when this returns. Does nothing the second
-        time. Raises ``LockLostError`` if it was lost before."""
+    async def _give_up(self) -> None:
         await _loop.run(self._guard.unlock())
-
-    _give_up = unlock
 
     def _withdraw(self) -> None:
         _loop.start(self._guard.unlock())
 
     def _lost_error(self) -> QuorateError:
-        return LockLostError(f'lock "{self.name}" was lost; the block was cancelled')
+        return LockLostError(f'{self._kind} "{self._guard.name}" was lost; the block was cancelled')
+
+
+class AsyncWork(_AsyncGuard):
+    """A claim, run or participant. Its ``async with`` block completes it, unless an exception or a
+    cancellation ends the block, which releases it."""
+
+    #: Limits the completion at the end of a block.
+    _timeout: Duration | None = None
+
+    async def _end_block(self, error: BaseException | None) -> None:
+        if error is not None:
+            return await super()._end_block(error)
+        # Other failures are raised, because a completion does not continue in the background.
+        with suppress(ForkedClientError):
+            if not self._guard.is_released():
+                await _loop.run(self._guard.finish(self._timeout))
+
+
+class AsyncLockGuard(_AsyncGuard):
+    """A held lock, permit or barrier, renewed in the background. Losing the last reference releases
+    it, with a ``DroppedHandleWarning``."""
+
+    _consequence = "the lock was released"
+    _kind = "lock"
+
+    def __init__(self, guard: _quorate.Guard, cancel_on_loss: bool) -> None:
+        super().__init__(guard, cancel_on_loss)
+        self.name = guard.name
+
+    async def unlock(self) -> None:
+        """Releases the lock; the next in line has it when this returns. Does nothing the second
+        time. Raises ``LockLostError`` if it was lost before."""
+        await self._give_up()
 
 
 class AsyncLock:
-    """A lock to be acquired: ``async with client.lock("name") as guard:``. The block is never
-    entered without the lock. If the lock is lost meanwhile, the block's task is cancelled, and
-    leaving it raises ``LockLostError``."""
+    """A lock or a semaphore's permit to be acquired: ``async with client.lock("name") as guard:``.
+    The block is never entered without it. If it is lost meanwhile, the block's task is cancelled,
+    and leaving the block raises ``LockLostError``."""
 
     def __init__(
         self,
         core: _quorate.Core,
         name: str,
-        ttl: Duration,
-        timeout: Duration | None,
+        request: Callable[[], _quorate.Operation[_quorate.Guard]],
         cancel_on_loss: bool,
     ) -> None:
         self._core = core
-        self._ttl = ttl
-        self._timeout = timeout
+        self._request = request
         self._cancel_on_loss = cancel_on_loss
-        self._guards: dict[asyncio.Task[Any] | None, AsyncLockGuard] = {}
         self._acquisitions: Acquisitions[AsyncLockGuard] = Acquisitions(name)
         self.name = name
 
@@ -236,7 +298,7 @@ class AsyncLock:
         ``keep``: hold it without a variable, until ``release()`` or the client is closed.
         Otherwise it is released when the returned guard is garbage-collected.
         """
-        held = await _loop.run(self._core.lock(self.name, self._ttl, self._timeout))
+        held = await _loop.run(self._request())
         guard = AsyncLockGuard(held, self._cancel_on_loss)
         self._acquisitions.add(guard, id(asyncio.current_task()), keep)
         return hand_over(guard, self._core, call_site(), keep)
@@ -248,7 +310,7 @@ class AsyncLock:
 
     async def __aenter__(self) -> AsyncLockGuard:
         guard = await self.acquire()
-        self._guards[asyncio.current_task()] = guard
+        self._acquisitions.enter_block(guard, id(asyncio.current_task()))
         return await guard.__aenter__()
 
     async def __aexit__(
@@ -257,24 +319,48 @@ class AsyncLock:
         error: BaseException | None,
         traceback: TracebackType | None,
     ) -> None:
-        guard = self._guards.pop(asyncio.current_task(), None)
-        if guard is None:
-            # Left by another task than the one that entered, as test fixtures are.
-            _, guard = self._guards.popitem()
+        guard = self._acquisitions.leave_block(id(asyncio.current_task()))
         await guard.__aexit__(kind, error, traceback)
 
 
-class AsyncLeadership(Fenced, _AsyncRenewed):
+class AsyncLeadership(_AsyncFenced):
     """Leadership, renewed in the background. Losing the last reference resigns, with a
     ``DroppedHandleWarning``."""
 
     _consequence = "the leadership was resigned"
 
-    def __init__(self, leadership: _quorate.Leadership, cancel_on_loss: bool) -> None:
+    def __init__(self, core: _quorate.Core, leadership: _quorate.Leadership, cancel_on_loss: bool) -> None:
         super().__init__(leadership)
+        self._core = core
         self._leadership = leadership
+        self.name = leadership.name
         if cancel_on_loss:
             self._guarded = leadership
+
+    def register(
+        self,
+        service: str,
+        address: str | int,
+        *,
+        id: str | None = None,
+        weight: int | str = 100,
+        zone: str = "",
+        version: str = "",
+        metadata: Mapping[str, str] | None = None,
+        status: InstanceStatus = "up",
+        ttl: Duration = 10.0,
+        keep: bool = False,
+    ) -> Entering[AsyncRegistration]:
+        """Like the client's ``register``, but the instance is listed only while this leadership is
+        held, with the token in its metadata as ``quorate.leader.token``. Raises ``LockLostError``."""
+        site = call_site()
+        instance = service, address, id, weight, zone, version, metadata, status, ttl
+
+        async def make() -> AsyncRegistration:
+            registered = await _loop.run(registering(self._core, *instance, self._fence))
+            return hand_over(AsyncRegistration(registered, site), self._core, site, keep)
+
+        return Entering(make)
 
     async def proclaim(self, value: str | bytes) -> None:
         """Changes what others see of the leader. Raises ``LockLostError``."""
@@ -321,7 +407,7 @@ class AsyncElection:
 
         async def make() -> AsyncLeadership:
             operation = self._core.campaign(self.name, value, self._ttl, timeout)
-            leadership = AsyncLeadership(await _loop.run(operation), cancel_on_loss)
+            leadership = AsyncLeadership(self._core, await _loop.run(operation), cancel_on_loss)
             return hand_over(leadership, self._core, site, keep)
 
         return Entering(make)

@@ -4,6 +4,7 @@ something up is taken at the end of its block."""
 from __future__ import annotations
 
 import warnings
+from collections.abc import Mapping
 from typing import Protocol
 
 from quorate import _quorate
@@ -16,7 +17,7 @@ from quorate._errors import (
 )
 from quorate._logging import logger
 from quorate._ownership import CallSite, Handle
-from quorate._values import Duration, RemovalReason
+from quorate._values import Duration, InstanceStatus, RemovalReason
 
 
 class Losable(Protocol):
@@ -39,11 +40,11 @@ class Renewed(Handle):
 
 
 class Fenced(Renewed):
-    """Held by one at a time."""
+    """Held with a fencing token."""
 
     def __init__(self, held: _quorate.Guard | _quorate.Leadership) -> None:
         super().__init__(held)
-        self.name = held.name
+        self._fence = held.fence()
         #: The key that stands for this holder.
         self.key = held.key
         #: The fencing token: greater than that of every earlier holder. What is written under a
@@ -91,6 +92,26 @@ class Registered(Handle):
         """Why somebody else removed it for good, or ``replaced`` if another program registered
         its id. Such a one is not put back."""
         return self._registration.evicted()
+
+
+def registering(
+    core: _quorate.Core,
+    service: str,
+    address: str | int,
+    id: str | None,
+    weight: int | str,
+    zone: str,
+    version: str,
+    metadata: Mapping[str, str] | None,
+    status: InstanceStatus,
+    ttl: Duration,
+    leader: _quorate.Fence | None = None,
+) -> _quorate.Operation[_quorate.Registration]:
+    """The operation of ``Client.register`` and ``Leadership.register``."""
+    text = str(address) if isinstance(address, int) else address
+    return core.register(
+        service, text, id, weight, zone, version, dict(metadata or {}), status, ttl, leader
+    )
 
 
 def not_given_up(failure: QuorateError, error: BaseException | None) -> None:

@@ -13,8 +13,8 @@ from quorate._errors import FailedPreconditionError
 
 
 class DroppedHandleWarning(RuntimeWarning):
-    """A lock, leadership, lease or registration was released because the program lost its last
-    reference to the handle."""
+    """Something held, such as a lock, claim, lease or registration, was released because the program
+    lost its last reference to the handle."""
 
 
 class CallSite(NamedTuple):
@@ -112,12 +112,26 @@ G = TypeVar("G", bound=_Guard)
 
 class Acquisitions(Generic[G]):
     """The guards that one lock object has returned and that are not released yet. There can be
-    several: a thread may have lost the lock, and another acquired it."""
+    several: readers, permits, or a lost lock and its successor."""
 
     def __init__(self, name: str) -> None:
         self._name = name
         #: The id of the thread or task; and a kept guard itself, so that its loss can be reported.
         self._guards: weakref.WeakKeyDictionary[G, tuple[int, G | None]] = weakref.WeakKeyDictionary()
+        #: The guards of the open ``with`` blocks, oldest first, with their thread or task.
+        self._blocks: dict[G, int] = {}
+
+    def enter_block(self, guard: G, owner: int) -> None:
+        self._blocks[guard] = owner
+
+    def leave_block(self, owner: int) -> G:
+        """The guard of the owner's innermost block."""
+        for guard, entered_by in reversed(self._blocks.copy().items()):
+            if entered_by == owner:
+                del self._blocks[guard]
+                return guard
+        # Left by another thread or task than the one that entered, as test fixtures are.
+        return self._blocks.popitem()[0]
 
     def add(self, guard: G, owner: int, keep: bool) -> None:
         self._unreleased()

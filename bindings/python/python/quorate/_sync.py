@@ -2,11 +2,18 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping
+from datetime import datetime
+from functools import partial
 
 from quorate import _quorate
+from quorate._barrier import Barrier, DoubleBarrier
 from quorate._base import BaseClient, SortBy, decided
+from quorate._config import Config, Updater, Validator
+from quorate._handles import registering
+from quorate._once import Once, Run
 from quorate._ownership import call_site, hand_over
+from quorate._queue import Queue
 from quorate._sync_handles import Election, Lease, Lock, LockGuard, Registration, Stream
 from quorate._values import (
     Duration,
@@ -75,9 +82,8 @@ class Client(BaseClient):
         ``keep``: stay registered without a variable, until ``deregister()`` or ``close()``.
         """
         site = call_site()
-        text = str(address) if isinstance(address, int) else address
-        operation = self._core.register(
-            service, text, id, weight, zone, version, dict(metadata or {}), status, ttl
+        operation = registering(
+            self._core, service, address, id, weight, zone, version, metadata, status, ttl
         )
         return hand_over(Registration(operation.wait(), site), self._core, site, keep)
 
@@ -128,17 +134,39 @@ class Client(BaseClient):
 
     # Locks, elections, leases
 
-    def lock(self, name: str, *, ttl: Duration = 10.0, timeout: Duration | None = None) -> Lock:
+    def lock(
+        self,
+        name: str,
+        *,
+        ttl: Duration = 10.0,
+        timeout: Duration | None = None,
+        shared: bool = False,
+    ) -> Lock:
         """A lock, which outlives a program that vanishes by ``ttl`` seconds. ``timeout``: seconds
-        to wait; 0 tries once."""
-        return Lock(self._core, name, ttl, timeout)
+        to wait; 0 tries once. ``shared``: a read lock, held together with other shared holders."""
+        return Lock(self._core, name, partial(self._core.lock, name, ttl, timeout, shared))
 
-    def try_lock(self, name: str, *, ttl: Duration = 10.0, keep: bool = False) -> LockGuard:
+    def try_lock(
+        self, name: str, *, ttl: Duration = 10.0, keep: bool = False, shared: bool = False
+    ) -> LockGuard:
         """Takes the lock if nobody holds it and nobody waits for it, or raises
         ``ConflictError``. ``keep``: hold it without a variable, until ``unlock()`` or
-        ``close()``."""
-        guard = LockGuard(self._core.try_lock(name, ttl).wait())
+        ``close()``. ``shared``: a read lock, which other shared holders do not block."""
+        guard = LockGuard(self._core.try_lock(name, ttl, shared).wait())
         return hand_over(guard, self._core, call_site(), keep)
+
+    def semaphore(
+        self,
+        name: str,
+        limit: int,
+        *,
+        ttl: Duration = 10.0,
+        timeout: Duration | None = None,
+    ) -> Lock:
+        """A lock with up to ``limit`` holders, admitted in the order of arrival. Acquiring it raises
+        ``ConflictError`` while it is in use with another limit."""
+        request = partial(self._core.semaphore, name, limit, ttl, timeout)
+        return Lock(self._core, name, request)
 
     def election(self, name: str, *, ttl: Duration = 10.0) -> Election:
         """An election, in which leadership outlives a program that vanishes by ``ttl`` seconds."""
@@ -153,6 +181,93 @@ class Client(BaseClient):
     def lease_time_to_live(self, lease: HasId | int) -> LeaseInfo | None:
         """What is left of a lease, also of another program's; ``None`` if there is none."""
         return self._core.lease_time_to_live(lease).wait()
+
+    # Recipes
+
+    def queue(
+        self,
+        name: str,
+        *,
+        priority: bool = False,
+        ttl: Duration = 10.0,
+        max_deliveries: int | None = None,
+        opens_at_size: int | None = None,
+        opens_on_item: str | None = None,
+        opens_on_release: bool = False,
+    ) -> Queue:
+        """A work queue. Keep the object and share it: it caches settings and leases.
+
+        ``priority``: deliver by priority, lower numbers first, instead of in the order of arrival.
+        ``ttl``: seconds after which the item of a consumer that died is delivered again.
+        ``max_deliveries``: deliveries after which an item is set aside; 10 by default.
+        ``opens_at_size``, ``opens_on_item``, ``opens_on_release``: deliver nothing until the queue
+        has so many items, an item of this name is put, or ``release()`` is called.
+
+        All but ``ttl`` are stored on first use. An option that is left out follows the stored
+        setting, and a different one makes calls raise ``ConflictError``.
+        """
+        conditions = opens_at_size, opens_on_item, opens_on_release
+        queue = _quorate.Queue(self._core, name, priority, ttl, max_deliveries, *conditions)
+        return Queue(self._core, name, queue)
+
+    def barrier(self, name: str) -> Barrier:
+        """A barrier, at which programs wait while it is set or held."""
+        return Barrier(self._core, name)
+
+    def double_barrier(
+        self, name: str, count: int, *, ttl: Duration = 10.0, timeout: Duration | None = None
+    ) -> DoubleBarrier:
+        """A barrier that ``count`` participants enter together and leave together. ``timeout``:
+        seconds to wait when entering, and again at the end of a block."""
+        return DoubleBarrier(self._core, name, count, ttl, timeout)
+
+    def once(
+        self,
+        name: str,
+        scheduled: datetime | float,
+        *,
+        ttl: Duration = 10.0,
+        timeout: Duration | None = None,
+    ) -> Once:
+        """One scheduled time of a job that only one replica is to run; see ``run_once``."""
+        return Once(self._core, name, scheduled, ttl, timeout)
+
+    def run_once(
+        self,
+        name: str,
+        scheduled: datetime | float,
+        job: Callable[[Run], object],
+        *,
+        ttl: Duration = 10.0,
+        timeout: Duration | None = None,
+    ) -> bool:
+        """Calls ``job(run)`` unless a replica has completed the job for the time ``scheduled``, and
+        returns whether it did. While another replica runs the job, it waits, at most ``timeout``
+        seconds, and takes over if that replica fails or dies.
+
+        ``scheduled``: the time in the schedule, not the current time, as a ``datetime`` with a time
+        zone or as Unix seconds. Raises ``OutOfRangeError`` if it is older than the records.
+        """
+        return self.once(name, scheduled, ttl=ttl, timeout=timeout).run(job)
+
+    def config(
+        self,
+        prefix: str,
+        *,
+        json: bool = False,
+        validator: Validator | None = None,
+        timeout: Duration | None = None,
+    ) -> Config:
+        """Loads the keys under ``prefix`` and keeps them up to date in memory. With the client's
+        ``cache_dir``, it starts from disk if no server is reachable.
+
+        ``json``: decode each value; otherwise values are ``bytes``.
+        ``validator``: a plain function that gets each new snapshot, and rejects it by raising an
+        exception or returning ``False``. The last good one then stays in force. After the first
+        snapshot it runs on a background thread.
+        ``timeout``: seconds to wait for the first snapshot; ``request_timeout`` by default.
+        """
+        return Config(Updater(self._core, prefix, json, validator, timeout).load())
 
     # Keys
 

@@ -4,17 +4,26 @@ from __future__ import annotations
 
 import inspect
 import threading
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from contextlib import suppress
 from types import TracebackType
 from typing import Generic, TypeVar
 
 from quorate import _quorate
 from quorate._errors import ForkedClientError, QuorateError
-from quorate._handles import Fenced, Leased, Registered, Renewed, not_given_up
+from quorate._handles import Fenced, Leased, Registered, Renewed, not_given_up, registering
 from quorate._logging import logger
 from quorate._ownership import Acquisitions, call_site, hand_over
-from quorate._values import Duration, InstanceStatus, Leader, LeaseInfo, RemovalReason
+from quorate._values import (
+    Duration,
+    HasId,
+    InstanceStatus,
+    Leader,
+    LeaseInfo,
+    PutResult,
+    RemovalReason,
+    TxnResult,
+)
 
 T = TypeVar("T")
 Self = TypeVar("Self", bound="_Held")
@@ -92,15 +101,70 @@ class _Renewed(Renewed, _Held):
         return LostSignal(self)
 
 
-class LockGuard(Fenced, _Renewed):
-    """A held lock, renewed in the background. Losing the last reference releases it, with a
-    ``DroppedHandleWarning``."""
+class _Fenced(Fenced, _Renewed):
+    """Offers fenced writes."""
+
+    def put(
+        self,
+        key: str | bytes,
+        value: str | bytes,
+        *,
+        lease: HasId | int | None = None,
+        previous: bool = False,
+    ) -> PutResult:
+        """Writes a key if the server finds that this is still held. Otherwise it writes nothing and
+        raises ``LockLostError``."""
+        return self._fence.put(key, value, lease, previous).wait()
+
+    def txn(
+        self,
+        when: Iterable[_quorate.Compare] = (),
+        then: Iterable[_quorate.Op] = (),
+        otherwise: Iterable[_quorate.Op] = (),
+    ) -> TxnResult:
+        """Runs a transaction if the server finds that this is still held. Otherwise it runs neither
+        branch and raises ``LockLostError``."""
+        return self._fence.txn(list(when), list(then), list(otherwise)).wait()
+
+
+class Work(_Fenced):
+    """A claim, run or participant. Its ``with`` block completes it, unless an exception ends the
+    block, which releases it."""
+
+    #: Limits the completion at the end of a block.
+    _timeout: Duration | None = None
+
+    def __init__(self, guard: _quorate.Guard) -> None:
+        super().__init__(guard)
+        self._guard = guard
+
+    def _give_up(self) -> None:
+        self._guard.unlock().wait()
+
+    def __exit__(
+        self,
+        kind: type[BaseException] | None,
+        error: BaseException | None,
+        traceback: TracebackType | None,
+    ) -> None:
+        if kind is not None:
+            return super().__exit__(kind, error, traceback)
+        # Other failures are raised, because a completion does not continue in the background.
+        with suppress(ForkedClientError):
+            if not self._guard.is_released():
+                self._guard.finish(self._timeout).wait()
+
+
+class LockGuard(_Fenced):
+    """A held lock, permit or barrier, renewed in the background. Losing the last reference releases
+    it, with a ``DroppedHandleWarning``."""
 
     _consequence = "the lock was released"
 
     def __init__(self, guard: _quorate.Guard) -> None:
         super().__init__(guard)
         self._guard = guard
+        self.name = guard.name
 
     def unlock(self) -> None:
         """Releases the lock; the next in line has it when this returns. Does nothing the second
@@ -111,14 +175,14 @@ class LockGuard(Fenced, _Renewed):
 
 
 class Lock:
-    """A lock to be acquired: ``with client.lock("name") as guard:``. The block is never entered
-    without the lock; if the lock was lost meanwhile, leaving it raises ``LockLostError``."""
+    """A lock or a semaphore's permit to be acquired: ``with client.lock("name") as guard:``. The block
+    is never entered without it; if it was lost meanwhile, leaving the block raises ``LockLostError``."""
 
-    def __init__(self, core: _quorate.Core, name: str, ttl: Duration, timeout: Duration | None) -> None:
+    def __init__(
+        self, core: _quorate.Core, name: str, request: Callable[[], _quorate.Operation[_quorate.Guard]]
+    ) -> None:
         self._core = core
-        self._ttl = ttl
-        self._timeout = timeout
-        self._guards: dict[int, LockGuard] = {}
+        self._request = request
         self._acquisitions: Acquisitions[LockGuard] = Acquisitions(name)
         self.name = name
 
@@ -128,7 +192,7 @@ class Lock:
         ``keep``: hold it without a variable, until ``release()`` or the client is closed.
         Otherwise it is released when the returned guard is garbage-collected.
         """
-        guard = LockGuard(self._core.lock(self.name, self._ttl, self._timeout).wait())
+        guard = LockGuard(self._request().wait())
         self._acquisitions.add(guard, threading.get_ident(), keep)
         return hand_over(guard, self._core, call_site(), keep)
 
@@ -139,7 +203,7 @@ class Lock:
 
     def __enter__(self) -> LockGuard:
         guard = self.acquire()
-        self._guards[threading.get_ident()] = guard
+        self._acquisitions.enter_block(guard, threading.get_ident())
         return guard
 
     def __exit__(
@@ -148,22 +212,41 @@ class Lock:
         error: BaseException | None,
         traceback: TracebackType | None,
     ) -> None:
-        guard = self._guards.pop(threading.get_ident(), None)
-        if guard is None:
-            # Left by another thread than the one that entered.
-            _, guard = self._guards.popitem()
-        guard.__exit__(kind, error, traceback)
+        self._acquisitions.leave_block(threading.get_ident()).__exit__(kind, error, traceback)
 
 
-class Leadership(Fenced, _Renewed):
+class Leadership(_Fenced):
     """Leadership, renewed in the background. Losing the last reference resigns, with a
     ``DroppedHandleWarning``."""
 
     _consequence = "the leadership was resigned"
 
-    def __init__(self, leadership: _quorate.Leadership) -> None:
+    def __init__(self, core: _quorate.Core, leadership: _quorate.Leadership) -> None:
         super().__init__(leadership)
+        self._core = core
         self._leadership = leadership
+        self.name = leadership.name
+
+    def register(
+        self,
+        service: str,
+        address: str | int,
+        *,
+        id: str | None = None,
+        weight: int | str = 100,
+        zone: str = "",
+        version: str = "",
+        metadata: Mapping[str, str] | None = None,
+        status: InstanceStatus = "up",
+        ttl: Duration = 10.0,
+        keep: bool = False,
+    ) -> Registration:
+        """Like the client's ``register``, but the instance is listed only while this leadership is
+        held, with the token in its metadata as ``quorate.leader.token``. Raises ``LockLostError``."""
+        site = call_site()
+        instance = service, address, id, weight, zone, version, metadata, status, ttl
+        registration = Registration(registering(self._core, *instance, self._fence).wait(), site)
+        return hand_over(registration, self._core, site, keep)
 
     def proclaim(self, value: str | bytes) -> None:
         """Changes what others see of the leader. Raises ``LockLostError``."""
@@ -193,7 +276,8 @@ class Election:
         ``timeout``: seconds to wait; 0 tries once.
         ``keep``: lead without a variable, until ``resign()`` or the client is closed.
         """
-        leadership = Leadership(self._core.campaign(self.name, value, self._ttl, timeout).wait())
+        operation = self._core.campaign(self.name, value, self._ttl, timeout)
+        leadership = Leadership(self._core, operation.wait())
         return hand_over(leadership, self._core, call_site(), keep)
 
     def leader(self) -> Leader | None:

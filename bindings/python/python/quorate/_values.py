@@ -7,6 +7,8 @@ from datetime import timedelta
 from enum import IntEnum
 from typing import Any, Literal, Protocol
 
+from quorate._errors import QuorateError
+
 CacheState = Literal["live", "stale", "snapshot", "static"]
 #: A time that a program passes: seconds, text such as ``"1m30s"``, or a ``timedelta``.
 Duration = float | str | timedelta
@@ -232,3 +234,52 @@ class Policy:
     def document(self) -> dict[str, Any]:
         """``json``, parsed."""
         return dict(json.loads(self.json))
+
+
+@dataclass(frozen=True, slots=True)
+class QueueItem:
+    """An item of a queue."""
+
+    value: bytes
+    name: str | None
+    #: Lower numbers come first; 0 in a FIFO queue.
+    priority: int
+    #: How often it was claimed.
+    deliveries: int
+
+
+@dataclass(frozen=True, slots=True)
+class QueueStatus:
+    """The counts of a queue."""
+
+    ready: int
+    claimed: int
+    #: Items that were set aside after ``max_deliveries``.
+    dead: int
+    #: Consumers that wait for an item.
+    waiting: int
+    #: ``False`` until a conditional queue has opened.
+    open: bool
+
+
+@dataclass(frozen=True, slots=True)
+class ConfigFreshness:
+    """How current the values of a ``Config`` are."""
+
+    #: ``live``: the cluster's current values. ``stale``: contact is lost, or newer values were
+    #: rejected. ``snapshot``: from disk.
+    state: CacheState
+    #: Seconds since the values were last confirmed to be current.
+    age: float
+    #: Why no updates arrive at present.
+    error: QuorateError | None = field(compare=False)
+
+
+@dataclass(frozen=True, slots=True)
+class ConfigRejection:
+    """Why the newest values of a ``Config`` are not in force."""
+
+    revision: int
+    #: The key whose value is not valid JSON, if that is the reason.
+    key: str | None
+    message: str

@@ -53,6 +53,9 @@ class Operations:
     def _named(self, arguments: Arguments, key: str) -> Any:
         return self._thing(arguments.needed_text(key))
 
+    def _client_or_holding(self, arguments: Arguments) -> Any:
+        return self._thing(arguments.text("holding") or arguments.needed_text("client"))
+
     # Clients
 
     async def open(self, arguments: Arguments) -> Fields:
@@ -126,7 +129,7 @@ class Operations:
     # Registrations
 
     async def register(self, arguments: Arguments) -> Fields:
-        client = self._named(arguments, "client")
+        client = self._client_or_holding(arguments)
         name = arguments.needed_text("as")
         service, address = arguments.needed_text("service"), arguments.needed_text("address")
         options = given(
@@ -366,13 +369,15 @@ class Operations:
         client = self._named(arguments, "client")
         name, lock = arguments.needed_text("as"), arguments.needed_text("name")
         options = given(ttl=arguments.seconds("ttl_ms"), timeout=arguments.seconds("timeout_ms"))
+        options |= given(shared=arguments.flag("shared"), limit=arguments.number("limit"))
         arguments.end()
-        return self._holding(name, await done(client.lock(lock, **options).acquire()))
+        request = client.semaphore if "limit" in options else client.lock
+        return self._holding(name, await done(request(lock, **options).acquire()))
 
     async def try_lock(self, arguments: Arguments) -> Fields:
         client = self._named(arguments, "client")
         name, lock = arguments.needed_text("as"), arguments.needed_text("name")
-        options = given(ttl=arguments.seconds("ttl_ms"))
+        options = given(ttl=arguments.seconds("ttl_ms"), shared=arguments.flag("shared"))
         arguments.end()
         return self._holding(name, await done(client.try_lock(lock, **options)))
 
@@ -383,7 +388,7 @@ class Operations:
     async def unlock(self, arguments: Arguments) -> Fields:
         holding = self._named(arguments, "holding")
         arguments.end()
-        await done(holding.unlock())
+        await done(holding.unlock() if hasattr(holding, "unlock") else holding.release())
         return Fields()
 
     async def campaign(self, arguments: Arguments) -> Fields:
@@ -459,7 +464,7 @@ class Operations:
     # Keys
 
     async def put(self, arguments: Arguments) -> Fields:
-        client = self._named(arguments, "client")
+        client = self._client_or_holding(arguments)
         key, value = arguments.needed("key"), arguments.needed("value")
         options = self._put_options(arguments)
         arguments.end()
@@ -503,7 +508,7 @@ class Operations:
         return Fields(deleted=await done(client.delete(key, **options)))
 
     async def txn(self, arguments: Arguments) -> Fields:
-        client = self._named(arguments, "client")
+        client = self._client_or_holding(arguments)
         options = self._transaction(arguments)
         arguments.end()
         result = await done(client.txn(**options))

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import json
+
 import quorate
 from lines import Fields
 
@@ -75,8 +77,19 @@ def txn_result(result: quorate.TxnResult) -> Fields:
     return fields
 
 
-def item(one: quorate.ServiceEvent | quorate.WatchBatch | quorate.Leader) -> Fields:
+def config_value(value: object) -> bytes | str:
+    if isinstance(value, bytes):
+        return value
+    return json.dumps(value, ensure_ascii=False, separators=(",", ":"))
+
+
+def item(
+    one: quorate.ServiceEvent | quorate.WatchBatch | quorate.Leader | quorate.ConfigSnapshot,
+) -> Fields:
     """What a stream gives."""
+    if isinstance(one, quorate.ConfigSnapshot):
+        entries = {f"value.{key}": config_value(value) for key, value in one.items()}
+        return Fields(revision=one.revision, values=len(one), **entries)
     if isinstance(one, quorate.Leader):
         return leader(one)
     if isinstance(one, quorate.WatchBatch):

@@ -1,0 +1,99 @@
+"""Running a scheduled job on one of many replicas, for both clients."""
+
+from __future__ import annotations
+
+import inspect
+from collections.abc import Callable
+from datetime import datetime
+
+from quorate import _loop, _quorate
+from quorate._async_handles import AsyncWork
+from quorate._ownership import call_site, hand_over
+from quorate._sync_handles import Work
+from quorate._values import Duration
+
+
+class Run(Work):
+    """The right to run a job for one scheduled time. A ``with`` block records it as done, unless an exception ends the
+    block, which releases it. So does losing the last reference, with a ``DroppedHandleWarning``."""
+
+    _consequence = "the run was released to other replicas"
+
+    def __init__(self, guard: _quorate.Guard) -> None:
+        super().__init__(guard)
+        self.name = guard.name
+
+    def done(self) -> None:
+        """Records that the job has run. Raises ``LockLostError`` if the run was lost or released before."""
+        self._guard.finish(None).wait()
+
+    def release(self) -> None:
+        """Lets another replica run the job."""
+        self._give_up()
+
+
+class AsyncRun(AsyncWork):
+    """A ``Run`` for asyncio."""
+
+    _consequence = Run._consequence
+    _kind = "the run of"
+
+    def __init__(self, guard: _quorate.Guard, cancel_on_loss: bool) -> None:
+        super().__init__(guard, cancel_on_loss)
+        self.name = guard.name
+
+    async def done(self) -> None:
+        """See ``Run.done``."""
+        await _loop.run(self._guard.finish(None))
+
+    async def release(self) -> None:
+        """See ``Run.release``."""
+        await self._give_up()
+
+
+class _BaseOnce:
+    def __init__(
+        self, core: _quorate.Core, name: str, scheduled: datetime | float, ttl: Duration, timeout: Duration | None
+    ) -> None:
+        self._core = core
+        self._once = _quorate.Once(core, name, scheduled, ttl, timeout)
+        self.name = name
+
+
+class Once(_BaseOnce):
+    """One scheduled time of a job."""
+
+    def acquire(self, *, keep: bool = False) -> Run | None:
+        """The right to run the job, or ``None`` if it is done. Waits while another replica runs it. Raises
+        ``QuorateTimeoutError``. ``keep``: hold the run without a variable."""
+        guard = self._once.acquire().wait()
+        return None if guard is None else hand_over(Run(guard), self._core, call_site(), keep)
+
+    def run(self, job: Callable[[Run], object]) -> bool:
+        """Calls ``job(run)`` in the run's ``with`` block, and returns ``True``; or ``False`` if the job is done."""
+        run = self.acquire()
+        if run is None:
+            return False
+        with run:
+            if inspect.isawaitable(job(run)):
+                raise TypeError("an async job requires an AsyncClient")
+        return True
+
+
+class AsyncOnce(_BaseOnce):
+    """A ``Once`` for asyncio."""
+
+    async def acquire(self, *, cancel_on_loss: bool = True, keep: bool = False) -> AsyncRun | None:
+        """See ``Once.acquire``. ``cancel_on_loss``: cancel the task of the run's block when the run is lost."""
+        guard = await _loop.run(self._once.acquire())
+        return None if guard is None else hand_over(AsyncRun(guard, cancel_on_loss), self._core, call_site(), keep)
+
+    async def run(self, job: Callable[[AsyncRun], object], *, cancel_on_loss: bool = True) -> bool:
+        """See ``Once.run``. The result of ``job`` is awaited if it is awaitable."""
+        run = await self.acquire(cancel_on_loss=cancel_on_loss)
+        if run is None:
+            return False
+        async with run:
+            if inspect.isawaitable(result := job(run)):
+                await result
+        return True

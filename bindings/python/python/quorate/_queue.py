@@ -1,0 +1,179 @@
+"""Work queues and their claims, for both clients."""
+
+from __future__ import annotations
+
+from quorate import _loop, _quorate
+from quorate._async_handles import AsyncWork, Entering
+from quorate._ownership import Handle, call_site, hand_over
+from quorate._sync_handles import Work
+from quorate._values import Duration, QueueItem, QueueStatus
+
+
+class _Claimed(Handle):
+    _consequence = "the item was returned to its queue"
+    _item: QueueItem
+
+    @property
+    def value(self) -> bytes:
+        return self._item.value
+
+    @property
+    def name(self) -> str | None:
+        """The name that the item was put with."""
+        return self._item.name
+
+    @property
+    def priority(self) -> int:
+        """Lower numbers come first; 0 in a FIFO queue."""
+        return self._item.priority
+
+    @property
+    def deliveries(self) -> int:
+        """How often the item was claimed, including this time."""
+        return self._item.deliveries
+
+
+class Claim(_Claimed, Work):
+    """An item that no other consumer gets while the claim is held. A ``with`` block acknowledges it, unless an
+    exception ends the block, which releases it. So does losing the last reference, with a ``DroppedHandleWarning``."""
+
+    def __init__(self, guard: _quorate.Guard, item: QueueItem) -> None:
+        super().__init__(guard)
+        self._item = item
+
+    def ack(self) -> None:
+        """Removes the item from the queue. Raises ``LockLostError`` if the claim was lost or released before. After
+        ``UnavailableError`` or ``QuorateTimeoutError`` the outcome is unknown."""
+        self._guard.finish(None).wait()
+
+    def release(self) -> None:
+        """Returns the item to the front of the queue, or sets it aside if this was its last delivery."""
+        self._give_up()
+
+
+class AsyncClaim(_Claimed, AsyncWork):
+    """A ``Claim`` for asyncio."""
+
+    _kind = "the claim on an item of queue"
+
+    def __init__(self, guard: _quorate.Guard, item: QueueItem, cancel_on_loss: bool) -> None:
+        super().__init__(guard, cancel_on_loss)
+        self._item = item
+
+    async def ack(self) -> None:
+        """See ``Claim.ack``."""
+        await _loop.run(self._guard.finish(None))
+
+    async def release(self) -> None:
+        """See ``Claim.release``."""
+        await self._give_up()
+
+
+class _BaseQueue:
+    def __init__(self, core: _quorate.Core, name: str, queue: _quorate.Queue) -> None:
+        self._core = core
+        self._queue = queue
+        self.name = name
+
+
+class Queue(_BaseQueue):
+    """A work queue: each item is delivered until a consumer acknowledges it. Thread-safe."""
+
+    def put(
+        self,
+        value: str | bytes,
+        *,
+        priority: int | None = None,
+        name: str | None = None,
+        idempotency_key: str | None = None,
+    ) -> bool:
+        """Adds an item. Returns ``False`` and adds nothing if ``idempotency_key`` was used recently.
+
+        ``priority``: 0 to 65535 in a priority queue; lower numbers come first.
+        ``name``: for the consumer, and for ``opens_on_item``.
+        """
+        return self._queue.put(value, priority, name, idempotency_key).wait()
+
+    def claim(self, *, timeout: Duration | None = None, keep: bool = False) -> Claim:
+        """Waits for the next item: ``with queue.claim() as claim:``. Raises ``QuorateTimeoutError``.
+
+        ``timeout``: seconds to wait; 0 tries once.
+        ``keep``: hold the claim without a variable, until it ends or the client is closed.
+        """
+        return hand_over(Claim(*self._queue.claim(timeout).wait()), self._core, call_site(), keep)
+
+    def release(self) -> None:
+        """Opens a conditional queue, whatever its conditions."""
+        self._queue.release().wait()
+
+    def status(self) -> QueueStatus:
+        """Counts the items and the waiting consumers."""
+        return self._queue.status().wait()
+
+    def dead_letters(self, limit: int = 100) -> tuple[QueueItem, ...]:
+        """The first ``limit`` items that were set aside; at most 1000."""
+        return self._queue.dead_letters(limit).wait()
+
+    def requeue_dead_letters(self) -> int:
+        """Makes the items that were set aside ready again, with no deliveries; returns how many."""
+        return self._queue.requeue_dead_letters().wait()
+
+    def purge(self) -> int:
+        """Deletes all items that are not claimed; returns how many."""
+        return self._queue.purge().wait()
+
+    def reset(self) -> None:
+        """Deletes the stored settings, and the record that the queue has opened. The items stay."""
+        self._queue.reset().wait()
+
+
+class AsyncQueue(_BaseQueue):
+    """A ``Queue`` for asyncio."""
+
+    async def put(
+        self,
+        value: str | bytes,
+        *,
+        priority: int | None = None,
+        name: str | None = None,
+        idempotency_key: str | None = None,
+    ) -> bool:
+        """See ``Queue.put``."""
+        return await _loop.run(self._queue.put(value, priority, name, idempotency_key))
+
+    def claim(
+        self, *, timeout: Duration | None = None, cancel_on_loss: bool = True, keep: bool = False
+    ) -> Entering[AsyncClaim]:
+        """See ``Queue.claim``. Await it, or enter it with ``async with``. ``cancel_on_loss``: cancel the block's task
+        when the claim is lost."""
+        site = call_site()
+
+        async def make() -> AsyncClaim:
+            claim = AsyncClaim(*await _loop.run(self._queue.claim(timeout)), cancel_on_loss)
+            return hand_over(claim, self._core, site, keep)
+
+        return Entering(make)
+
+    async def release(self) -> None:
+        """See ``Queue.release``."""
+        await _loop.run(self._queue.release())
+
+    async def status(self) -> QueueStatus:
+        """See ``Queue.status``."""
+        return await _loop.run(self._queue.status())
+
+    async def dead_letters(self, limit: int = 100) -> tuple[QueueItem, ...]:
+        """See ``Queue.dead_letters``."""
+        return await _loop.run(self._queue.dead_letters(limit))
+
+    async def requeue_dead_letters(self) -> int:
+        """See ``Queue.requeue_dead_letters``."""
+        return await _loop.run(self._queue.requeue_dead_letters())
+
+    async def purge(self) -> int:
+        """See ``Queue.purge``."""
+        return await _loop.run(self._queue.purge())
+
+    async def reset(self) -> None:
+        """See ``Queue.reset``."""
+        await _loop.run(self._queue.reset())

@@ -1,0 +1,118 @@
+//! Work queues. A claim is a [`Guard`] together with its item.
+
+use pyo3::prelude::*;
+use quorate::queue::{self, ItemOptions};
+
+use crate::arguments::{Bytes, Seconds, boolean, count, duration};
+use crate::client::Core;
+use crate::locks::Guard;
+use crate::operation::{Operation, Shared, object};
+use crate::values;
+
+/// A queue with its settings.
+#[pyclass(frozen, module = "quorate._quorate")]
+pub(crate) struct Queue(Shared<queue::Queue>);
+
+#[pymethods]
+impl Queue {
+    #[new]
+    fn new(
+        core: &Core,
+        name: String,
+        priority: &Bound<'_, PyAny>,
+        ttl: Seconds,
+        max_deliveries: Option<&Bound<'_, PyAny>>,
+        opens_at_size: Option<&Bound<'_, PyAny>>,
+        opens_on_item: Option<String>,
+        opens_on_release: &Bound<'_, PyAny>,
+    ) -> PyResult<Self> {
+        let mut queue = core.client()?.queue(name).ttl(duration(ttl)?);
+        if boolean("priority", priority)? {
+            queue = queue.priority();
+        }
+        if let Some(deliveries) = max_deliveries {
+            queue = queue.max_deliveries(count("max_deliveries", deliveries)?);
+        }
+        if let Some(size) = opens_at_size {
+            queue = queue.opens_at_size(count("opens_at_size", size)?);
+        }
+        if let Some(item) = opens_on_item {
+            queue = queue.opens_on_item(item);
+        }
+        if boolean("opens_on_release", opens_on_release)? {
+            queue = queue.opens_on_release();
+        }
+        Ok(Self(Shared::new(queue)))
+    }
+
+    fn put(
+        &self,
+        value: Bytes,
+        priority: Option<&Bound<'_, PyAny>>,
+        name: Option<String>,
+        idempotency_key: Option<String>,
+    ) -> PyResult<Operation> {
+        let mut options = ItemOptions::new();
+        if let Some(priority) = priority {
+            options = options.priority(count("priority", priority)?);
+        }
+        if let Some(name) = name {
+            options = options.name(name);
+        }
+        if let Some(key) = idempotency_key {
+            options = options.idempotency_key(key);
+        }
+        self.0.run(
+            |queue| async move { queue.put_with(value.0, options).await },
+            object,
+        )
+    }
+
+    fn claim(&self, timeout: Option<Seconds>) -> PyResult<Operation> {
+        let timeout = timeout.map(duration).transpose()?;
+        self.0.run(
+            |queue| async move { queue.claim(timeout).await },
+            |py, claim| {
+                let (guard, item) = claim.into_parts();
+                object(py, (Guard::new(guard), values::queue_item(py, &item)?))
+            },
+        )
+    }
+
+    fn release(&self) -> PyResult<Operation> {
+        let queue = self.0.cloned()?;
+        Ok(Operation::unit(async move { queue.release().await }))
+    }
+
+    fn status(&self) -> PyResult<Operation> {
+        self.0.run(
+            |queue| async move { queue.status().await },
+            values::queue_status,
+        )
+    }
+
+    fn dead_letters(&self, limit: &Bound<'_, PyAny>) -> PyResult<Operation> {
+        let limit = count("limit", limit)?;
+        self.0.run(
+            |queue| async move { queue.dead_letters(limit).await },
+            values::queue_items,
+        )
+    }
+
+    fn requeue_dead_letters(&self) -> PyResult<Operation> {
+        self.0.run(
+            |queue| async move { queue.requeue_dead_letters().await },
+            object,
+        )
+    }
+
+    fn purge(&self) -> PyResult<Operation> {
+        self.0
+            .run(|queue| async move { queue.purge().await }, object)
+    }
+
+    fn reset(&self) -> PyResult<Operation> {
+        let queue = self.0.cloned()?;
+        Ok(Operation::unit(async move { queue.reset().await }))
+    }
+}

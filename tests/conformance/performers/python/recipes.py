@@ -1,0 +1,210 @@
+"""The commands for queues, barriers, run once and live configuration."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import quorate
+import values
+from lines import Arguments, Fields, given
+from operations import Operations, done
+
+
+class JobFailed(Exception):
+    """The failure that a scenario asks of a job."""
+
+
+class RecipeOperations(Operations):
+    # Queues
+
+    async def queue(self, arguments: Arguments) -> Fields:
+        client = self._named(arguments, "client")
+        name, queue = arguments.needed_text("as"), arguments.needed_text("name")
+        options = given(
+            priority=arguments.flag("priority"),
+            ttl=arguments.seconds("ttl_ms"),
+            max_deliveries=arguments.number("max_deliveries"),
+            opens_at_size=arguments.number("opens_at_size"),
+            opens_on_item=arguments.text("opens_on_item"),
+            opens_on_release=arguments.flag("opens_on_release"),
+        )
+        arguments.end()
+        self._things[name] = client.queue(queue, **options)
+        return Fields()
+
+    async def enqueue(self, arguments: Arguments) -> Fields:
+        queue, value = self._named(arguments, "queue"), arguments.needed("value")
+        options = given(
+            priority=arguments.number("priority"),
+            name=arguments.text("name"),
+            idempotency_key=arguments.text("idempotency_key"),
+        )
+        arguments.end()
+        return Fields(added=await done(queue.put(value, **options)))
+
+    async def claim(self, arguments: Arguments) -> Fields:
+        queue, name = self._named(arguments, "queue"), arguments.needed_text("as")
+        options = given(timeout=arguments.seconds("timeout_ms"))
+        arguments.end()
+        claim = await done(queue.claim(**options))
+        fields = self._holding(name, claim)
+        fields.put_under("", _item(claim))
+        return fields
+
+    async def ack(self, arguments: Arguments) -> Fields:
+        await done(self._only(arguments, "holding").ack())
+        return Fields()
+
+    async def release_queue(self, arguments: Arguments) -> Fields:
+        await done(self._only(arguments, "queue").release())
+        return Fields()
+
+    async def queue_status(self, arguments: Arguments) -> Fields:
+        status = await done(self._only(arguments, "queue").status())
+        return Fields(**{key: getattr(status, key) for key in ("ready", "claimed", "dead", "waiting", "open")})
+
+    async def dead_letters(self, arguments: Arguments) -> Fields:
+        options = given(limit=arguments.number("limit"))
+        items = await done(self._only(arguments, "queue").dead_letters(**options))
+        fields = Fields(items=len(items))
+        for number, item in enumerate(items):
+            fields.put_under(f"item.{number}.", _item(item))
+        return fields
+
+    async def requeue_dead_letters(self, arguments: Arguments) -> Fields:
+        return Fields(count=await done(self._only(arguments, "queue").requeue_dead_letters()))
+
+    async def purge_queue(self, arguments: Arguments) -> Fields:
+        return Fields(count=await done(self._only(arguments, "queue").purge()))
+
+    async def reset_queue(self, arguments: Arguments) -> Fields:
+        await done(self._only(arguments, "queue").reset())
+        return Fields()
+
+    # Barriers
+
+    async def hold_barrier(self, arguments: Arguments) -> Fields:
+        name, options = arguments.needed_text("as"), given(ttl=arguments.seconds("ttl_ms"))
+        return self._holding(name, await done(self._barrier(arguments).hold(**options)))
+
+    async def set_barrier(self, arguments: Arguments) -> Fields:
+        await done(self._barrier(arguments).set())
+        return Fields()
+
+    async def remove_barrier(self, arguments: Arguments) -> Fields:
+        return Fields(removed=await done(self._barrier(arguments).remove()))
+
+    async def wait_barrier(self, arguments: Arguments) -> Fields:
+        timeout = arguments.seconds("timeout_ms")
+        await done(self._barrier(arguments).wait(timeout))
+        return Fields()
+
+    def _barrier(self, arguments: Arguments) -> Any:
+        name = arguments.needed_text("name")
+        return self._only(arguments, "client").barrier(name)
+
+    async def enter(self, arguments: Arguments) -> Fields:
+        name, barrier, count = arguments.needed_text("as"), arguments.needed_text("name"), arguments.number("count")
+        options = given(ttl=arguments.seconds("ttl_ms"), timeout=arguments.seconds("timeout_ms"))
+        double = self._only(arguments, "client").double_barrier(barrier, count, **options)
+        return self._holding(name, await done(double.enter()))
+
+    async def leave(self, arguments: Arguments) -> Fields:
+        timeout = arguments.seconds("timeout_ms")
+        await done(self._only(arguments, "holding").leave(timeout))
+        return Fields()
+
+    # Run once
+
+    async def once(self, arguments: Arguments) -> Fields:
+        name, job, scheduled = arguments.needed_text("as"), arguments.needed_text("name"), _scheduled(arguments)
+        options = given(ttl=arguments.seconds("ttl_ms"), timeout=arguments.seconds("timeout_ms"))
+        run = await done(self._only(arguments, "client").once(job, scheduled, **options).acquire())
+        return Fields(none=True) if run is None else self._holding(name, run)
+
+    async def done(self, arguments: Arguments) -> Fields:
+        await done(self._only(arguments, "holding").done())
+        return Fields()
+
+    async def run_once(self, arguments: Arguments) -> Fields:
+        name, scheduled = arguments.needed_text("name"), _scheduled(arguments)
+        key, fail = arguments.needed("key"), arguments.flag("fail")
+        client = self._only(arguments, "client")
+
+        def job(run: quorate.Run) -> None:
+            run.put(key, "ran")
+            if fail:
+                raise JobFailed
+
+        async def async_job(run: quorate.AsyncRun) -> None:
+            await run.put(key, "ran")
+            if fail:
+                raise JobFailed
+
+        chosen = async_job if isinstance(client, quorate.AsyncClient) else job
+        try:
+            return Fields(value=await done(client.run_once(name, scheduled, chosen)))
+        except JobFailed:
+            return Fields(failed=True)
+
+    # Live configuration
+
+    async def config(self, arguments: Arguments) -> Fields:
+        name, prefix = arguments.needed_text("as"), arguments.needed_text("prefix")
+        forbidden = arguments.text("reject_key")
+
+        def validator(snapshot: quorate.ConfigSnapshot) -> None:
+            if forbidden in snapshot:
+                raise ValueError("forbidden key")
+
+        options = given(
+            json=arguments.flag("json"),
+            validator=None if forbidden is None else validator,
+            timeout=arguments.seconds("timeout_ms"),
+        )
+        self._things[name] = await done(self._only(arguments, "client").config(prefix, **options))
+        return Fields()
+
+    async def config_get(self, arguments: Arguments) -> Fields:
+        key, absent = arguments.needed_text("key"), object()
+        value = self._only(arguments, "config").get(key, absent)
+        return Fields(none=True) if value is absent else Fields(value=values.config_value(value))
+
+    async def config_snapshot(self, arguments: Arguments) -> Fields:
+        return values.item(self._only(arguments, "config").snapshot())
+
+    async def config_status(self, arguments: Arguments) -> Fields:
+        config = self._only(arguments, "config")
+        rejection, freshness = config.rejection, config.freshness
+        fields = Fields(state=freshness.state, age_ms=round(freshness.age * 1000))
+        if rejection is not None:
+            fields.put_under("rejection.", Fields(revision=rejection.revision, message=rejection.message))
+            if rejection.key is not None:
+                fields.set("rejection.key", rejection.key)
+        return fields
+
+    async def watch_config(self, arguments: Arguments) -> Fields:
+        name = arguments.needed_text("as")
+        self._things[name] = self._reader(self._only(arguments, "config").changes())
+        return Fields()
+
+    async def close_config(self, arguments: Arguments) -> Fields:
+        await done(self._only(arguments, "config").close())
+        return Fields()
+
+    def _only(self, arguments: Arguments, key: str) -> Any:
+        """The object named by the one argument that is left."""
+        named = self._named(arguments, key)
+        arguments.end()
+        return named
+
+
+def _item(item: quorate.QueueItem | quorate.Claim) -> Fields:
+    fields = Fields(value=item.value, priority=item.priority, deliveries=item.deliveries)
+    if item.name is not None:
+        fields.set("name", item.name)
+    return fields
+
+
+def _scheduled(arguments: Arguments) -> float:
+    return int(arguments.needed("scheduled_ms")) / 1000
