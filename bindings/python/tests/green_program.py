@@ -107,6 +107,26 @@ def cancellation():
     assert values == list(range(30))
 
 
+def recipes():
+    queue, barrier = client.queue(f"{NAME}-queue", ttl=600), client.double_barrier(f"{NAME}-barrier", 2)
+    killed = green.spawn(queue.claim)
+    while queue.status().waiting != 1:
+        green.sleep(0.005)
+    killed.kill()
+
+    def work():
+        with barrier.enter(), queue.claim() as claim:
+            claim.put(f"{NAME}/{claim.value.decode()}", "done")
+
+    with client.config(NAME, validator=lambda values: green.sleep(0)) as config:
+        workers = [green.spawn(work) for _ in range(2)]
+        for value in "ab":
+            queue.put(value)
+        assert any(snapshot.keys() == {"a", "b"} for snapshot in config.changes())
+    for worker in workers:
+        result(worker)
+
+
 def health_checks():
     healthy = False
     with client.register(NAME, "127.0.0.1:1") as registration:

@@ -27,13 +27,16 @@ Run = Callable[..., Program]
 
 
 @pytest.mark.parametrize("library", LIBRARIES)
-@pytest.mark.parametrize("function", ["locks_and_watches", "requests", "cancellation", "health_checks", "logs"])
+@pytest.mark.parametrize(
+    "function", ["locks_and_watches", "requests", "cancellation", "recipes", "health_checks", "logs"]
+)
 def test_waiting_yields(program: Run, server: Server, name: str, library: str, function: str) -> None:
     assert program(SOURCE, library, function, server.address, name).end() == (0, "done\n", "")
 
 
-def test_patched_sockets_are_enough(program: Run, server: Server, name: str) -> None:
-    running = program(SOURCE, "gevent-without-threads", "locks_and_watches", server.address, name)
+@pytest.mark.parametrize("function", ["locks_and_watches", "recipes"])
+def test_patched_sockets_are_enough(program: Run, server: Server, name: str, function: str) -> None:
+    running = program(SOURCE, "gevent-without-threads", function, server.address, name)
     assert running.end() == (0, "done\n", "")
 
 
