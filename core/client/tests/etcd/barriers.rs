@@ -2,7 +2,7 @@
 
 use std::time::{Duration, SystemTime};
 
-use futures::future::join_all;
+use futures::future::{join_all, try_join_all};
 use quorate::barrier::Participant;
 use quorate::kv::{Op, RangeOptions, Txn};
 use quorate::lock::{DEFAULT_TTL, LockGuard};
@@ -190,8 +190,8 @@ async fn one_replica_runs_the_job(client: &Client) {
                 client.run_once("app/daily", at(time), job).await.unwrap()
             })
         });
-        let ran = soon(join_all(replicas)).await;
-        assert_eq!(ran.into_iter().flatten().filter(|&ran| ran).count(), 1);
+        let ran = soon(try_join_all(replicas)).await.unwrap();
+        assert_eq!(ran.into_iter().filter(|&ran| ran).count(), 1);
     }
     assert_eq!(client.get("app/report").await.unwrap().unwrap().version, 2);
     for other in ["app/daily2", "app/daily/done"] {
