@@ -6,11 +6,10 @@ use std::time::Duration;
 
 use antidote::Mutex;
 use arc_swap::ArcSwap;
-use quorate_types::Error;
+use quorate_types::{Error, ErrorCode};
 use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
 
-use crate::driver::call::closed;
 use crate::engine::config::{ConfigSnapshot, ConfigState, Rejection, Values};
 use crate::error::Operation;
 
@@ -33,7 +32,9 @@ impl Shared {
     }
 
     pub(super) fn closed(&self) -> Error {
-        closed(self.operation())
+        let operation = self.operation();
+        let message = format!("{operation}: the configuration or its client is closed");
+        Error::new(ErrorCode::Closed, message)
     }
 
     /// Changes the state, and wakes all waiters.

@@ -77,3 +77,65 @@ pub(crate) fn decode(name: &str, bytes: &[u8]) -> Result<Record, Unusable> {
     let is_ours = header.epoch == xxh3_64(name.as_bytes());
     is_ours.then(read).flatten().ok_or(Unusable::Payload)
 }
+
+#[cfg(test)]
+mod tests {
+    use std::path::Path;
+    use std::time::{Duration, UNIX_EPOCH};
+
+    use super::*;
+    use crate::Client;
+    use crate::driver::disk::Disk;
+    use crate::security::Password;
+
+    fn options(endpoints: &[&str], user: &str) -> Options {
+        let mut options = Client::builder().endpoints(endpoints.to_vec()).options;
+        options.authentication = Authentication::Password(user.into(), Password::Given("x".into()));
+        options
+    }
+
+    #[test]
+    fn a_file_of_format_1_is_found_and_read() {
+        let stored = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/stored/config-cache");
+        let disk = Disk::new(stored.join("format-1"), Default::default());
+        let options = options(&["db2:2379", "db1:2379"], "shop");
+        let name = file_name(&options, "shop/config/", false, true);
+        disk.save_config(
+            &name,
+            &Record {
+                snapshot: ConfigSnapshot::new(
+                    42,
+                    vec![
+                        ConfigValue::new("db/host", b"db1", 40),
+                        ConfigValue::new("größe", b"\0\xff", 41),
+                    ],
+                ),
+                cluster: 7,
+                confirmed_at: UNIX_EPOCH + Duration::from_millis(1_700_000_000_123),
+            },
+        ); /*END*/
+        let record = disk.load_config(&name).unwrap();
+        let values = (record.snapshot.iter()).map(|v| (v.key(), v.bytes(), v.mod_revision()));
+        assert_eq!(
+            values.collect::<Vec<_>>(),
+            [("db/host", &b"db1"[..], 40), ("größe", b"\0\xff", 41)]
+        );
+        assert_eq!((record.cluster, record.snapshot.revision()), (7, 42));
+        let confirmed_at = UNIX_EPOCH + Duration::from_millis(1_700_000_000_123);
+        assert_eq!(record.confirmed_at, confirmed_at);
+        let renamed = decode("other.config", &encode(&name, &record));
+        assert_eq!(renamed.unwrap_err(), Unusable::Payload);
+    }
+
+    #[test]
+    fn clusters_users_and_prefixes_do_not_share_a_file() {
+        let name =
+            |endpoints, user, prefix| file_name(&options(endpoints, user), prefix, true, true);
+        let first = name(&["a:1", "b:1"], "one", "app/");
+        assert_eq!(first, name(&["b:1", "a:1"], "one", "app/"));
+        assert_ne!(first, name(&["c:1"], "one", "app/"));
+        assert_ne!(first, name(&["a:1", "b:1"], "two", "app/"));
+        assert_ne!(first, name(&["a:1", "b:1"], "one", "/app/"));
+        assert!(!name(&["a:1"], "one", "../../x/").contains('/'));
+    }
+}

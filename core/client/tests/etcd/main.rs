@@ -3,6 +3,7 @@
 
 mod auth;
 mod barriers;
+mod config;
 mod elections;
 mod keys;
 mod locks;

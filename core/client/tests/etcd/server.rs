@@ -106,6 +106,11 @@ impl Etcd {
         }
     }
 
+    /// The next [`Etcd::run`] starts with no data.
+    pub(crate) fn wipe(&mut self) {
+        self.data = tempfile::tempdir().unwrap();
+    }
+
     pub(crate) fn pause(&self, signal: &str) {
         let pid = self.child.as_ref().unwrap().id().to_string();
         assert!(

@@ -1,0 +1,150 @@
+"""`quorate config`: export, import, history and rollback, on Quorate and on etcd."""
+
+import json
+import socket
+import subprocess
+import threading
+
+import pytest
+from servers import QUORATE
+
+
+@pytest.fixture(scope="module", params=["serve", "etcd"])
+def server(request, module_servers):
+    flags = ["--heartbeat-interval=20", "--election-timeout=200"] if request.param == "etcd" else []
+    return module_servers.start(request.param, *flags)
+
+
+def config(server, *arguments, **options):
+    return json.loads(server.quorate("config", *arguments, "--output=json", **options).stdout)
+
+
+def load(server, prefix, values, *flags):
+    return config(server, "import", prefix, "-", *flags, stdin=json.dumps(values))
+
+
+def failure(server, *arguments, stdin=""):
+    done = server.quorate("config", *arguments, stdin=stdin, check=False)
+    assert not done.stdout
+    return done.returncode, done.stderr
+
+
+def test_values_round_trip_and_neighbours_stay(server):
+    values = {"": "", "a/b": "two\nlines\n", "größe": {"hex": "00ff"}, "looks-binary": '{"hex": "00"}'}
+    server.quorate("put", "trip2/x", "1")
+    lease = json.loads(server.etcdctl("lease", "grant", "600", "-w", "json").stdout)["ID"]
+    server.etcdctl("put", "trip/lock", "1", f"--lease={lease:x}")
+    load(server, "trip", {"extra": 1})
+    load(server, "trip", values, "--prune")
+    assert config(server, "export", "trip/") == values
+    stored = json.loads(server.quorate("get", "trip", "--prefix", "--output=json").stdout)
+    expected = {f"trip/{key}": value for key, value in values.items()} | {"trip/lock": "1", "trip2/x": "1"}
+    assert {row["key"]: row["value"] for row in stored} == expected
+    assert load(server, "trip", values, "--prune")["changes"] == []
+    assert "lock" not in [row["key"] for row in config(server, "history", "trip")]
+
+
+def test_json_values_are_stored_as_typed(server):
+    text = '\ufeff{"name": "shop", "big": 12345678901234567890.10, "none": null, "h": {"hex": "00"}}'
+    config(server, "import", "typed", "-", "--json-values", stdin=text)
+    expected = {"name": '"shop"', "big": "12345678901234567890.10", "none": "null", "h": '{"hex": "00"}'}
+    assert config(server, "export", "typed") == expected
+    exported = server.quorate("config", "export", "typed", "--json-values").stdout
+    assert config(server, "import", "typed", "-", "--json-values", stdin=exported)["changes"] == []
+    forgotten = server.quorate("config", "import", "typed", "-", stdin='{"name": "shop"}')
+    assert "--json-values" in forgotten.stderr
+
+
+def test_a_bad_file_writes_nothing(server):
+    for text, reason in [
+        ("", "JSON object"),
+        ('{"a": 1, "a": 2}', "twice"),
+        ('{"a": 1, "b": null}', "--prune"),
+        ('{"a": {"hex": "f"}}', "hexadecimal"),
+        ('{"a": 1} {"b": 2}', "line 1"),
+    ]:
+        code, message = failure(server, "import", "bad", "-", stdin=text)
+        assert code == 2 and reason in message
+    assert failure(server, "export", "bad")[0] == 6
+
+
+def test_a_dry_run_shows_the_diff_and_guards_the_import(server):
+    first = load(server, "dry", {"text": "a\nb\nc", "gone": "\x1b[2J", "same": 1})["revision"]
+    wanted = json.dumps({"text": "a\nB\nc", "same": 1})
+    diff = server.quorate("config", "import", "dry", "-", "--prune", "--dry-run", stdin=wanted).stdout
+    assert diff.splitlines()[:-1] == ["delete gone", r"  - \u{1b}[2J", "update text", "  - b", "  + B"]
+    assert diff.endswith(f"--if-revision {first}\n")
+    server.quorate("put", "elsewhere", "1")
+    assert load(server, "dry", {"same": 1}, "--if-revision", first)["changes"] == []
+    server.quorate("del", "dry/same")
+    assert failure(server, "import", "dry", "-", "--if-revision", first, stdin=wanted)[0] == 8
+    assert config(server, "export", "dry") == {"text": "a\nb\nc", "gone": "\x1b[2J"}
+
+
+@pytest.mark.parametrize("change", [("put", "race/new", "1"), ("del", "race/a")])
+def test_a_change_between_the_read_and_the_transaction_is_a_conflict(server, change):
+    """A proxy makes the change when it sees the import's value."""
+    load(server, "race", {"a": 1, "b": 1}, "--prune")
+
+    def forward(source, destination):
+        while data := source.recv(1 << 16):
+            if b"imported-value" in data:
+                server.quorate(*change)
+            destination.sendall(data)
+        destination.shutdown(socket.SHUT_WR)
+
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+        listener.settimeout(60)
+        command = [QUORATE, "config", "import", "race", "-", "--request-timeout=60"]
+        command.append(f"--endpoints=127.0.0.1:{listener.getsockname()[1]}")
+        with subprocess.Popen(command, stdin=subprocess.PIPE, text=True) as importer:
+            importer.stdin.write('{"b": "imported-value"}')
+            importer.stdin.close()
+            host, port = server.client.split(":")
+            with listener.accept()[0] as near, socket.create_connection((host, int(port))) as far:
+                pumps = [threading.Thread(target=forward, args=pair) for pair in [(near, far), (far, near)]]
+                for pump in pumps:
+                    pump.start()
+                for pump in pumps:
+                    pump.join()
+    assert importer.returncode == 8
+    assert config(server, "export", "race")["b"] == "1"
+
+
+def test_a_large_import_is_one_revision_or_is_rejected(server):
+    for values, flag in [
+        ({str(n): n for n in range(4097)}, "--max-txn-ops"),
+        ({"a": "x" * 3_000_000}, "--max-request"),
+    ]:
+        for dry_run in [[], ["--dry-run"]]:
+            code, message = failure(server, "import", "large", "-", *dry_run, stdin=json.dumps(values))
+            assert code == 2 and flag in message
+    revision = load(server, "large", {str(n): n for n in range(300)})["revision"]
+    assert [row["revision"] for row in config(server, "history", "large")] == [revision] * 300
+
+
+def test_history_and_rollback_reach_back_to_the_compaction(server):
+    first = load(server, "past", {"a": 1, "b": {"hex": "ff"}})["revision"]
+    second = load(server, "past", {"a": 2, "c": 3})["revision"]
+    server.quorate("del", "past/b")
+    server.quorate("put", "past2/x", "1")
+    assert [
+        tuple(row[field] for field in ("revision", "change", "key", "value"))
+        for row in config(server, "history", "past", "--values", "--limit=2")
+    ] == [
+        (second + 1, "delete", "b", None),
+        (second, "update", "a", "2"),
+        (second, "add", "c", "3"),
+    ]
+    assert config(server, "rollback", "past")["changes"] == [{"change": "add", "key": "b"}]
+    config(server, "rollback", "past", "--to", first)
+    assert config(server, "export", "past") == {"a": "1", "b": {"hex": "ff"}}
+    assert config(server, "export", "past", "--revision", second)["c"] == "3"
+    assert failure(server, "rollback", "past", "--to", first - 1)[0] == 6
+
+    server.etcdctl("compact", second)
+    listed = server.quorate("config", "history", "past", "--output=json")
+    assert min(row["revision"] for row in json.loads(listed.stdout)) == second
+    assert f"before revision {second} is compacted" in listed.stderr
+    code, message = failure(server, "rollback", "past", "--to", first)
+    assert code == 1 and "compacted" in message
