@@ -51,3 +51,13 @@ def test_a_reader_sees_only_their_locks_and_cannot_release_them(secured, visit, 
     expect(page.get_by_role("table").get_by_role("link")).to_have_text([f"{name}/shared/job"])
     page.get_by_role("link", name="shared/job").click()
     expect(page.get_by_role("button", name="Release")).to_be_disabled()
+
+
+def test_a_semaphore_shows_its_holders_and_its_limit(cluster, visit, name):
+    for _ in range(3):
+        contend(cluster[0], f"{name}/exports/permits=2")
+    page = visit(cluster[0], at("/locks", prefix=name))
+    expect(page.get_by_role("row", name="exports")).to_contain_text("Held by 2")
+    page.get_by_role("link", name="exports").click()
+    expect(page.get_by_text("Held by 2, with 1 waiter")).to_be_visible()
+    expect(page.get_by_role("row", name="Waiter")).to_contain_text("1 of 2 permits")

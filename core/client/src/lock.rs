@@ -162,10 +162,6 @@ impl LockGuard {
         self
     }
 
-    pub(crate) fn holding(&self) -> &Holding {
-        &self.holding
-    }
-
     /// The lock's name.
     #[must_use]
     pub fn name(&self) -> &str {

@@ -3,12 +3,10 @@
 use std::time::Duration;
 
 use clap::Args;
-use quorate::ErrorCode;
 use quorate_types::input;
 
-use super::command::{Lease, Signals};
+use super::command::Signals;
 use super::{Context, Ending, held, seconds, seconds_or_zero};
-use crate::failure::warn;
 
 pub(crate) const EXAMPLES: &str = concat!("\
 Examples:
@@ -65,19 +63,8 @@ pub(super) async fn run(context: &Context, arguments: LockArguments) -> Ending {
         ("QUORATE_LOCK_NAME", arguments.name.clone()),
         ("QUORATE_LOCK_TOKEN", guard.token().to_string()),
     ];
-    let lease = Lease {
-        ttl: arguments.ttl,
-        remaining: &|| guard.remaining(),
-        lost: Box::pin(guard.lost()),
-    };
-    let code = held::run(&what, &mut signals, &arguments.command, &environment, lease).await?;
-    // The command has had the lock; that it is gone by now changes nothing.
-    if let Err(error) = guard.unlock().await
-        && error.code() != ErrorCode::LockLost
-    {
-        warn(format!(
-            "cannot release the lock, which will expire after its TTL: {error}"
-        ));
-    }
+    let LockArguments { command, ttl, .. } = &arguments;
+    let code = held::run_guarded(&what, &mut signals, command, &environment, &guard, *ttl).await?;
+    held::release(&what, guard).await;
     Ok(code)
 }
