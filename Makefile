@@ -271,13 +271,15 @@ BENCH ?=
 ETCD ?= $(ETCD_DIR)/etcd
 # The server to measure, such as target/dist/quorate.
 QUORATE ?= $(TARGET)/quorate
-bench: $(filter target/etcd-%,$(ETCD)) server python node c $(VENV)/etcdctl ## Benchmark the server against etcd 3.7.4 (needs Go), and compare the SDKs
+# etcd's Go queue is measured only if Go builds etcd too.
+GO_RECIPES := $(if $(filter target/etcd-%,$(ETCD)),$(dir $(ETCD))go-recipes)
+bench: $(filter target/etcd-%,$(ETCD)) $(GO_RECIPES) server python node c $(VENV)/etcdctl ## Benchmark the server against etcd 3.7.4 (needs Go), and compare the SDKs
 	mkdir -p $(C_PREFIX)/bench
 	for figure in pick lock memory; do \
 		$(CC_QUORATE) -o $(C_PREFIX)/bench/$$figure tests/bench/$$figure.c -lquorate; done
 	cargo run --locked --profile $(PROFILE) -q -p quorate-tests --bin quorate-bench -- \
 		--quorate $(QUORATE) --etcd $(ETCD) --python $(VENV_PYTHON) \
-		--node $$(command -v node) --c $(C_PREFIX)/bench $(BENCH)
+		--node $$(command -v node) --c $(C_PREFIX)/bench $(addprefix --go-recipes ,$(GO_RECIPES)) $(BENCH)
 
 bench-console: chromium server $(VENV)/created ## Measure how soon the console's pages are usable on a large server
 	QUORATE_BINARY=$(abspath $(QUORATE)) PYTHONPATH=tests/etcd $(VENV_PYTHON) tests/console/page_load.py

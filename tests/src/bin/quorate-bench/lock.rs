@@ -17,7 +17,7 @@ const LOCKS: usize = 1_000;
 /// Clients among which those in line are spread.
 const CLIENTS: usize = 8;
 /// Nothing expires meanwhile.
-const TTL: Duration = Duration::from_secs(60);
+pub(crate) const TTL: Duration = Duration::from_secs(60);
 
 /// Latencies of acquiring and of releasing an uncontended lock.
 pub(crate) async fn alone(side: &Side) -> Result<[Measure; 2]> {
@@ -99,7 +99,7 @@ pub(crate) async fn in_line(side: &Side, waiting: usize) -> Result<Measure> {
     Ok(sequence(&handed_over, spent))
 }
 
-async fn connected(side: &Side) -> Result<Client> {
+pub(crate) async fn connected(side: &Side) -> Result<Client> {
     let client = Client::builder()
         .endpoints([side.address()])
         .request_timeout(TTL)

@@ -3,6 +3,7 @@
 //! The two run at the same time but are loaded in turns, and each row is the median of several turns. Absolute
 //! figures depend on the machine and on its other load; the ratios, and above all those of CPU, carry over.
 
+mod config;
 mod etcd;
 mod etcd_fleet;
 mod fleet;
@@ -19,6 +20,7 @@ mod nacos;
 mod outage;
 mod pick;
 mod programs;
+mod recipes;
 mod registry;
 mod rollout;
 mod rows;
@@ -62,6 +64,9 @@ struct Arguments {
     /// Directory of the programs built from tests/bench/*.c; without it, C is skipped.
     #[arg(long)]
     c: Option<PathBuf>,
+    /// The program built from tests/interop/recipes; without it, etcd's Go queue is skipped.
+    #[arg(long)]
+    go_recipes: Option<PathBuf>,
     /// Duration of each run, in seconds.
     #[arg(long, default_value_t = 1.0)]
     seconds: f64,
@@ -127,6 +132,8 @@ enum Part {
     Picks,
     /// Locks, in every language.
     Locks,
+    /// Configuration reads, queue throughput, and the cost of the recipes with many waiters and items.
+    Recipes,
     /// Client memory use.
     Memory,
 }
@@ -189,6 +196,11 @@ async fn main() -> Result<()> {
     }
     if wanted(Part::Locks) {
         locks(&programs, &ours, &theirs, arguments.in_line).await?;
+    }
+    if wanted(Part::Recipes) {
+        config::reads(&ours, &programs).await?;
+        recipes::throughput(&ours, &theirs, arguments.go_recipes.as_deref()).await?;
+        recipes::growth(&ours).await?;
     }
     if wanted(Part::Memory) {
         memory_of_clients(&programs, &ours).await?;
