@@ -14,7 +14,7 @@ const GROUPS: [(&str, &str); 8] = [
     ),
     ("Traffic", "policy rollout top graph alerts"),
     ("Keys and leases", "get put del watch lease config"),
-    ("Locks and elections", "lock elect locks barrier once"),
+    ("Coordination", "lock elect locks queue barrier once"),
     (
         "Cluster",
         "status doctor member resize wait slots cluster-version",

@@ -18,10 +18,12 @@ pub(crate) mod supervisor;
 use std::io;
 use std::os::unix::process::ExitStatusExt;
 use std::path::{Path, PathBuf};
-use std::process::ExitStatus;
+use std::process::{ExitStatus, Stdio};
 use std::time::Duration;
 
-use rustix::process::Signal;
+use bytes::Bytes;
+use rustix::process::{Signal, WaitOptions, wait};
+use tokio::io::AsyncWriteExt;
 use tokio::process::{Child, Command};
 
 use self::link::{Link, Listener};
@@ -43,10 +45,11 @@ pub(crate) struct Job {
 }
 
 impl Job {
-    /// Starts a supervisor, which runs the command at [`Order::Start`].
+    /// Starts a supervisor, which runs the command at [`Order::Start`]. Without `input`, stdin is inherited.
     pub(crate) async fn prepare(
         line: &[String],
         environment: &[(&str, String)],
+        input: Option<Bytes>,
     ) -> io::Result<Self> {
         let orphans = Descendants::adopt().without_current();
         let listener = Listener::bind()?;
@@ -55,7 +58,16 @@ impl Job {
             .args([supervisor::FLAG, listener.name()])
             .args(line)
             .envs(environment.iter().map(|(name, value)| (*name, value)))
+            .stdin(
+                input
+                    .as_ref()
+                    .map_or_else(Stdio::inherit, |_| Stdio::piped()),
+            )
             .spawn()?;
+        if let Some((mut stdin, input)) = supervisor.stdin.take().zip(input) {
+            // This fails if the command exits without reading everything, which it may.
+            tokio::spawn(async move { stdin.write_all(&input).await });
+        }
         let link = tokio::select! {
             link = listener.accept(supervisor.id()) => link?,
             status = supervisor.wait() => {
@@ -86,6 +98,11 @@ impl Job {
         }
         code
     }
+}
+
+/// Reaps the background processes of earlier jobs that have exited. No other child may be running.
+pub(crate) fn reap_orphans() {
+    while let Ok(Some(_)) = wait(WaitOptions::NOHANG) {}
 }
 
 fn own_executable() -> io::Result<PathBuf> {

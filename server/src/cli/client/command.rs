@@ -5,6 +5,7 @@ use std::future::{Future, pending};
 use std::process::ExitCode;
 use std::time::Duration;
 
+use bytes::Bytes;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use rustix::process::{Signal, getpgrp};
@@ -57,6 +58,18 @@ pub(super) async fn run(
     line: &[String],
     environment: &[(&str, String)],
     signals: &mut Signals,
+    lease: Option<Lease<'_>>,
+    withdraw: impl Future<Output = ()>,
+) -> Result<Ended, Failure> {
+    run_with_input(line, environment, None, signals, lease, withdraw).await
+}
+
+/// The same, with `input` instead of this process's stdin.
+pub(super) async fn run_with_input(
+    line: &[String],
+    environment: &[(&str, String)],
+    input: Option<Bytes>,
+    signals: &mut Signals,
     mut lease: Option<Lease<'_>>,
     withdraw: impl Future<Output = ()>,
 ) -> Result<Ended, Failure> {
@@ -65,7 +78,7 @@ pub(super) async fn run(
         .ok_or_else(|| Failure::new(Exit::Usage, "no command given"))?;
     let cannot_run = |why| Failure::new(Exit::CannotRun, format!("cannot run {program:?}: {why}"));
     signals.catch_fatal()?;
-    let mut job = Job::prepare(line, environment)
+    let mut job = Job::prepare(line, environment, input)
         .await
         .map_err(|error| cannot_run(format!("cannot start its supervisor: {error}")))?;
     if let Some(lease) = &lease {

@@ -137,9 +137,9 @@ pub(super) async fn put(context: &Context, arguments: PutArguments) -> Ending {
 }
 
 /// More than any server takes: enough to be refused there with the right words.
-const MOST_INPUT: u64 = 64 * 1024 * 1024;
+pub(super) const MOST_INPUT: u64 = 64 * 1024 * 1024;
 
-fn standard_input() -> Result<Vec<u8>, Failure> {
+pub(super) fn standard_input() -> Result<Vec<u8>, Failure> {
     let mut value = Vec::new();
     std::io::stdin()
         .lock()

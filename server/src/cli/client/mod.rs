@@ -30,6 +30,7 @@ mod overrides;
 mod persistent;
 mod policy;
 mod progress;
+mod queue;
 mod reach;
 mod register;
 mod registry_calls;
@@ -228,6 +229,9 @@ pub(crate) enum ClientCommand {
     /// Run a scheduled command on only one of several hosts
     #[command(after_help = once::EXAMPLES)]
     Once(With<once::OnceArguments>),
+    /// Put items into a work queue, and take them or run a command for each
+    #[command(after_help = queue::EXAMPLES)]
+    Queue(Box<With<queue::QueueArguments>>),
     /// Save, verify or restore a backup
     #[command(after_help = snapshot::EXAMPLES)]
     Snapshot(snapshot::SnapshotArguments),
@@ -327,6 +331,7 @@ async fn answer(command: ClientCommand) -> Ending {
         ClientCommand::Elect(with) => with.run(elect::run).await,
         ClientCommand::Barrier(with) => Box::pin(with.run(barrier::run)).await,
         ClientCommand::Once(with) => Box::pin(with.run(once::run)).await,
+        ClientCommand::Queue(with) => Box::pin(with.run(queue::run)).await,
         ClientCommand::Snapshot(arguments) => snapshot::run(arguments).await,
         ClientCommand::Mirror(arguments) => Box::pin(mirror::run(*arguments)).await,
         ClientCommand::Standby(arguments) => Box::pin(standby::run(arguments)).await,

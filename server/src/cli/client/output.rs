@@ -154,7 +154,7 @@ fn cell(value: &Value) -> String {
     }
 }
 
-fn object(columns: &[&str], row: Vec<Value>) -> Value {
+pub(super) fn object(columns: &[&str], row: Vec<Value>) -> Value {
     let keys = columns.iter().map(|column| (*column).to_owned());
     Value::Object(keys.zip(row).collect::<Map<_, _>>())
 }
