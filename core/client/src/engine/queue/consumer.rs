@@ -28,7 +28,7 @@ const WINDOW: u32 = 64;
 /// A waiter further back watches the one this far ahead, so that this many are woken in parallel.
 const STRIDE: u32 = 32;
 /// The first waiter counts as stalled if it leaves an available item alone for this long.
-const STALL_TIMEOUT: Duration = Duration::from_secs(1);
+pub(super) const STALL_TIMEOUT: Duration = Duration::from_secs(1);
 /// Waiters check for a stalled first one: all of them together about once in this time.
 const CHECK_INTERVAL: Duration = Duration::from_millis(250);
 /// With fewer waiters, each checks as rarely as with this many.
@@ -77,6 +77,8 @@ pub(crate) struct Consumer {
     /// The create revision of a first waiter that had an available item at the last read.
     suspect: Option<i64>,
     timer_has_fired: bool,
+    /// Whether the last timer was set to confirm a suspicion.
+    is_confirming: bool,
 }
 
 fn saturate(number: impl TryInto<u32>) -> u32 {
@@ -112,6 +114,7 @@ impl Consumer {
             depth: 1,
             suspect: None,
             timer_has_fired: false,
+            is_confirming: false,
         }
     }
 
@@ -269,7 +272,12 @@ impl Consumer {
             }
             _ if !self.waits => Step::Empty,
             _ if created.is_none() => self.join(),
-            _ => self.sleep(ahead, result.revision + 1),
+            _ => {
+                // Far back in a busy queue there is always a suspect, so only a regular check follows one up.
+                let may_confirm = is_near || (is_check && !self.is_confirming);
+                self.is_confirming = self.suspect.is_some() && may_confirm;
+                self.sleep(ahead, result.revision + 1)
+            }
         }
     }
 
@@ -278,7 +286,7 @@ impl Consumer {
         let Some(watched) = ahead.kvs.iter().take(distance as usize).next_back() else {
             return Step::AwaitItem(revision);
         };
-        let timer = if self.suspect.is_some() && self.rank < WINDOW {
+        let timer = if self.is_confirming {
             STALL_TIMEOUT
         } else {
             let mean = CHECK_INTERVAL * saturate(ahead.count).max(MIN_CHECKERS);

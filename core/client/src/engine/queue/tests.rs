@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use super::consumer::{Consumer, Step};
+use super::consumer::{Consumer, STALL_TIMEOUT, Step};
 use super::item::{self, Record};
 use super::keys::{CLAIMED, DEAD, Keys, RETURNED, SETTINGS, WAITERS};
 use super::marker::{Marker, Written};
@@ -357,6 +357,24 @@ fn a_stalled_first_waiter_is_overtaken_and_loses_its_position() {
     waiters.sort_by_key(|kv| kv.create_revision);
     let leases: Vec<_> = waiters.iter().map(|kv| kv.lease).collect();
     assert_eq!(leases, [second, stalled_lease]);
+}
+
+#[test]
+fn a_waiter_far_back_confirms_a_stall_at_once() {
+    let mut world = World::new(1, |_| {});
+    world.add_consumers(70);
+    world.settle(true);
+    let last = world.under(WAITERS).max_by_key(|kv| kv.create_revision);
+    let last = last.unwrap().lease;
+    world.consumers.retain(|&lease, _| lease == last);
+    world.put(0);
+    world.fire_timer(last);
+    world.settle(true);
+    let step = &world.consumers[&last].1;
+    assert!(matches!(step, Step::AwaitWaiter(_, _, STALL_TIMEOUT)));
+    world.fire_timer(last);
+    world.settle(true);
+    assert_eq!(world.acked.len(), 1);
 }
 
 #[test]
