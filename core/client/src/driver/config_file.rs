@@ -100,20 +100,6 @@ mod tests {
         let disk = Disk::new(stored.join("format-1"), Default::default());
         let options = options(&["db2:2379", "db1:2379"], "shop");
         let name = file_name(&options, "shop/config/", false, true);
-        disk.save_config(
-            &name,
-            &Record {
-                snapshot: ConfigSnapshot::new(
-                    42,
-                    vec![
-                        ConfigValue::new("db/host", b"db1", 40),
-                        ConfigValue::new("größe", b"\0\xff", 41),
-                    ],
-                ),
-                cluster: 7,
-                confirmed_at: UNIX_EPOCH + Duration::from_millis(1_700_000_000_123),
-            },
-        ); /*END*/
         let record = disk.load_config(&name).unwrap();
         let values = (record.snapshot.iter()).map(|v| (v.key(), v.bytes(), v.mod_revision()));
         assert_eq!(
