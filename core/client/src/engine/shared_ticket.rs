@@ -13,9 +13,10 @@
 //! which rewrites its ticket when it is granted. So a release wakes two waiters.
 
 use quorate_proto::etcdserverpb::range_request::SortOrder;
-use quorate_proto::etcdserverpb::{Compare, RangeRequest, TxnRequest};
+use quorate_proto::etcdserverpb::request_op::Request;
+use quorate_proto::etcdserverpb::{Compare, RangeRequest, RequestOp, TxnRequest};
 
-use super::ticket::{created_at, oldest, prefix_of, put, put_if_created, read};
+use super::ticket::{created_at, oldest, prefix_of, put, read};
 use crate::kv::{KeyValue, OpResult, RangeResult, TxnResult, prefix_end};
 
 /// The greatest limit of a semaphore. A waiter reads up to that many keys per check.
@@ -138,10 +139,7 @@ impl SharedTicket {
             let permits = self.under(PERMITS);
             let above = (prefix_end(&self.directory), prefix_end(&permits));
             for (key, range_end) in [(permits, self.directory.clone()), above] {
-                txn.compare.push(Compare {
-                    range_end: range_end.clone(),
-                    ..created_at(&key, 0)
-                });
+                txn.compare.push(none_in(&key, range_end.clone()));
                 txn.failure.push(read(RangeRequest {
                     key,
                     range_end,
@@ -264,8 +262,25 @@ impl SharedTicket {
             return self.wait(self.directory.clone(), end, revision, false);
         }
         self.phase = Phase::Announcing;
-        let announce = put_if_created(&self.key, Vec::new(), self.lease, self.created);
-        Step::Txn(announce)
+        Step::Txn(self.announcement())
+    }
+
+    /// Rewrites the ticket, unless a Go writer waits: it orders tickets by modification revision, and
+    /// would overtake this one. The successor then sleeps until this ticket is deleted.
+    fn announcement(&self) -> TxnRequest {
+        let writers = self.under(WRITERS);
+        let rewrite = TxnRequest {
+            compare: vec![none_in(&writers, prefix_end(&writers))],
+            success: vec![put(&self.key, Vec::new(), self.lease)],
+            failure: Vec::new(),
+        };
+        TxnRequest {
+            compare: vec![created_at(&self.key, self.created)],
+            success: vec![RequestOp {
+                request: Some(Request::RequestTxn(rewrite)),
+            }],
+            failure: Vec::new(),
+        }
     }
 
     /// The next step, unless it is certain that no ticket of another kind is older.
@@ -349,6 +364,14 @@ impl SharedTicket {
 
     fn under(&self, rest: &str) -> Vec<u8> {
         [&self.prefix, rest.as_bytes()].concat()
+    }
+}
+
+/// Holds if the range has no key.
+fn none_in(key: &[u8], range_end: Vec<u8>) -> Compare {
+    Compare {
+        range_end,
+        ..created_at(key, 0)
     }
 }
 

@@ -102,6 +102,19 @@ fn a_release_wakes_two_waiters_of_a_semaphore() {
 }
 
 #[test]
+fn a_permit_stays_older_than_a_waiting_go_writer_by_modification_revision() {
+    let store = &mut store();
+    Contender::arrive(store, Sharing::Permits(1), 1);
+    let mut permit = Contender::arrive(store, Sharing::Permits(1), 2);
+    create(store, "n/write/17", 7);
+    store.revoke(1);
+    permit.settle(store);
+    assert!(permit.holds());
+    let modified = |key: &[u8]| store.keys[key].mod_revision;
+    assert!(modified(permit.ticket.key()) < modified(b"n/write/17"));
+}
+
+#[test]
 fn another_limit_is_rejected_until_the_semaphore_is_idle() {
     let store = &mut store();
     assert!(Contender::arrive(store, Sharing::Permits(2), 1).holds());
