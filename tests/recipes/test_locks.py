@@ -14,7 +14,7 @@ MAX_WAITERS = 6
 
 @pytest.fixture(scope="module")
 def server(module_servers):
-    return module_servers.start("serve", "--max-waiters", MAX_WAITERS)
+    return module_servers.start("serve", "--max-waiters", MAX_WAITERS, "--registry-warm-up", "1s")
 
 
 @pytest.fixture
