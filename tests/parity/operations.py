@@ -76,6 +76,7 @@ def timed(name: str, rust: str, python: str, node_ttl: str, node_wait: str, c: s
 GUARDS = ("Claim", "Participant", "Run")
 
 INSTANCE = ("id", "weight", "zone", "version", "metadata", "status")
+IS_DICT = lacks("A snapshot is a read-only `dict`.")
 NO_HANDLE = lacks("There is no handle: each operation takes the name.")
 IN_ADAPTERS = lacks("The adapters and the middleware do this themselves.")
 
@@ -271,7 +272,7 @@ GROUPS: dict[str, list[Row]] = {
         *timed("enter", "DoubleBarrier", "Client.double_barrier", "Client.doubleBarrier", "DoubleBarrier.enter", "quorate_double_barrier_enter"),
         row("leave", "Participant::leave", "Participant.leave", "Participant.leave", "quorate_double_barrier_leave"),
         row("leave.timeout", "Participant::leave", "Participant.leave(timeout)", "Participant.leave(timeoutMs)", "quorate_double_barrier_leave(timeout_ms)"),
-        row("leave_without_waiting", lacks("Drop the participant."), "Participant.unlock", "Participant.release", "quorate_lock_unlock"),
+        row("leave_without_waiting", lacks("Drop the participant."), "Participant.release", "Participant.release", "quorate_lock_unlock"),
     ],
     "Run once": [
         row("once", "Client::once", "Client.once Once.name", "Client.once Once.name", NO_HANDLE),
@@ -279,8 +280,9 @@ GROUPS: dict[str, list[Row]] = {
         *timed("acquire_run", "Once", "Client.once", "Client.once", "Once.acquire", "quorate_once_acquire"),
         row("done", "Run::done", "Run.done", "Run.done", "quorate_once_done"),
         row("release_run", "Run::release", "Run.release", "Run.release", "quorate_lock_unlock"),
-        row("run_once", "Client::run_once Once::run", "Client.run_once", "Client.runOnce", "quorate_run_once"),
-        *timed("run_once", "Once", "Client.run_once", "Client.runOnce", "Client.runOnce", "quorate_run_once"),
+        row("run_once", "Client::run_once Once::run", "Client.run_once Once.run", "Client.runOnce Once.run", "quorate_run_once"),
+        row("run_once.ttl", "Once::ttl", "Client.run_once(ttl)", "Client.runOnce(ttlMs)", "quorate_hold_options_t.ttl_ms"),
+        row("run_once.timeout", "Once::timeout", "Client.run_once(timeout)", "Client.runOnce(timeoutMs) Once.run(timeoutMs)", "quorate_run_once(timeout_ms)"),
     ],
     "Live configuration": [
         row("config", "Client::config ConfigRequest::open", "Client.config", "Client.config", "quorate_config_open"),
@@ -291,12 +293,12 @@ GROUPS: dict[str, list[Row]] = {
             row(f"config.{name}", f"Config::{name}", f"Config.{name}", f"Config.{name}", f"quorate_config_{c}")
             for name, c in (("prefix", "prefix"), ("freshness", "status"), ("rejection", "status"))
         ),
-        row("config_get", "Config::get", "Config.get", "Config.get", "quorate_config_get"),
+        row("config_get", "Config::get", "Config.get Config.get(default)", "Config.get", "quorate_config_get"),
         row("config_snapshot", "Config::snapshot", "Config.snapshot", "Config.snapshot", "quorate_config_snapshot"),
         row("config_snapshot.revision", "ConfigSnapshot::revision", "ConfigSnapshot.revision", "ConfigSnapshot.revision", "quorate_config_snapshot"),
-        row("config_snapshot.get", "ConfigSnapshot::get", "ConfigSnapshot.get", "ConfigSnapshot.get", "quorate_config_snapshot_get"),
-        row("config_snapshot.values", "ConfigSnapshot::iter ConfigSnapshot::len ConfigSnapshot::is_empty", "ConfigSnapshot.items", "ConfigSnapshot.keys ConfigSnapshot.has ConfigSnapshot.size", "quorate_config_snapshot"),
-        row("watch_config", "Config::changes", "Config.changes", "Config.changes", "quorate_config_watch"),
+        row("config_snapshot.get", "ConfigSnapshot::get", IS_DICT, "ConfigSnapshot.get", "quorate_config_snapshot_get"),
+        row("config_snapshot.values", "ConfigSnapshot::iter ConfigSnapshot::len ConfigSnapshot::is_empty", IS_DICT, "ConfigSnapshot.keys ConfigSnapshot.has ConfigSnapshot.size", "quorate_config_snapshot"),
+        row("watch_config", "Config::changes ConfigChanges::next", "Config.changes", "Config.changes", "quorate_config_watch"),
         row("close_config", "Config::close", "Config.close", "Config.close", "quorate_config_close"),
     ],
     "Keys": [

@@ -31,7 +31,7 @@ import { call, native, run } from './native.js';
 import type { Timeout, Ttl, Waiting } from './native.js';
 import { Once } from './once.js';
 import type { Run } from './once.js';
-import { callable, count, known, milliseconds } from './options.js';
+import { count, known, milliseconds } from './options.js';
 import type { Duration } from './options.js';
 import { Picks, Service, wishes } from './pick.js';
 import type { Pick, PickOptions } from './pick.js';
@@ -388,10 +388,7 @@ export class Client implements AsyncDisposable {
     options?: Ttl & Timeout,
   ): Promise<boolean> {
     const { ttlMs, ...wait } = known(options, ['ttlMs', 'timeoutMs', 'signal']);
-    callable('job', job);
-    const acquired = await this.once(name, scheduled, { ttlMs }).acquire(wait);
-    await acquired?.finishAfter(job);
-    return acquired !== null;
+    return this.once(name, scheduled, { ttlMs }).run(job, wait);
   }
 
   /** The keys under `prefix`, kept current in memory; with the client's `cacheDir`, also on disk. Values

@@ -5,7 +5,7 @@ import { InvalidArgumentError } from './errors.js';
 import { Finishable } from './guards.js';
 import type { Keeper } from './held.js';
 import { type native, run, type Timeout, type Waiting } from './native.js';
-import { known } from './options.js';
+import { callable, known } from './options.js';
 
 /** A job at one scheduled time. */
 export class Once {
@@ -38,6 +38,14 @@ export class Once {
       signal,
     );
     return guard ? new Run(guard, this.#keeper) : null;
+  }
+
+  /** Acquires the run and calls `job`, as the client's `runOnce` does. */
+  async run(job: (run: Run) => unknown, options?: Timeout): Promise<boolean> {
+    callable('job', job);
+    const acquired = await this.acquire(options);
+    await acquired?.finishAfter(job);
+    return acquired !== null;
   }
 }
 

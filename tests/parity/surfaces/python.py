@@ -61,6 +61,8 @@ def _members(name: str, member: type) -> set[str]:
     if name == "Client":
         found |= {f"{name}({option})" for option in _options(member.__init__)}
     public = {attribute for attribute in dir(member) if not attribute.startswith("_")}
+    if issubclass(member, dict):
+        public -= set(dir(dict))
     for attribute in public | set(_assigned(member)):
         found.add(f"{name}.{attribute}")
         function = inspect.getattr_static(member, attribute, None)
