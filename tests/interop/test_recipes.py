@@ -84,7 +84,7 @@ def start_go(server, servers):
 
 
 def keys(client, prefix):
-    return [record.key for record in client.range(prefix=prefix)]
+    return [record.key for record in client.range(prefix).kvs]
 
 
 def until_keys(client, prefix, count):
