@@ -317,21 +317,24 @@ export class Client implements AsyncDisposable {
 
   /** Waits for a lock, first come, first served, and takes it. */
   async lock(name: string, options?: LockMode & Ttl & Timeout): Promise<LockGuard> {
-    const { signal, ...lock } = known(options, ['shared', 'ttlMs', 'timeoutMs', 'signal']);
-    return new LockGuard(await run((cancel) => this.#core.lock({ ...lock, name }, cancel), signal), this.#keeper);
+    const { shared, ttlMs, timeoutMs, signal } = known(options, ['shared', 'ttlMs', 'timeoutMs', 'signal']);
+    // `null` also selects the default.
+    const lock = { name, shared, ttlMs: ttlMs ?? undefined, timeoutMs: timeoutMs ?? undefined };
+    return new LockGuard(await run((cancel) => this.#core.lock(lock, cancel), signal), this.#keeper);
   }
 
   /** Takes the lock if that needs no wait; otherwise rejects with `ConflictError`. */
   async tryLock(name: string, options?: LockMode & Ttl): Promise<LockGuard> {
-    const { signal, ...lock } = known(options, ['shared', 'ttlMs', 'signal']);
-    return new LockGuard(await run((cancel) => this.#core.tryLock({ ...lock, name }, cancel), signal), this.#keeper);
+    const { shared, ttlMs, signal } = known(options, ['shared', 'ttlMs', 'signal']);
+    const lock = { name, shared, ttlMs: ttlMs ?? undefined };
+    return new LockGuard(await run((cancel) => this.#core.tryLock(lock, cancel), signal), this.#keeper);
   }
 
   /** Waits for one of `limit` permits, in the order of arrival; `timeoutMs: 0` tries once. Rejects with
    * `ConflictError` while the semaphore is in use with another limit. */
   async semaphore(name: string, limit: number | string, options?: Ttl & Timeout): Promise<LockGuard> {
-    const { signal, ...wait } = known(options, ['ttlMs', 'timeoutMs', 'signal']);
-    const permit = { ...wait, name, limit: count('limit', limit) };
+    const { ttlMs, timeoutMs, signal } = known(options, ['ttlMs', 'timeoutMs', 'signal']);
+    const permit = { name, limit: count('limit', limit), ttlMs: ttlMs ?? undefined, timeoutMs: timeoutMs ?? undefined };
     return new LockGuard(await run((cancel) => this.#core.lock(permit, cancel), signal), this.#keeper, 'a permit of');
   }
 

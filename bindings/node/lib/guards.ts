@@ -14,7 +14,7 @@ abstract class Fenced extends Held {
   readonly #kind: string;
   /** The key that stands for this holder. */
   readonly key: Buffer;
-  /** The fencing token: greater than that of every earlier holder. */
+  /** The fencing token: greater than that of every holder that arrived earlier. */
   readonly token: number;
 
   /** @internal */

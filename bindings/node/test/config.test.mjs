@@ -81,19 +81,31 @@ test('a validator rejects by throwing anything, returning false or being asynchr
   await assert.rejects(client.config(prefix, { validator: {} }), InvalidArgumentError);
 });
 
-test('a slow reader gets the newest snapshot once', async () => {
+test('a slow reader gets the newest snapshot once, also after a cancelled read', async () => {
   const prefix = await write(name(), { rate: '0' });
-  const config = await client.config(prefix, { json: true });
+  const abort = new AbortController();
+  // Cancels the read when its result waits for the event loop, so that the stream keeps that result.
+  const abortLate = () => {
+    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 50);
+    abort.abort();
+  };
+  const validator = (snapshot) => {
+    if (snapshot.get('rate') === 1) queueMicrotask(abortLate);
+  };
+  const config = await client.config(prefix, { json: true, validator });
   const [slow, fast] = [config.changes(), config.changes()];
   await next(slow);
   await next(fast);
+  const cancelled = assert.rejects(slow.next({ signal: abort.signal }), CancelledError);
   for (const rate of [1, 2]) {
     await write(prefix, { rate: String(rate) });
     assert.equal((await next(fast)).get('rate'), rate);
   }
+  await cancelled;
   assert.equal((await next(slow)).get('rate'), 2);
+  const following = next(slow);
   await write(prefix, { rate: '3' });
-  assert.equal((await next(slow)).get('rate'), 3);
+  assert.equal((await following).get('rate'), 3);
 });
 
 test('a signal cancels the opening, and disposal ends the streams but not the reads', async () => {

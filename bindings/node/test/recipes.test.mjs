@@ -150,6 +150,11 @@ test('counts and times may be text', async () => {
   await (await client.semaphore(name(), '2')).unlock();
 });
 
+test("a lock's times may be null", async () => {
+  await (await client.lock(name(), { ttlMs: null, timeoutMs: null })).unlock();
+  await (await client.tryLock(name(), { ttlMs: null })).unlock();
+});
+
 test('bad arguments fail before anything is taken', async () => {
   const queue = await queueWith('a');
   const calls = [
