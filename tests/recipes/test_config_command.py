@@ -1,6 +1,7 @@
 """`quorate config`: export, import, history and rollback, on Quorate and on etcd."""
 
 import json
+import os
 import socket
 import subprocess
 import threading
@@ -9,10 +10,19 @@ import pytest
 from servers import QUORATE
 
 
-@pytest.fixture(scope="module", params=["serve", "etcd"])
-def server(request, module_servers):
-    flags = ["--heartbeat-interval=20", "--election-timeout=200"] if request.param == "etcd" else []
-    return module_servers.start(request.param, *flags)
+@pytest.fixture(scope="module")
+def server(module_servers):
+    return module_servers.start("serve")
+
+
+@pytest.fixture(scope="module")
+def etcd(module_servers):
+    return module_servers.start("etcd", "--heartbeat-interval=20", "--election-timeout=200")
+
+
+@pytest.fixture(params=["server", "etcd"])
+def either(request):
+    return request.getfixturevalue(request.param)
 
 
 def config(server, *arguments, **options):
@@ -111,40 +121,59 @@ def test_a_change_between_the_read_and_the_transaction_is_a_conflict(server, cha
     assert config(server, "export", "race")["b"] == "1"
 
 
-def test_a_large_import_is_one_revision_or_is_rejected(server):
+def test_a_large_import_is_one_revision_or_is_rejected(either):
     for values, flag in [
         ({str(n): n for n in range(4097)}, "--max-txn-ops"),
         ({"a": "x" * 3_000_000}, "--max-request"),
     ]:
         for dry_run in [[], ["--dry-run"]]:
-            code, message = failure(server, "import", "large", "-", *dry_run, stdin=json.dumps(values))
+            code, message = failure(either, "import", "large", "-", *dry_run, stdin=json.dumps(values))
             assert code == 2 and flag in message
-    revision = load(server, "large", {str(n): n for n in range(300)})["revision"]
-    assert [row["revision"] for row in config(server, "history", "large")] == [revision] * 300
+    revision = load(either, "large", {str(n): n for n in range(300)})["revision"]
+    assert [row["revision"] for row in config(either, "history", "large")] == [revision] * 300
 
 
-def test_history_and_rollback_reach_back_to_the_compaction(server):
-    first = load(server, "past", {"a": 1, "b": {"hex": "ff"}})["revision"]
-    second = load(server, "past", {"a": 2, "c": 3})["revision"]
-    server.quorate("del", "past/b")
-    server.quorate("put", "past2/x", "1")
+def test_history_and_rollback_reach_back_to_the_compaction(either):
+    first = load(either, "past", {"a": 1, "b": {"hex": "ff"}})["revision"]
+    second = load(either, "past", {"a": 2, "c": 3})["revision"]
+    either.quorate("del", "past/b")
+    either.quorate("put", "past2/x", "1")
     assert [
         tuple(row[field] for field in ("revision", "change", "key", "value"))
-        for row in config(server, "history", "past", "--values", "--limit=2")
+        for row in config(either, "history", "past", "--values", "--limit=2")
     ] == [
         (second + 1, "delete", "b", None),
         (second, "update", "a", "2"),
         (second, "add", "c", "3"),
     ]
-    assert config(server, "rollback", "past")["changes"] == [{"change": "add", "key": "b"}]
-    config(server, "rollback", "past", "--to", first)
-    assert config(server, "export", "past") == {"a": "1", "b": {"hex": "ff"}}
-    assert config(server, "export", "past", "--revision", second)["c"] == "3"
-    assert failure(server, "rollback", "past", "--to", first - 1)[0] == 6
+    assert config(either, "rollback", "past")["changes"] == [{"change": "add", "key": "b"}]
+    config(either, "rollback", "past", "--to", first)
+    assert config(either, "export", "past") == {"a": "1", "b": {"hex": "ff"}}
+    assert config(either, "export", "past", "--revision", second)["c"] == "3"
+    assert failure(either, "rollback", "past", "--to", first - 1)[0] == 6
 
-    server.etcdctl("compact", second)
-    listed = server.quorate("config", "history", "past", "--output=json")
+    either.etcdctl("compact", second)
+    listed = either.quorate("config", "history", "past", "--output=json")
     assert min(row["revision"] for row in json.loads(listed.stdout)) == second
     assert f"before revision {second} is compacted" in listed.stderr
-    code, message = failure(server, "rollback", "past", "--to", first)
+    code, message = failure(either, "rollback", "past", "--to", first)
     assert code == 1 and "compacted" in message
+
+
+def test_a_user_who_may_only_read_can_review(servers):
+    server = servers.start("quorate-etcd", "--bcrypt-cost=4")
+    load(server, "app", {"a": 1})
+    for line in [
+        "user add root:root",
+        "user grant-role root root",
+        "user add reader:secret",
+        "role add reader",
+        "user grant-role reader reader",
+        "role grant-permission reader read app/ --prefix",
+        "auth enable",
+    ]:
+        server.etcdctl(*line.split())
+    login = {"env": os.environ | {"QUORATE_USER": "reader", "QUORATE_PASSWORD": "secret"}}
+    assert config(server, "history", "app", **login) == [{"revision": 2, "change": "add", "key": "a"}]
+    diff = config(server, "import", "app", "-", "--dry-run", stdin='{"a": 2}', **login)
+    assert diff["changes"] == [{"change": "update", "key": "a", "old": "1", "new": "2"}]

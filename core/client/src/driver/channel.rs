@@ -141,6 +141,12 @@ impl Channel {
         (self.with_purpose(purpose), login)
     }
 
+    /// The channel for a call whose requests are a stream. It is not repeated if its token is rejected.
+    #[must_use]
+    pub fn streaming(&self) -> Self {
+        self.for_stream().0
+    }
+
     /// Why the latest call failed, if it was for its credentials or a missing permission.
     #[must_use]
     pub fn denial(&self) -> Option<Error> {

@@ -130,7 +130,7 @@ async fn read(context: &Context, current: &Stored, options: &Options) -> Result<
             start: options.since.unwrap_or(1),
         };
         while let Some(compacted) =
-            replay(channel.clone(), context, current, options, &mut history).await?
+            replay(channel.streaming(), context, current, options, &mut history).await?
         {
             history.revisions.clear();
             history.start = compacted.max(history.start + 1);
