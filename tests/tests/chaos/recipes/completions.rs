@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use anyhow::{Result, bail, ensure};
+use anyhow::{Result, ensure};
 use quorate::{Error, ErrorCode};
 
 use super::assert_violation;
@@ -33,6 +33,14 @@ struct Job {
     attempts: Vec<(i64, Outcome)>,
 }
 
+impl Job {
+    /// Whether it is required and certainly not completed.
+    fn is_pending(&self) -> bool {
+        let mut outcomes = self.attempts.iter().map(|attempt| attempt.1);
+        self.is_required && outcomes.all(|outcome| outcome == Outcome::NotCompleted)
+    }
+}
+
 #[derive(Default)]
 pub(super) struct Completions(BTreeMap<String, Job>);
 
@@ -50,34 +58,30 @@ impl Completions {
             .push((token, outcome));
     }
 
+    pub(super) fn pending(&self) -> usize {
+        self.0.values().filter(|job| job.is_pending()).count()
+    }
+
     /// A doubled put fails too: the queue is drained, so its second copy is granted after the first or completed.
     pub(super) fn check(&self) -> Result<()> {
-        for (
-            name,
-            Job {
-                is_required,
-                attempts,
-            },
-        ) in &self.0
-        {
-            let tokens = |outcome| {
-                attempts
-                    .iter()
-                    .filter(move |attempt| attempt.1 == outcome)
-                    .map(|attempt| attempt.0)
+        for (name, job) in &self.0 {
+            let attempts = &job.attempts;
+            ensure!(!job.is_pending(), "job {name} was lost: {attempts:?}");
+            let mut completed = attempts
+                .iter()
+                .filter(|attempt| attempt.1 == Outcome::Completed);
+            let Some((token, _)) = completed.next() else {
+                continue;
             };
-            let completed: Vec<i64> = tokens(Outcome::Completed).collect();
-            match completed[..] {
-                [] => ensure!(
-                    !is_required || tokens(Outcome::Unknown).next().is_some(),
-                    "job {name} was lost: {attempts:?}"
-                ),
-                [token] => ensure!(
-                    attempts.iter().filter(|attempt| attempt.0 >= token).count() == 1,
-                    "job {name} was granted again after its completion: {attempts:?}"
-                ),
-                _ => bail!("job {name} was completed more than once: {attempts:?}"),
-            }
+            ensure!(
+                completed.next().is_none(),
+                "job {name} was completed more than once: {attempts:?}"
+            );
+            let later = attempts.iter().filter(|attempt| attempt.0 >= *token);
+            ensure!(
+                later.count() == 1,
+                "job {name} was granted again after its completion: {attempts:?}"
+            );
         }
         Ok(())
     }

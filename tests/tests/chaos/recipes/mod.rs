@@ -10,7 +10,7 @@ mod worker;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
 use parking_lot::Mutex;
@@ -127,6 +127,7 @@ impl Recipes {
 
     /// Waits until every operation has succeeded after this call, then stops the replicas and drains the queue.
     pub(crate) async fn finish(mut self) -> Result<History> {
+        let start = Instant::now();
         let before = self.history.lock().successes.clone();
         let stalled = || {
             let now = &self.history.lock().successes;
@@ -144,6 +145,7 @@ impl Recipes {
         progress.with_context(|| {
             format!("no {:?} succeeds after the faults; {}", stalled(), errors())
         })?;
+        let recovered = start.elapsed();
         self.stop.send_replace(());
         let stopped = timeout(PATIENCE, self.workers.join_all()).await;
         stopped.with_context(|| format!("a replica does not stop; {}", errors()))?;
@@ -153,6 +155,10 @@ impl Recipes {
             .map(|(worker, queue)| queue::drain(worker, queue));
         let drained = timeout(PATIENCE, futures::future::join_all(draining)).await;
         drained.with_context(|| format!("the queue does not drain; {}", errors()))?;
+        println!(
+            "the recipes worked again after {recovered:.1?}, and had finished after {:.1?}",
+            start.elapsed()
+        );
         Ok(std::mem::take(&mut *self.history.lock()))
     }
 }

@@ -9,6 +9,9 @@ use super::TTL;
 use super::completions::Outcome;
 use super::worker::Worker;
 
+/// Producers wait at this backlog, so that draining the queue is quick however slow the consumers were.
+const MAX_PENDING: usize = 6;
+
 pub(super) fn handle(client: &Client, has_priorities: bool) -> Queue {
     // Few deliveries, so that some items are set aside and requeued.
     let queue = client.queue("recipes/jobs").ttl(TTL).max_deliveries(2);
@@ -20,8 +23,12 @@ pub(super) fn handle(client: &Client, has_priorities: bool) -> Queue {
 }
 
 pub(super) async fn produce(mut worker: Worker, queue: Queue, has_priorities: bool) {
-    // Slower than the consumers, so that little is left to drain.
     while worker.pause(400).await {
+        let is_full = worker.history.lock().items.pending() >= MAX_PENDING;
+        if is_full {
+            worker.tolerate(queue.requeue_dead_letters().await);
+            continue;
+        }
         let item = format!("{:032x}", worker.random.u128(..));
         let mut options = ItemOptions::new();
         if has_priorities {
@@ -43,9 +50,6 @@ pub(super) async fn produce(mut worker: Worker, queue: Queue, has_priorities: bo
 
 pub(super) async fn consume(mut worker: Worker, queue: Queue) {
     while worker.pause(20).await {
-        if worker.one_in(20) {
-            worker.tolerate(queue.requeue_dead_letters().await);
-        }
         let Some(claim) = worker.acquire(queue.claim(None)).await else {
             continue;
         };
