@@ -58,7 +58,7 @@
 /**
  * The default of a numeric option that has no value unless the program sets one.
  */
-#define QUORATE_UNSET -1
+#define QUORATE_UNSET INT32_MIN
 
 /**
  * "As it is", for a weight in an update.
@@ -2160,7 +2160,7 @@ typedef struct quorate_work_queue_options_t {
    */
   int64_t max_deliveries;
   /**
-   * A condition: the queue has so many items. Default: QUORATE_UNSET.
+   * A condition: the queue has so many items (1 to 100000). Default: QUORATE_UNSET.
    */
   int64_t opens_at_size;
   /**
@@ -2579,8 +2579,9 @@ void quorate_config_status_free(struct quorate_config_status_t **status);
 
 /**
  * Puts QUORATE_EVENT_CONFIG with `user_data` into the queue: the current snapshot, then the later
- * ones that are accepted. A slow reader skips some, but always gets the newest. QUORATE_EVENT_END
- * follows when the configuration is closed. Free the watch with quorate_watch_free().
+ * ones that are accepted. The queue holds one at a time, and the next one is the newest.
+ * QUORATE_EVENT_END follows when the configuration is closed. Free the watch with
+ * quorate_watch_free().
  *
  * Errors: QUORATE_INVALID_ARGUMENT, QUORATE_CLOSED.
  */

@@ -159,7 +159,7 @@ pub(crate) fn timeout(milliseconds: i64) -> Option<Duration> {
 }
 
 /// The default of a numeric option that has no value unless the program sets one.
-pub const QUORATE_UNSET: i32 = -1;
+pub const QUORATE_UNSET: i32 = i32::MIN;
 
 /// A numeric option that may be [`QUORATE_UNSET`].
 pub(crate) fn optional_number<T: TryFrom<i64>>(value: i64, what: &str) -> Result<Option<T>, Error> {

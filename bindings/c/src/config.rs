@@ -332,8 +332,9 @@ pub unsafe extern "C" fn quorate_config_status_free(status: *mut *mut quorate_co
 }
 
 /// Puts QUORATE_EVENT_CONFIG with `user_data` into the queue: the current snapshot, then the later
-/// ones that are accepted. A slow reader skips some, but always gets the newest. QUORATE_EVENT_END
-/// follows when the configuration is closed. Free the watch with quorate_watch_free().
+/// ones that are accepted. The queue holds one at a time, and the next one is the newest.
+/// QUORATE_EVENT_END follows when the configuration is closed. Free the watch with
+/// quorate_watch_free().
 ///
 /// Errors: QUORATE_INVALID_ARGUMENT, QUORATE_CLOSED.
 #[unsafe(no_mangle)]
@@ -350,11 +351,9 @@ pub unsafe extern "C" fn quorate_config_watch(
             let place = place(watch, "watch")?;
             let changes = self::config(config)?.changes();
             let events = changes.map(|snapshot| Ok(Event::Config(snapshot)));
-            place.put(give(Source::follow(
-                queue::queue(queue)?,
-                user_data,
-                events,
-            )?));
+            // One at a time, so that a slow reader does not work through outdated snapshots.
+            let source = Source::follow_ahead(queue::queue(queue)?, user_data, events, 1)?;
+            place.put(give(source));
             Ok(())
         })
     }

@@ -69,11 +69,21 @@ impl Source {
         user_data: *mut c_void,
         events: impl Stream<Item = Result<Event, Error>> + Send + 'static,
     ) -> Result<Self, Error> {
+        Self::follow_ahead(queue, user_data, events, AHEAD)
+    }
+
+    /// The same, pausing at `ahead` unread events.
+    pub(crate) fn follow_ahead(
+        queue: Arc<Queue>,
+        user_data: *mut c_void,
+        events: impl Stream<Item = Result<Event, Error>> + Send + 'static,
+        ahead: usize,
+    ) -> Result<Self, Error> {
         let origin = Arc::new(Origin {
             user_data: UserData(user_data),
             stopped: CancellationToken::new(),
         });
-        let pump = pump(queue, Arc::clone(&origin), events);
+        let pump = pump(queue, Arc::clone(&origin), events, ahead);
         runtime::handle()?.spawn(pump);
         Ok(Self {
             origin: Inherited::new(origin),
@@ -104,8 +114,9 @@ async fn pump(
     queue: Arc<Queue>,
     origin: Arc<Origin>,
     events: impl Stream<Item = Result<Event, Error>> + Send + 'static,
+    ahead: usize,
 ) {
-    let room = Arc::new(Semaphore::new(AHEAD));
+    let room = Arc::new(Semaphore::new(ahead));
     // A defect's panic ends it as an error does: the program must not wait for what never comes.
     let events = AssertUnwindSafe(events).catch_unwind();
     let events = events.map(|event| event.unwrap_or_else(|panic| Err(defect(panic))));
@@ -314,7 +325,7 @@ mod tests {
         let panics = stream::poll_fn(|_| -> Poll<Option<Result<Event, Error>>> {
             panic!("in a stream");
         });
-        let pumped = pump(Arc::clone(&queue), origin, panics).now_or_never();
+        let pumped = pump(Arc::clone(&queue), origin, panics, AHEAD).now_or_never();
         assert!(pumped.is_some(), "it ends at once");
         let mut event = queue.take().expect("an event");
         // SAFETY: it was just made, and is freed once.

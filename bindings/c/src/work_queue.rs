@@ -54,7 +54,7 @@ pub struct quorate_work_queue_options_t {
     /// An item is set aside after so many deliveries without an acknowledgement. Default:
     /// QUORATE_UNSET, which is 10 for a new queue.
     pub max_deliveries: i64,
-    /// A condition: the queue has so many items. Default: QUORATE_UNSET.
+    /// A condition: the queue has so many items (1 to 100000). Default: QUORATE_UNSET.
     pub opens_at_size: i64,
     /// A condition: the queue has an item of this name. Default: NULL.
     pub opens_on_item: *const c_char,

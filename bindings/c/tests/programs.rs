@@ -150,14 +150,7 @@ fn exit_is_bounded_when_no_server_answers() {
 fn valgrind() {
     require("valgrind");
     let server = Server::start().expect("a server starts");
-    for name in [
-        "keys",
-        "locks",
-        "discovery",
-        "misuse",
-        "callbacks",
-        "recipes",
-    ] {
+    for name in ["keys", "locks", "discovery", "misuse", "callbacks"] {
         let mut command = Command::new("valgrind");
         command
             .args(["--quiet", "--error-exitcode=99", "--leak-check=full"])

@@ -3,6 +3,7 @@
 #include "check.h"
 
 #include <pthread.h>
+#include <sched.h>
 #include <semaphore.h>
 
 #define INVALID(call) FAILS(QUORATE_INVALID_ARGUMENT, call)
@@ -237,6 +238,7 @@ static const char *validate(const quorate_config_snapshot_t *candidate, void *us
   /* Runs until the main thread, which is freeing the handle, has closed it. */
   sem_post(&validation->called);
   for (bool closed = false; !closed;) {
+    /* A validator may make blocking calls. */
     OK(quorate_barrier_wait(client, "gate", SOON, NULL, &error));
     quorate_config_status_t *status = NULL;
     OK(quorate_config_status(config, &status, &error));
@@ -276,7 +278,7 @@ static void configuration(struct validation *validation) {
   quorate_config_status_t *status = NULL;
   while (status == NULL || status->rejection == NULL) {
     quorate_config_status_free(&status);
-    put("other", "");
+    sched_yield();
     OK(quorate_config_status(config, &status, &error));
   }
   quorate_config_value_t *value = NULL;
@@ -312,6 +314,31 @@ static void configuration(struct validation *validation) {
   quorate_watch_free(&watch);
 }
 
+static void a_slow_reader_skips_to_the_newest_snapshot(void) {
+  quorate_config_t *config = NULL;
+  quorate_watch_t *watch = NULL;
+  OK(quorate_config_open(client, "slow", NULL, SOON, NULL, &config, &error));
+  OK(quorate_config_watch(config, events, NULL, &watch, &error));
+  const char *keys[] = {"slow/a", "slow/b", "slow/c"};
+  for (size_t i = 0; i < 3; i++) {
+    put(keys[i], "");
+    quorate_config_value_t *value = NULL;
+    while (value == NULL) {
+      sched_yield();
+      OK(quorate_config_get(config, keys[i] + strlen("slow/"), &value, &error));
+    }
+    quorate_config_value_free(&value);
+  }
+  for (size_t read = 0, values = 0; values < 3; read++) {
+    CHECK(read < 2);
+    quorate_event_t *event = next_event(events);
+    values = event->config->value_count;
+    quorate_event_free(&event);
+  }
+  quorate_watch_free(&watch);
+  quorate_config_free(&config);
+}
+
 static void freeing_a_configuration_during_its_validator(struct validation *validation) {
   OK(open_validated("inside", validation, &error));
   put("inside/do", "free");
@@ -340,6 +367,7 @@ int main(int argc, char **argv) {
   barriers();
   run_once();
   configuration(&validation);
+  a_slow_reader_skips_to_the_newest_snapshot();
   freeing_a_configuration_during_its_validator(&validation);
 
   quorate_cancel_free(&fired);
