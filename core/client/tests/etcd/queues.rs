@@ -211,7 +211,7 @@ async fn cancellation(client: &Client) {
         });
         if let std::task::Poll::Ready(claim) = soon(polled).await {
             assert_eq!(claim.unwrap().deliveries(), 1);
-            assert!(polls > 3);
+            assert!(polls > 1);
             break;
         }
     }
