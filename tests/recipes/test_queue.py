@@ -102,7 +102,7 @@ def test_a_killed_waiter_is_overtaken_before_its_lease_ends(queue, result, worke
 
 
 def test_a_role_for_the_directory_is_enough(servers):
-    server = servers.start("serve")
+    server = servers.start("serve", "--bcrypt-cost", "4")
     for line in [
         "user add root:root",
         "user grant-role root root",

@@ -150,6 +150,10 @@ impl LockGuard {
         self
     }
 
+    pub(crate) fn holding(&self) -> &Holding {
+        &self.holding
+    }
+
     /// Sets what [`LockGuard::unlock`] does.
     pub(crate) fn on_unlock<F>(
         mut self,

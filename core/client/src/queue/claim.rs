@@ -2,6 +2,7 @@
 
 use std::fmt;
 use std::ops::Deref;
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -65,6 +66,50 @@ impl fmt::Debug for Item {
 pub struct Claim {
     guard: LockGuard,
     item: Item,
+    source: Arc<Source>,
+}
+
+/// What the transactions that end a claim are built from.
+struct Source {
+    queue: Queue,
+    settings: Settings,
+    record: Record,
+}
+
+impl fmt::Debug for Source {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.queue.fmt(f)
+    }
+}
+
+/// For bindings: a claim on its way to the program. If it is dropped, it does not count as a delivery.
+#[doc(hidden)]
+#[derive(Debug)]
+pub struct UndeliveredClaim(Option<Claim>);
+
+impl UndeliveredClaim {
+    /// As [`Claim::into_parts`].
+    pub fn into_parts(mut self) -> (LockGuard, Item) {
+        let claim = self.0.take().expect("only this and `drop` take it");
+        claim.into_parts()
+    }
+}
+
+impl Drop for UndeliveredClaim {
+    fn drop(&mut self) {
+        let Some(Claim { guard, source, .. }) = self.0.take() else {
+            return;
+        };
+        guard.holding().stop_watching();
+        let inner = source.queue.client.inner.clone();
+        let undo = async move {
+            let Source { queue, record, .. } = &*source;
+            // If this fails, dropping the guard still releases the item.
+            let txn = record.undo(&queue.keys, guard.token());
+            queue.run(txn, false).await
+        };
+        inner.tasks.spawn_on(undo, &inner.runtime);
+    }
 }
 
 impl Claim {
@@ -78,21 +123,29 @@ impl Claim {
         let key = record.key(&queue.keys, OWNERS);
         let inner = &queue.client.inner;
         let holding = Holding::new(inner, "claim in queue", &queue.name, lease, key, token);
-        let (acking, ack) = (queue.clone(), record.ack(&queue.keys, token));
-        let (releasing, released) = (queue.clone(), record.clone());
+        let source = Arc::new(Source {
+            queue: queue.clone(),
+            settings,
+            record: record.clone(),
+        });
+        let (acked, released) = (source.clone(), source.clone());
         let guard = LockGuard::new(holding)
             .on_finish(move |holding, timeout| async move {
+                let Source { queue, record, .. } = &*acked;
                 let timeout = timeout.unwrap_or(RESOLUTION_TIMEOUT);
-                acking.end_claim(holding, ack, "ack", timeout).await
+                let txn = record.ack(&queue.keys, token);
+                queue.end_claim(holding, txn, "ack", timeout).await
             })
             .on_unlock(move |holding| async move {
-                let timeout = releasing.client.inner.options.request_timeout;
-                let txn = released.release(&releasing.keys, &settings, token);
-                releasing.end_claim(holding, txn, "release", timeout).await
+                let Source { queue, record, .. } = &*released;
+                let timeout = queue.client.inner.options.request_timeout;
+                let txn = record.release(&queue.keys, &released.settings, token);
+                queue.end_claim(holding, txn, "release", timeout).await
             });
         Self {
             guard,
             item: record.into(),
+            source,
         }
     }
 
@@ -137,6 +190,13 @@ impl Claim {
     /// The item returns in either case, by the claim's TTL at the latest.
     pub async fn release(self) -> Result<(), Error> {
         self.guard.unlock().await
+    }
+
+    /// For bindings whose program may cancel the call before it receives the claim.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn undelivered(self) -> UndeliveredClaim {
+        UndeliveredClaim(Some(self))
     }
 
     /// For bindings: the guard's `finish` acknowledges, and its `unlock` releases.

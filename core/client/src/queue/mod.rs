@@ -28,7 +28,7 @@ use std::time::Duration;
 use antidote::Mutex;
 use quorate_types::{Error, ErrorCode};
 
-pub use self::claim::{Claim, Item};
+pub use self::claim::{Claim, Item, UndeliveredClaim};
 use self::idle_leases::IdleLeases;
 pub use self::maintenance::{MAX_DEAD_LETTERS, QueueStatus};
 pub use self::put::{ItemOptions, MAX_ITEM_BYTES};

@@ -197,8 +197,9 @@ async fn cancellation(client: &Client) {
     assert_eq!(error.code(), ErrorCode::Timeout);
     await_counts(&queue, [0; 4]).await;
 
-    // Drops a claim at its first wake-up, then at its second, and so on.
     queue.put("a").await.unwrap();
+    drop(claim(&queue).await.undelivered());
+    // Drops a claim at its first wake-up, then at its second, and so on.
     for polls in 1.. {
         let mut claiming = Box::pin(queue.claim(None));
         let mut left = polls;

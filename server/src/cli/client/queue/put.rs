@@ -3,6 +3,7 @@
 use std::cell::Cell;
 
 use clap::Args;
+use clap::builder::NonEmptyStringValueParser;
 use quorate::queue::{ItemOptions, MAX_ITEM_BYTES};
 use quorate_types::input;
 
@@ -29,7 +30,7 @@ pub(super) struct PutArguments {
     #[arg(long, value_name = "NAME")]
     name: Option<String>,
     /// Add nothing if this key was used in the last hour. With --lines, each line's number is appended
-    #[arg(long, value_name = "KEY")]
+    #[arg(long, value_name = "KEY", value_parser = NonEmptyStringValueParser::new())]
     idempotency_key: Option<String>,
 }
 
