@@ -84,7 +84,7 @@ pub struct Claimed<'env> {
     pub item: QueueItem<'env>,
 }
 
-impl IntoJs for queue::Claim {
+impl IntoJs for queue::UndeliveredClaim {
     fn into_js(self, env: &Env) -> Result<sys::napi_value> {
         let (guard, item) = self.into_parts();
         let claimed = Claimed {
@@ -210,11 +210,10 @@ impl Queue {
         cancel: Option<&Cancel>,
     ) -> Result<PromiseRaw<'env, Claimed<'env>>> {
         let timeout = timeout_ms.map(milliseconds).transpose()?;
-        self.run(
-            env,
-            cancel,
-            |queue| async move { queue.claim(timeout).await },
-        )
+        self.run(env, cancel, |queue| async move {
+            // An abort can still drop the result, which must not count as a delivery.
+            queue.claim(timeout).await.map(queue::Claim::undelivered)
+        })
     }
 
     /// Opens a conditional queue.

@@ -84,7 +84,7 @@ test('claims releases what an iteration leaves open, and ends with its client', 
   assert.equal((await within(end)).done, true);
 });
 
-test('an abort after the grant but before its delivery loses no item', async () => {
+test('an abort after the grant but before its delivery does not count as a delivery', async () => {
   const queue = await queueWith('a');
   const abort = new AbortController();
   const claiming = queue.claim({ signal: abort.signal });
@@ -98,7 +98,7 @@ test('an abort after the grant but before its delivery loses no item', async () 
   });
   abort.abort();
   await assert.rejects(claiming, CancelledError);
-  assert.equal(await within(queue.process((claim) => String(claim.value))), 'a');
+  assert.equal(await within(queue.process((claim) => claim.deliveries)), 1);
 });
 
 test('an ack with an aborted signal releases the item', async () => {
