@@ -78,13 +78,17 @@ impl DoubleBarrier {
         }
         let mode = Mode::Continue.within(self.wait.timeout);
         let failure = &format!("no round of {count} participants has started with this one");
-        let attempt = |lease| async move {
-            let departure = Departure::new(inner, name, lease);
-            match run(inner, Entry::new(name, count, lease), mode).await? {
-                Some(member) => Ok(Some((member, departure))),
-                None => {
-                    let message = format!("{KIND} {name:?}: {failure}");
-                    Err(Error::new(ErrorCode::Timeout, message))
+        let mut id = None;
+        let attempt = |lease| {
+            let entry = Entry::new(name, count, *id.get_or_insert(lease), lease);
+            async move {
+                let departure = Departure::new(inner, name, lease);
+                match run(inner, entry, mode).await? {
+                    Some(member) => Ok(Some((member, departure))),
+                    None => {
+                        let message = format!("{KIND} {name:?}: {failure}");
+                        Err(Error::new(ErrorCode::Timeout, message))
+                    }
                 }
             }
         };

@@ -2,7 +2,7 @@
 //!
 //! | Key | Value |
 //! |---|---|
-//! | `N/waiters/<lease id in hex>`, leased | `{"count": <count>}` |
+//! | `N/waiters/<first lease id in hex>`, leased | `{"count": <count>}` |
 //! | `N/ready` | `{"last": <create revision of the round's youngest member>}` |
 //!
 //! Any participant that sees `count` waiters starts a round, by writing `ready`. The round's members are the waiters
@@ -12,6 +12,7 @@
 use quorate_types::{Error, ErrorCode};
 
 use super::protocol::{Protocol, Step, field, first, object, range};
+use super::queue::item::unchanged;
 use crate::kv::{
     Compare, Comparison, KeyValue, Op, Order, PutOptions, RangeOptions, SortBy, Txn, TxnResult,
 };
@@ -72,7 +73,7 @@ pub(crate) struct Member {
 #[derive(Debug)]
 enum Sent {
     Read,
-    Start,
+    Write,
     /// A request of this wait for an earlier round to end.
     Earlier(Exit),
 }
@@ -89,11 +90,13 @@ pub(crate) struct Entry {
 }
 
 impl Entry {
-    pub(crate) fn new(name: &str, count: u32, lease: i64) -> Self {
+    /// A participant keeps its `id` when it takes a new lease. The server may still have the old one, since a restart
+    /// extends leases, and a second key would be counted as a second participant.
+    pub(crate) fn new(name: &str, count: u32, id: i64, lease: i64) -> Self {
         let keys = Keys::new(name);
         Self {
             name: name.to_owned(),
-            key: format!("{}{lease:x}", keys.waiters),
+            key: format!("{}{id:x}", keys.waiters),
             keys,
             lease,
             count,
@@ -101,25 +104,36 @@ impl Entry {
         }
     }
 
+    fn put(&self) -> Op {
+        let (key, value) = (self.key.as_str(), object("count", self.count.into()));
+        Op::put_with(key, value, PutOptions::new().lease(self.lease))
+    }
+
     /// Creates this participant's key unless it exists, and reads the `oldest` waiters.
     fn join(&mut self, oldest: u32) -> Txn {
         self.sent = Sent::Read;
-        let (key, value) = (self.key.as_str(), object("count", self.count.into()));
-        let create = Op::put_with(key, value, PutOptions::new().lease(self.lease));
+        let key = self.key.as_str();
         let reads = [
             Op::get(self.keys.ready.as_str()),
             Op::range(self.keys.by_age(Order::Ascending, oldest)),
         ];
         Txn::new()
             .when([Compare::missing(key)])
-            .then([create])
+            .then([self.put()])
             .then(reads.clone())
             .otherwise([Op::get(key)])
             .otherwise(reads)
     }
 
     fn joined(&mut self, result: &TxnResult) -> Result<Step<Member>, Error> {
-        let token = first(result, 0).map_or(result.revision, |own| own.create_revision);
+        let own = first(result, 0);
+        if let Some(own) = own.filter(|own| own.lease != self.lease) {
+            self.sent = Sent::Write;
+            return Ok(Step::Send(
+                Txn::new().when([unchanged(own)]).then([self.put()]),
+            ));
+        }
+        let token = own.map_or(result.revision, |own| own.create_revision);
         if first(result, 1).is_some_and(is_data) {
             let (name, key) = (&self.name, &self.keys.ready);
             let message = format!(
@@ -142,7 +156,7 @@ impl Entry {
         } else if oldest.len() < self.count as usize {
             Step::Send(self.join(self.count))
         } else {
-            self.sent = Sent::Start;
+            self.sent = Sent::Write;
             Step::Send(self.start(oldest))
         })
     }
@@ -181,14 +195,14 @@ impl Protocol for Entry {
     fn read(&mut self) -> Txn {
         match &mut self.sent {
             Sent::Earlier(exit) => exit.read(),
-            Sent::Read | Sent::Start => self.join(1),
+            Sent::Read | Sent::Write => self.join(1),
         }
     }
 
     fn next(&mut self, result: &TxnResult) -> Result<Step<Member>, Error> {
         match &mut self.sent {
             Sent::Read => self.joined(result),
-            Sent::Start => Ok(Step::Send(self.join(1))),
+            Sent::Write => Ok(Step::Send(self.join(1))),
             Sent::Earlier(exit) => Ok(match exit.next(result)? {
                 Step::Send(txn) => Step::Send(txn),
                 Step::Watch { key, revision } => Step::Watch { key, revision },
@@ -243,10 +257,10 @@ impl Protocol for Exit {
             return Ok(Step::End(()));
         };
         self.is_deleting = true;
-        let key = self.keys.ready.as_str();
-        let unchanged = Compare::mod_revision(key, Comparison::Equal, ready.mod_revision);
-        let delete = Txn::new().when([unchanged]).then([Op::delete(key)]);
-        Ok(Step::Send(delete))
+        let delete = Op::delete(self.keys.ready.as_str());
+        Ok(Step::Send(
+            Txn::new().when([unchanged(ready)]).then([delete]),
+        ))
     }
 }
 

@@ -26,7 +26,7 @@ struct World {
 impl World {
     fn arrival(&mut self) -> (i64, Phase) {
         self.leases += 1;
-        let entry = Entry::new("b", self.count, self.leases);
+        let entry = Entry::new("b", self.count, self.leases, self.leases);
         (self.leases, Phase::Entering(Simulated::new(entry)))
     }
 
@@ -101,7 +101,7 @@ fn rounds_have_exactly_count_members_never_overlap_and_keep_coming() {
 }
 
 fn entry(count: u32, lease: i64) -> Simulated<Entry> {
-    Simulated::new(Entry::new("b", count, lease))
+    Simulated::new(Entry::new("b", count, lease, lease))
 }
 
 #[test]
@@ -117,14 +117,29 @@ fn another_count_is_a_conflict_and_starts_no_round() {
 }
 
 #[test]
+fn a_participant_whose_old_lease_survives_an_outage_counts_once_and_keeps_its_round() {
+    let mut store = ModelStore::default();
+    let with_lease = |lease| Simulated::new(Entry::new("b", 2, 1, lease));
+    assert_eq!(with_lease(1).settle(&mut store), Ok(None));
+    assert_eq!(with_lease(2).settle(&mut store), Ok(None));
+    store.revoke(1);
+
+    let other = entry(2, 9).settle(&mut store).unwrap().unwrap();
+    let member = with_lease(3).settle(&mut store).unwrap().unwrap();
+    assert_eq!(member.last, other.last);
+    store.revoke(2);
+    assert_eq!(store.keys[member.key.as_bytes()].lease, 3);
+}
+
+#[test]
 fn a_round_may_have_more_members_than_a_transaction_has_comparisons() {
     let mut store = ModelStore::default();
     for lease in 1..130 {
-        store.txn(Entry::new("b", 130, lease).read());
+        store.txn(Entry::new("b", 130, lease, lease).read());
     }
     assert!(entry(130, 130).settle(&mut store).unwrap().is_some());
     let members: Vec<_> = store.keys.into_values().collect();
-    let start = Entry::new("b", 130, 1).start(&members);
+    let start = Entry::new("b", 130, 1, 1).start(&members);
     assert!(start.into_wire().unwrap().compare.len() <= 128);
 }
 
