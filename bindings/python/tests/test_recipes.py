@@ -99,6 +99,15 @@ def test_nested_blocks_of_one_semaphore_release_their_own_permits(server, client
     assert leased_keys(client, f"{name}/") == []
 
 
+def test_a_barrier_that_is_set_raises_instead_of_passing(client, name):
+    barrier = client.barrier(name)
+    barrier.set()
+    with pytest.raises(quorate.QuorateTimeoutError):
+        barrier.wait(0)
+    assert (barrier.remove(), barrier.remove()) == (True, False)
+    barrier.wait(0)
+
+
 def test_a_failed_participant_leaves_without_waiting(client, name):
     barrier = client.double_barrier(name, 2)
     entered = []
