@@ -65,7 +65,7 @@ mod _quorate {
     #[pymodule_export]
     use crate::pick::{Pick, Service, http_outcome};
     #[pymodule_export]
-    use crate::queue::Queue;
+    use crate::queue::{PendingClaim, Queue};
     #[pymodule_export]
     use crate::registration::{Check, Registration};
     #[pymodule_export]

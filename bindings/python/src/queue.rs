@@ -1,10 +1,14 @@
 //! Work queues. A claim is a [`Guard`] together with its item.
 
+use antidote::Mutex;
+use pyo3::exceptions::PyRuntimeError;
 use pyo3::prelude::*;
-use quorate::queue::{self, ItemOptions};
+use quorate::queue::{self, ItemOptions, UndeliveredClaim};
+use quorate_bridge::Inherited;
 
 use crate::arguments::{Bytes, Seconds, boolean, count, duration};
 use crate::client::Core;
+use crate::errors::raise;
 use crate::locks::Guard;
 use crate::operation::{Operation, Shared, object};
 use crate::values;
@@ -71,11 +75,8 @@ impl Queue {
     fn claim(&self, timeout: Option<Seconds>) -> PyResult<Operation> {
         let timeout = timeout.map(duration).transpose()?;
         self.0.run(
-            |queue| async move { queue.claim(timeout).await },
-            |py, claim| {
-                let (guard, item) = claim.into_parts();
-                object(py, (Guard::new(guard), values::queue_item(py, &item)?))
-            },
+            |queue| async move { Ok(queue.claim(timeout).await?.undelivered()) },
+            |py, claim| object(py, PendingClaim(Inherited::new(Mutex::new(Some(claim))))),
         )
     }
 
@@ -114,5 +115,20 @@ impl Queue {
     fn reset(&self) -> PyResult<Operation> {
         let queue = self.0.cloned()?;
         Ok(Operation::unit(async move { queue.reset().await }))
+    }
+}
+
+/// A claim on its way to a caller that may still be cancelled. Dropped, it does not count as a delivery.
+#[pyclass(frozen, module = "quorate._quorate")]
+pub(crate) struct PendingClaim(Inherited<Mutex<Option<UndeliveredClaim>>>);
+
+#[pymethods]
+impl PendingClaim {
+    fn deliver(&self, py: Python<'_>) -> PyResult<(Guard, Py<PyAny>)> {
+        let claim = self.0.get().map_err(|error| raise(&error))?.lock().take();
+        let claim =
+            claim.ok_or_else(|| PyRuntimeError::new_err("the claim was already delivered"))?;
+        let (guard, item) = claim.into_parts();
+        Ok((Guard::new(guard), values::queue_item(py, &item)?))
     }
 }

@@ -186,23 +186,18 @@ def test_asyncio_blocks(server, client, name):
     asyncio.run(main())
 
 
-def test_cancellation_at_any_moment_of_a_claim_loses_no_item(server, name):
+def test_a_claim_cancelled_as_it_arrives_is_not_a_delivery(server, name):
     async def main():
         async with AsyncClient(server.address) as client:
-            queue = client.queue(name, ttl=600, max_deliveries=1000)
-            values = {b"%d" % number for number in range(10)}
-            for value in values:
-                await queue.put(value)
-            delay = 0.0002
-            while values:
-                try:
-                    claim = await asyncio.wait_for(queue.claim(), delay)
-                except asyncio.TimeoutError:
-                    delay *= 1.5
-                else:
-                    await claim.ack()
-                    values.remove(claim.value)
-                    delay /= 2
+            queue = client.queue(name, ttl=600)
+            await queue.put("job")
+            # Does what a task does when it is cancelled after its result has arrived, but before it has resumed.
+            steps = queue.claim().__await__()
+            await asyncio.wait([next(steps)])
+            with pytest.raises(asyncio.CancelledError):
+                steps.throw(asyncio.CancelledError)
+            async with queue.claim(timeout=40) as claim:
+                assert claim.deliveries == 1
 
     asyncio.run(main())
 

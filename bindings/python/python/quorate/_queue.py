@@ -100,7 +100,8 @@ class Queue(_BaseQueue):
         ``timeout``: seconds to wait; 0 tries once.
         ``keep``: hold the claim without a variable, until it ends or the client is closed.
         """
-        return hand_over(Claim(*self._queue.claim(timeout).wait()), self._core, call_site(), keep)
+        claim = Claim(*self._queue.claim(timeout).wait().deliver())
+        return hand_over(claim, self._core, call_site(), keep)
 
     def release(self) -> None:
         """Opens a conditional queue, whatever its conditions."""
@@ -149,7 +150,8 @@ class AsyncQueue(_BaseQueue):
         site = call_site()
 
         async def make() -> AsyncClaim:
-            claim = AsyncClaim(*await _loop.run(self._queue.claim(timeout)), cancel_on_loss)
+            pending = await _loop.run(self._queue.claim(timeout))
+            claim = AsyncClaim(*pending.deliver(), cancel_on_loss)
             return hand_over(claim, self._core, site, keep)
 
         return Entering(make)

@@ -66,6 +66,7 @@ __all__ = [
     "DoubleBarrier",
     "Fence",
     "Once",
+    "PendingClaim",
     "Queue",
 ]
 
@@ -162,6 +163,10 @@ class Lease:
     def revoke(self) -> Operation[None]: ...
 
 @final
+class PendingClaim:
+    def deliver(self) -> tuple[Guard, QueueItem]: ...
+
+@final
 class Queue:
     def __new__(
         cls,
@@ -177,7 +182,7 @@ class Queue:
     def put(
         self, value: str | bytes, priority: int | None, name: str | None, idempotency_key: str | None
     ) -> Operation[bool]: ...
-    def claim(self, timeout: Duration | None) -> Operation[tuple[Guard, QueueItem]]: ...
+    def claim(self, timeout: Duration | None) -> Operation[PendingClaim]: ...
     def release(self) -> Operation[None]: ...
     def status(self) -> Operation[QueueStatus]: ...
     def dead_letters(self, limit: int) -> Operation[tuple[QueueItem, ...]]: ...
