@@ -15,6 +15,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, ensure};
 use parking_lot::Mutex;
 use quorate::ErrorCode;
+use quorate::kv::RangeOptions;
 use quorate::queue::Queue;
 use quorate_proto::mvccpb::Event;
 use quorate_tests::cluster::{Cluster, PATIENCE};
@@ -128,38 +129,60 @@ impl Recipes {
     /// Waits until every operation has succeeded after this call, then stops the replicas and drains the queue.
     pub(crate) async fn finish(mut self) -> Result<History> {
         let start = Instant::now();
+        if let Err(error) = self.wind_down().await {
+            let keys = RangeOptions::prefix("recipes/").keys_only();
+            let keys = self.consumers[0].0.client.range(keys).await.map(|found| {
+                let keys = found.kvs.iter().map(|kv| {
+                    let key = String::from_utf8_lossy(&kv.key);
+                    format!(
+                        "{key} of revision {}, lease {:x}",
+                        kv.mod_revision, kv.lease
+                    )
+                });
+                keys.filter(|key| !key.contains("/markers/") && !key.contains("/done/"))
+                    .collect::<Vec<_>>()
+            });
+            let history = self.history.lock();
+            let (pending, errors) = (history.items.pending(), &history.errors);
+            return Err(error.context(format!(
+                "{pending} items are pending; errors: {errors:#?}; keys: {keys:#?}"
+            )));
+        }
+        println!(
+            "the recipes finished {:.1?} after the faults",
+            start.elapsed()
+        );
+        Ok(std::mem::take(&mut *self.history.lock()))
+    }
+
+    async fn wind_down(&mut self) -> Result<()> {
         let before = self.history.lock().successes.clone();
-        let stalled = || {
+        let stalled = || -> Vec<_> {
             let now = &self.history.lock().successes;
-            OPERATIONS
-                .into_iter()
-                .find(|operation| now.get(operation) == before.get(operation))
+            let operations = OPERATIONS.into_iter();
+            operations
+                .filter(|operation| now.get(operation) == before.get(operation))
+                .collect()
         };
-        let errors = || format!("latest errors: {:#?}", self.history.lock().errors);
         let progress = async {
-            while stalled().is_some() {
+            while !stalled().is_empty() {
                 sleep(Duration::from_millis(20)).await;
             }
         };
         let progress = timeout(PATIENCE, progress).await;
-        progress.with_context(|| {
-            format!("no {:?} succeeds after the faults; {}", stalled(), errors())
-        })?;
-        let recovered = start.elapsed();
+        progress.with_context(|| format!("{:?} do not succeed after the faults", stalled()))?;
         self.stop.send_replace(());
-        let stopped = timeout(PATIENCE, self.workers.join_all()).await;
-        stopped.with_context(|| format!("a replica does not stop; {}", errors()))?;
-        let draining = self
-            .consumers
-            .iter_mut()
-            .map(|(worker, queue)| queue::drain(worker, queue));
-        let drained = timeout(PATIENCE, futures::future::join_all(draining)).await;
-        drained.with_context(|| format!("the queue does not drain; {}", errors()))?;
-        println!(
-            "the recipes worked again after {recovered:.1?}, and had finished after {:.1?}",
-            start.elapsed()
-        );
-        Ok(std::mem::take(&mut *self.history.lock()))
+        let stopping = std::mem::take(&mut self.workers).join_all();
+        timeout(PATIENCE, stopping)
+            .await
+            .context("a replica does not stop")?;
+        let consumers = self.consumers.iter_mut();
+        let draining =
+            futures::future::join_all(consumers.map(|(worker, queue)| queue::drain(worker, queue)));
+        timeout(PATIENCE, draining)
+            .await
+            .context("the queue does not drain")?;
+        Ok(())
     }
 }
 
