@@ -14,7 +14,7 @@ MAX_WAITERS = 6
 
 @pytest.fixture(scope="module")
 def server(module_servers):
-    return module_servers.start("serve", "--max-waiters", MAX_WAITERS, "--registry-warm-up", "1s")
+    return module_servers.start("serve", "--max-waiters", MAX_WAITERS)
 
 
 @pytest.fixture
@@ -168,7 +168,7 @@ STALLING_LEADER = """
 import os, signal, sys, quorate
 with quorate.Client(sys.argv[1]) as client:
     leadership = client.election("cron", ttl=1).campaign("")
-    registration = leadership.register("cron", "127.0.0.1:1")
+    registration = leadership.register("cron", "127.0.0.1:1", ttl=1)
     print("registered", flush=True)
     os.kill(os.getpid(), signal.SIGSTOP)
     with client.register("cron", "127.0.0.1:2"):

@@ -364,8 +364,8 @@ impl Leadership {
     }
 
     /// Registers an instance for as long as this leads, with [`TOKEN_METADATA`] and
-    /// [`ELECTION_METADATA`]. Its TTL defaults to the leadership's. SDK consumers ignore it once a
-    /// later leader of this election is listed in the service.
+    /// [`ELECTION_METADATA`]. SDK consumers ignore it once a later leader of this election is
+    /// listed in the service.
     ///
     /// # Errors
     /// [`ErrorCode::LockLost`] if this is not the leader any more; otherwise as [`Client::register`].

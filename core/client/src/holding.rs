@@ -38,7 +38,6 @@ pub(crate) struct Hold {
     pub(crate) key: Vec<u8>,
     /// The key's create revision: the fencing token.
     pub(crate) token: i64,
-    pub(crate) ttl: Duration,
     lease: Arc<LeaseStatus>,
     /// Cancelled with the lease's loss, or when the key is gone.
     lost: CancellationToken,
@@ -102,7 +101,6 @@ impl Holding {
             name: name.to_owned(),
             key,
             token,
-            ttl: lease.ttl(),
             lease: lease.status().clone(),
             lost: lease.status().child_token(),
             released: CancellationToken::new(),

@@ -1,7 +1,6 @@
 //! Leader-bound registration: an instance that carries a leadership's token, and ends with it.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use futures::future::join_all;
 use quorate_types::Error;
@@ -12,9 +11,6 @@ use crate::fence::Fence;
 use crate::holding::Hold;
 use crate::kv::Txn;
 use crate::waiting::WITHDRAWAL;
-
-/// The longest TTL of an instance.
-const MAX_TTL: Duration = Duration::from_secs(3600);
 
 pub(super) fn metadata(hold: &Hold) -> [(String, String); 2] {
     [
@@ -34,7 +30,6 @@ impl Fence {
         // The registry cannot compare keys, so a loss that is not known yet is found out first.
         self.txn(Txn::new()).await?;
         registration.instance.metadata.extend(metadata(&hold));
-        registration.ttl.get_or_insert(hold.ttl.min(MAX_TTL));
         let registered = client.register_while(registration, Some(Arc::clone(&hold)));
         let registered = registered.await;
         self.client()?;

@@ -6,6 +6,7 @@ use clap::Args;
 use futures::StreamExt;
 use quorate::Registration;
 use quorate::election::Leader;
+use quorate_types::Ttl;
 use serde_json::json;
 
 use super::command::{Lease, Signals};
@@ -124,7 +125,8 @@ async fn campaign(context: &Context, arguments: ElectArguments) -> Ending {
     let leadership = held::acquire(&what, &mut signals, election.campaign(value)).await?;
     let _registered = match arguments.register.zip(arguments.address) {
         Some((service, address)) => {
-            let registration = Registration::new(service, address);
+            let registration =
+                Registration::new(service, address).ttl(arguments.ttl.min(Ttl::MAX.as_duration()));
             Some(context.call(leadership.register(registration)).await?)
         }
         None => None,
