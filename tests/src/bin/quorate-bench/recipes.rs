@@ -19,8 +19,8 @@ const CONSUMERS: usize = 64;
 const CLIENTS: usize = 8;
 /// The items of one run.
 const ITEMS: usize = 50 * CONSUMERS;
-/// etcd's Go queue slows down with its length, so its best run is a short one.
-const GO_ITEMS: [usize; 2] = [5 * CONSUMERS, ITEMS];
+/// etcd's Go queue slows down with its length, and would take many minutes for [`ITEMS`].
+const GO_ITEMS: usize = 5 * CONSUMERS;
 const POLL: Duration = Duration::from_millis(100);
 
 /// What one operation costs.
@@ -99,10 +99,10 @@ async fn take(side: &Side, client_count: usize, length: usize) -> Result<Cost> {
     Ok(cost)
 }
 
-fn go_rate(program: &Path, side: &Side, items: usize) -> Result<f64> {
+fn go_rate(program: &Path, side: &Side) -> Result<f64> {
     let output = Command::new(program)
         .args([side.address(), "bench"])
-        .args([CONSUMERS, items].map(|number| number.to_string()))
+        .args([CONSUMERS, GO_ITEMS].map(|number| number.to_string()))
         .output()
         .with_context(|| format!("cannot run {}", program.display()))?;
     let stderr = String::from_utf8_lossy(&output.stderr);
@@ -115,14 +115,10 @@ fn go_rate(program: &Path, side: &Side, items: usize) -> Result<f64> {
 /// Prints the items that 64 consumers take in a second, beside etcd's Go queue if its program is given.
 pub(crate) async fn throughput(ours: &Side, theirs: &Side, go: Option<&Path>) -> Result<()> {
     println!("\nItems that {CONSUMERS} consumers take from a queue of {ITEMS}, per second:");
-    let mut best = None;
-    if let Some(go) = go {
-        for items in GO_ITEMS {
-            let rate = go_rate(go, theirs, items)?;
-            let name = format!("etcd's Go queue on etcd, of {items}");
-            println!("  {name:<38} {rate:>8.0}");
-            best = Some(rate.max(best.unwrap_or(0.0)));
-        }
+    let peer = go.map(|go| go_rate(go, theirs)).transpose()?;
+    if let Some(rate) = peer {
+        let name = format!("etcd's Go queue on etcd, of {GO_ITEMS}");
+        println!("  {name:<38} {rate:>8.0}");
     }
     for (name, side, clients) in [
         ("Rust, one client", ours, 1),
@@ -130,7 +126,7 @@ pub(crate) async fn throughput(ours: &Side, theirs: &Side, go: Option<&Path>) ->
         ("Rust, one client, etcd as the server", theirs, 1),
     ] {
         let rate = take(side, clients, ITEMS).await?.time.as_secs_f64().recip();
-        let ratio = best.map(|best| format!(" {:>6.1}x", rate / best));
+        let ratio = peer.map(|peer| format!(" {:>6.1}x", rate / peer));
         println!("  {name:<38} {rate:>8.0}{}", ratio.unwrap_or_default());
     }
     Ok(())
