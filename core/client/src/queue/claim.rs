@@ -89,6 +89,7 @@ pub struct UndeliveredClaim(Option<Claim>);
 
 impl UndeliveredClaim {
     /// As [`Claim::into_parts`].
+    #[doc(hidden)]
     pub fn into_parts(mut self) -> (LockGuard, Item) {
         let claim = self.0.take().expect("only this and `drop` take it");
         claim.into_parts()
