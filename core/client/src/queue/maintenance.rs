@@ -7,7 +7,7 @@ use crate::engine::layout::check_name;
 use crate::engine::queue::item::{self, Record};
 use crate::engine::queue::keys::{DEAD, NAMES, OPEN, RETURNED, SETTINGS, Span, WAITERS};
 use crate::engine::queue::marker::Written;
-use crate::engine::queue::settings::Settings;
+use crate::engine::queue::settings::{KIND, PRIORITY, Settings};
 use crate::engine::queue::{Counts, ranges};
 use crate::kv::{KeyValue, Op, OpResult, RangeOptions, Txn, prefix_end};
 
@@ -71,15 +71,29 @@ impl Queue {
         self.run(open, false).await.map(drop)
     }
 
-    /// Removes the stored settings, and the record that the queue has opened. Items stay.
+    /// Removes the stored settings, and the record that the queue has opened. Items stay, and
+    /// without a condition they are available. A priority queue that has new items keeps its kind.
     /// Handles that are still in use store their settings again.
     ///
     /// # Errors
     /// [`ErrorCode::InvalidArgument`] for an invalid name; `Unavailable`, `Timeout`.
     pub async fn reset(&self) -> Result<(), Error> {
         check_name("queue", &self.name)?;
-        let deletes = [SETTINGS, OPEN].map(|key| Op::delete(self.keys.state(key)));
-        self.client.txn(Txn::new().then(deletes)).await.map(drop)
+        let (start, end) = self.keys.items();
+        let items = Op::range(RangeOptions::between(start, end).count_only());
+        let read = Txn::new().then([Op::get(self.keys.state(SETTINGS)), items]);
+        let result = self.run(read, false).await?;
+        let [stored, items] = ranges(&result);
+        let is_priority = Settings::stored(stored.kvs.first()).is_ok_and(|s| s.is_priority());
+        // Otherwise the next put would make it a FIFO queue, and reorder its items.
+        let settings = if is_priority && items.count > 0 {
+            let kind = serde_json::json!({ KIND: PRIORITY });
+            Op::put(self.keys.state(SETTINGS), kind.to_string())
+        } else {
+            Op::delete(self.keys.state(SETTINGS))
+        };
+        let txn = Txn::new().then([settings, Op::delete(self.keys.state(OPEN))]);
+        self.client.txn(txn).await.map(drop)
     }
 
     /// Counts items and waiting consumers. It reads the keys of all ready items.

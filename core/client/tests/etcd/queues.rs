@@ -105,6 +105,7 @@ async fn priority_order(client: &Client) {
     assert_eq!((released.value(), released.priority()), (&b"a"[..], 2));
     put("first", 1).await.unwrap();
     released.release().await.unwrap();
+    queue.reset().await.unwrap();
     let order = drain(&client.queue("ranked")).await;
     assert_eq!(order, ["first", "a", "b", "c", "last"]);
 }

@@ -67,7 +67,7 @@ enum QueueCommand {
         #[arg(long)]
         dead_letters: bool,
     },
-    /// Remove a queue's stored settings, and close a conditional queue again; items stay
+    /// Remove a queue's stored settings and conditions; its items stay, and become available
     Reset(Name),
 }
 
