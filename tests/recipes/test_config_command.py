@@ -44,6 +44,7 @@ def test_values_round_trip_and_neighbours_stay(server):
     server.quorate("put", "trip2/x", "1")
     lease = json.loads(server.etcdctl("lease", "grant", "600", "-w", "json").stdout)["ID"]
     server.etcdctl("put", "trip/lock", "1", f"--lease={lease:x}")
+    server.quorate("put", "trip/", "the empty key")
     load(server, "trip", {"extra": 1})
     load(server, "trip", values, "--prune")
     assert config(server, "export", "trip/") == values
@@ -72,10 +73,37 @@ def test_a_bad_file_writes_nothing(server):
         ('{"a": 1, "b": null}', "--prune"),
         ('{"a": {"hex": "f"}}', "hexadecimal"),
         ('{"a": 1} {"b": 2}', "line 1"),
+        ('{"a": 1, "": 2}', "a key is empty"),
+        ('{"a": 1, "__quorate/queue/jobs/open": ""}', "a key of a queue"),
     ]:
         code, message = failure(server, "import", "bad", "-", stdin=text)
         assert code == 2 and reason in message
-    assert failure(server, "export", "bad")[0] == 6
+    for command in ["export", "history", "rollback"]:
+        assert failure(server, command, "bad")[0] == 6
+
+
+def test_a_json_value_may_start_with_a_byte_order_mark(server):
+    server.quorate("put", "marked/a", "\ufeff[1]")
+    assert config(server, "export", "marked") == {"a": "\ufeff[1]"}
+    assert config(server, "export", "marked", "--json-values") == {"a": [1]}
+    assert load(server, "marked", {"a": [1]}, "--json-values")["changes"] == []
+
+
+@pytest.mark.parametrize(("app", "flags"), [("fifo", []), ("ranked", ["--priority=1", "--name=a-b"])])
+def test_queue_items_are_neither_deleted_nor_restored(server, app, flags):
+    def refused(*arguments):
+        code, message = failure(server, *arguments, stdin='{"a": 1}')
+        return code == 2 and "a key of a queue" in message
+
+    jobs = f"{app}/jobs"
+    load(server, f"{app}/config", {"1234567890123456789": 1, "1234567890123456789-a": 1})
+    server.quorate("queue", "put", jobs, "item", *flags)
+    for prefix in [app, jobs, f"{app}/__quorate"]:
+        assert refused("import", prefix, "-", "--prune")
+    assert refused("rollback", app) and refused("rollback", jobs)
+    assert "cannot be imported" in server.quorate("config", "export", app).stderr
+    assert server.quorate("queue", "take", jobs, "--timeout=0").stdout.strip() == "item"
+    assert refused("rollback", jobs)
 
 
 def test_a_dry_run_shows_the_diff_and_guards_the_import(server):

@@ -37,6 +37,11 @@ test('JSON values are frozen, and unchanged ones keep their identity', async () 
   assert.equal(first.get('gone'), 1);
 });
 
+test('a JSON value may start with a byte order mark', async () => {
+  const config = await client.config(await write(name(), { rate: '\ufeff5' }), { json: true });
+  assert.equal(config.get('rate'), 5);
+});
+
 test('a reader cannot change the bytes that others read', async () => {
   const config = await client.config(await write(name(), { mode: 'on', empty: '' }));
   config.get('mode').fill(0);

@@ -34,6 +34,8 @@ pub use self::read::{directory, read_prefix};
 pub use self::request::ConfigRequest;
 use self::shared::Shared;
 use crate::CacheState;
+#[doc(hidden)]
+pub use crate::engine::config::without_byte_order_mark;
 pub use crate::engine::config::{
     ConfigFreshness, ConfigSnapshot, ConfigValue, MAX_BYTES, MAX_KEYS, Rejection,
 };

@@ -49,6 +49,10 @@ impl Subscriber {
         let (mut backoff, mut rng) = (Backoff::default(), self.client.inner.fork_rng());
         loop {
             let Err(error) = self.read_and_watch(&mut backoff).await;
+            // Closing the client ends the watch, which is no fault.
+            if self.shared.stop.is_cancelled() {
+                return;
+            }
             let mut pause = backoff.next(&mut rng);
             if error.code() != ErrorCode::ResourceExhausted {
                 pause = pause.min(MAX_PAUSE.mul_f64(0.5 + rng.f64() / 2.0));

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use quorate_types::{Error, ErrorCode};
 
-use super::snapshot::{ConfigSnapshot, ConfigValue};
+use super::snapshot::{ConfigSnapshot, ConfigValue, without_byte_order_mark};
 use crate::kv::KeyValue;
 use crate::watch::{EventKind, KeyEvent};
 
@@ -34,6 +34,8 @@ pub(crate) fn check_size(keys: usize, bytes: usize, factor: usize) -> Result<(),
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct Mirror {
+    /// Whether the values are JSON. They then lose a byte order mark, so that every language's parser accepts them.
+    json: bool,
     /// By the key without the prefix. Keys that are not UTF-8 are counted here, but left out of snapshots.
     values: BTreeMap<Arc<[u8]>, ConfigValue>,
     bytes: usize,
@@ -62,6 +64,13 @@ impl Undo {
 }
 
 impl Mirror {
+    pub(super) fn new(json: bool) -> Self {
+        Self {
+            json,
+            ..Self::default()
+        }
+    }
+
     pub(super) fn revision(&self) -> i64 {
         self.revision
     }
@@ -76,9 +85,9 @@ impl Mirror {
 
     /// Takes a read of the whole prefix. Returns whether it differs from the copy.
     pub(super) fn replace(&mut self, prefix: &str, revision: i64, kvs: &[KeyValue]) -> bool {
-        let mut read = Self::default();
+        let mut read = Self::new(self.json);
         for kv in kvs {
-            let (key, value) = entry(prefix, kv);
+            let (key, value) = entry(prefix, kv, self.json);
             read.set(key, Some(value));
         }
         let is_same = self.revision <= revision
@@ -102,7 +111,7 @@ impl Mirror {
             values: Vec::with_capacity(events.len()),
         };
         for event in events {
-            let (key, value) = entry(prefix, &event.kv);
+            let (key, value) = entry(prefix, &event.kv, self.json);
             let value = (event.kind == EventKind::Put).then_some(value);
             undo.values.push((Arc::clone(&key), self.set(key, value)));
             self.revision = event.kv.mod_revision;
@@ -182,8 +191,13 @@ impl Mirror {
     }
 }
 
-fn entry(prefix: &str, kv: &KeyValue) -> (Arc<[u8]>, ConfigValue) {
+fn entry(prefix: &str, kv: &KeyValue, json: bool) -> (Arc<[u8]>, ConfigValue) {
     let key = kv.key.get(prefix.len()..).unwrap_or_default();
-    let value = ConfigValue::new(&String::from_utf8_lossy(key), &kv.value, kv.mod_revision);
+    let bytes = if json {
+        without_byte_order_mark(&kv.value)
+    } else {
+        &kv.value[..]
+    };
+    let value = ConfigValue::new(&String::from_utf8_lossy(key), bytes, kv.mod_revision);
     (key.into(), value)
 }

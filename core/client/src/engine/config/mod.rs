@@ -17,7 +17,7 @@ use self::mirror::Mirror;
 pub(crate) use self::mirror::check_size;
 pub use self::mirror::{MAX_BYTES, MAX_KEYS};
 pub(crate) use self::snapshot::Values;
-pub use self::snapshot::{ConfigSnapshot, ConfigValue};
+pub use self::snapshot::{ConfigSnapshot, ConfigValue, without_byte_order_mark};
 use crate::engine::view::CacheState;
 use crate::error::Operation;
 use crate::kv::KeyValue;
@@ -135,7 +135,7 @@ impl ConfigState {
             prefix,
             json,
             request_timeout,
-            mirror: Mirror::default(),
+            mirror: Mirror::new(json),
             cluster: 0,
             read_revision: 0,
             changes: 0,
@@ -179,7 +179,11 @@ impl ConfigState {
         }
         self.cluster = cluster;
         self.read_revision = revision;
-        self.error = None;
+        let in_force = self.accepted.as_ref().map(|(_, source)| *source);
+        if self.error.take().is_some() && in_force == Some(Source::Mirror(self.changes)) {
+            // Repairs a cache file that was damaged during the outage.
+            self.written_at = None;
+        }
         self.confirm(sent);
     }
 

@@ -4,6 +4,15 @@ use std::collections::HashMap;
 use std::fmt;
 use std::sync::{Arc, OnceLock};
 
+/// A JSON document without the mark that Windows tools put before it, and that many parsers reject.
+#[must_use]
+pub fn without_byte_order_mark(mut json: &[u8]) -> &[u8] {
+    while let Some(rest) = json.strip_prefix("\u{feff}".as_bytes()) {
+        json = rest;
+    }
+    json
+}
+
 /// One key of a configuration, with its value. Cheap to clone. `Debug` does not show the value.
 #[derive(Clone)]
 pub struct ConfigValue(Arc<Value>);
@@ -32,7 +41,7 @@ impl ConfigValue {
         &self.0.key
     }
 
-    /// The value as it is stored.
+    /// The value as it is stored. The `json` option removes a byte order mark.
     #[must_use]
     pub fn bytes(&self) -> &[u8] {
         &self.0.bytes
@@ -57,7 +66,7 @@ impl ConfigValue {
     }
 
     pub(super) fn decoded(&self) -> &serde_json::Result<serde_json::Value> {
-        (self.0.json).get_or_init(|| serde_json::from_slice(self.bytes()))
+        (self.0.json).get_or_init(|| serde_json::from_slice(without_byte_order_mark(self.bytes())))
     }
 
     pub(super) fn has_bytes_of(&self, other: &Self) -> bool {

@@ -144,6 +144,32 @@ fn the_cache_file_is_refreshed_rarely_and_is_absent_while_access_is_denied() {
 }
 
 #[test]
+fn the_cache_file_is_written_again_after_an_outage() {
+    let mut state = opened();
+    state.take_cache_update();
+    state.interrupt(Error::new(ErrorCode::Unavailable, "down"));
+    state.read(1, 10, &[kv("a", "1", 9)], at(101));
+    let update = state.take_cache_update();
+    assert!(matches!(update, Some(CacheUpdate::Write(_))));
+}
+
+#[test]
+fn only_the_json_option_removes_a_byte_order_mark() {
+    let marked = "\u{feff}7";
+    for (json, text) in [(true, "7"), (false, marked)] {
+        let mut state = ConfigState::new("app/".into(), json, TIMEOUT);
+        state.read(1, 10, &[kv("read", marked, 9)], at(100));
+        state.apply(&[event("watched", Some(marked), 11)]).unwrap();
+        let snapshot = settle(&mut state).unwrap();
+        for key in ["read", "watched"] {
+            let value = snapshot.get(key).unwrap();
+            assert_eq!(value.text(), Some(text));
+            assert_eq!(value.json().unwrap().as_u64(), Some(7));
+        }
+    }
+}
+
+#[test]
 fn a_cluster_that_has_lost_its_data_does_not_empty_the_configuration() {
     for (cluster, revision) in [(2, 500), (1, 1)] {
         let mut state = opened();

@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 use bytes::Bytes;
+use quorate::config::without_byte_order_mark;
 use serde::Deserializer;
 use serde::de::{self, MapAccess, Visitor};
 use serde_json::value::{RawValue, to_raw_value};
@@ -26,7 +27,7 @@ pub(super) fn render(values: &Values, json_values: bool) -> Result<String, Strin
             continue;
         };
         let json = if json_values {
-            serde_json::from_slice(value)
+            serde_json::from_slice(without_byte_order_mark(value))
         } else {
             to_raw_value(&AnyBytes::from(&value[..]))
         };
@@ -97,8 +98,9 @@ pub(super) fn merge(current: &Values, imported: Values, prune: bool, json_values
     let mut wanted = current.clone();
     wanted.retain(|key, _| !prune || !is_named(key));
     for (key, value) in imported {
-        // A file cannot hold the white space around a JSON value.
-        let is_same = |old: &&Bytes| json_values && old.trim_ascii() == &value[..];
+        // A file cannot hold the byte order mark and the white space around a JSON value.
+        let is_same =
+            |old: &&Bytes| json_values && without_byte_order_mark(old).trim_ascii() == &value[..];
         let value = current.get(&key).filter(is_same).cloned().unwrap_or(value);
         wanted.insert(key, value);
     }
@@ -107,7 +109,8 @@ pub(super) fn merge(current: &Values, imported: Values, prune: bool, json_values
 
 /// If all current values are JSON: the first existing key whose imported value is not.
 pub(super) fn first_to_stop_being_json(current: &Values, imported: &Values) -> Option<String> {
-    let is_json = |value: &Bytes| serde_json::from_slice::<&RawValue>(value).is_ok();
+    let is_json =
+        |value: &Bytes| serde_json::from_slice::<&RawValue>(without_byte_order_mark(value)).is_ok();
     let (key, _) =
         (imported.iter()).find(|(key, value)| current.contains_key(*key) && !is_json(value))?;
     (current.values().all(is_json)).then(|| String::from_utf8_lossy(key).into_owned())

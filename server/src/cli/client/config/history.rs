@@ -89,6 +89,9 @@ pub(super) async fn list(context: &Context, prefix: &str, options: &Options) -> 
             history.start
         ));
     }
+    if history.revisions.is_empty() {
+        current.existing("check the prefix")?;
+    }
     let columns = &["revision", "change", "key", "value"][..3 + usize::from(options.values)];
     let mut rows = Vec::new();
     for (revision, changes) in history.revisions.iter().rev() {

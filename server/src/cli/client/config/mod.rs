@@ -1,10 +1,12 @@
 //! `quorate config`: the keys under a prefix as one configuration.
 //!
-//! `document`: the file of export and import; `change`: the diff and its transaction; `history`: past changes.
+//! `document`: the file of export and import; `change`: the diff and its transaction; `history`: past changes;
+//! `recipe_keys`: the keys that must not be changed.
 
 mod change;
 mod document;
 mod history;
+mod recipe_keys;
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -32,7 +34,7 @@ Examples:
 
 PREFIX is a directory: app means app/, and does not include app2. An import or a rollback is one transaction. It exits \
 with 8 if another client changes the configuration meanwhile. Keys that have a lease, such as those of locks, are left \
-out.";
+out. A prefix that has the keys of a queue or a scheduled job cannot be imported into or rolled back.";
 
 /// A prefix that has outgrown what the SDKs accept must still be readable, so that it can be repaired.
 const SIZE_FACTOR: usize = 10;
@@ -71,7 +73,7 @@ enum ConfigCommand {
         #[command(flatten)]
         options: change::Options,
     },
-    /// List the changes under a prefix, newest first, back to the last compaction
+    /// List the changes under a prefix, newest first, back to the last compaction; exits with 6 if it has neither keys nor changes
     History {
         #[command(flatten)]
         prefix: Prefix,
@@ -145,6 +147,18 @@ impl Stored {
         })
     }
 
+    /// Reads values that a change replaces or restores.
+    async fn read_for_change(
+        context: &Context,
+        prefix: &str,
+        revision: Option<i64>,
+    ) -> Result<Self, Failure> {
+        let stored = Self::read(context, prefix, revision).await?;
+        let source = format!("the prefix at revision {}", stored.revision);
+        recipe_keys::refuse(prefix, &stored.values, &source)?;
+        Ok(stored)
+    }
+
     /// Fails if there is no key.
     fn existing(self, advice: &str) -> Result<Self, Failure> {
         if !self.values.is_empty() {
@@ -175,11 +189,18 @@ pub(super) async fn run(context: &Context, arguments: ConfigArguments) -> Ending
         } => {
             // An escape in a JSON string takes up to six bytes.
             let text = read_text(&file, "configuration", 6 * MAX_BYTES)?;
-            let imported = document::parse(&text, json_values).map_err(|why| {
+            let invalid = |why: &str| {
                 let message = format!("cannot import {}: {why}", file_name(&file));
                 Failure::new(Exit::Usage, message)
-            })?;
-            let current = Stored::read(context, &prefix, None).await?;
+            };
+            let imported = document::parse(&text, json_values).map_err(|why| invalid(&why))?;
+            let current = Stored::read_for_change(context, &prefix, None).await?;
+            recipe_keys::refuse(&prefix, &imported, "the file")?;
+            // An export has the empty key if the prefix itself is a key.
+            let empty = Bytes::new();
+            if imported.contains_key(&empty) && !current.values.contains_key(&empty) {
+                return Err(invalid("a key is empty; give it a name, or remove it"));
+            }
             if let Some(key) = document::first_to_stop_being_json(&current.values, &imported) {
                 warn(format!(
                     "every value under {prefix:?} is JSON, but the new one of {key:?} is not; if programs decode them, \
@@ -198,12 +219,12 @@ pub(super) async fn run(context: &Context, arguments: ConfigArguments) -> Ending
             to,
             options,
         } => {
-            let current = Stored::read(context, &prefix, None).await?;
+            let current = Stored::read_for_change(context, &prefix, None).await?;
             let to = match to {
                 Some(to) => to,
                 None => history::latest_change(context, &current).await? - 1,
             };
-            let wanted = Stored::read(context, &prefix, Some(to)).await?;
+            let wanted = Stored::read_for_change(context, &prefix, Some(to)).await?;
             let wanted = wanted.existing("to delete all keys, use 'quorate del --prefix'")?;
             change::apply(context, &current, &wanted.values, &options).await
         }
@@ -221,6 +242,11 @@ fn export(context: &Context, stored: &Stored, json_values: bool) -> Ending {
         if count > 0 {
             warn(format!("left out the keys that {reason}: {count}"));
         }
+    }
+    if let Some(key) = recipe_keys::find(&stored.prefix, &stored.values) {
+        warn(format!(
+            "{key:?} is a key of a queue or a scheduled job, so this export cannot be imported; check the prefix"
+        ));
     }
     context.printer.raw(text.as_bytes())?;
     Ok(0.into())
