@@ -41,6 +41,9 @@ export function known<T extends object>(options: T | undefined, names: readonly 
       throw new InvalidArgumentError(`unknown option ${JSON.stringify(name)}: use ${names.join(', ')}`);
     }
     const value = options[name as keyof T];
+    if (name === 'shared' && typeof (value ?? false) !== 'boolean') {
+      throw new InvalidArgumentError(`shared must be true or false, got ${typeof value}`);
+    }
     if (typeof value !== 'string') continue;
     if (name.endsWith('Ms')) parsed = { ...parsed, [name]: milliseconds(name, value) };
     if (name === 'weight' || name === 'maxDeliveries' || name === 'opensAtSize') parsed = { ...parsed, [name]: count(name, value) };
