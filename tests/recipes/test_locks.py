@@ -123,11 +123,11 @@ def registered(server, service):
     return sorted(one["address"] for one in json.loads(server.http(f"/v1/services/{service}")[1]).get("instances", []))
 
 
-def test_consumers_never_return_to_a_stalled_leader(server, client, contend):
+def test_consumers_ignore_a_stalled_leader_beside_its_successor(server, client, contend):
     def seen():
         return [one.address for one in client.discover("db").instances]
 
-    old, new = (contend("elect", "db", "--register", "db", "--address", f"127.0.0.1:{port}") for port in (1, 2))
+    old, _ = (contend("elect", "db", "--register", "db", "--address", f"127.0.0.1:{port}") for port in (1, 2))
     started(old)
     assert seen() == ["127.0.0.1:1"]
     leader, successor = rows(server, "db")
@@ -139,9 +139,16 @@ def test_consumers_never_return_to_a_stalled_leader(server, client, contend):
     (instance,) = client.discover("db").instances
     assert instance.metadata["quorate.leader.token"] == str(successor["token"])
 
-    new.stop()
-    until("the successor has left", lambda: "127.0.0.1:2" not in seen())
-    assert (seen(), registered(server, "db")) == ([], ["127.0.0.1:1"])
+
+def test_a_leader_is_seen_again_when_a_higher_token_has_left(client):
+    def seen():
+        return [one.address for one in client.discover("hidden").instances]
+
+    with client.election("hidden").campaign("") as leadership, leadership.register("hidden", "127.0.0.1:1"):
+        metadata = {"quorate.leader.election": "hidden", "quorate.leader.token": str(leadership.token + 1000)}
+        with client.register("hidden", "127.0.0.1:2", metadata=metadata):
+            until("the higher token hides the leader", lambda: seen() == ["127.0.0.1:2"])
+        until("the leader is seen again", lambda: seen() == ["127.0.0.1:1"])
 
 
 def test_an_instance_keeps_its_token_and_ends_with_its_leadership(server, client):

@@ -364,7 +364,7 @@ impl Leadership {
     }
 
     /// Registers an instance for as long as this leads, with [`TOKEN_METADATA`] and
-    /// [`ELECTION_METADATA`]. SDK consumers ignore it once a later leader of this election is
+    /// [`ELECTION_METADATA`]. SDK consumers ignore it while a later leader of this election is
     /// listed in the service.
     ///
     /// # Errors

@@ -1,6 +1,9 @@
 //! Hides the instances of former leaders, which stay registered while their programs are stalled.
+//!
+//! The result depends only on the current list. A higher token need not be a successor's: it can be from before a
+//! restore, or from another cluster. Remembering it would hide the real leader for its whole term.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use quorate_types::Instance;
@@ -17,8 +20,6 @@ type Instances = Arc<[Arc<Instance>]>;
 pub(crate) struct Leaders {
     listed: Instances,
     shown: Instances,
-    /// The id and token of each listed instance whose successor was seen, which may have left since.
-    superseded: BTreeSet<(String, i64)>,
 }
 
 /// The election and token of a leader-bound instance.
@@ -32,41 +33,25 @@ impl Leaders {
     pub(crate) fn filter(&mut self, listed: &Instances) -> Instances {
         if !Arc::ptr_eq(listed, &self.listed) {
             self.listed = Arc::clone(listed);
-            self.shown = self.without_former(listed);
+            self.shown = without_former(listed);
         }
         Arc::clone(&self.shown)
     }
+}
 
-    fn without_former(&mut self, listed: &Instances) -> Instances {
-        let superseded = std::mem::take(&mut self.superseded);
-        let mut newest = BTreeMap::new();
-        for instance in listed.iter() {
-            if let Some((election, token)) = term(instance) {
-                let own = (token, instance.revision);
-                let best = newest.entry(election).or_insert(own);
-                *best = own.max(*best);
-            }
-        }
-        if newest.is_empty() {
-            return Arc::clone(listed);
-        }
-        let mut is_former = |instance: &Instance| {
-            let Some((election, token)) = term(instance) else {
-                return false;
-            };
-            let (newest_token, registered) = newest[election];
-            let own = (instance.id.clone(), token);
-            // A later registration with a lower token may be the first leader of a restored cluster.
-            if superseded.contains(&own) || (token < newest_token && instance.revision < registered)
-            {
-                self.superseded.insert(own);
-                return true;
-            }
-            token < newest_token
-        };
-        let current = listed.iter().filter(|instance| !is_former(instance));
-        current.cloned().collect()
+fn without_former(listed: &Instances) -> Instances {
+    let mut newest = BTreeMap::new();
+    for (election, token) in listed.iter().filter_map(|instance| term(instance)) {
+        let highest = newest.entry(election).or_insert(token);
+        *highest = token.max(*highest);
     }
+    if newest.is_empty() {
+        return Arc::clone(listed);
+    }
+    let current = listed.iter().filter(|instance| {
+        term(instance).is_none_or(|(election, token)| token == newest[election])
+    });
+    current.cloned().collect()
 }
 
 #[cfg(test)]
@@ -89,23 +74,24 @@ mod tests {
     }
 
     #[test]
-    fn a_former_leader_stays_hidden_after_its_successor_has_left() {
+    fn only_the_highest_token_of_each_election_is_shown() {
         let (old, new) = (leader("old", "a", 9, 1), leader("new", "a", 10, 2));
         let (other, plain) = (leader("other", "b", 1, 1), Arc::new(Instance::new("plain")));
         let leaders = &mut Leaders::default();
         assert_eq!(shown(leaders, &[&old]), ["old"]);
         let all = shown(leaders, &[&new, &old, &other, &plain]);
         assert_eq!(all, ["new", "other", "plain"]);
-        assert!(shown(leaders, &[&old]).is_empty());
-        assert_eq!(shown(leaders, &[&leader("old", "a", 11, 3)]), ["old"]);
-        assert!(leaders.superseded.is_empty());
     }
 
     #[test]
     fn a_leader_of_a_restored_cluster_is_shown_once_the_higher_token_has_left() {
-        let (before, after) = (leader("before", "a", 900, 1), leader("after", "a", 5, 2));
-        let leaders = &mut Leaders::default();
-        assert_eq!(shown(leaders, &[&after, &before]), ["before"]);
-        assert_eq!(shown(leaders, &[&after]), ["after"]);
+        // The leader from before the restore last changed its instance earlier, or later.
+        for revision in [1, 3] {
+            let before = leader("before", "a", 900, revision);
+            let after = leader("after", "a", 5, 2);
+            let leaders = &mut Leaders::default();
+            assert_eq!(shown(leaders, &[&after, &before]), ["before"]);
+            assert_eq!(shown(leaders, &[&after]), ["after"]);
+        }
     }
 }
