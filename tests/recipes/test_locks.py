@@ -171,6 +171,29 @@ def test_an_instance_keeps_its_token_and_ends_with_its_leadership(server, client
         registration.deregister()
 
 
+@pytest.mark.parametrize(("service", "address", "message"), [("a b", "h:1", "service name"), ("web", "h", "port")])
+def test_elect_rejects_an_invalid_instance_before_it_campaigns(server, client, service, address, message):
+    line = ["elect", "taken", "--timeout", "0", "--register", service, "--address", address, "--", "true"]
+    with client.election("taken").campaign(""):
+        done = run(QUORATE, "--endpoints", server.url, *line, check=False)
+    assert done.returncode == 2
+    assert message in done.stderr
+
+
+def test_elect_registers_with_a_ttl_below_that_of_any_instance(server):
+    line = ["elect", "brief", "--ttl", "500ms", "--register", "brief", "--address", "127.0.0.1:1", "--", "true"]
+    done = run(QUORATE, "--endpoints", server.url, *line, check=False)
+    # A busy machine can lose so short a lease.
+    assert done.returncode in (0, 9), done.stderr
+
+
+def test_elect_warns_when_its_instance_is_removed(server, contend):
+    leader = contend("elect", "removed", "--register", "removed", "--address", "127.0.0.1:1")
+    started(leader)
+    server.quorate("deregister", "removed", "127.0.0.1:1")
+    leader.until("it warns", lambda: "127.0.0.1:1 is no longer registered in removed" in leader.output())
+
+
 STALLING_LEADER = """
 import os, signal, sys, quorate
 with quorate.Client(sys.argv[1]) as client:

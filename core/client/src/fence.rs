@@ -6,6 +6,7 @@ use std::sync::Arc;
 use quorate_types::{Error, ErrorCode};
 
 use crate::Client;
+use crate::error::Operation;
 use crate::holding::Hold;
 use crate::kv::{Compare, Comparison, Op, OpResult, PutOptions, PutResult, Txn, TxnResult};
 
@@ -38,32 +39,44 @@ impl Fence {
         value: impl Into<Vec<u8>>,
         options: PutOptions,
     ) -> Result<PutResult, Error> {
-        match self.run(Op::put_with(key, value, options)).await? {
+        let key = key.into();
+        let put = Op::put_with(key.clone(), value, options);
+        match self.run(Operation::on("put", &key), put).await? {
             (Some(OpResult::Put(put)), revision) => Ok(PutResult { revision, ..put }),
             _ => Err(malformed()),
         }
     }
 
-    /// Runs a transaction. `succeeded` reports its own comparisons. The check counts as one of the
+    /// Runs a transaction. `succeeded` reports its own comparisons. The check counts as two of the
     /// server's 128 operations.
     ///
     /// # Errors
     /// [`ErrorCode::LockLost`] if the guard was lost or released: neither branch has run. Otherwise
     /// as [`Client::txn`].
     pub async fn txn(&self, txn: Txn) -> Result<TxnResult, Error> {
-        match self.run(Op::txn(txn)).await? {
+        match self.run(Operation::plain("txn"), Op::txn(txn)).await? {
             // etcd reports no revision for a nested transaction.
             (Some(OpResult::Txn(txn)), revision) => Ok(TxnResult { revision, ..txn }),
             _ => Err(malformed()),
         }
     }
 
-    /// Returns the operation's result and the revision after it.
-    async fn run(&self, op: Op) -> Result<(Option<OpResult>, i64), Error> {
-        let hold = &self.hold;
-        let is_held = Compare::create_revision(&*hold.key, Comparison::Equal, hold.token);
-        let txn = Txn::new().when([is_held]).then([op]);
-        let mut result = self.client()?.txn(txn).await?;
+    /// Returns the result of `op` and the revision after it. Errors name `operation`, not the held key.
+    async fn run(
+        &self,
+        operation: Operation<'_>,
+        op: Op,
+    ) -> Result<(Option<OpResult>, i64), Error> {
+        let (client, hold) = (self.client()?, &self.hold);
+        // After a restore, another holder can create the same key at the same revision.
+        let is_held = [
+            Compare::create_revision(&*hold.key, Comparison::Equal, hold.token),
+            Compare::lease(&*hold.key, Comparison::Equal, hold.lease_id),
+        ];
+        let txn = Txn::new().when(is_held).then([op]);
+        let (repeat, request) = (txn.repeat(), txn.into_wire()?);
+        let response = client.inner.calls.send(operation, repeat, &request).await?;
+        let mut result = TxnResult::from(response);
         if !result.succeeded {
             hold.lose();
             return Err(hold.ended_error());

@@ -38,6 +38,7 @@ pub(crate) struct Hold {
     pub(crate) key: Vec<u8>,
     /// The key's create revision: the fencing token.
     pub(crate) token: i64,
+    pub(crate) lease_id: i64,
     lease: Arc<LeaseStatus>,
     /// Cancelled with the lease's loss, or when the key is gone.
     lost: CancellationToken,
@@ -101,6 +102,7 @@ impl Holding {
             name: name.to_owned(),
             key,
             token,
+            lease_id: lease.id(),
             lease: lease.status().clone(),
             lost: lease.status().child_token(),
             released: CancellationToken::new(),

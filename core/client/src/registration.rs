@@ -178,6 +178,16 @@ impl Client {
         self.register_while(registration, None).await
     }
 
+    /// Checks a registration without sending it. For the command line.
+    ///
+    /// # Errors
+    /// [`ErrorCode::InvalidArgument`].
+    #[doc(hidden)]
+    pub fn check_registration(&self, registration: &Registration) -> Result<(), Error> {
+        let namespace = &self.inner.options.namespace;
+        registration.clone().check(namespace).map(drop)
+    }
+
     /// With a `hold`, the session withdraws the instance when that ends.
     async fn register_while(
         &self,

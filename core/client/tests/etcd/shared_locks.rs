@@ -26,6 +26,8 @@ async fn shared_locks_semaphores_and_fenced_writes_need_only_their_prefix() {
             permits_are_granted_in_order(&client),
             contenders_of_every_mode_exclude_each_other(&client),
             writes_end_with_the_hold(&client),
+            a_key_of_another_lease_fails_the_fence(&client),
+            a_failed_write_names_its_own_key(&client),
             invalid_requests_are_rejected(&client),
         )
     }))
@@ -156,6 +158,26 @@ async fn writes_end_with_the_hold(client: &Client) {
     assert_eq!(error.code(), ErrorCode::LockLost);
     assert!(lost.now_or_never().is_none());
     assert_eq!(client.get("app/k").await.unwrap().unwrap().value, "last");
+}
+
+/// After a restore, a successor's key can have the same name and create revision.
+async fn a_key_of_another_lease_fails_the_fence(client: &Client) {
+    let guard = client.lock("app/restored").acquire().await.unwrap();
+    let lease = client.lease(Duration::from_secs(600)).await.unwrap();
+    let leased = PutOptions::new().lease(lease.id());
+    client.put_with(guard.key(), "", leased).await.unwrap();
+    let error = guard.put("app/stale", "").await.unwrap_err();
+    assert_eq!(error.code(), ErrorCode::LockLost);
+    assert!(guard.is_lost());
+    assert!(client.get("app/stale").await.unwrap().is_none());
+}
+
+async fn a_failed_write_names_its_own_key(client: &Client) {
+    let guard = client.lock("app/named").acquire().await.unwrap();
+    let unknown = PutOptions::new().lease(123);
+    let error = guard.put_with("app/x", "", unknown).await.unwrap_err();
+    assert!(error.message().contains(r#"put "app/x""#), "{error}");
+    assert!(!guard.is_lost());
 }
 
 async fn invalid_requests_are_rejected(client: &Client) {

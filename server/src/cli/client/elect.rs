@@ -11,6 +11,7 @@ use serde_json::json;
 
 use super::command::{Lease, Signals};
 use super::output::bytes;
+use super::register::report_eviction;
 use super::{Context, Ending, failure, held, seconds, seconds_or_zero};
 use crate::failure::{Exit, Failure, warn};
 
@@ -115,6 +116,7 @@ fn show(context: &Context, leader: &Leader) -> Result<(), Failure> {
 }
 
 async fn campaign(context: &Context, arguments: ElectArguments) -> Ending {
+    let registration = registration(context, &arguments)?;
     let mut signals = Signals::catch()?;
     let value = arguments.value.clone().unwrap_or_else(default_value);
     let mut election = context.client.election(&arguments.name).ttl(arguments.ttl);
@@ -123,12 +125,8 @@ async fn campaign(context: &Context, arguments: ElectArguments) -> Ending {
     }
     let what = format!("leadership of {:?}", arguments.name);
     let leadership = held::acquire(&what, &mut signals, election.campaign(value)).await?;
-    let _registered = match arguments.register.zip(arguments.address) {
-        Some((service, address)) => {
-            let registration =
-                Registration::new(service, address).ttl(arguments.ttl.min(Ttl::MAX.as_duration()));
-            Some(context.call(leadership.register(registration)).await?)
-        }
+    let registered = match registration {
+        Some(registration) => Some(context.call(leadership.register(registration)).await?),
         None => None,
     };
     let environment = [
@@ -140,13 +138,37 @@ async fn campaign(context: &Context, arguments: ElectArguments) -> Ending {
         remaining: &|| leadership.remaining(),
         lost: Box::pin(leadership.lost()),
     };
-    let code = held::run(&what, &mut signals, &arguments.command, &environment, lease).await?;
+    let job = held::run(&what, &mut signals, &arguments.command, &environment, lease);
+    let code = match &registered {
+        Some(registered) => tokio::select! {
+            code = job => code?,
+            never = report_eviction(registered) => match never {},
+        },
+        None => job.await?,
+    };
     if let Err(error) = leadership.resign().await {
         warn(format!(
             "cannot resign, so leadership will expire after its TTL: {error}"
         ));
     }
     Ok(code)
+}
+
+/// The instance to register, checked now: a standby must not fail only when it takes over.
+fn registration(
+    context: &Context,
+    arguments: &ElectArguments,
+) -> Result<Option<Registration>, Failure> {
+    let (Some(service), Some(address)) = (&arguments.register, &arguments.address) else {
+        return Ok(None);
+    };
+    let ttl = arguments
+        .ttl
+        .clamp(Ttl::MIN.as_duration(), Ttl::MAX.as_duration());
+    let registration = Registration::new(service, address).ttl(ttl);
+    let checked = context.client.check_registration(&registration);
+    checked.map_err(|error| failure(&error))?;
+    Ok(Some(registration))
 }
 
 fn default_value() -> String {

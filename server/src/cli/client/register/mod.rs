@@ -200,12 +200,18 @@ async fn maintain(registered: &Registered, probe: Option<&(Probe, Connector)>) -
     };
     tokio::select! {
         never = probing => never,
-        reason = registered.eviction() => {
-            let (id, service) = (registered.id(), registered.service().name());
-            warn(format!("{id} is no longer registered in {service}: {reason}"));
-            pending().await
-        }
+        never = report_eviction(registered) => never,
     }
+}
+
+/// Warns if somebody else removes the instance.
+pub(super) async fn report_eviction(registered: &Registered) -> Infallible {
+    let reason = registered.eviction().await;
+    let (id, service) = (registered.id(), registered.service().name());
+    warn(format!(
+        "{id} is no longer registered in {service}: {reason}"
+    ));
+    pending().await
 }
 
 async fn follow_probe(registered: &Registered, probe: &Probe, tls: &Connector) -> Infallible {
