@@ -9,6 +9,8 @@ from servers import QUORATE, TIMEOUT, run, until
 
 #: Reports its start, then runs until the file named by its argument has a number, and exits with that.
 JOB = ["sh", "-c", 'echo started; while [ ! -s "$0" ]; do sleep 0.02; done; exit $(cat "$0")']
+#: Runs until SIGTERM, and then exits with 0.
+GRACEFUL = ["sh", "-c", 'trap "exit 0" TERM; echo started; while :; do sleep 0.02; done']
 
 
 @pytest.fixture(scope="module")
@@ -90,6 +92,47 @@ def test_an_interrupted_or_failed_participant_leaves_no_key(quorate, job, keys):
     assert (waiter.stop(), keys("lonely/")) == (1, [])
     assert quorate("barrier", "enter", "lonely", "--count", 1, "--", "/no/such/program").returncode == 127
     assert keys("lonely/") == []
+
+
+def test_a_participant_counts_once_after_an_outage_longer_than_its_ttl(servers):
+    server = servers.start("serve")
+    line = [QUORATE, "--endpoints", server.url, "barrier", "enter", "outage", "--count", 2]
+
+    def waiters():
+        return json.loads(server.quorate("get", "--prefix", "outage/waiters/", "--output", "json").stdout or "[]")
+
+    lone = servers.spawn("lone", *line, "--ttl", 2, "--", "echo", "started")
+    [before] = lone.until("it has entered", waiters)
+    server.kill()
+    time.sleep(2)  # The client gives its lease up after the TTL, but the restarted server extends it.
+    server.start().wait()
+    after = lone.until("it has a new lease", lambda: [one for one in waiters() if one["lease"] != before["lease"]])
+    assert (len(after), len(waiters()), "started" in lone.output()) == (1, 1, False)
+
+
+def test_a_timeout_after_the_command_has_another_exit_code_than_one_before_it(quorate, job, keys):
+    line = ["barrier", "enter", "slow", "--count", 2]
+    assert quorate(*line, "--timeout", 0, "--", "true").returncode == 8
+    slow = job("slow", *line)
+    slow.until("it has entered", lambda: keys("slow/"))
+    fast = quorate(*line, "--timeout", 0, "--", "true")
+    assert (fast.returncode, "the command succeeded" in fast.stderr) == (1, True)
+
+
+def test_an_interrupted_member_does_not_wait_for_the_others(server, servers, job):
+    line = ["barrier", "enter", "stopped", "--count", 2]
+    job("other", *line)
+    member = started(servers.spawn("member", QUORATE, "--endpoints", server.url, *line, "--", *GRACEFUL))
+    member.process.terminate()
+    assert exit_code(member) == 0
+
+
+def test_an_interrupted_run_is_not_done_even_if_its_command_exits_with_0(server, servers, quorate):
+    line = ["once", "interrupted", "--at", 1, "--"]
+    first = started(servers.spawn("first", QUORATE, "--endpoints", server.url, *line, *GRACEFUL))
+    first.process.terminate()
+    assert (exit_code(first), "not recorded as done" in first.output()) == (1, True)
+    assert quorate(*line, "echo", "again").stdout == "again\n"
 
 
 def test_another_host_takes_over_until_the_command_succeeds(quorate, job):

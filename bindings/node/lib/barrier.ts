@@ -38,7 +38,8 @@ export class Barrier {
     return run((cancel) => this.#core.removeBarrier(this.name, cancel), signal);
   }
 
-  /** Waits until it is neither set nor held. Rejects with `TimeoutError` after `timeoutMs`. */
+  /** Waits until it is neither set nor held. Rejects with `TimeoutError` after `timeoutMs`, or with
+   * `ConflictError` if its key holds data. */
   async wait(options?: Timeout): Promise<void> {
     const { timeoutMs, signal } = known(options, ['timeoutMs', 'signal']);
     await run((cancel) => this.#core.waitBarrier(this.name, timeoutMs, cancel), signal);

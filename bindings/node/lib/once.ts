@@ -1,6 +1,6 @@
 /** Scheduled jobs that one of many replicas runs. */
 
-import { isDate } from 'node:util/types';
+import { isDate, isGeneratorObject } from 'node:util/types';
 import { InvalidArgumentError } from './errors.js';
 import { Finishable } from './guards.js';
 import type { Keeper } from './held.js';
@@ -21,6 +21,10 @@ export class Once {
       throw new InvalidArgumentError(
         `the scheduled time must be a Date or milliseconds since 1970, got ${typeof scheduled}`,
       );
+    }
+    // Unix seconds of the years 2001 to 2286. Replicas in other languages would run the job for another time.
+    if (typeof scheduled === 'number' && scheduled >= 1e9 && scheduled < 1e10) {
+      throw new InvalidArgumentError(`the scheduled time ${scheduled} looks like seconds; pass milliseconds or a Date`);
     }
     this.#core = core;
     this.#keeper = keeper;
@@ -44,8 +48,15 @@ export class Once {
   async run(job: (run: Run) => unknown, options?: Timeout): Promise<boolean> {
     callable('job', job);
     const acquired = await this.acquire(options);
-    await acquired?.finishAfter(job);
-    return acquired !== null;
+    if (!acquired) return false;
+    await acquired.finishAfter(async () => {
+      if (isGeneratorObject(await job(acquired))) {
+        throw new InvalidArgumentError('the job returned a generator, whose body has not run; pass a plain function');
+      }
+      // Rejects if the job has released the run.
+      await acquired.done();
+    });
+    return true;
   }
 }
 

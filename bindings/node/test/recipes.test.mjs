@@ -143,6 +143,16 @@ test('runOnce takes a Date or milliseconds, and hands a failed run over', async 
   assert.equal(await client.runOnce(job, time.getTime(), fail), false);
 });
 
+test('a job that is a generator or releases its run is not done', async () => {
+  const job = name();
+  for (const generator of [function* () {}, async function* () {}]) {
+    await assert.rejects(client.runOnce(job, 0, generator), InvalidArgumentError);
+  }
+  const release = (run) => run.release();
+  await assert.rejects(client.runOnce(job, 0, release), LockLostError);
+  assert.equal(await client.runOnce(job, 0, (run) => run.done()), true);
+});
+
 test('counts and times may be text', async () => {
   const queue = client.queue(name(), { priority: true, ttlMs: '5s', maxDeliveries: ' 3', opensAtSize: '1' });
   await queue.put('a', { priority: '7' });
@@ -170,6 +180,7 @@ test('bad arguments fail before anything is taken', async () => {
     () => queue.process(),
     () => client.doubleBarrier(name()),
     () => client.once(name(), '2030-01-31'),
+    () => client.once(name(), 1_893_456_000),
     () => client.once(name(), new Date('never')).acquire(),
     () => client.once(name(), 1e22).acquire(),
     () => client.runOnce(name(), 0, undefined),

@@ -153,6 +153,41 @@ def test_a_job_that_was_not_awaited_is_not_recorded_as_done(client, name):
     assert client.run_once(name, NOON, lambda run: None)
 
 
+def test_a_job_that_is_a_generator_or_releases_its_run_is_not_done(server, client, name):
+    def generator(run):
+        yield
+
+    async def async_generator(run):
+        yield
+
+    jobs = [(generator, TypeError), (async_generator, TypeError), (lambda run: run.release(), quorate.LockLostError)]
+
+    async def main():
+        async with AsyncClient(server.address) as other:
+            for job, error in jobs:
+                with pytest.raises(error):
+                    client.run_once(name, NOON, job)
+                with pytest.raises(error):
+                    await other.run_once(name, NOON, job)
+            assert await other.run_once(name, NOON, lambda run: run.done())
+
+    asyncio.run(main())
+    assert client.run_once(name, 1, lambda run: run.done())
+
+
+def test_messages_about_a_held_barrier_do_not_call_it_a_lock(server, client, name):
+    with pytest.warns(quorate.DroppedHandleWarning, match="the barrier was removed"):
+        client.barrier(f"{name}-dropped").hold()
+
+    async def main():
+        async with AsyncClient(server.address) as other, other.barrier(name).hold():
+            client.barrier(name).remove()
+            await asyncio.Event().wait()
+
+    with pytest.raises(quorate.LockLostError, match=f'barrier "{name}" was lost'):
+        asyncio.run(main())
+
+
 def test_asyncio_blocks(server, client, name):
     async def main():
         async with AsyncClient(server.address) as other:

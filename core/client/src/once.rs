@@ -193,7 +193,7 @@ async fn complete(
         holding.lost_error(),
     );
     let lease = holding.into_lease();
-    let txn = occurrence.complete(token).into_wire()?;
+    let txn = occurrence.complete(token, lease.id()).into_wire()?;
     let retries = timeout != Some(Duration::ZERO);
     let recording = async {
         tokio::select! {

@@ -9,6 +9,15 @@ from quorate._sync_handles import LockGuard, Work
 from quorate._values import Duration
 
 
+class _BarrierGuard(LockGuard):
+    _consequence = "the barrier was removed"
+
+
+class _AsyncBarrierGuard(AsyncLockGuard):
+    _consequence = _BarrierGuard._consequence
+    _kind = "barrier"
+
+
 class _BaseBarrier:
     def __init__(self, core: _quorate.Core, name: str) -> None:
         self._core = core
@@ -22,7 +31,7 @@ class Barrier(_BaseBarrier):
     def hold(self, *, ttl: Duration = 10.0, keep: bool = False) -> LockGuard:
         """Sets the barrier until the guard is released, or for ``ttl`` seconds after this program dies. Raises
         ``ConflictError`` if it is set or held. ``keep``: hold it without a variable."""
-        return hand_over(LockGuard(self._barrier.hold(ttl).wait()), self._core, call_site(), keep)
+        return hand_over(_BarrierGuard(self._barrier.hold(ttl).wait()), self._core, call_site(), keep)
 
     def set(self) -> None:
         """Sets the barrier until it is removed. Raises ``ConflictError`` if it is held."""
@@ -33,7 +42,8 @@ class Barrier(_BaseBarrier):
         return self._barrier.remove().wait()
 
     def wait(self, timeout: Duration | None = None) -> None:
-        """Waits until the barrier is neither set nor held. Raises ``QuorateTimeoutError``."""
+        """Waits until the barrier is neither set nor held. Raises ``QuorateTimeoutError``, or ``ConflictError`` if its
+        key holds data."""
         self._barrier.wait(timeout).wait()
 
 
@@ -48,7 +58,7 @@ class AsyncBarrier(_BaseBarrier):
         site = call_site()
 
         async def make() -> AsyncLockGuard:
-            guard = AsyncLockGuard(await _loop.run(self._barrier.hold(ttl)), cancel_on_loss)
+            guard = _AsyncBarrierGuard(await _loop.run(self._barrier.hold(ttl)), cancel_on_loss)
             return hand_over(guard, self._core, site, keep)
 
         return Entering(make)

@@ -51,6 +51,11 @@ class AsyncRun(AsyncWork):
         await self._give_up()
 
 
+def _reject_generator(result: object) -> None:
+    if inspect.isgenerator(result) or inspect.isasyncgen(result):
+        raise TypeError("the job returned a generator, whose body has not run; pass a function without yield")
+
+
 class _BaseOnce:
     def __init__(
         self, core: _quorate.Core, name: str, scheduled: datetime | float, ttl: Duration, timeout: Duration | None
@@ -70,13 +75,16 @@ class Once(_BaseOnce):
         return None if guard is None else hand_over(Run(guard), self._core, call_site(), keep)
 
     def run(self, job: Callable[[Run], object]) -> bool:
-        """Calls ``job(run)`` in the run's ``with`` block, and returns ``True``; or ``False`` if the job is done."""
+        """Calls ``job(run)`` in the run's ``with`` block, and returns ``True``; or ``False`` if the job is done.
+        Raises ``LockLostError`` if the run was lost, or ``job`` released it."""
         run = self.acquire()
         if run is None:
             return False
         with run:
-            if inspect.isawaitable(job(run)):
+            if inspect.isawaitable(result := job(run)):
                 raise TypeError("an async job requires an AsyncClient")
+            _reject_generator(result)
+        run.done()  # The block has recorded the run, unless the job released it.
         return True
 
 
@@ -95,5 +103,7 @@ class AsyncOnce(_BaseOnce):
             return False
         async with run:
             if inspect.isawaitable(result := job(run)):
-                await result
+                result = await result
+            _reject_generator(result)
+        await run.done()  # The block has recorded the run, unless the job released it.
         return True

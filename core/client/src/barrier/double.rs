@@ -64,7 +64,7 @@ impl DoubleBarrier {
     /// Once it has reached a server, the call outlasts any outage. Dropping the future withdraws the participant.
     ///
     /// # Errors
-    /// [`ErrorCode::Timeout`] after [`DoubleBarrier::timeout`]; `Conflict` if a participant has another count;
+    /// [`ErrorCode::Timeout`] after [`DoubleBarrier::timeout`]; `Conflict` if the oldest participant has another count;
     /// `InvalidArgument` for an invalid name or count; `Unavailable` or `Timeout` if it reaches no server within the
     /// request timeout.
     pub async fn enter(&self) -> Result<Participant, Error> {

@@ -23,11 +23,11 @@ use quorate_types::{Error, ErrorCode};
 pub use self::double::{DoubleBarrier, MAX_PARTICIPANTS, Participant};
 use crate::Client;
 use crate::driver::protocol::{Mode, run};
-use crate::engine::barrier::Removal;
+use crate::engine::barrier::{Removal, conflict};
 use crate::engine::layout::check_name;
 use crate::engine::protocol::first;
 use crate::holding::Holding;
-use crate::kv::{Compare, Comparison, KeyValue, Op, PutOptions, Txn};
+use crate::kv::{Compare, Comparison, Op, PutOptions, Txn};
 use crate::lock::LockGuard;
 use crate::waiting::{Wait, patient_txn, within};
 
@@ -76,7 +76,7 @@ impl Barrier {
                 None => Ok(Some(result.revision)),
                 // Created by an attempt whose response was lost.
                 Some(own) if own.lease == lease => Ok(Some(own.create_revision)),
-                Some(other) => Err(self.conflict(other)),
+                Some(other) => Err(conflict(name, other)),
             }
         };
         let (lease, token) = wait.with_lease(inner, create).await?;
@@ -89,9 +89,9 @@ impl Barrier {
     /// # Errors
     /// [`ErrorCode::Conflict`] if the barrier is held, or its key has a value; otherwise as [`Client::put`].
     pub async fn set(&self) -> Result<(), Error> {
-        self.key()?;
+        let key = self.key()?;
         match first(&self.client.txn(self.create(0)).await?, 0) {
-            Some(other) if other.lease != 0 || !other.value.is_empty() => Err(self.conflict(other)),
+            Some(other) if other.lease != 0 || !other.value.is_empty() => Err(conflict(key, other)),
             _ => Ok(()),
         }
     }
@@ -107,15 +107,15 @@ impl Barrier {
             .then([Op::delete(key)])
             .otherwise([Op::get(key)]);
         let result = self.client.txn(remove).await?;
-        first(&result, 0).map_or(Ok(result.succeeded), |data| Err(self.conflict(data)))
+        first(&result, 0).map_or(Ok(result.succeeded), |data| Err(conflict(key, data)))
     }
 
     /// Waits until the barrier is removed, and returns at once if there is none. `None` waits as long as it takes, and
     /// zero checks once. Once it has reached a server, the call outlasts any outage.
     ///
     /// # Errors
-    /// [`ErrorCode::Timeout`] after `timeout`; `Unavailable` or `Timeout` if it reaches no server within the request
-    /// timeout.
+    /// [`ErrorCode::Timeout`] after `timeout`; `Conflict` if the key has a value, and so is not a barrier; `Unavailable`
+    /// or `Timeout` if it reaches no server within the request timeout.
     pub async fn wait(&self, timeout: Option<Duration>) -> Result<(), Error> {
         let (inner, name) = (&self.client.inner, self.key()?);
         let failure = format!("{KIND} {name:?}: not removed");
@@ -136,18 +136,6 @@ impl Barrier {
             .when([Compare::missing(key)])
             .then([Op::put_with(key, "", PutOptions::new().lease(lease))])
             .otherwise([Op::get(key)])
-    }
-
-    fn conflict(&self, existing: &KeyValue) -> Error {
-        let state = if !existing.value.is_empty() {
-            "is a key that holds data; use another name"
-        } else if existing.lease == 0 {
-            "is already set"
-        } else {
-            "is already held"
-        };
-        let message = format!("{KIND} {:?} {state}", self.name);
-        Error::new(ErrorCode::Conflict, message)
     }
 }
 

@@ -1,9 +1,21 @@
 //! Waiting at a barrier. As in etcd's recipe, a barrier is the key of its name, and blocks while that key exists.
 
-use quorate_types::Error;
+use quorate_types::{Error, ErrorCode};
 
 use super::protocol::{Protocol, Step, first};
-use crate::kv::{Op, Txn, TxnResult};
+use crate::kv::{KeyValue, Op, Txn, TxnResult};
+
+/// The error of a call that cannot use the `existing` key.
+pub(crate) fn conflict(name: &str, existing: &KeyValue) -> Error {
+    let state = if !existing.value.is_empty() {
+        "is a key that holds data; use another name"
+    } else if existing.lease == 0 {
+        "is already set"
+    } else {
+        "is already held"
+    };
+    Error::new(ErrorCode::Conflict, format!("barrier {name:?} {state}"))
+}
 
 /// Ends when the barrier that it saw first has been removed, even if another has been set since.
 #[derive(Debug)]
@@ -33,6 +45,9 @@ impl Protocol for Removal {
         Ok(match first(result, 0) {
             // An older barrier is that of a restored cluster, and still blocks.
             Some(barrier) if self.seen.is_none_or(|seen| barrier.create_revision <= seen) => {
+                if !barrier.value.is_empty() {
+                    return Err(conflict(&self.name, barrier));
+                }
                 self.seen = Some(barrier.create_revision);
                 Step::watch(self.name.as_str(), result)
             }
@@ -59,5 +74,13 @@ mod tests {
         store.txn(Txn::new().then([Op::delete("gate")]));
         store.txn(set());
         assert_eq!(waiter.settle(&mut store), Ok(Some(())));
+    }
+
+    #[test]
+    fn waiting_for_a_key_that_holds_data_is_a_conflict() {
+        let mut store = ModelStore::default();
+        store.txn(Txn::new().then([Op::put("gate", "data")]));
+        let waited = Simulated::new(Removal::new("gate")).settle(&mut store);
+        assert_eq!(waited.unwrap_err().code(), ErrorCode::Conflict);
     }
 }

@@ -11,8 +11,7 @@
 
 use quorate_types::{Error, ErrorCode};
 
-use super::protocol::{Protocol, Step, field, first, object, range};
-use super::queue::item::unchanged;
+use super::protocol::{Protocol, Step, field, first, object, ranges, unchanged};
 use crate::kv::{
     Compare, Comparison, KeyValue, Op, Order, PutOptions, RangeOptions, SortBy, Txn, TxnResult,
 };
@@ -146,11 +145,15 @@ impl Entry {
             let key = self.key.clone();
             return Ok(Step::End(Member { key, token, last }));
         }
-        let (oldest, total) = range(result, 2).map_or((&[][..], 0), |all| (&all.kvs, all.count));
-        self.check_counts(oldest)?;
+        let [_, _, waiters] = ranges(result);
+        let (oldest, total) = (&waiters.kvs, waiters.count);
+        let eviction = self.check_counts(oldest)?;
         Ok(if let Some(last) = round {
             self.sent = Sent::Earlier(Exit::new(&self.name, Some(last)));
             Step::Send(self.read())
+        } else if let Some(eviction) = eviction {
+            self.sent = Sent::Write;
+            Step::Send(eviction)
         } else if total < u64::from(self.count) {
             Step::watch(self.keys.ready.as_str(), result)
         } else if oldest.len() < self.count as usize {
@@ -161,13 +164,25 @@ impl Entry {
         })
     }
 
-    /// The participants of etcd's recipe state no count.
-    fn check_counts(&self, waiters: &[KeyValue]) -> Result<(), Error> {
-        let (name, count) = (&self.name, self.count);
-        let mut counts = waiters.iter().filter_map(|waiter| field(waiter, "count"));
-        let Some(other) = counts.find(|&other| other != i64::from(count)) else {
-            return Ok(());
+    /// The oldest waiter that states a count decides; those of etcd's recipe state none. A younger one with another count
+    /// is rejected, but its key may stay until its lease ends, so this returns a transaction that deletes it.
+    fn check_counts(&self, waiters: &[KeyValue]) -> Result<Option<Txn>, Error> {
+        let (name, count) = (&self.name, i64::from(self.count));
+        let mut counts = waiters
+            .iter()
+            .filter_map(|waiter| Some((waiter, field(waiter, "count")?)));
+        let Some((decider, other)) = counts.next() else {
+            return Ok(None);
         };
+        if other == count {
+            let rejected = counts.find(|&(_, other)| other != count);
+            return Ok(rejected.map(|(rejected, _)| {
+                Txn::new()
+                    .when([Compare::missing(self.keys.ready.as_str())])
+                    .when([decider, rejected].map(unchanged))
+                    .then([Op::delete(rejected.key.to_vec())])
+            }));
+        }
         let message = format!(
             "double barrier {name:?} is in use with a count of {other}, not {count}; give every participant the same count"
         );

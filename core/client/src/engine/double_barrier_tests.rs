@@ -105,15 +105,20 @@ fn entry(count: u32, lease: i64) -> Simulated<Entry> {
 }
 
 #[test]
-fn another_count_is_a_conflict_and_starts_no_round() {
+fn another_count_is_a_conflict_and_neither_completes_a_round_nor_fails_the_others() {
     let mut store = ModelStore::default();
     let mut first = entry(3, 1);
     assert_eq!(first.settle(&mut store), Ok(None));
     let error = entry(2, 2).settle(&mut store).unwrap_err();
     assert_eq!(error.code(), ErrorCode::Conflict);
     // The rejected participant's key is still there, and must not complete the round.
-    assert!(entry(3, 3).settle(&mut store).is_err());
+    let mut second = entry(3, 3);
+    assert_eq!(second.settle(&mut store), Ok(None));
     assert_eq!(first.settle(&mut store), Ok(None));
+    for participant in [&mut entry(3, 4), &mut first, &mut second] {
+        assert!(participant.settle(&mut store).unwrap().is_some());
+    }
+    assert!(!store.keys.contains_key(&b"b/waiters/2"[..]));
 }
 
 #[test]

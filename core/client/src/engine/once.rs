@@ -16,7 +16,7 @@ use std::time::{Duration, SystemTime};
 use quorate_types::{Error, ErrorCode};
 
 use super::layout::{check_name, state_prefix};
-use super::protocol::{Protocol, Step, field, first, object, range};
+use super::protocol::{Protocol, Step, field, first, object, ranges};
 use crate::kv::{Compare, Comparison, KeyValue, Op, PutOptions, RangeOptions, Txn, TxnResult};
 
 /// The start of the year 10000, in Unix milliseconds.
@@ -65,10 +65,13 @@ impl Occurrence {
     }
 
     /// Records the run with this token as done, if it is still the current one. Idempotent.
-    pub(crate) fn complete(&self, token: i64) -> Txn {
+    ///
+    /// The lease is compared too, since a restored cluster can give the same token to another run.
+    pub(crate) fn complete(&self, token: i64, lease: i64) -> Txn {
         let is_current = Compare::create_revision(self.running(), Comparison::Equal, token);
         Txn::new()
             .when([is_current])
+            .when([Compare::lease(self.running(), Comparison::Equal, lease)])
             .then([Op::put(self.done(), object("token", token))])
             .then([Op::delete(self.running())])
             .otherwise([Op::get(self.done())])
@@ -168,9 +171,9 @@ impl Protocol for Acquisition {
         if horizon.and_then(|horizon| field(horizon, "time")) >= Some(self.occurrence.time) {
             return Err(self.too_old());
         }
-        let (oldest, total) = range(result, 3).map_or((&[][..], 0), |all| (&all.kvs, all.count));
-        let excess = total.saturating_sub(self.kept.into());
-        let excess = oldest.get(..excess as usize).unwrap_or(oldest);
+        let [_, _, _, records] = ranges(result);
+        let excess = records.count.saturating_sub(self.kept.into());
+        let excess = records.kvs.get(..excess as usize).unwrap_or(&records.kvs);
         self.is_claiming = true;
         Ok(Step::Send(self.claim(horizon, excess)))
     }

@@ -35,7 +35,9 @@ impl Replica {
     fn advance(&mut self, store: &mut ModelStore, done: &mut BTreeSet<i64>, loses: bool) -> bool {
         let time = self.occurrence.time;
         if let Some(token) = self.token {
-            let result = store.txn(self.occurrence.complete(token)).unwrap();
+            let result = store
+                .txn(self.occurrence.complete(token, self.lease))
+                .unwrap();
             assert!(!result.succeeded || done.insert(time), "{time} ran twice");
             assert!(!is_completed(&result, token) || done.contains(&time));
             return !loses;
@@ -98,9 +100,23 @@ fn a_waiter_takes_over_and_only_its_completion_counts_even_if_it_is_repeated() {
         .flatten()
         .unwrap();
     assert!(new_token > old_token);
-    for token in [old_token, new_token, new_token, old_token] {
-        let result = store.txn(new.occurrence.complete(token)).unwrap();
+    let (stale, current) = ((old_token, old.lease), (new_token, new.lease));
+    for (token, lease) in [stale, current, current, stale] {
+        let result = store.txn(new.occurrence.complete(token, lease)).unwrap();
         assert_eq!(is_completed(&result, token), token == new_token);
+    }
+}
+
+#[test]
+fn a_run_from_before_a_restore_cannot_complete_a_new_run_with_the_same_token() {
+    let (mut store, mut restored) = (ModelStore::default(), ModelStore::default());
+    let (mut old, mut new) = (Replica::new(7, 1), Replica::new(7, 2));
+    let token = old.acquisition.settle(&mut store).unwrap().flatten();
+    assert_eq!(new.acquisition.settle(&mut restored), Ok(Some(token)));
+    let token = token.unwrap();
+    for (replica, is_current) in [(old, false), (new, true)] {
+        let result = restored.txn(replica.occurrence.complete(token, replica.lease));
+        assert_eq!(is_completed(&result.unwrap(), token), is_current);
     }
 }
 

@@ -2,10 +2,14 @@
 //!
 //! Every transaction is idempotent, so that it can be repeated when its response is lost. A wait may end without a
 //! change, as it does after a compaction, so a protocol always reads again after one.
+//!
+//! The functions that take a transaction's result apart are for all recipes.
+
+use std::sync::LazyLock;
 
 use quorate_types::Error;
 
-use crate::kv::{KeyValue, OpResult, RangeResult, Txn, TxnResult};
+use crate::kv::{Compare, Comparison, KeyValue, OpResult, RangeResult, Txn, TxnResult};
 
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum Step<T> {
@@ -39,9 +43,20 @@ impl<T> Step<T> {
     }
 }
 
-/// The result of a transaction's operation, if that is a read.
-pub(crate) fn range(result: &TxnResult, index: usize) -> Option<&RangeResult> {
-    match result.responses.get(index)? {
+/// The first `N` responses of a transaction. One that is missing or no range counts as empty.
+pub(crate) fn ranges<const N: usize>(result: &TxnResult) -> [&RangeResult; N] {
+    ranges_in(&result.responses)
+}
+
+/// The same for a part of the responses.
+pub(crate) fn ranges_in<const N: usize>(responses: &[OpResult]) -> [&RangeResult; N] {
+    static EMPTY: LazyLock<RangeResult> = LazyLock::new(RangeResult::default);
+    std::array::from_fn(|index| responses.get(index).and_then(as_range).unwrap_or(&EMPTY))
+}
+
+/// The result of an operation, if that is a read.
+pub(crate) fn as_range(response: &OpResult) -> Option<&RangeResult> {
+    match response {
         OpResult::Range(range) => Some(range),
         _ => None,
     }
@@ -49,7 +64,12 @@ pub(crate) fn range(result: &TxnResult, index: usize) -> Option<&RangeResult> {
 
 /// The first key that a transaction's operation has read.
 pub(crate) fn first(result: &TxnResult, index: usize) -> Option<&KeyValue> {
-    range(result, index)?.kvs.first()
+    as_range(result.responses.get(index)?)?.kvs.first()
+}
+
+/// Holds while the key is as it was read.
+pub(crate) fn unchanged(kv: &KeyValue) -> Compare {
+    Compare::mod_revision(kv.key.to_vec(), Comparison::Equal, kv.mod_revision)
 }
 
 /// A number in a key's JSON object. Other fields are ignored, so that a later release can add some.

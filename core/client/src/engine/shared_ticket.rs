@@ -16,8 +16,9 @@ use quorate_proto::etcdserverpb::range_request::SortOrder;
 use quorate_proto::etcdserverpb::request_op::Request;
 use quorate_proto::etcdserverpb::{Compare, RangeRequest, RequestOp, TxnRequest};
 
+use super::protocol::as_range;
 use super::ticket::{created_at, oldest, prefix_of, put, read};
-use crate::kv::{KeyValue, OpResult, RangeResult, TxnResult, prefix_end};
+use crate::kv::{KeyValue, RangeResult, TxnResult, prefix_end};
 
 /// The greatest limit of a semaphore. A waiter reads up to that many keys per check.
 pub const MAX_LIMIT: u32 = 10_000;
@@ -167,11 +168,7 @@ impl SharedTicket {
     }
 
     pub(crate) fn responded(&mut self, result: &TxnResult) -> Step {
-        let reads = result.responses.iter().filter_map(|op| match op {
-            OpResult::Range(range) => Some(range),
-            _ => None,
-        });
-        let reads: Vec<_> = reads.collect();
+        let reads: Vec<_> = result.responses.iter().filter_map(as_range).collect();
         match (self.phase, result.succeeded) {
             (Phase::Probing | Phase::Entering, true) => self.entered(&reads, result.revision),
             (Phase::Probing | Phase::Entering, false) => self.not_entered(&reads),

@@ -103,6 +103,7 @@ async fn a_barrier_never_touches_data(client: &Client) {
     assert_eq!(code(barrier.set().await), ErrorCode::Conflict);
     assert_eq!(code(barrier.hold(DEFAULT_TTL).await), ErrorCode::Conflict);
     assert_eq!(code(barrier.remove().await), ErrorCode::Conflict);
+    assert_eq!(code(barrier.wait(NOW).await), ErrorCode::Conflict);
     assert_eq!(
         client.get("app/data").await.unwrap().unwrap().value,
         "precious"

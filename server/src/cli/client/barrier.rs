@@ -4,6 +4,7 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
+use futures::FutureExt;
 use quorate::lock::LockGuard;
 use quorate_types::input;
 use serde_json::json;
@@ -30,8 +31,9 @@ command receives QUORATE_BARRIER_NAME and a fencing token in QUORATE_BARRIER_TOK
 ", held::job_help!("the barrier"));
 
 const ENTER_HELP: &str = concat!("\
-Participants beyond the count wait for the next round. If the command fails, this process leaves without waiting for \
-the others. The exit code is 8 after a timeout, or if a participant has another count. The command receives \
+Participants beyond the count wait for the next round. If the command fails or is interrupted, this process leaves \
+without waiting for the others. The exit code is 8 after a timeout before the command, or if the oldest participant has \
+another count. It is 1 after a timeout that follows the command. The command receives \
 QUORATE_BARRIER_NAME and a fencing token in QUORATE_BARRIER_TOKEN.
 
 ", held::job_help!("the participant's lease"));
@@ -141,7 +143,8 @@ async fn enter(
     count: u32,
     timeout: Option<Duration>,
 ) -> Ending {
-    let mut signals = Signals::catch()?;
+    // A second listener also sees the signals that are passed on to the command.
+    let (mut interruptions, mut signals) = (Signals::catch()?, Signals::catch()?);
     let what = format!("double barrier {name:?}");
     let mut barrier = context.client.double_barrier(name, count).ttl(ttl);
     if let Some(timeout) = timeout {
@@ -151,8 +154,9 @@ async fn enter(
     let guard = guard.into_guard();
     let variables = environment(&guard);
     let ending = held::run_guarded(&what, &mut signals, &command, &variables, &guard, ttl).await;
-    if matches!(ending, Ok(code) if code == ExitCode::SUCCESS) {
-        held::acquire(&what, &mut signals, guard.finish(timeout)).await?;
+    let was_interrupted = interruptions.next().now_or_never().is_some();
+    if !was_interrupted && matches!(ending, Ok(code) if code == ExitCode::SUCCESS) {
+        held::finish(&what, &mut signals, guard, timeout).await?;
     } else {
         held::release(&what, guard).await;
     }

@@ -73,6 +73,23 @@ pub(super) async fn run_guarded(
     run(what, signals, line, environment, lease).await
 }
 
+/// Completes a guard's recipe after its command. It never exits with 8, which means that the command has not run.
+pub(super) async fn finish(
+    what: &str,
+    signals: &mut Signals,
+    guard: LockGuard,
+    timeout: Option<Duration>,
+) -> Result<(), Failure> {
+    let finished = acquire(what, signals, guard.finish(timeout)).await;
+    finished.map_err(|failure| {
+        let exit = match failure.exit() {
+            Exit::NotAcquired => Exit::Failed,
+            exit => exit,
+        };
+        Failure::new(exit, format!("the command succeeded, but then: {failure}"))
+    })
+}
+
 /// Releases a guard after its command. A loss no longer matters then.
 pub(super) async fn release(what: &str, guard: LockGuard) {
     if let Err(error) = guard.unlock().await

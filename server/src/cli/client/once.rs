@@ -6,12 +6,14 @@ use std::time::{Duration, SystemTime};
 
 use chrono::{DateTime, NaiveDate, NaiveDateTime, NaiveTime};
 use clap::{ArgGroup, Args};
+use futures::FutureExt;
 use quorate_types::input;
 use serde_json::json;
 
 use super::command::Signals;
 use super::output::Format;
 use super::{Context, Ending, held, seconds, seconds_or_zero};
+use crate::failure::{Exit, Failure};
 use crate::readable;
 
 pub(super) const EXAMPLES: &str = concat!("\
@@ -22,7 +24,8 @@ Examples:
       Run report.sh, unless it has succeeded for that date
 
 The other hosts wait. They exit with 0 once the command has exited with 0, and if it fails or its host dies, one of \
-them runs it again. The last 1000 completed times of a name are remembered, and an older time is an error. The \
+them runs it again. A command that is interrupted by a signal to this process is not done even if it exits with 0; \
+the exit code is then 1. The last 1000 completed times of a name are remembered, and an older time is an error. The \
 command receives QUORATE_ONCE_NAME, the scheduled time in QUORATE_ONCE_TIME, and a fencing token in QUORATE_ONCE_TOKEN.
 
 ", held::job_help!("the run"));
@@ -59,7 +62,8 @@ pub(super) async fn run(context: &Context, arguments: OnceArguments) -> Ending {
     if let Some(timeout) = arguments.timeout {
         once = once.timeout(timeout);
     }
-    let mut signals = Signals::catch()?;
+    // A second listener also sees the signals that are passed on to the command.
+    let (mut interruptions, mut signals) = (Signals::catch()?, Signals::catch()?);
     let what = format!("the run of {name:?} for {shown}");
     let Some(run) = held::acquire(&what, &mut signals, once.acquire()).await? else {
         // cron mails any output, so only a person or a program that asked for JSON gets some.
@@ -77,10 +81,15 @@ pub(super) async fn run(context: &Context, arguments: OnceArguments) -> Ending {
         ("QUORATE_ONCE_TOKEN", run.token().to_string()),
     ];
     let code = held::run_guarded(&what, &mut signals, line, &variables, &run, *ttl).await?;
-    if code == ExitCode::SUCCESS {
-        held::acquire(&what, &mut signals, run.done()).await?;
-    } else {
+    if code != ExitCode::SUCCESS {
         held::release(&what, run.into_guard()).await;
+    } else if interruptions.next().now_or_never().is_some() {
+        // A command that shuts down cleanly exits with 0 without having done its work.
+        held::release(&what, run.into_guard()).await;
+        let message = format!("{what} was interrupted, so it is not recorded as done");
+        return Err(Failure::new(Exit::Failed, message));
+    } else {
+        held::finish(&what, &mut signals, run.into_guard(), None).await?;
     }
     Ok(code)
 }
