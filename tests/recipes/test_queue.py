@@ -57,7 +57,7 @@ def test_a_failing_item_is_set_aside_and_the_others_are_acknowledged(queue, resu
     work = ["run", "codes", "--timeout", "0", "--retry-delay", "0", "--", "sh", "-c", "exit $(cat)"]
     assert queue(*work).returncode == 3
     status = {"name": "codes", "ready": 0, "claimed": 0, "dead": 1, "waiting": 0, "open": True}
-    assert result("status", "codes") == status
+    assert result("status", "codes") == {**status, "kind": "fifo", "max_deliveries": 2, "opens": None}
     assert result("dead-letters", "codes") == [{"name": None, "priority": 0, "deliveries": 2, "value": "3"}]
     assert result("requeue", "codes") == {"requeued": 1}
     assert queue("run", "codes", "--", "/no/such/program").returncode == 127
@@ -76,6 +76,27 @@ def test_a_queue_waits_for_its_release_and_rejects_other_settings(queue, result,
     queue("reset", "gated")
     queue("put", "gated", "b", "--opens-at-size", "2")
     assert result("status", "gated")["open"] is False
+
+
+def test_a_reset_leaves_a_closed_priority_queue_as_it_is(queue, result):
+    queue("put", "held", "a", "--priority", "1", "--opens-at-size", "3", "--max-deliveries", "2")
+    queue("reset", "held")
+    assert result("put", "held", "b", "--max-deliveries", "5") == {"added": 1}
+    expected = {"ready": 2, "open": False, "kind": "priority", "max_deliveries": 5, "opens": {"at_size": 3}}
+    assert result("status", "held").items() >= expected.items()
+
+
+def test_a_release_needs_a_condition(queue, result):
+    refused = queue("release", "typo")
+    assert refused.returncode != 0 and "no condition" in refused.stderr
+    assert result("release", "early", "--opens-on-release") == {"name": "early", "result": "released"}
+    queue("put", "early", "a", "--opens-on-release")
+    assert result("status", "early")["open"] is True
+
+
+def test_a_worker_does_not_take_a_slow_claim_for_an_empty_queue(queue):
+    queue("put", "slow", "a")
+    assert queue("run", "slow", "--timeout", "1ms", "--", "cat").stdout == "a"
 
 
 def test_an_item_outlives_its_workers(server, queue, result, worker):
@@ -136,4 +157,4 @@ def test_a_role_for_the_directory_is_enough(servers):
     assert queue("app", "put", "app/jobs", "a", "--priority", "1", "--idempotency-key", "k").returncode == 0
     assert json.loads(queue("viewer", "status", "app/jobs", "--output", "json").stdout)["ready"] == 1
     assert "permission_denied" in queue("viewer", "take", "app/jobs").stderr
-    assert queue("app", "run", "app/jobs", "--timeout", "100ms", "--", "cat").stdout == "a"
+    assert queue("app", "run", "app/jobs", "--timeout", "0", "--", "cat").stdout == "a"

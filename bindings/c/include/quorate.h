@@ -3974,7 +3974,7 @@ quorate_code_t quorate_claim_ack(struct quorate_lock_t *claim,
 /**
  * Opens a conditional queue, whatever its conditions. To release a claim, use quorate_lock_unlock().
  *
- * Errors: as quorate_work_queue_put().
+ * Errors: as quorate_work_queue_put(); QUORATE_FAILED_PRECONDITION if the queue has no condition.
  */
 quorate_code_t quorate_work_queue_release(const struct quorate_work_queue_t *queue,
                                           int64_t timeout_ms,
@@ -4040,7 +4040,7 @@ quorate_code_t quorate_work_queue_purge(const struct quorate_work_queue_t *queue
                                         struct quorate_error_t **error);
 
 /**
- * Deletes a work queue's stored settings, and the record that it has opened. The items remain.
+ * Allows new settings. Items stay, a priority queue remains one, and a closed queue stays closed.
  *
  * Errors: as quorate_put().
  */

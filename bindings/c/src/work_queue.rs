@@ -321,7 +321,7 @@ pub unsafe extern "C" fn quorate_claim_ack(
 
 /// Opens a conditional queue, whatever its conditions. To release a claim, use quorate_lock_unlock().
 ///
-/// Errors: as quorate_work_queue_put().
+/// Errors: as quorate_work_queue_put(); QUORATE_FAILED_PRECONDITION if the queue has no condition.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_work_queue_release(
     queue: *const quorate_work_queue_t,
@@ -482,7 +482,7 @@ pub unsafe extern "C" fn quorate_work_queue_purge(
     }
 }
 
-/// Deletes a work queue's stored settings, and the record that it has opened. The items remain.
+/// Allows new settings. Items stay, a priority queue remains one, and a closed queue stays closed.
 ///
 /// Errors: as quorate_put().
 #[unsafe(no_mangle)]

@@ -91,7 +91,7 @@ export class Queue {
     }
   }
 
-  /** Opens a conditional queue, whatever its conditions. */
+  /** Opens a conditional queue, whatever its conditions. Fails if the queue has none. */
   async release(options?: Waiting): Promise<void> {
     const { signal } = known(options, ['signal']);
     await run((cancel) => this.#queue.release(cancel), signal);
@@ -121,7 +121,7 @@ export class Queue {
     return run((cancel) => this.#queue.purge(cancel), signal);
   }
 
-  /** Forgets the stored settings, and that the queue was opened. The items stay. */
+  /** Allows new settings. Items stay, a priority queue remains one, and a closed queue stays closed. */
   async reset(options?: Waiting): Promise<void> {
     const { signal } = known(options, ['signal']);
     await run((cancel) => this.#queue.reset(cancel), signal);

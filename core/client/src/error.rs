@@ -215,8 +215,25 @@ impl Failure {
 /// Follows the cause in the error of a write that may have reached a server.
 pub(crate) const UNKNOWN_OUTCOME: &str = "; the outcome is unknown: it may have taken effect";
 
-pub(crate) fn has_unknown_outcome(error: &Error) -> bool {
-    error.message().contains(UNKNOWN_OUTCOME)
+/// The error of a call, and how far its last attempt came.
+#[derive(Debug)]
+pub(crate) struct CallError {
+    pub(crate) error: Error,
+    pub(crate) reach: Reach,
+}
+
+impl CallError {
+    /// An error from before the request was sent.
+    pub(crate) fn not_taken(error: Error) -> Self {
+        let reach = Reach::NotTaken;
+        Self { error, reach }
+    }
+}
+
+impl From<CallError> for Error {
+    fn from(failed: CallError) -> Self {
+        failed.error
+    }
 }
 
 /// The error of a status that rejects the client's certificate or credentials, or denies a permission.

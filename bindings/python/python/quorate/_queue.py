@@ -104,7 +104,7 @@ class Queue(_BaseQueue):
         return hand_over(claim, self._core, call_site(), keep)
 
     def release(self) -> None:
-        """Opens a conditional queue, whatever its conditions."""
+        """Opens a conditional queue, whatever its conditions. Fails if the queue has none."""
         self._queue.release().wait()
 
     def status(self) -> QueueStatus:
@@ -124,7 +124,7 @@ class Queue(_BaseQueue):
         return self._queue.purge().wait()
 
     def reset(self) -> None:
-        """Deletes the stored settings, and the record that the queue has opened. The items stay."""
+        """Allows new settings. Items stay, a priority queue remains one, and a closed queue stays closed."""
         self._queue.reset().wait()
 
 

@@ -25,7 +25,7 @@ use super::sites::Sites;
 use super::watch_starts::{PinnedStart, WatchStarts};
 use super::{leader_check, now};
 use crate::engine::watches::WatchKey;
-use crate::error::{Failure, NO_LEADER, Operation, Reach, Rejection};
+use crate::error::{CallError, Failure, NO_LEADER, Operation, Reach, Rejection};
 use crate::metrics::{Counters, count};
 
 /// The largest answer that is accepted, in bytes.
@@ -116,6 +116,19 @@ impl Calls {
         repeat: Repeat,
         request: &R,
     ) -> Result<R::Answer, Error> {
+        Ok(self.send_with_reach(operation, repeat, request).await?)
+    }
+
+    /// The same, for a caller that must know whether a failed write may have taken effect.
+    pub(crate) async fn send_with_reach<R: Request>(
+        &self,
+        operation: Operation<'_>,
+        repeat: Repeat,
+        request: &R,
+    ) -> Result<R::Answer, CallError> {
+        if self.gate.is_cancelled() {
+            return Err(CallError::not_taken(closed(operation)));
+        }
         let operation = match request.access() {
             Access::StaleRead => operation.without_quorum(),
             Access::Read | Access::Write => operation,
@@ -125,7 +138,9 @@ impl Calls {
             if request.access() == Access::Write
                 && let Some(newest) = self.watch_starts.newest()
             {
-                Box::pin(self.start_watches(operation, newest, deadline)).await?;
+                Box::pin(self.start_watches(operation, newest, deadline))
+                    .await
+                    .map_err(CallError::not_taken)?;
             }
             let attempt = |connection: Arc<Connection>, time| async move {
                 connection.send(request, time).await
@@ -134,7 +149,7 @@ impl Calls {
         };
         tokio::select! {
             biased;
-            () = self.gate.cancelled() => Err(closed(operation)),
+            () = self.gate.cancelled() => Err(CallError { error: closed(operation), reach: Reach::Unknown }),
             result = call => result,
         }
     }
@@ -186,7 +201,7 @@ impl Calls {
         tokio::select! {
             biased;
             () = self.gate.cancelled() => Err(closed(operation)),
-            result = self.attempts(operation, repeat, now() + self.timeout, attempt) => result,
+            result = self.attempts(operation, repeat, now() + self.timeout, attempt) => Ok(result?),
         }
     }
 
@@ -196,7 +211,7 @@ impl Calls {
         repeat: Repeat,
         deadline: Instant,
         mut attempt: F,
-    ) -> Result<T, Error>
+    ) -> Result<T, CallError>
     where
         F: FnMut(Arc<Connection>, Duration) -> A,
         A: Future<Output = Result<tonic::Response<T>, Status>>,
@@ -215,7 +230,8 @@ impl Calls {
                 let pause = until.saturating_duration_since(now()).as_millis();
                 let cause =
                     format!("{operation}: the servers requested a backoff; retry in {pause} ms");
-                return Err(Error::new(ErrorCode::Unavailable, cause));
+                let error = Error::new(ErrorCode::Unavailable, cause);
+                return Err(CallError::not_taken(error));
             }
         };
         let mut tries = 1u32;
@@ -301,9 +317,9 @@ impl Calls {
                     }
                     _ => (server, failure),
                 };
-                let address = &servers.address(server);
-                let error = failure.into_error(operation, address, writes);
-                return Err(after_attempts(error, tries));
+                let (address, reach) = (&servers.address(server), failure.reach);
+                let error = after_attempts(failure.into_error(operation, address, writes), tries);
+                return Err(CallError { error, reach });
             }
             previous = Some(failure);
             // Half of what is left at most, so that there is always time for one more attempt.

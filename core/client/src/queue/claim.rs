@@ -16,7 +16,7 @@ use crate::engine::queue::item::Record;
 use crate::engine::queue::keys::OWNERS;
 use crate::engine::queue::marker::Written;
 use crate::engine::queue::settings::Settings;
-use crate::error::{Operation, has_unknown_outcome};
+use crate::error::{CallError, Operation, Reach};
 use crate::holding::Holding;
 use crate::kv::Txn;
 use crate::lease::Lease;
@@ -106,7 +106,7 @@ impl Drop for UndeliveredClaim {
         let undo = async move {
             let Source { queue, record, .. } = &*source;
             // If this fails, dropping the guard still releases the item.
-            let txn = record.undo(&queue.keys, guard.token());
+            let txn = record.undo(&queue.keys, guard.token(), guard.holding().lease());
             queue.run(txn, false).await
         };
         inner.tasks.spawn_on(undo, &inner.runtime);
@@ -134,13 +134,13 @@ impl Claim {
             .on_finish(move |holding, timeout| async move {
                 let Source { queue, record, .. } = &*acked;
                 let timeout = timeout.unwrap_or(RESOLUTION_TIMEOUT);
-                let txn = record.ack(&queue.keys, token);
+                let txn = record.ack(&queue.keys, token, holding.lease());
                 queue.end_claim(holding, txn, "ack", timeout).await
             })
             .on_unlock(move |holding| async move {
                 let Source { queue, record, .. } = &*released;
                 let timeout = queue.client.inner.options.request_timeout;
-                let txn = record.release(&queue.keys, &released.settings, token);
+                let txn = record.release(&queue.keys, &released.settings, token, holding.lease());
                 queue.end_claim(holding, txn, "release", timeout).await
             });
         Self {
@@ -236,10 +236,10 @@ impl Queue {
                     return Ok(Written::Rejected);
                 }
                 match self.write_once(txn.clone(), None).await {
-                    Err(error)
+                    Err(CallError { error, reach })
                         if matches!(error.code(), ErrorCode::Unavailable | ErrorCode::Timeout)
-                            && !has_unknown_outcome(&error) => {}
-                    result => return result,
+                            && reach != Reach::Unknown => {}
+                    result => return result.map_err(Error::from),
                 }
                 pause(inner, &mut backoff).await;
             }

@@ -39,9 +39,7 @@ impl Queue {
         let failure = format!("queue \"{}\": no item was available", self.name);
         let attempts = Box::pin(claiming.attempts());
         let result = within(&self.client.inner, timeout, &failure, attempts).await;
-        if let Some(undoing) = claiming.undo() {
-            let _ = tokio::time::timeout(WITHDRAWAL, undoing).await;
-        }
+        claiming.await_undo().await;
         withdraw(claiming.attempt.take().map(|(lease, _)| lease)).await;
         result?.ok_or_else(|| Error::new(ErrorCode::Timeout, failure))
     }
@@ -115,8 +113,12 @@ impl Claiming<'_> {
                     result => Some(result?),
                 },
             };
-            let attempt = self.attempt.take().filter(|(lease, _)| !lease.is_lost());
-            match attempt.zip(outcome) {
+            let outcome = outcome.filter(|_| !lease.is_lost());
+            if outcome.is_none() {
+                // The server may still have the lease, and a claim that the program has not seen.
+                self.await_undo().await;
+            }
+            match self.attempt.take().zip(outcome) {
                 Some(((lease, consumer), Some((record, token)))) => {
                     let settings = consumer.settings().clone();
                     return Ok(Some(Claim::new(queue, settings, lease, record, token)));
@@ -137,16 +139,25 @@ impl Claiming<'_> {
         }
     }
 
-    /// Takes back a claim that is in flight, so that it does not count as a delivery. If that
+    /// Waits a moment for [`Self::undo`], which then continues in the background.
+    async fn await_undo(&mut self) {
+        if let Some(undoing) = self.undo() {
+            let _ = tokio::time::timeout(WITHDRAWAL, undoing).await;
+        }
+    }
+
+    /// Takes back a claim that was sent, so that it does not count as a delivery. If that
     /// fails, the lease's revocation still releases the item.
     fn undo(&mut self) -> Option<JoinHandle<Result<(), Error>>> {
-        let (record, claim) = self.attempt.as_mut()?.1.take_claim_in_flight()?;
+        let (record, claim) = self.attempt.as_mut()?.1.take_sent_claim()?;
         let (lease, _) = self.attempt.take()?;
         let queue = self.queue.clone();
         let undo = async move {
             // Repeating the claim settles its outcome, so that the first request cannot follow the undo.
             if let Some(token) = token_of(&queue.run(claim, false).await?, lease.id()) {
-                queue.run(record.undo(&queue.keys, token), false).await?;
+                queue
+                    .run(record.undo(&queue.keys, token, lease.id()), false)
+                    .await?;
             }
             lease.revoke().await
         };

@@ -7,7 +7,7 @@ use crate::engine::layout::check_name;
 use crate::engine::queue::item::{self, Record};
 use crate::engine::queue::keys::{DEAD, NAMES, OPEN, RETURNED, SETTINGS, Span, WAITERS};
 use crate::engine::queue::marker::Written;
-use crate::engine::queue::settings::{KIND, PRIORITY, Settings};
+use crate::engine::queue::settings::Settings;
 use crate::engine::queue::{Counts, ranges};
 use crate::kv::{KeyValue, Op, OpResult, RangeOptions, Txn, prefix_end};
 
@@ -64,51 +64,62 @@ impl Queue {
     /// Opens a conditional queue, whatever its conditions. It stays open until [`Queue::reset`].
     ///
     /// # Errors
-    /// [`ErrorCode::Conflict`] for other settings than the stored ones; `Unavailable`, `Timeout`.
+    /// [`ErrorCode::FailedPrecondition`] if no condition is stated or stored; otherwise as [`Queue::status`].
     pub async fn release(&self) -> Result<(), Error> {
-        self.store_settings(&self.stated).await?;
-        let open = Txn::new().then([item::open(&self.keys)]);
-        self.run(open, false).await.map(drop)
+        loop {
+            let (_, merged) = self.read_settings(&self.stated).await?;
+            if !merged.is_conditional() {
+                let cause = "it has no condition; check the name, or state opens_on_release to release it before its first use";
+                return Err(self.error(ErrorCode::FailedPrecondition, cause));
+            }
+            let txn = merged.store(&self.keys).then([item::open(&self.keys)]);
+            if self.run(txn, false).await?.succeeded {
+                return Ok(());
+            }
+        }
     }
 
-    /// Removes the stored settings, and the record that the queue has opened. Items stay, and
-    /// without a condition they are available. A priority queue that has new items keeps its kind.
-    /// Handles that are still in use store their settings again.
+    /// Removes the stored settings, so that other ones can be stated. Items stay, and a priority queue
+    /// keeps its kind. A conditional queue that has not opened keeps its conditions until a handle states
+    /// others. Handles that are still in use store their settings again, so their conditions close the queue.
     ///
     /// # Errors
     /// [`ErrorCode::InvalidArgument`] for an invalid name; `Unavailable`, `Timeout`.
     pub async fn reset(&self) -> Result<(), Error> {
         check_name("queue", &self.name)?;
-        let (start, end) = self.keys.items();
-        let items = Op::range(RangeOptions::between(start, end).count_only());
-        let read = Txn::new().then([Op::get(self.keys.state(SETTINGS)), items]);
-        let result = self.run(read, false).await?;
-        let [stored, items] = ranges(&result);
-        let is_priority = Settings::stored(stored.kvs.first()).is_ok_and(|s| s.is_priority());
-        // Otherwise the next put would make it a FIFO queue, and reorder its items.
-        let settings = if is_priority && items.count > 0 {
-            let kind = serde_json::json!({ KIND: PRIORITY });
-            Op::put(self.keys.state(SETTINGS), kind.to_string())
-        } else {
-            Op::delete(self.keys.state(SETTINGS))
-        };
-        let txn = Txn::new().then([settings, Op::delete(self.keys.state(OPEN))]);
-        self.client.txn(txn).await.map(drop)
+        loop {
+            let read = [SETTINGS, OPEN].map(|part| Op::get(self.keys.state(part)));
+            let result = self.run(Txn::new().then(read), false).await?;
+            let [stored, open] = ranges(&result);
+            let txn = Settings::reset(&self.keys, stored.kvs.first(), open.count > 0);
+            if self.client.txn(txn).await?.succeeded {
+                return Ok(());
+            }
+        }
+    }
+
+    /// For the command line: `kind`, `max_deliveries` and `opens` as stored, in a JSON object.
+    #[doc(hidden)]
+    pub async fn stored_settings(&self) -> Result<serde_json::Value, Error> {
+        Ok(self.read_settings(&self.stated).await?.0.summary())
     }
 
     /// Counts items and waiting consumers. It reads the keys of all ready items.
     ///
     /// # Errors
-    /// As [`Queue::release`].
+    /// [`ErrorCode::Conflict`] for other settings than the stored ones; `Unavailable`, `Timeout`.
     pub async fn status(&self) -> Result<QueueStatus, Error> {
-        let settings = self.recovered_settings().await?;
+        self.status_with(&self.recovered_settings().await?).await
+    }
+
+    async fn status_with(&self, settings: &Settings) -> Result<QueueStatus, Error> {
         let count = |directory| Op::range(self.keys.directory(directory).count_only());
         let txn = Txn::new()
             .then([RETURNED, DEAD, WAITERS].map(count))
-            .then(Counts::read(&self.keys, &settings));
+            .then(Counts::read(&self.keys, settings));
         let result = self.run(txn, false).await?;
         let [returned, dead, waiters] = ranges(&result);
-        let counts = Counts::new(&settings, &result, 3);
+        let counts = Counts::new(settings, &result, 3);
         let mut ready = returned.count + counts.orphans;
         let mut pages = Pages::new(self.keys.items(), |range: RangeOptions| {
             let range = range.keys_only().limit(KEYS_PER_PAGE);
@@ -122,14 +133,14 @@ impl Queue {
             claimed: counts.owned,
             dead: dead.count,
             waiting: waiters.count,
-            open: counts.is_open(&settings, ready),
+            open: counts.is_open(settings, ready),
         })
     }
 
     /// The first `limit` items that were set aside, in the queue's order.
     ///
     /// # Errors
-    /// [`ErrorCode::InvalidArgument`] unless `limit` is from 1 to 1000; otherwise as [`Queue::release`].
+    /// [`ErrorCode::InvalidArgument`] unless `limit` is from 1 to 1000; otherwise as [`Queue::status`].
     pub async fn dead_letters(&self, limit: usize) -> Result<Vec<Item>, Error> {
         if !(1..=MAX_DEAD_LETTERS).contains(&limit) {
             let cause = format!("the limit must be from 1 to {MAX_DEAD_LETTERS}, not {limit}");
@@ -151,7 +162,7 @@ impl Queue {
     /// Returns all dead letters to the front of the queue, with no deliveries counted. Returns their number.
     ///
     /// # Errors
-    /// As [`Queue::release`]. Items move one at a time, so call it again after an error.
+    /// As [`Queue::status`]. Items move one at a time, so call it again after an error.
     pub async fn requeue_dead_letters(&self) -> Result<u64, Error> {
         self.recovered_settings().await?;
         let mut pages = self.dead_pages();
@@ -168,9 +179,10 @@ impl Queue {
     /// Deletes the ready items and the dead letters, and returns their number. Claimed items stay.
     ///
     /// # Errors
-    /// As [`Queue::release`]. Items are deleted in batches, so call it again after an error.
+    /// As [`Queue::status`]. Items are deleted in batches, so call it again after an error.
     pub async fn purge(&self) -> Result<u64, Error> {
         let mut purged = self.purge_dead_letters().await?;
+        self.keep_open().await?;
         let prefixes = [RETURNED, NAMES].map(|part| Op::delete_prefix(self.keys.state(part)));
         let start = self.client.txn(Txn::new().then(prefixes)).await?;
         purged += start.responses.first().map_or(0, deleted);
@@ -192,10 +204,28 @@ impl Queue {
     /// Deletes the dead letters, and returns their number.
     ///
     /// # Errors
-    /// As [`Queue::release`].
+    /// As [`Queue::status`].
     pub async fn purge_dead_letters(&self) -> Result<u64, Error> {
         self.recovered_settings().await?;
         self.client.delete_prefix(self.keys.state(DEAD)).await
+    }
+
+    /// Records that a condition is met, as the first claim does, unless the store has no room.
+    async fn keep_open(&self) -> Result<(), Error> {
+        loop {
+            let (stored, _) = self.read_settings(&self.stated).await?;
+            if !stored.is_conditional() || !self.status_with(&stored).await?.open {
+                return Ok(());
+            }
+            let txn = Txn::new()
+                .when([stored.are_current(&self.keys)])
+                .then([item::open(&self.keys)]);
+            match self.run(txn, false).await {
+                Ok(result) if !result.succeeded => {}
+                Err(error) if error.code() != ErrorCode::ResourceExhausted => return Err(error),
+                _ => return Ok(()),
+            }
+        }
     }
 
     /// Ends the deliveries whose consumer has died.

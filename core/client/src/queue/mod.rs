@@ -153,7 +153,7 @@ impl Queue {
             Ok((stored, merged))
         });
         both.map_err(|conflict| {
-            let advice = "use the stored settings, or remove them, conditions included, with 'quorate queue reset'";
+            let advice = "use the stored settings, or allow new ones with 'quorate queue reset'";
             self.error(ErrorCode::Conflict, format_args!("{conflict}; {advice}"))
         })
     }

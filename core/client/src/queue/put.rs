@@ -99,7 +99,8 @@ impl Queue {
                 settings = self.store_settings(&self.stated).await?;
                 continue;
             };
-            let txn = item::put(&self.keys, &settings, key, &value, name);
+            let name_key = name.map(|name| self.keys.name_of_new(name, tag));
+            let txn = item::put(&self.keys, &settings, key, &value, name_key);
             match self.write_once(txn, idempotency_key).await? {
                 Written::Rejected => settings = self.store_settings(&self.stated).await?,
                 written => return Ok(written == Written::Applied),

@@ -14,8 +14,8 @@ use crate::driver::call::Repeat;
 use crate::driver::leases::boot_time;
 use crate::engine::leases::BootTime;
 use crate::engine::queue::marker::{Marker, Written};
-use crate::error::{Operation, UNKNOWN_OUTCOME, has_unknown_outcome};
-use crate::kv::{Txn, txn_call};
+use crate::error::{CallError, Operation, Reach, UNKNOWN_OUTCOME};
+use crate::kv::{Txn, TxnResult};
 use crate::waiting::{patient_txn, within};
 
 /// How long a write with an unknown outcome is repeated.
@@ -87,12 +87,12 @@ async fn marker_lease(
 }
 
 impl Queue {
-    /// After an error, the write has had no effect unless [`has_unknown_outcome`] says otherwise.
+    /// After an error, the write has had no effect unless its reach is [`Reach::Unknown`].
     pub(super) async fn write_once(
         &self,
         txn: Txn,
         idempotency_key: Option<&str>,
-    ) -> Result<Written, Error> {
+    ) -> Result<Written, CallError> {
         let inner = &self.client.inner;
         let slot = Slot::take(inner);
         // Lease ids are unique, and increase within a client.
@@ -113,16 +113,24 @@ impl Queue {
         };
         let mut may_replace_lease = true;
         loop {
-            let lease = marker_lease(inner, current, ttl, uses).await?;
-            let request = marker.mark(txn.clone(), lease).into_wire()?;
-            let result = match txn_call(&inner.calls, &request, Repeat::IfNotTaken).await {
-                Err(error) if error.code() == ErrorCode::NotFound && may_replace_lease => {
+            let lease = marker_lease(inner, current, ttl, uses).await;
+            let request = lease.and_then(|lease| marker.mark(txn.clone(), lease).into_wire());
+            let request = request.map_err(CallError::not_taken)?;
+            let operation = Operation::on("write to queue", self.name.as_bytes());
+            let sent = inner
+                .calls
+                .send_with_reach(operation, Repeat::IfNotTaken, &request);
+            let result = match sent.await {
+                Err(failed) if failed.error.code() == ErrorCode::NotFound && may_replace_lease => {
                     // Somebody revoked the lease, or the cluster was restored.
                     *current.lock() = None;
                     may_replace_lease = false;
                     continue;
                 }
-                Err(error) if has_unknown_outcome(&error) => {
+                Err(CallError {
+                    error,
+                    reach: reach @ Reach::Unknown,
+                }) => {
                     let repeated = patient_txn(inner, &request, true);
                     let resolved = within(inner, Some(RESOLUTION_TIMEOUT), "no response", repeated);
                     Box::pin(resolved).await.map_err(|cause| {
@@ -130,10 +138,12 @@ impl Queue {
                             ErrorCode::Closed => ErrorCode::Closed,
                             _ => error.code(),
                         };
-                        self.error(code, format_args!("{}{UNKNOWN_OUTCOME}", cause.message()))
+                        let error =
+                            self.error(code, format_args!("{}{UNKNOWN_OUTCOME}", cause.message()));
+                        CallError { error, reach }
                     })?
                 }
-                result => result?,
+                result => TxnResult::from(result?),
             };
             return Ok(marker.outcome(&result));
         }

@@ -66,6 +66,10 @@ async fn queues_deliver_in_order_until_an_ack_or_the_last_delivery() {
     Box::pin(priority_order(&client)).await;
     Box::pin(redelivery(&etcd, &client)).await;
     Box::pin(conditions(&client)).await;
+    Box::pin(reset_keeps_items_held_and_ordered(&client)).await;
+    Box::pin(only_a_condition_is_released(&client)).await;
+    Box::pin(purge_leaves_a_queue_open(&client)).await;
+    Box::pin(each_ready_item_of_the_name_opens(&client)).await;
     Box::pin(settings_and_limits(&client)).await;
     Box::pin(cancellation(&client)).await;
     Box::pin(many_consumers(&etcd)).await;
@@ -165,6 +169,72 @@ async fn conditions(client: &Client) {
         queue.put("c").await.unwrap();
         assert_eq!(drain(&queue).await, [""; 0]);
     }
+}
+
+async fn reset_keeps_items_held_and_ordered(client: &Client) {
+    let plain = || client.queue("held");
+    let first = plain().priority().max_deliveries(2).opens_at_size(9);
+    assert_eq!(drain(&first).await, [""; 0]);
+    plain().reset().await.unwrap();
+    plain().max_deliveries(3).put("a").await.unwrap();
+    let last = ItemOptions::new().priority(9);
+    plain().put_with("c", last).await.unwrap();
+    plain().reset().await.unwrap();
+    plain().put("b").await.unwrap();
+    assert_eq!(drain(&plain()).await, [""; 0]);
+
+    // Other conditions replace the kept ones, once.
+    assert_eq!(drain(&plain().opens_on_release()).await, [""; 0]);
+    let error = plain().opens_at_size(1).put("x").await.unwrap_err();
+    assert_eq!(error.code(), ErrorCode::Conflict);
+    plain().release().await.unwrap();
+    plain().reset().await.unwrap();
+    assert_eq!(drain(&plain()).await, ["a", "b", "c"]);
+}
+
+async fn only_a_condition_is_released(client: &Client) {
+    let error = client.queue("typo").release().await.unwrap_err();
+    assert_eq!(error.code(), ErrorCode::FailedPrecondition);
+    let held = client.queue("typo").opens_on_release();
+    held.put("a").await.unwrap();
+    assert!(!held.status().await.unwrap().open);
+
+    let early = client.queue("early").opens_on_release();
+    early.release().await.unwrap();
+    early.put("a").await.unwrap();
+    assert_eq!(drain(&early).await, ["a"]);
+}
+
+async fn purge_leaves_a_queue_open(client: &Client) {
+    for queue in [
+        client.queue("purged-item").opens_on_item("go"),
+        client.queue("purged-size").opens_at_size(2),
+    ] {
+        queue.put("a").await.unwrap();
+        queue.purge().await.unwrap();
+        queue.put("b").await.unwrap();
+        assert!(!queue.status().await.unwrap().open);
+        let named = ItemOptions::new().name("go");
+        queue.put_with("c", named).await.unwrap();
+        assert_eq!(queue.purge().await.unwrap(), 2);
+        queue.put("d").await.unwrap();
+        assert_eq!(drain(&queue).await, ["d"]);
+    }
+}
+
+async fn each_ready_item_of_the_name_opens(client: &Client) {
+    let queue = client.queue("batches").opens_on_item("go");
+    let put = |value, name| queue.put_with(value, ItemOptions::new().name(name));
+    put("a", "go").await.unwrap();
+    put("b", "go").await.unwrap();
+    claim(&queue).await.ack().await.unwrap();
+    queue.reset().await.unwrap();
+    claim(&queue).await.release().await.unwrap();
+    queue.reset().await.unwrap();
+    assert_eq!(drain(&queue).await, ["b"]);
+    queue.reset().await.unwrap();
+    put("c", "go/on").await.unwrap();
+    assert_eq!(drain(&queue).await, [""; 0]);
 }
 
 async fn settings_and_limits(client: &Client) {

@@ -126,8 +126,8 @@ impl Consumer {
         self.joined.is_some()
     }
 
-    /// The claim whose response is outstanding, with its transaction.
-    pub(crate) fn take_claim_in_flight(&mut self) -> Option<(Record, Txn)> {
+    /// The claim that has succeeded or awaits its response, with its transaction.
+    pub(crate) fn take_sent_claim(&mut self) -> Option<(Record, Txn)> {
         match std::mem::replace(&mut self.state, State::Idle) {
             State::Claiming(record, txn) => Some((record, txn)),
             _ => None,
@@ -177,8 +177,11 @@ impl Consumer {
                 self.read()
             }
             State::Fetching(candidate, also) => self.claim(candidate, also, result),
-            State::Claiming(record, _) => match token_of(result, self.lease) {
-                Some(token) => Step::Claimed(record, token),
+            State::Claiming(record, txn) => match token_of(result, self.lease) {
+                Some(token) => {
+                    self.state = State::Claiming(record.clone(), txn);
+                    Step::Claimed(record, token)
+                }
                 None => self.join(),
             },
             State::Idle => self.read(),
@@ -319,7 +322,7 @@ impl Consumer {
             Record::decode(candidate.id, &source.value)
         };
         record.deliveries = record.deliveries.saturating_add(1);
-        let txn = record.claim(&self.keys, source, self.lease, also);
+        let txn = record.claim(&self.keys, &self.settings, source, self.lease, also);
         self.state = State::Claiming(record, txn.clone());
         Step::Run(txn)
     }

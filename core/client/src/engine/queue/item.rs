@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use serde_json::Value;
 
-use super::keys::{CLAIMED, DEAD, ItemId, Keys, NAMES, OPEN, OWNERS, RETURNED};
+use super::keys::{CLAIMED, DEAD, ItemId, Keys, OPEN, OWNERS, RETURNED};
 use super::ranges;
 use super::settings::Settings;
 use crate::kv::{Compare, Comparison, KeyValue, Op, PutOptions, Txn, TxnResult};
@@ -29,12 +29,12 @@ pub(crate) fn put(
     settings: &Settings,
     key: Vec<u8>,
     value: &[u8],
-    name: Option<&str>,
+    name_key: Option<Vec<u8>>,
 ) -> Txn {
     Txn::new()
         .when([settings.are_current(keys)])
         .then([Op::put(key, value)])
-        .then(name.map(|name| Op::put(keys.entry(NAMES, name), "")))
+        .then(name_key.map(|key| Op::put(key, "")))
 }
 
 /// Opens a conditional queue.
@@ -67,16 +67,16 @@ pub(crate) fn recover(keys: &Keys, settings: &Settings, claimed: &KeyValue) -> T
     Txn::new()
         .when([unchanged(claimed), has_no_owner])
         .then([Op::delete(claimed.key.to_vec())])
-        .then([record.put_back(keys, settings)])
+        .then(record.put_back(keys, settings))
 }
 
 /// Makes a dead letter available again, as if it had never been delivered.
 pub(crate) fn requeue(keys: &Keys, dead: &KeyValue) -> Txn {
     let record = Record::decode(keys.id_in(DEAD, &dead.key), &dead.value);
-    let put = Op::put(record.key(keys, RETURNED), record.encode(0));
     Txn::new()
         .when([unchanged(dead)])
-        .then([Op::delete(dead.key.to_vec()), put])
+        .then([Op::delete(dead.key.to_vec())])
+        .then(record.make_ready(keys, 0))
 }
 
 impl Record {
@@ -105,13 +105,19 @@ impl Record {
     }
 
     /// Moves the item from `source` to a claim. The last response is the owner key, whoever has written it.
-    pub(crate) fn claim(&self, keys: &Keys, source: &KeyValue, lease: i64, also: Vec<Op>) -> Txn {
+    pub(crate) fn claim(
+        &self,
+        keys: &Keys,
+        settings: &Settings,
+        source: &KeyValue,
+        lease: i64,
+        also: Vec<Op>,
+    ) -> Txn {
         let owner = self.key(keys, OWNERS);
-        let name = self.id.name().filter(|_| self.deliveries == 1);
         Txn::new()
-            .when([unchanged(source)])
+            .when([unchanged(source), settings.are_current(keys)])
             .then(also)
-            .then(name.map(|name| Op::delete(keys.entry(NAMES, &name))))
+            .then(keys.name_of(&self.id).map(Op::delete))
             .then([
                 Op::delete(source.key.to_vec()),
                 Op::put(self.key(keys, CLAIMED), self.encode(self.deliveries)),
@@ -122,29 +128,38 @@ impl Record {
     }
 
     /// Deletes the item, if the claim with this token still holds.
-    pub(crate) fn ack(&self, keys: &Keys, token: i64) -> Txn {
+    pub(crate) fn ack(&self, keys: &Keys, token: i64, lease: i64) -> Txn {
         let owner = self.key(keys, OWNERS);
         let holds = Compare::create_revision(owner.clone(), Comparison::Equal, token);
+        // After a restore, another claim can have the same token.
+        let is_own = Compare::lease(owner.clone(), Comparison::Equal, lease);
         Txn::new()
-            .when([holds])
+            .when([holds, is_own])
             .then([Op::delete(owner), Op::delete(self.key(keys, CLAIMED))])
     }
 
     /// Ends the delivery without an acknowledgement, if the claim with this token still holds.
-    pub(crate) fn release(&self, keys: &Keys, settings: &Settings, token: i64) -> Txn {
-        self.ack(keys, token).then([self.put_back(keys, settings)])
+    pub(crate) fn release(&self, keys: &Keys, settings: &Settings, token: i64, lease: i64) -> Txn {
+        self.ack(keys, token, lease)
+            .then(self.put_back(keys, settings))
     }
 
     /// Takes back a claim that its consumer has never seen, so that it does not count as a delivery.
-    pub(crate) fn undo(&self, keys: &Keys, token: i64) -> Txn {
-        let earlier = self.encode(self.deliveries.saturating_sub(1));
-        let put = Op::put(self.key(keys, RETURNED), earlier);
-        self.ack(keys, token).then([put])
+    pub(crate) fn undo(&self, keys: &Keys, token: i64, lease: i64) -> Txn {
+        let ready = self.make_ready(keys, self.deliveries.saturating_sub(1));
+        self.ack(keys, token, lease).then(ready)
     }
 
-    fn put_back(&self, keys: &Keys, settings: &Settings) -> Op {
-        let was_last = u64::from(self.deliveries) >= settings.max_deliveries();
-        let directory = if was_last { DEAD } else { RETURNED };
-        Op::put(self.key(keys, directory), self.encode(self.deliveries))
+    fn put_back(&self, keys: &Keys, settings: &Settings) -> Vec<Op> {
+        if u64::from(self.deliveries) < settings.max_deliveries() {
+            return self.make_ready(keys, self.deliveries);
+        }
+        vec![Op::put(self.key(keys, DEAD), self.encode(self.deliveries))]
+    }
+
+    fn make_ready(&self, keys: &Keys, deliveries: u32) -> Vec<Op> {
+        let mut ops = vec![Op::put(self.key(keys, RETURNED), self.encode(deliveries))];
+        ops.extend(keys.name_of(&self.id).map(|key| Op::put(key, "")));
+        ops
     }
 }

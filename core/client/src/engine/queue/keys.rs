@@ -54,6 +54,10 @@ impl ItemId {
     }
 }
 
+fn escape(name: &str) -> String {
+    name.replace('%', "%25").replace('/', "%2F")
+}
+
 /// Splits off exactly `count` leading digits.
 fn digits(text: &str, count: usize) -> Option<(&str, &str)> {
     let parts = text.split_at_checked(count)?;
@@ -148,9 +152,26 @@ impl Keys {
     }
 
     fn tagged(&self, number: &str, tag: i64, name: Option<&str>) -> Vec<u8> {
-        let escape = |name: &str| format!("-{}", name.replace('%', "%25").replace('/', "%2F"));
-        let name = name.map(escape).unwrap_or_default();
+        let name = name
+            .map(|name| format!("-{}", escape(name)))
+            .unwrap_or_default();
         format!("{}{number}-{tag:x}{name}", self.items).into()
+    }
+
+    /// The keys that stand for the ready items of this name.
+    pub(crate) fn named(&self, name: &str) -> RangeOptions {
+        RangeOptions::prefix(self.entry(NAMES, &format!("{}/", escape(name))))
+    }
+
+    /// A new item's key among [`Keys::named`].
+    pub(crate) fn name_of_new(&self, name: &str, tag: i64) -> Vec<u8> {
+        self.entry(NAMES, &format!("{}/{tag:x}", escape(name)))
+    }
+
+    /// The same key, from the item's id; `None` if the item has no name.
+    pub(crate) fn name_of(&self, id: &ItemId) -> Option<Vec<u8>> {
+        let (tag, escaped) = id.0.splitn(4, '-').nth(3)?.split_once('-')?;
+        Some(self.entry(NAMES, &format!("{escaped}/{tag}")))
     }
 
     /// The ranges in which an event can make an item available.
@@ -210,6 +231,7 @@ mod tests {
             assert!(key.starts_with(b"jobs/00007/0000000000000013-ff"));
             let id = keys.id_of_new(&kv(key)).unwrap();
             assert_eq!((id.priority(), id.name().as_deref()), (7, name));
+            assert_eq!(keys.name_of(&id), name.map(|n| keys.name_of_new(n, 255)));
             let id = keys.id_of_new(&kv(keys.fifo_item(1, 1, name))).unwrap();
             assert_eq!((id.priority(), id.name().as_deref()), (0, name));
         }

@@ -1,9 +1,9 @@
 //! The settings that all users of a queue share: a JSON object, to which each adds the fields that it states.
 
 use quorate_types::{Error, ErrorCode};
-use serde_json::{Map, Value};
+use serde_json::{Map, Value, json};
 
-use super::keys::{Keys, SETTINGS};
+use super::keys::{Keys, OPEN, SETTINGS};
 use crate::kv::{Compare, Comparison, KeyValue, Op, Txn};
 
 /// The number of deliveries after which an item is set aside, in a queue that states none.
@@ -16,6 +16,8 @@ pub(crate) const FIFO: &str = "fifo";
 pub(crate) const PRIORITY: &str = "priority";
 pub(crate) const MAX_DELIVERIES: &str = "max_deliveries";
 const OPENS: &str = "opens";
+/// Set by a reset: the conditions apply until a handle states its own.
+const OPENS_REPLACEABLE: &str = "opens_replaceable";
 pub(crate) const AT_SIZE: &str = "at_size";
 pub(crate) const ON_ITEM: &str = "on_item";
 pub(crate) const ON_RELEASE: &str = "on_release";
@@ -65,6 +67,9 @@ impl Settings {
     /// These settings and the `stated` ones together, or the description of a conflict.
     pub(crate) fn merged(&self, stated: &Self) -> Result<Self, String> {
         let mut merged = self.clone();
+        if stated.is_conditional() && merged.fields.remove(OPENS_REPLACEABLE).is_some() {
+            merged.fields.remove(OPENS);
+        }
         for (field, value) in &stated.fields {
             let stored = merged.fields.entry(field).or_insert_with(|| value.clone());
             if stored != value {
@@ -84,6 +89,42 @@ impl Settings {
         let text = Value::Object(self.fields.clone()).to_string();
         let put = Op::put(keys.state(SETTINGS), text);
         Txn::new().when([self.are_current(keys)]).then([put])
+    }
+
+    /// Removes the settings in `kv`, except those whose loss would reorder items or deliver held ones.
+    pub(crate) fn reset(keys: &Keys, kv: Option<&KeyValue>, was_opened: bool) -> Txn {
+        let stored = Self::stored(kv).unwrap_or_default();
+        let mut kept = Self {
+            fields: Map::new(),
+            revision: kv.map_or(0, |kv| kv.mod_revision),
+        };
+        if stored.is_priority() {
+            kept.set(KIND, PRIORITY);
+        }
+        if let Some(conditions) = stored.fields.get(OPENS).filter(|_| !was_opened) {
+            kept.set(OPENS, conditions.clone());
+            kept.set(OPENS_REPLACEABLE, true);
+        }
+        let txn = if kept.fields.is_empty() {
+            let delete = Op::delete(keys.state(SETTINGS));
+            Txn::new().when([kept.are_current(keys)]).then([delete])
+        } else {
+            kept.store(keys)
+        };
+        if was_opened {
+            txn.then([Op::delete(keys.state(OPEN))])
+        } else {
+            txn.when([Compare::missing(keys.state(OPEN))])
+        }
+    }
+
+    /// The settings in effect. The kind and the conditions are null if none are stored.
+    pub(crate) fn summary(&self) -> Value {
+        json!({
+            KIND: self.fields.get(KIND),
+            MAX_DELIVERIES: self.max_deliveries(),
+            OPENS: self.fields.get(OPENS),
+        })
     }
 
     pub(crate) fn has_kind(&self) -> bool {

@@ -2,7 +2,7 @@
 
 use std::sync::LazyLock;
 
-use super::keys::{CLAIMED, ItemId, Keys, NAMES, OPEN, OWNERS, RETURNED};
+use super::keys::{CLAIMED, ItemId, Keys, OPEN, OWNERS, RETURNED};
 use super::settings::Settings;
 use crate::kv::{KeyValue, Op, OpResult, Order, RangeOptions, RangeResult, SortBy, TxnResult};
 
@@ -36,7 +36,7 @@ impl Counts {
         let mut ops = vec![count(CLAIMED), count(OWNERS)];
         ops.extend(settings.is_conditional().then(|| Op::get(keys.state(OPEN))));
         let item = settings.opening_item();
-        ops.extend(item.map(|name| Op::get(keys.entry(NAMES, name))));
+        ops.extend(item.map(|name| Op::range(keys.named(name).keys_only().limit(1))));
         ops
     }
 

@@ -7,7 +7,7 @@ use super::consumer::{Consumer, STALL_TIMEOUT, Step};
 use super::item::{self, Record};
 use super::keys::{CLAIMED, DEAD, Keys, RETURNED, SETTINGS, WAITERS};
 use super::marker::{Marker, Written};
-use super::settings::{AT_SIZE, KIND, MAX_DELIVERIES, PRIORITY, Settings};
+use super::settings::{AT_SIZE, KIND, MAX_DELIVERIES, ON_RELEASE, PRIORITY, Settings};
 use crate::engine::model_store::ModelStore;
 use crate::kv::{KeyValue, Op, Txn, TxnResult};
 use crate::watch::{EventKind, KeyEvent};
@@ -188,9 +188,9 @@ impl World {
         assert!(u64::from(record.deliveries) <= self.settings.max_deliveries());
         let value = text(&record.value);
         let txn = if acks {
-            record.ack(&self.keys, *token)
+            record.ack(&self.keys, *token, lease)
         } else {
-            record.release(&self.keys, &self.settings, *token)
+            record.release(&self.keys, &self.settings, *token, lease)
         };
         if self.write_once(lease, txn) == Written::Applied && acks {
             self.acked.push(value);
@@ -387,4 +387,50 @@ fn only_items_count_towards_the_size_and_the_queue_stays_open() {
         world.settle(true);
         assert_eq!(world.acked.len(), acked);
     }
+}
+
+/// A queue that allows one delivery, and whose only consumer has claimed the only item.
+fn claimed() -> (World, i64, Consumer, Record, i64) {
+    let mut world = World::new(1, |settings| settings.set(MAX_DELIVERIES, 1));
+    world.put(0);
+    world.add_consumers(1);
+    world.settle(false);
+    let Some((lease, (consumer, Step::Claimed(record, token)))) = world.consumers.pop_first()
+    else {
+        panic!("the item is not claimed");
+    };
+    (world, lease, consumer, record, token)
+}
+
+#[test]
+fn the_same_token_with_another_lease_does_not_end_a_claim() {
+    let (mut world, lease, _, record, token) = claimed();
+    for (lease, succeeds) in [(lease + 1, false), (lease, true)] {
+        let result = world.send(record.ack(&world.keys, token, lease));
+        assert_eq!(result.unwrap().succeeded, succeeds);
+    }
+}
+
+#[test]
+fn a_claim_can_be_undone_after_its_response() {
+    let (mut world, lease, mut consumer, _, token) = claimed();
+    let (record, _) = consumer.take_sent_claim().unwrap();
+    world.send(record.undo(&world.keys, token, lease));
+    world.add_consumers(1);
+    world.settle(true);
+    assert_eq!(world.acked, world.put);
+}
+
+#[test]
+fn a_claim_does_not_pass_a_condition_that_is_stored_after_its_read() {
+    let mut world = World::new(1, |_| {});
+    world.put(0);
+    world.start(100);
+    assert!(world.advance(100));
+    let mut held = world.settings.clone();
+    held.add_condition(ON_RELEASE, true);
+    world.send(held.store(&world.keys));
+    world.settle(true);
+    assert!(matches!(world.consumers[&100].1, Step::Reconfigure));
+    assert!(world.acked.is_empty());
 }

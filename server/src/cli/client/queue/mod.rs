@@ -45,10 +45,10 @@ enum QueueCommand {
     /// Run a command for each item, and acknowledge the item if the command succeeds
     #[command(after_help = worker::HELP)]
     Run(worker::RunArguments),
-    /// Count a queue's items and waiting consumers
+    /// Count a queue's items and waiting consumers, and show its settings
     Status(Name),
     /// Open a conditional queue
-    Release(Name),
+    Release(Stated),
     /// List the items that were set aside after their last delivery
     DeadLetters {
         #[command(flatten)]
@@ -67,7 +67,7 @@ enum QueueCommand {
         #[arg(long)]
         dead_letters: bool,
     },
-    /// Remove a queue's stored settings and conditions; its items stay, and become available
+    /// Allow new settings for a queue; its items stay, and a closed queue stays closed
     Reset(Name),
 }
 
@@ -150,9 +150,9 @@ pub(super) async fn run(context: &Context, arguments: QueueArguments) -> Ending 
         QueueCommand::Take(consumer) => take(context, &consumer).await?,
         QueueCommand::Run(arguments) => return Box::pin(worker::run(context, arguments)).await,
         QueueCommand::Status(name) => status(context, &name.open(context)).await?,
-        QueueCommand::Release(name) => {
-            context.call(name.open(context).release()).await?;
-            report(name, "released")?;
+        QueueCommand::Release(stated) => {
+            context.call(stated.open(context).release()).await?;
+            report(stated.name, "released")?;
         }
         QueueCommand::DeadLetters { name, limit } => {
             let items = context.call(name.open(context).dead_letters(limit)).await?;
@@ -214,7 +214,18 @@ async fn take(context: &Context, consumer: &Consumer) -> Result<(), Failure> {
 
 async fn status(context: &Context, queue: &Queue) -> Result<(), Failure> {
     let status = context.call(queue.status()).await?;
-    let columns = ["name", "ready", "claimed", "dead", "waiting", "open"];
+    let settings = context.call(queue.stored_settings()).await?;
+    let columns = [
+        "name",
+        "ready",
+        "claimed",
+        "dead",
+        "waiting",
+        "open",
+        "kind",
+        "max_deliveries",
+        "opens",
+    ];
     let row = vec![
         queue.name().into(),
         status.ready.into(),
@@ -222,6 +233,9 @@ async fn status(context: &Context, queue: &Queue) -> Result<(), Failure> {
         status.dead.into(),
         status.waiting.into(),
         status.open.into(),
+        settings["kind"].clone(),
+        settings["max_deliveries"].clone(),
+        settings["opens"].clone(),
     ];
     match context.printer.format() {
         Format::Table => context.printer.rows(&columns, vec![row]),

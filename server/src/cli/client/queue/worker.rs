@@ -21,7 +21,8 @@ returns it to the queue, or sets it aside after its last delivery. If the claim 
 as under 'quorate lock'.
 
 The worker ends after --count deliveries, when no item comes within --timeout, or on a signal, which it passes to the \
-command. Its exit code is 0 if every delivery succeeded, and otherwise that of the last failure: the command's, or 9 \
+command. A delivery that a signal interrupts counts like any other. \
+The worker's exit code is 0 if every delivery succeeded, and otherwise that of the last failure: the command's, or 9 \
 for a lost claim.";
 
 #[derive(Args, Debug)]
@@ -71,11 +72,15 @@ async fn next_claim(
     queue: &Queue,
     timeout: Option<Duration>,
 ) -> Result<Option<Claim>, quorate::Error> {
-    match queue.claim(timeout).await {
-        // An outage must not pass for an empty queue.
-        Err(error) if error.code() == ErrorCode::Timeout && timeout.is_some() => {
-            queue.status().await.map(|_| None)
-        }
+    let is_timeout = |error: &quorate::Error| error.code() == ErrorCode::Timeout;
+    let mut result = queue.claim(timeout).await;
+    // A slow cluster must not pass for an empty queue, so the last attempt has no deadline.
+    if result.as_ref().is_err_and(is_timeout) && timeout.is_some_and(|time| !time.is_zero()) {
+        result = queue.claim(Some(Duration::ZERO)).await;
+    }
+    match result {
+        // Nor must an outage.
+        Err(error) if is_timeout(&error) && timeout.is_some() => queue.status().await.map(|_| None),
         result => result.map(Some),
     }
 }
