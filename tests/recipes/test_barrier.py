@@ -82,6 +82,7 @@ def test_participants_start_together_and_wait_for_each_other(quorate, job, keys)
     second = started(job("second", "barrier", "enter", "pair", "--count", 2))
     finish(started(first))
     first.until("it has left, and waits", lambda: len(keys("pair/waiters/")) == 1)
+    assert "pair" not in quorate("locks").stdout
     finish(second, 3)
     assert (exit_code(first), exit_code(second), keys("pair/")) == (0, 3, [])
 

@@ -2,7 +2,7 @@
 //!
 //! | Key | Value |
 //! |---|---|
-//! | `N/waiters/<first lease id in hex>`, leased | `{"count": <count>}` |
+//! | `N/waiters/p<first lease id in hex>`, leased | `{"count": <count>}` |
 //! | `N/ready` | `{"last": <create revision of the round's youngest member>}` |
 //!
 //! Any participant that sees `count` waiters starts a round, by writing `ready`. The round's members are the waiters
@@ -95,7 +95,8 @@ impl Entry {
         let keys = Keys::new(name);
         Self {
             name: name.to_owned(),
-            key: format!("{}{id:x}", keys.waiters),
+            // Without the letter, it would be listed as a contender for the lock `N/waiters`.
+            key: format!("{}p{id:x}", keys.waiters),
             keys,
             lease,
             count,

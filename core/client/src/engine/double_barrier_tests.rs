@@ -118,7 +118,7 @@ fn another_count_is_a_conflict_and_neither_completes_a_round_nor_fails_the_other
     for participant in [&mut entry(3, 4), &mut first, &mut second] {
         assert!(participant.settle(&mut store).unwrap().is_some());
     }
-    assert!(!store.keys.contains_key(&b"b/waiters/2"[..]));
+    assert!(!store.keys.contains_key(&b"b/waiters/p2"[..]));
 }
 
 #[test]

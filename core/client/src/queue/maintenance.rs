@@ -4,11 +4,12 @@ use quorate_types::{Error, ErrorCode};
 
 use super::{Item, Queue};
 use crate::engine::layout::check_name;
+use crate::engine::protocol::ranges;
+use crate::engine::queue::Counts;
 use crate::engine::queue::item::{self, Record};
 use crate::engine::queue::keys::{DEAD, NAMES, OPEN, RETURNED, SETTINGS, Span, WAITERS};
 use crate::engine::queue::marker::Written;
 use crate::engine::queue::settings::Settings;
-use crate::engine::queue::{Counts, ranges};
 use crate::kv::{KeyValue, Op, OpResult, RangeOptions, Txn, prefix_end};
 
 /// The most dead letters that one call lists.

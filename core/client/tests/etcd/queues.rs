@@ -373,7 +373,9 @@ async fn a_lost_response_neither_doubles_a_put_nor_fails_an_ack() {
 
     let first = claim(&queue).await;
     let consumed = async { claim(&direct).await.ack().await.unwrap() };
-    proxy.losing(queue.put("b"), consumed).await.unwrap();
+    Box::pin(proxy.losing(queue.put("b"), consumed))
+        .await
+        .unwrap();
     assert_eq!(counts(&direct).await, [0, 1, 0, 0]);
 
     // The claim's lease ends too, and the history is compacted, before the ack is repeated.
@@ -387,7 +389,7 @@ async fn a_lost_response_neither_doubles_a_put_nor_fails_an_ack() {
         etcd.run_etcdctl(&["lease", "revoke", &lease]).await;
         client.compact(batch.revision).await.unwrap();
     };
-    proxy.losing(first.ack(), acked).await.unwrap();
+    Box::pin(proxy.losing(first.ack(), acked)).await.unwrap();
     assert_eq!(counts(&direct).await, [0; 4]);
     let keys = client.range(RangeOptions::prefix("")).await.unwrap();
     assert_eq!(keys.count, 3, "the settings, and a marker for each client");

@@ -20,7 +20,8 @@ use bytes::Bytes;
 use super::item::{self, Record};
 use super::keys::{Keys, WAITERS};
 use super::settings::Settings;
-use super::snapshot::{Candidate, Counts, Front, ranges, ranges_in};
+use super::snapshot::{Candidate, Counts, Front};
+use crate::engine::protocol::{ranges, ranges_in, unchanged};
 use crate::kv::{Compare, Op, Order, PutOptions, RangeResult, SortBy, Txn, TxnResult};
 
 /// Waiters beyond this rank sleep without looking for their item, which bounds the size of a read.
@@ -301,7 +302,7 @@ impl Consumer {
     /// `also` joins the claim's transaction.
     fn fetch(&mut self, candidate: Candidate, also: Vec<Op>) -> Step {
         let txn = Txn::new()
-            .when([item::unchanged(&candidate.kv)])
+            .when([unchanged(&candidate.kv)])
             .then([Op::get(candidate.kv.key.to_vec())]);
         self.state = State::Fetching(candidate, also);
         Step::Run(txn)

@@ -4,8 +4,8 @@ use bytes::Bytes;
 use serde_json::Value;
 
 use super::keys::{CLAIMED, DEAD, ItemId, Keys, OPEN, OWNERS, RETURNED};
-use super::ranges;
 use super::settings::Settings;
+use crate::engine::protocol::{ranges, unchanged};
 use crate::kv::{Compare, Comparison, KeyValue, Op, PutOptions, Txn, TxnResult};
 
 const DELIVERIES: &str = "deliveries";
@@ -16,11 +16,6 @@ pub(crate) struct Record {
     pub(crate) id: ItemId,
     pub(crate) deliveries: u32,
     pub(crate) value: Bytes,
-}
-
-/// Holds while the key is as it was read.
-pub(crate) fn unchanged(kv: &KeyValue) -> Compare {
-    Compare::mod_revision(kv.key.to_vec(), Comparison::Equal, kv.mod_revision)
 }
 
 /// Adds a new item, unless the settings that its key was chosen by have changed.

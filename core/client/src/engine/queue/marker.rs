@@ -4,7 +4,7 @@
 //! not grow with the number of writes, and a delayed copy of an earlier write stays without effect.
 
 use super::keys::{IDEMPOTENCY, Keys, MARKERS};
-use super::ranges;
+use crate::engine::protocol::ranges;
 use crate::kv::{Compare, Comparison, Op, OpResult, PutOptions, Txn, TxnResult};
 
 /// The marker of one write.

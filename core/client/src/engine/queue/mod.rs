@@ -18,7 +18,7 @@ pub(crate) mod marker;
 pub(crate) mod settings;
 mod snapshot;
 
-pub(crate) use snapshot::{Counts, ranges};
+pub(crate) use snapshot::Counts;
 
 #[cfg(test)]
 mod tests;

@@ -1,23 +1,9 @@
 //! Reads of a queue's state at one revision: its counts, and the first items in the order of delivery.
 
-use std::sync::LazyLock;
-
 use super::keys::{CLAIMED, ItemId, Keys, OPEN, OWNERS, RETURNED};
 use super::settings::Settings;
+use crate::engine::protocol::{ranges, ranges_in};
 use crate::kv::{KeyValue, Op, OpResult, Order, RangeOptions, RangeResult, SortBy, TxnResult};
-
-/// The first `N` responses of a transaction. One that is missing or no range counts as empty.
-pub(crate) fn ranges<const N: usize>(result: &TxnResult) -> [&RangeResult; N] {
-    ranges_in(&result.responses)
-}
-
-pub(super) fn ranges_in<const N: usize>(responses: &[OpResult]) -> [&RangeResult; N] {
-    static EMPTY: LazyLock<RangeResult> = LazyLock::new(RangeResult::default);
-    std::array::from_fn(|index| match responses.get(index) {
-        Some(OpResult::Range(range)) => range,
-        _ => &*EMPTY,
-    })
-}
 
 /// What consumers and `status` both need to know.
 #[derive(Debug)]
