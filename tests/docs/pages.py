@@ -6,9 +6,12 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
-PROGRAMS = {"python", "js", "rust", "c"}
+#: The languages whose examples are compiled together, by batch.py.
+BATCHED = {"java", "kotlin", "go"}
+PROGRAMS = {"python", "js", "rust", "c", *BATCHED}
 # A list, so that a block labelled `bash` or `javascript` is an error and not silently untested.
 DATA = {"", "text", "json", "toml", "yaml", "ini", "nginx", "http", "mermaid", "proto", "cmake"}
+DATA |= {"xml", "properties", "groovy"}
 
 FENCE = r"^(?P<fence> *`{3,})(?P<language>[^`\n]*)\n(?P<code>.*?)^(?P=fence)$"
 DIRECTIVE = r"^ *<!-- test: *(?P<directive>\S+)(?P<argument>.*?)-->"
@@ -16,7 +19,7 @@ HEADING = r"^#+ (?P<heading>[^\n]*)"
 TOKENS = re.compile(f"{FENCE}|{DIRECTIVE}|{HEADING}", re.MULTILINE | re.DOTALL)
 
 
-@dataclass
+@dataclass(eq=False)
 class Example:
     page: Path
     line: int
@@ -77,7 +80,7 @@ def examples(page: Path) -> list[Example]:
             for earlier in awaiting_output:
                 earlier.expected = [each for each in code.splitlines() if each.strip()]
             awaiting_output = []
-        elif directive == "file":
+        elif directive == "file" or (directive == "compile" and example.language in BATCHED):
             found.append(example)
         elif example.language == "sh" and directive in ("", "background", "retry", "fails"):
             found.append(example)

@@ -9,18 +9,19 @@ import time
 from contextlib import closing
 from pathlib import Path
 
-from pages import ROOT, Example
-from sandbox import TIMEOUT, Sandbox
+from batch import Batch
+from pages import BATCHED, ROOT, Example
+from sandbox import TIMEOUT, Addresses, Sandbox
 
 #: The crates that a Rust example may use.
 CRATES = {"quorate", "tokio", "futures", "reqwest", "axum"}
 
 
 def run_shell(blocks: list[Example], directory: Path) -> None:
-    with closing(Sandbox(directory, "\n".join(block.code for block in blocks))) as sandbox:
+    with closing(Sandbox(directory, Addresses("\n".join(block.code for block in blocks)))) as sandbox:
         for block in blocks:
             if block.directive == "file":
-                (sandbox.work / block.argument).write_text(sandbox.localize(block.code))
+                (sandbox.work / block.argument).write_text(sandbox.addresses.localize(block.code))
                 continue
             code = f"{{\n{block.code}}} &" if block.directive == "background" else block.code
             deadline = time.monotonic() + (TIMEOUT if block.directive == "retry" else 0)
@@ -29,14 +30,18 @@ def run_shell(blocks: list[Example], directory: Path) -> None:
                 time.sleep(0.1)
 
 
-def run_program(program: Example, directory: Path) -> None:
+def run_program(program: Example, directory: Path, batch: Batch) -> None:
     where = f"{program.page}:{program.line}"
+    command = batch.command(program) if program.language in BATCHED else None
+    if program.directive == "compile":
+        return
     assert "127.0.0.1:2379" in program.code, f"{where}: name the server, 127.0.0.1:2379"
-    with closing(Sandbox(directory, program.code)) as sandbox:
+    addresses = batch.addresses[program] if command else Addresses(program.code)
+    with closing(Sandbox(directory, addresses)) as sandbox:
         sandbox.run("quorate serve &")
-        command = _build(program, sandbox)
+        command = command or _build(program, sandbox)
         status, output = sandbox.run(f"ready 127.0.0.1:2379; {command} 2>../stderr")
-        errors = sandbox.read(directory / "stderr")
+        errors = addresses.read(directory / "stderr")
     failure = _failure(program, status, output)
     assert not failure, f"{failure}{errors}"
     assert not errors, f"{where}: wrote to stderr:\n{errors}"
@@ -57,7 +62,7 @@ def _build(program: Example, sandbox: Sandbox) -> str:
     """Saves and compiles a program, and returns the command that runs it."""
     extension = {"python": "py", "js": "mjs", "rust": "rs", "c": "c"}[program.language]
     source = sandbox.work / f"example.{extension}"
-    source.write_text(sandbox.localize(program.code))
+    source.write_text(sandbox.addresses.localize(program.code))
     if program.language == "python":
         return f"python3 {source.name}"
     if program.language == "js":

@@ -41,14 +41,9 @@ ready() {
 """
 
 
-class Sandbox:
-    def __init__(self, directory: Path, code: str) -> None:
+class Addresses:
+    def __init__(self, code: str) -> None:
         """Reserves a port for each one that `code` names."""
-        self.directory = directory
-        self.work = directory / "work"
-        self.work.mkdir()
-        self.blocks = 0
-
         # A socket that is bound but not listening keeps the kernel from giving its port away,
         # while a server with SO_REUSEADDR can still listen on it.
         shown = sorted({"2379", "2380", *PORT.findall(code)}, key=int)
@@ -60,13 +55,37 @@ class Sandbox:
         free = sorted(reserved.getsockname()[1] for reserved in self.reserved)
         self.ports = dict(zip(shown, map(str, free), strict=True))
 
+    def localize(self, text: str) -> str:
+        """Replaces the addresses that a page shows with the reserved ones."""
+        text = re.sub(r"\b10\.0\.0\.(?=\d)", "127.10.0.", text)
+        return re.sub(r"\b\d+\b", lambda number: self.ports.get(number[0], number[0]), text)
+
+    def read(self, path: Path) -> str:
+        """An output file, with the addresses that the page shows."""
+        shown = {free: port for port, free in self.ports.items()}
+        text = path.read_text(errors="replace").replace("127.10.0.", "10.0.0.")
+        return re.sub(r"\b\d+\b", lambda number: shown.get(number[0], number[0]), text)
+
+    def close(self) -> None:
+        for reserved in self.reserved:
+            reserved.close()
+
+
+class Sandbox:
+    def __init__(self, directory: Path, addresses: Addresses) -> None:
+        self.directory = directory
+        self.addresses = addresses
+        self.work = directory / "work"
+        self.work.mkdir()
+        self.blocks = 0
+
         tools = directory / "bin"
         tools.mkdir()
         for name, script, program in [
             ("quorate", QUORATE, BINARY),
             ("etcdctl", ETCDCTL, ROOT / ".venv/etcdctl"),
         ]:
-            (tools / name).write_text(f'{self.localize(script)}exec "{program}" "$@"\n')
+            (tools / name).write_text(f'{addresses.localize(script)}exec "{program}" "$@"\n')
             (tools / name).chmod(0o755)
         environment = {
             name: value
@@ -89,29 +108,18 @@ class Sandbox:
             start_new_session=True,
         )
 
-    def localize(self, text: str) -> str:
-        """Replaces the addresses that a page shows with those of this sandbox."""
-        text = re.sub(r"\b10\.0\.0\.(?=\d)", "127.10.0.", text)
-        return re.sub(r"\b\d+\b", lambda number: self.ports.get(number[0], number[0]), text)
-
-    def read(self, path: Path) -> str:
-        """An output file, with the addresses that the page shows."""
-        shown = {free: port for port, free in self.ports.items()}
-        text = path.read_text(errors="replace").replace("127.10.0.", "10.0.0.")
-        return re.sub(r"\b\d+\b", lambda number: shown.get(number[0], number[0]), text)
-
     def run(self, code: str) -> tuple[int, str]:
         """Runs commands in the shell, and returns their exit status and output."""
         assert self.shell.stdin and self.shell.stdout
         self.blocks += 1
         script = self.directory / f"{self.blocks}.sh"
         output = script.with_suffix(".out")
-        script.write_text(PRELUDE + self.localize(code) + "\n")
+        script.write_text(PRELUDE + self.addresses.localize(code) + "\n")
         self.shell.stdin.write(f". '{script}' </dev/null >'{output}' 2>&1; echo $?\n".encode())
         finished = select.select([self.shell.stdout], [], [], TIMEOUT)[0]
         status = self.shell.stdout.readline() if finished else b""
-        assert status, f"the shell timed out or exited in:\n{code}\n{self.read(output)}"
-        return int(status), self.read(output)
+        assert status, f"the shell timed out or exited in:\n{code}\n{self.addresses.read(output)}"
+        return int(status), self.addresses.read(output)
 
     def close(self) -> None:
         # By session, because a command may have a process group of its own.
@@ -120,8 +128,7 @@ class Sandbox:
                 with contextlib.suppress(ProcessLookupError):
                     os.kill(process, signal.SIGKILL)
         self.shell.communicate()
-        for reserved in self.reserved:
-            reserved.close()
+        self.addresses.close()
         shutil.rmtree(self.work)  # Each server preallocates 64 MiB of log.
 
     def _processes(self) -> list[int]:

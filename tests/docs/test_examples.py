@@ -1,6 +1,9 @@
 """The examples of the manual run."""
 
+from contextlib import closing
+
 import pytest
+from batch import Batch
 from pages import ROOT, examples, manual
 from runner import run_program, run_shell
 
@@ -16,11 +19,19 @@ def programs():
                 yield pytest.param(each, id=f"{page.relative_to(ROOT)}:{each.line}-{each.language}")
 
 
+@pytest.fixture(scope="module")
+def batch(request, tmp_path_factory):
+    """Has the selected programs only, so that testing one page compiles no other."""
+    selected = [item.callspec.params["program"] for item in request.session.items if "batch" in item.fixturenames]
+    with closing(Batch(selected, tmp_path_factory.mktemp("batch"))) as batch:
+        yield batch
+
+
 @pytest.mark.parametrize("page", manual(), ids=lambda page: str(page.relative_to(ROOT)))
 def test_shell(page, tmp_path):
     run_shell([each for each in examples(page) if not each.is_program], tmp_path)
 
 
 @pytest.mark.parametrize("program", list(programs()))
-def test_program(program, tmp_path):
-    run_program(program, tmp_path)
+def test_program(program, tmp_path, batch):
+    run_program(program, tmp_path, batch)

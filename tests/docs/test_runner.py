@@ -4,9 +4,10 @@ import socket
 from contextlib import closing
 
 import pytest
+from batch import Batch
 from pages import examples
 from runner import run_program, run_shell
-from sandbox import Sandbox
+from sandbox import Addresses, Sandbox
 
 
 def sh(code, directive=""):
@@ -30,7 +31,8 @@ def run(text, directory):
     page.write_text(text)
     found = examples(page)
     if found and found[0].is_program:
-        run_program(found[0], directory)
+        with closing(Batch(found, directory)) as batch:
+            run_program(found[0], directory, batch)
     else:
         run_shell(found, directory)
 
@@ -52,6 +54,10 @@ def run(text, directory):
         (python("pass"), "printed nothing"),
         (python("print(1)") + python("print(2)") + output("2"), "lacks '2'"),
         (block("c", "// 127.0.0.1:2379\nint main(void) { int unused; }"), "unused"),
+        (block("java", "class A { java.util.List raw; }", "compile"), r"page.md:3: warning: \[rawtypes"),
+        (block("go", "package main\n\nfunc f() { unused := 1 }", "compile"), "page.md:5: declared and not used"),
+        (block("go", "package   main", "compile"), "gofmt"),
+        (block("python", "print(1)", "compile"), "not a directive"),
     ],
     ids=lambda value: "page" if "```" in value else value,
 )
@@ -76,10 +82,10 @@ def test_directives(tmp_path):
 
 
 def test_a_server_uses_free_ports_and_is_killed(tmp_path):
-    with closing(Sandbox(tmp_path, "")) as sandbox:
+    with closing(Sandbox(tmp_path, Addresses(""))) as sandbox:
         status, _ = sandbox.run("quorate serve & ready 127.0.0.1:2379; etcdctl put a b")
         assert status == 0
-        address = ("127.0.0.1", int(sandbox.ports["2379"]))
+        address = ("127.0.0.1", int(sandbox.addresses.ports["2379"]))
         socket.create_connection(address).close()
     with pytest.raises(ConnectionRefusedError):
         socket.create_connection(address)
