@@ -8,6 +8,7 @@
 //! - [`wait`]: blocking on a future with a deadline, while the host can still be interrupted;
 //! - [`holding`]: what is held until it is given up, once;
 //! - [`stream`]: items read one by one, none lost with a cancelled reader;
+//! - [`tickets`]: picks as numbers, for hosts in which an object per pick costs too much;
 //! - [`events`]: handing events to a foreign event loop, bounded, one wake-up per batch;
 //! - [`logs`]: handing log records to the host's own logging, in batches;
 //! - [`failure`]: errors as plain data, and panics as errors.
@@ -20,6 +21,7 @@ pub mod holding;
 pub mod logs;
 pub mod runtime;
 pub mod stream;
+pub mod tickets;
 pub mod wait;
 
 pub use events::{EventQueue, Pushed};
@@ -30,4 +32,5 @@ pub use holding::Holding;
 pub use logs::{LogDrain, LogLevel, LogRecord};
 pub use runtime::Runtimes;
 pub use stream::{Delivery, Stream};
+pub use tickets::{Choices, Tickets};
 pub use wait::wait;
