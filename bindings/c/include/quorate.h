@@ -21,6 +21,8 @@
  *   campaign once. And a quorate_cancel_t *, or NULL, with which another thread or a signal handler
  *   withdraws the call. A signal alone does not end a wait. An unlock, acknowledgement, resignation,
  *   revocation, deregistration or close that times out or is cancelled goes on in the background.
+ * - Not waiting. The same functions do not block if that handle is an operation: they return
+ *   QUORATE_PENDING, and their end is an event in a queue. See quorate_operation_open().
  * - Arguments. NULL where something is needed, text that is not UTF-8, a number that is none of its
  *   enum and a handle of another kind are QUORATE_INVALID_ARGUMENT. Text ends with a NUL; bytes have
  *   a size instead, and if that is 0 the pointer may be NULL.
@@ -74,6 +76,10 @@ enum quorate_code_t
   : int32_t
 #endif // defined(__cplusplus) || __STDC_VERSION__ >= 202311L
  {
+  /**
+   * Not an error: the call was given an operation, and goes on. See quorate_operation_open().
+   */
+  QUORATE_PENDING = -1,
   /**
    * It succeeded.
    */
@@ -277,6 +283,10 @@ enum quorate_event_kind_t
    * A configuration that is watched: see `config`.
    */
   QUORATE_EVENT_CONFIG = 9,
+  /**
+   * An operation's call has ended: call quorate_operation_finish().
+   */
+  QUORATE_EVENT_DONE = 10,
 };
 #ifndef __cplusplus
 #if __STDC_VERSION__ >= 202311L
@@ -751,6 +761,7 @@ typedef struct quorate_admission_t quorate_admission_t;
 /**
  * Withdraws calls: each call that waits can be given one, and ends with QUORATE_CANCELLED when it
  * is fired. One may serve any number of calls, one after the other and at the same time.
+ * An operation is a cancel handle too: see quorate_operation_open().
  */
 typedef struct quorate_cancel_t quorate_cancel_t;
 
@@ -1784,7 +1795,7 @@ typedef struct quorate_event_t {
    */
   quorate_reason_t reason;
   /**
-   * As it was given when the watch was made; NULL in QUORATE_EVENT_LOG.
+   * As it was given when the watch or the operation was made; NULL in QUORATE_EVENT_LOG.
    */
   void *user_data;
   /**
@@ -2418,6 +2429,17 @@ quorate_code_t quorate_baggage_with_lane(const char *baggage,
                                          struct quorate_error_t **error);
 
 /**
+ * The `baggage` header for an outgoing request: its `own` members, then those of the `incoming`
+ * request that it does not set itself. Both may be NULL. Free the header with quorate_text_free().
+ *
+ * Errors: QUORATE_INVALID_ARGUMENT.
+ */
+quorate_code_t quorate_baggage_merge(const char *own,
+                                     const char *incoming,
+                                     struct quorate_text_t **header,
+                                     struct quorate_error_t **error);
+
+/**
  * Makes a cancel handle. Free it with quorate_cancel_free().
  */
 quorate_code_t quorate_cancel_open(struct quorate_cancel_t **cancel,
@@ -2427,6 +2449,9 @@ quorate_code_t quorate_cancel_open(struct quorate_cancel_t **cancel,
  * Withdraws all calls that wait with this handle, and those that will, until it is reset. May be
  * called from any thread and from a signal handler. Does nothing with NULL, and in a forked child
  * with a handle of its parent.
+ *
+ * An operation must not be fired from a signal handler. Its QUORATE_EVENT_DONE still comes, and the
+ * call's result is QUORATE_CANCELLED unless it had ended before.
  */
 void quorate_cancel_fire(struct quorate_cancel_t *cancel);
 
@@ -2441,8 +2466,12 @@ bool quorate_cancel_is_fired(const struct quorate_cancel_t *cancel);
 void quorate_cancel_reset(struct quorate_cancel_t *cancel);
 
 /**
- * Frees it and sets the program's pointer to NULL. No call may be waiting with it. Does nothing
+ * Frees it and sets the program's pointer to NULL. No call may be blocked with it. Does nothing
  * with NULL.
+ *
+ * An operation may be freed at any time. Its pending call is cancelled and its event is dropped, as
+ * in quorate_watch_free(). A result that was not taken is released: a lock is unlocked, an instance
+ * deregistered, and an item returns to its queue without counting as delivered.
  */
 void quorate_cancel_free(struct quorate_cancel_t **cancel);
 
@@ -2536,6 +2565,53 @@ quorate_code_t quorate_config_open(const struct quorate_client_t *client,
                                    struct quorate_cancel_t *cancel,
                                    struct quorate_config_t **config,
                                    struct quorate_error_t **error);
+
+/**
+ * As quorate_config_open(), for a program that validates without a callback. Does not wait, and has no
+ * values at first. Call quorate_config_next_candidate() and quorate_config_decide() in turn for as
+ * long as it is open. `timeout_ms` limits the time until the first candidate is accepted.
+ *
+ * Errors: QUORATE_INVALID_ARGUMENT, also if `options` has a validator; QUORATE_CLOSED.
+ */
+quorate_code_t quorate_config_start(const struct quorate_client_t *client,
+                                    const char *prefix,
+                                    const struct quorate_config_options_t *options,
+                                    int64_t timeout_ms,
+                                    struct quorate_config_t **config,
+                                    struct quorate_error_t **error);
+
+/**
+ * Waits for values to validate, in a configuration of quorate_config_start(). Free the candidate with
+ * quorate_config_snapshot_free().
+ *
+ * Errors: QUORATE_CLOSED once the configuration is closed; before the first acceptance, those of
+ * quorate_config_open(); QUORATE_TIMEOUT, QUORATE_CANCELLED, QUORATE_INVALID_ARGUMENT.
+ */
+quorate_code_t quorate_config_next_candidate(const struct quorate_config_t *config,
+                                             int64_t timeout_ms,
+                                             struct quorate_cancel_t *cancel,
+                                             struct quorate_config_snapshot_t **candidate,
+                                             struct quorate_error_t **error);
+
+/**
+ * Accepts the candidate if `reason` is NULL, and rejects it otherwise. Does nothing if there is none.
+ *
+ * Errors: QUORATE_INVALID_ARGUMENT, QUORATE_FORKED.
+ */
+quorate_code_t quorate_config_decide(struct quorate_config_t *config,
+                                     const char *reason,
+                                     struct quorate_error_t **error);
+
+/**
+ * Waits until the accepted values are in the client's `cache_dir`, if it has one, as
+ * quorate_config_open() does before it returns.
+ *
+ * Errors: QUORATE_TIMEOUT, QUORATE_CANCELLED, QUORATE_INVALID_ARGUMENT, QUORATE_FORKED.
+ */
+quorate_code_t quorate_config_saved(const struct quorate_config_t *config,
+                                    int64_t timeout_ms,
+                                    struct quorate_cancel_t *cancel,
+                                    struct quorate_error_t **error);
 
 /**
  * The prefix, with its trailing `/`. The text lives as long as the handle. NULL for no
@@ -2668,6 +2744,28 @@ void quorate_service_free(struct quorate_service_t **service);
 quorate_code_t quorate_service_view(const struct quorate_service_t *service,
                                     struct quorate_view_t **view,
                                     struct quorate_error_t **error);
+
+/**
+ * The service that this handle's name means as the host of a URL, whose letter case URL parsers do
+ * not keep. From memory; NULL if quorate_service_find_host() has to search. Free the name with
+ * quorate_text_free().
+ *
+ * Errors: QUORATE_INVALID_ARGUMENT, also if several services differ only in case; QUORATE_FORKED.
+ */
+quorate_code_t quorate_service_match_host(const struct quorate_service_t *service,
+                                          struct quorate_text_t **name,
+                                          struct quorate_error_t **error);
+
+/**
+ * As quorate_service_match_host(), but searches the services that the servers know.
+ *
+ * Errors: those of quorate_service_match_host() and quorate_discover().
+ */
+quorate_code_t quorate_service_find_host(const struct quorate_service_t *service,
+                                         int64_t timeout_ms,
+                                         struct quorate_cancel_t *cancel,
+                                         struct quorate_text_t **name,
+                                         struct quorate_error_t **error);
 
 /**
  * Asks a server for the services of a namespace: NULL is the client's own, `*` is all. Free the
@@ -3293,6 +3391,36 @@ quorate_code_t quorate_run_once(const struct quorate_client_t *client,
                                 struct quorate_error_t **error);
 
 /**
+ * Makes an operation: a cancel handle with which a function does not block. It needs no descriptor
+ * and no thread. Free it with quorate_cancel_free().
+ *
+ * A function that is given an operation as its `cancel` copies its arguments, and either ends at
+ * once, as usual, or returns QUORATE_PENDING. In that case one QUORATE_EVENT_DONE with `user_data`
+ * follows in the queue: call quorate_operation_finish() then. Until that call or the operation's end,
+ * the function's output pointers other than `error` must stay valid; handles may be freed.
+ *
+ * An operation serves one call at a time. quorate_queue_next(), quorate_run_once() and
+ * quorate_config_open() with a validator refuse it.
+ *
+ * Errors: QUORATE_INVALID_ARGUMENT, QUORATE_CLOSED.
+ */
+quorate_code_t quorate_operation_open(struct quorate_queue_t *queue,
+                                      void *user_data,
+                                      struct quorate_cancel_t **operation,
+                                      struct quorate_error_t **error);
+
+/**
+ * Ends the operation's pending call: returns that call's code and error, and writes its results to the
+ * output pointers that it was given. No other function or thread writes to them. Never waits: returns
+ * QUORATE_PENDING if the call is still running. Afterwards the operation can serve another call.
+ *
+ * Errors: those of the call; QUORATE_CLOSED if the queue was closed before it ended;
+ * QUORATE_FAILED_PRECONDITION if no call is pending; QUORATE_INVALID_ARGUMENT, QUORATE_FORKED.
+ */
+quorate_code_t quorate_operation_finish(struct quorate_cancel_t *operation,
+                                        struct quorate_error_t **error);
+
+/**
  * Writes the defaults into options of `struct_size` bytes: pass `sizeof options`.
  */
 void quorate_instance_options_init(struct quorate_instance_options_t *options, size_t struct_size);
@@ -3301,6 +3429,20 @@ void quorate_instance_options_init(struct quorate_instance_options_t *options, s
  * Writes the defaults into options of `struct_size` bytes: pass `sizeof options`.
  */
 void quorate_client_options_init(struct quorate_client_options_t *options, size_t struct_size);
+
+/**
+ * The quorate_outcome_t for an HTTP status and the response's `Retry-After` header, as the adapters of
+ * the other SDKs report it. `retry_after_ms` is set to the value for the report. Both pointers may be
+ * NULL.
+ */
+int32_t quorate_http_outcome(int32_t status,
+                             const char *retry_after,
+                             int64_t *retry_after_ms);
+
+/**
+ * As quorate_http_outcome(), for a gRPC status code and the trailer `grpc-retry-pushback-ms`.
+ */
+int32_t quorate_grpc_outcome(int32_t code, const char *pushback, int64_t *retry_after_ms);
 
 /**
  * Writes the defaults into options of `struct_size` bytes: pass `sizeof options`.
@@ -3476,6 +3618,15 @@ void quorate_admission_free(struct quorate_admission_t **admission);
 quorate_code_t quorate_queue_open(struct quorate_queue_t **queue, struct quorate_error_t **error);
 
 /**
+ * From now on an event counts as unread until it is freed, instead of until it is taken. A watch
+ * pauses at 16 unread events, so a program that hands events on to slower consumers stays bounded.
+ *
+ * Errors: QUORATE_INVALID_ARGUMENT, QUORATE_CLOSED.
+ */
+quorate_code_t quorate_queue_pause_until_freed(struct quorate_queue_t *queue,
+                                               struct quorate_error_t **error);
+
+/**
  * A descriptor that is readable while events wait, for poll(2) and event loops: when it is, call
  * quorate_queue_next() with a `timeout_ms` of 0 until it answers QUORATE_TIMEOUT. That may be at
  * once. Neither read nor close the descriptor; it lives as long as the queue. -1 for no queue and
@@ -3511,8 +3662,8 @@ quorate_code_t quorate_queue_dispatch(struct quorate_queue_t *queue,
 
 /**
  * Closes a queue: whoever waits for its next event gets QUORATE_CLOSED, and no callback is called
- * any more. Waits for a callback that runs, unless that is what calls. What put events into it
- * still has to be freed.
+ * any more. Waits for a callback that runs, unless that is what calls. Pending calls are cancelled.
+ * Its watches and operations still have to be freed.
  *
  * Errors: QUORATE_INVALID_ARGUMENT, QUORATE_FORKED.
  */
@@ -3700,6 +3851,65 @@ bool quorate_pick_should_retry(const struct quorate_pick_t *pick,
                                uint32_t attempts_made,
                                int64_t elapsed_ms,
                                bool idempotent);
+
+/**
+ * As quorate_pick_should_retry(), with the program's own number of `retries`, which applies unless the
+ * policy gives a number of attempts.
+ */
+bool quorate_pick_should_retry_or(const struct quorate_pick_t *pick,
+                                  int32_t outcome,
+                                  uint32_t attempts_made,
+                                  int64_t elapsed_ms,
+                                  bool idempotent,
+                                  uint32_t retries);
+
+/**
+ * The timeout of an attempt that starts `elapsed_ms` after the first one did, by both of the policy's
+ * timeouts; or QUORATE_NO_LIMIT.
+ */
+int64_t quorate_pick_attempt_timeout_ms(const struct quorate_pick_t *pick,
+                                        int64_t elapsed_ms);
+
+/**
+ * As quorate_service_pick_call(), but the result is two numbers, and nothing has to be freed. Both
+ * are above 0 and belong to this service handle.
+ *
+ * `ticket` is for quorate_ticket_report(). With more than 65536 unreported tickets the oldest counts
+ * as cancelled, as all do when the handle is freed. `choice` may be NULL. Picks with the same choice
+ * have the same description, so a program can cache quorate_ticket_describe() by it. Choices are never
+ * reused and change with the instances, so bound that cache; the library remembers 16384.
+ *
+ * Errors: QUORATE_NO_ENDPOINTS, QUORATE_INVALID_ARGUMENT, QUORATE_CLOSED.
+ */
+quorate_code_t quorate_ticket_pick(const struct quorate_service_t *service,
+                                   const struct quorate_pick_options_t *options,
+                                   const struct quorate_call_t *call,
+                                   uint64_t *ticket,
+                                   uint64_t *choice,
+                                   struct quorate_error_t **error);
+
+/**
+ * Describes a ticket before its report, as a pick for the `quorate_pick_` functions to read. The
+ * description outlives the ticket, and reporting it does nothing. Free it with quorate_pick_free().
+ *
+ * Errors: QUORATE_NOT_FOUND if the ticket is not open; QUORATE_INVALID_ARGUMENT, QUORATE_FORKED.
+ */
+quorate_code_t quorate_ticket_describe(const struct quorate_service_t *service,
+                                       uint64_t ticket,
+                                       struct quorate_pick_t **description,
+                                       struct quorate_error_t **error);
+
+/**
+ * As quorate_pick_report(), for a ticket. Does nothing if the ticket is not open.
+ *
+ * Errors: QUORATE_INVALID_ARGUMENT, QUORATE_FORKED.
+ */
+quorate_code_t quorate_ticket_report(const struct quorate_service_t *service,
+                                     uint64_t ticket,
+                                     int32_t outcome,
+                                     int64_t latency_us,
+                                     int64_t retry_after_ms,
+                                     struct quorate_error_t **error);
 
 /**
  * Makes a transaction without conditions, which always does what is under QUORATE_THEN. Free it

@@ -3,10 +3,11 @@
 use std::ffi::c_char;
 
 use crate::arguments::{place, text, timeout, write_optional};
-use crate::cancel::{block, quorate_cancel_t};
+use crate::cancel::quorate_cancel_t;
 use crate::client::{client, quorate_client_t};
 use crate::error::{entry, quorate_code_t, quorate_error_t};
 use crate::lock::{self, Kind, quorate_hold_options_t, quorate_lock_t};
+use crate::operation::complete;
 
 /// Sets a barrier until the hold is unlocked, freed or lost, so the barrier does not outlive this
 /// program. `options` may be NULL. Free the hold with quorate_lock_free().
@@ -28,9 +29,11 @@ pub unsafe extern "C" fn quorate_barrier_hold(
         entry(error, || {
             let place = place(hold, "hold")?;
             let barrier = self::client(client)?.barrier(text(name, "name")?);
-            let guard = block(barrier.hold(lock::ttl(options)?), timeout_ms, cancel)?;
-            place.put(lock::handle(guard, Kind::Lock));
-            Ok(())
+            let ttl = lock::ttl(options)?;
+            let work = async move { barrier.hold(ttl).await };
+            complete(work, timeout_ms, cancel, |guard| {
+                place.put(lock::handle(guard, Kind::Lock));
+            })
         })
     }
 }
@@ -51,7 +54,7 @@ pub unsafe extern "C" fn quorate_barrier_set(
     unsafe {
         entry(error, || {
             let barrier = self::client(client)?.barrier(text(name, "name")?);
-            block(barrier.set(), timeout_ms, cancel)
+            complete(async move { barrier.set().await }, timeout_ms, cancel, drop)
         })
     }
 }
@@ -73,8 +76,10 @@ pub unsafe extern "C" fn quorate_barrier_remove(
     unsafe {
         entry(error, || {
             let barrier = self::client(client)?.barrier(text(name, "name")?);
-            write_optional(removed, block(barrier.remove(), timeout_ms, cancel)?);
-            Ok(())
+            let work = async move { barrier.remove().await };
+            complete(work, timeout_ms, cancel, move |was_there| {
+                write_optional(removed, was_there);
+            })
         })
     }
 }
@@ -94,7 +99,8 @@ pub unsafe extern "C" fn quorate_barrier_wait(
     unsafe {
         entry(error, || {
             let barrier = self::client(client)?.barrier(text(name, "name")?);
-            block(barrier.wait(timeout(timeout_ms)), -1, cancel)
+            let work = async move { barrier.wait(timeout(timeout_ms)).await };
+            complete(work, -1, cancel, drop)
         })
     }
 }
@@ -124,9 +130,10 @@ pub unsafe extern "C" fn quorate_double_barrier_enter(
             if let Some(timeout) = timeout(timeout_ms) {
                 barrier = barrier.timeout(timeout);
             }
-            let entered = block(barrier.enter(), -1, cancel)?;
-            place.put(lock::handle(entered.into_guard(), Kind::Participant));
-            Ok(())
+            let work = async move { barrier.enter().await };
+            complete(work, -1, cancel, |entered| {
+                place.put(lock::handle(entered.into_guard(), Kind::Participant));
+            })
         })
     }
 }
@@ -147,7 +154,7 @@ pub unsafe extern "C" fn quorate_double_barrier_leave(
     unsafe {
         entry(error, || {
             let guard = lock::guard(participant, Kind::Participant)?;
-            block(guard.finish(timeout(timeout_ms))?, -1, cancel)
+            complete(guard.finish(timeout(timeout_ms))?, -1, cancel, drop)
         })
     }
 }

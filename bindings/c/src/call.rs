@@ -114,6 +114,37 @@ pub(crate) unsafe fn with_call<T>(
     body(&call.baggage(&baggage).caller(&caller))
 }
 
+/// A copy of a call's attributes, for use after the function has returned.
+pub(crate) struct OwnedCall {
+    texts: [String; 4],
+    labels: Vec<(String, String)>,
+}
+
+impl OwnedCall {
+    /// # Safety
+    /// As [`with_call`].
+    pub(crate) unsafe fn new(call: *const quorate_call_t) -> Result<Self, Error> {
+        // SAFETY: as the caller promises.
+        unsafe {
+            let call = arguments::options(call)?;
+            let labels = array(call.labels, call.label_count, "labels")?.iter();
+            let copy = |pointer| lossy(pointer).into_owned();
+            Ok(Self {
+                texts: [call.method, call.path, call.baggage, call.caller].map(copy),
+                labels: labels
+                    .map(|label| (copy(label.key), copy(label.value)))
+                    .collect(),
+            })
+        }
+    }
+
+    pub(crate) fn call(&self) -> Call<'_> {
+        let [method, path, baggage, caller] = &self.texts;
+        let call = Call::new().method(method).path(path).labels(&self.labels);
+        call.baggage(baggage).caller(caller)
+    }
+}
+
 /// A text that the library made. Free it with quorate_text_free().
 #[repr(C)]
 pub struct quorate_text_t {
@@ -123,11 +154,18 @@ pub struct quorate_text_t {
     pub size: usize,
 }
 
+pub(crate) fn own_text(text: &str) -> *mut quorate_text_t {
+    memory::own(|memory| quorate_text_t {
+        text: memory::text(memory, text),
+        size: text.len(),
+    })
+}
+
 /// Runs an exported function whose result is a text, or NULL.
 ///
 /// # Safety
 /// Both pointers are null or can be written to.
-unsafe fn text_entry<T: AsRef<str>>(
+pub(crate) unsafe fn text_entry<T: AsRef<str>>(
     result: *mut *mut quorate_text_t,
     error: *mut *mut quorate_error_t,
     body: impl FnOnce() -> Result<Option<T>, Error>,
@@ -137,10 +175,7 @@ unsafe fn text_entry<T: AsRef<str>>(
         entry(error, || {
             let place = place(result, "text")?;
             if let Some(text) = body()? {
-                place.put(memory::own(|memory| quorate_text_t {
-                    text: memory::text(memory, text.as_ref()),
-                    size: text.as_ref().len(),
-                }));
+                place.put(own_text(text.as_ref()));
             }
             Ok(())
         })
@@ -236,6 +271,25 @@ pub unsafe extern "C" fn quorate_baggage_with_lane(
         text_entry(header, error, || {
             let lane = optional_text(lane, "lane")?;
             Ok(Some(baggage::with_lane(&lossy(baggage), lane)))
+        })
+    }
+}
+
+/// The `baggage` header for an outgoing request: its `own` members, then those of the `incoming`
+/// request that it does not set itself. Both may be NULL. Free the header with quorate_text_free().
+///
+/// Errors: QUORATE_INVALID_ARGUMENT.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn quorate_baggage_merge(
+    own: *const c_char,
+    incoming: *const c_char,
+    header: *mut *mut quorate_text_t,
+    error: *mut *mut quorate_error_t,
+) -> quorate_code_t {
+    // SAFETY: the crate's contract for callers.
+    unsafe {
+        text_entry(header, error, || {
+            Ok(Some(baggage::merge(&lossy(own), &lossy(incoming))))
         })
     }
 }

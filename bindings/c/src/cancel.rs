@@ -13,13 +13,15 @@ use quorate_bridge::{Inherited, wait};
 use tokio::io::Interest;
 use tokio::net::UnixStream as Watched;
 
-use crate::arguments::{place, timeout};
+use crate::arguments::{invalid, place, timeout};
 use crate::error::{entry, plain, quorate_code_t, quorate_error_t};
 use crate::handle::{borrow, give, opaque, peek, take};
+use crate::operation::Operation;
 use crate::runtime;
 
 /// Withdraws calls: each call that waits can be given one, and ends with QUORATE_CANCELLED when it
 /// is fired. One may serve any number of calls, one after the other and at the same time.
+/// An operation is a cancel handle too: see quorate_operation_open().
 pub struct quorate_cancel_t {
     _opaque: [u8; 0],
 }
@@ -30,7 +32,13 @@ opaque!(
     b"QUcancel"
 );
 
-pub(crate) struct Cancel {
+pub(crate) enum Cancel {
+    Blocking(Interrupt),
+    Operation(Operation),
+}
+
+/// Ends blocking calls.
+pub(crate) struct Interrupt {
     fired: AtomicBool,
     bell: UnixStream,
     /// Readable while it is fired. A descriptor, because ringing it is allowed in a signal
@@ -40,7 +48,7 @@ pub(crate) struct Cancel {
     watched: OnceLock<Watched>,
 }
 
-impl Cancel {
+impl Interrupt {
     fn new() -> std::io::Result<Self> {
         let (bell, rung) = UnixStream::pair()?;
         bell.set_nonblocking(true)?;
@@ -117,13 +125,13 @@ pub unsafe extern "C" fn quorate_cancel_open(
     unsafe {
         entry(error, || {
             let cancel = place(cancel, "cancel handle")?;
-            let made = Cancel::new().map_err(|error| {
+            let made = Interrupt::new().map_err(|error| {
                 Error::new(
                     ErrorCode::ResourceExhausted,
                     format!("cannot create a cancel handle: {error}"),
                 )
             })?;
-            cancel.put(give(Inherited::new(made)));
+            cancel.put(give(Inherited::new(Cancel::Blocking(made))));
             Ok(())
         })
     }
@@ -132,9 +140,12 @@ pub unsafe extern "C" fn quorate_cancel_open(
 /// Withdraws all calls that wait with this handle, and those that will, until it is reset. May be
 /// called from any thread and from a signal handler. Does nothing with NULL, and in a forked child
 /// with a handle of its parent.
+///
+/// An operation must not be fired from a signal handler. Its QUORATE_EVENT_DONE still comes, and the
+/// call's result is QUORATE_CANCELLED unless it had ended before.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_cancel_fire(cancel: *mut quorate_cancel_t) {
-    // Nothing here allocates, locks or panics: it is for signal handlers.
+    // Except for an operation, nothing here allocates, locks or panics: it is for signal handlers.
     // SAFETY: as the crate's page asks of every caller.
     let Some(cancel) = (unsafe { peek(cancel) }) else {
         return;
@@ -143,7 +154,10 @@ pub unsafe extern "C" fn quorate_cancel_fire(cancel: *mut quorate_cancel_t) {
         && let Ok(cancel) = cancel.get()
     {
         let errno = errno();
-        cancel.fire();
+        match cancel {
+            Cancel::Blocking(interrupt) => interrupt.fire(),
+            Cancel::Operation(operation) => plain((), || operation.fire()),
+        }
         set_errno(errno);
     }
 }
@@ -172,7 +186,11 @@ pub unsafe extern "C" fn quorate_cancel_is_fired(cancel: *const quorate_cancel_t
     plain(false, || {
         // SAFETY: as the crate's page asks of every caller.
         let cancel = unsafe { borrow(cancel) };
-        matches!(cancel.map(Inherited::get), Ok(Ok(cancel)) if cancel.is_fired())
+        match cancel.and_then(Inherited::get) {
+            Ok(Cancel::Blocking(interrupt)) => interrupt.is_fired(),
+            Ok(Cancel::Operation(operation)) => operation.is_fired(),
+            Err(_) => false,
+        }
     })
 }
 
@@ -181,14 +199,20 @@ pub unsafe extern "C" fn quorate_cancel_is_fired(cancel: *const quorate_cancel_t
 pub unsafe extern "C" fn quorate_cancel_reset(cancel: *mut quorate_cancel_t) {
     plain((), || {
         // SAFETY: as the crate's page asks of every caller.
-        if let Ok(Ok(cancel)) = unsafe { borrow(cancel) }.map(Inherited::get) {
-            cancel.reset();
+        match unsafe { borrow(cancel) }.and_then(Inherited::get) {
+            Ok(Cancel::Blocking(interrupt)) => interrupt.reset(),
+            Ok(Cancel::Operation(operation)) => operation.reset(),
+            Err(_) => {}
         }
     });
 }
 
-/// Frees it and sets the program's pointer to NULL. No call may be waiting with it. Does nothing
+/// Frees it and sets the program's pointer to NULL. No call may be blocked with it. Does nothing
 /// with NULL.
+///
+/// An operation may be freed at any time. Its pending call is cancelled and its event is dropped, as
+/// in quorate_watch_free(). A result that was not taken is released: a lock is unlocked, an instance
+/// deregistered, and an item returns to its queue without counting as delivered.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_cancel_free(cancel: *mut *mut quorate_cancel_t) {
     plain((), || {
@@ -197,18 +221,23 @@ pub unsafe extern "C" fn quorate_cancel_free(cancel: *mut *mut quorate_cancel_t)
     });
 }
 
-/// The cancel handle of a call, if it has one.
+/// The cancel handle of a call that always blocks, if it has one.
 ///
 /// # Safety
 /// As [`borrow`].
 pub(crate) unsafe fn optional<'a>(
     cancel: *const quorate_cancel_t,
-) -> Result<Option<&'a Cancel>, Error> {
+) -> Result<Option<&'a Interrupt>, Error> {
     if cancel.is_null() {
         return Ok(None);
     }
     // SAFETY: as the caller promises.
-    unsafe { borrow(cancel) }?.get().map(Some)
+    match unsafe { borrow(cancel) }?.get()? {
+        Cancel::Blocking(interrupt) => Ok(Some(interrupt)),
+        Cancel::Operation(_) => Err(invalid(
+            "this call always blocks, so it cannot take an operation",
+        )),
+    }
 }
 
 /// Blocks until the future is done, the time is up or the call is cancelled; in the last two cases
@@ -229,7 +258,7 @@ pub(crate) unsafe fn block<T>(
 fn block_for<T>(
     future: impl Future<Output = Result<T, Error>>,
     at_most: Option<Duration>,
-    cancel: Option<&Cancel>,
+    cancel: Option<&Interrupt>,
 ) -> Result<T, Error> {
     let runtime = runtime::hold()?;
     let Some(cancel) = cancel else {

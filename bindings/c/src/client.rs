@@ -9,10 +9,11 @@ use quorate::{Client, Error, ServerStatus};
 use quorate_bridge::Inherited;
 
 use crate::arguments::place;
-use crate::cancel::{block, quorate_cancel_t};
+use crate::cancel::quorate_cancel_t;
 use crate::error::{self, entry, plain, quorate_code_t, quorate_error_t};
 use crate::handle::{borrow, give, opaque, take};
 use crate::memory::{self, list, one, text};
+use crate::operation::complete;
 use crate::options::{self, quorate_client_options_t};
 use crate::runtime;
 
@@ -76,8 +77,13 @@ pub unsafe extern "C" fn quorate_client_connected(
     // SAFETY: as the crate's page asks of every caller.
     unsafe {
         entry(error, || {
-            let client = self::client(client)?;
-            block(client.connected(), timeout_ms, cancel)
+            let client = self::client(client)?.clone();
+            complete(
+                async move { client.connected().await },
+                timeout_ms,
+                cancel,
+                drop,
+            )
         })
     }
 }
@@ -106,7 +112,7 @@ pub unsafe extern "C" fn quorate_client_close(
                 let _ = closing.await;
                 Ok(())
             };
-            block(close, timeout_ms, cancel)
+            complete(close, timeout_ms, cancel, drop)
         })
     }
 }
@@ -293,17 +299,17 @@ pub unsafe extern "C" fn quorate_server_status(
     unsafe {
         entry(error, || {
             let place = place(servers, "servers")?;
-            let client = self::client(client)?;
-            let ask = async { Ok(client.server_status().await) };
-            let all = block(ask, timeout_ms, cancel)?;
-            place.put(memory::own(|memory| quorate_server_list_t {
-                servers: list(
-                    memory,
-                    all.iter().map(|status| one(memory, server(memory, status))),
-                ),
-                server_count: all.len(),
-            }));
-            Ok(())
+            let client = self::client(client)?.clone();
+            let work = async move { Ok(client.server_status().await) };
+            complete(work, timeout_ms, cancel, |all| {
+                place.put(memory::own(|memory| quorate_server_list_t {
+                    servers: list(
+                        memory,
+                        all.iter().map(|status| one(memory, server(memory, status))),
+                    ),
+                    server_count: all.len(),
+                }));
+            })
         })
     }
 }

@@ -6,18 +6,19 @@ use std::sync::Arc;
 
 use futures::{FutureExt, StreamExt};
 use quorate::Error;
-use quorate::config::{Config, ConfigSnapshot};
+use quorate::config::{Config, ConfigRequest, ConfigSnapshot};
 use quorate_bridge::Inherited;
 
-use crate::arguments::{self, Options, initialise, place, text, timeout};
+use crate::arguments::{self, Options, initialise, invalid, place, text, timeout};
 use crate::callback_thread::CallbackThread;
 use crate::cancel::{block, quorate_cancel_t};
 use crate::client::{client, quorate_client_t};
 use crate::config_snapshot::{self, quorate_config_snapshot_t, quorate_config_value_t};
-use crate::error::{self, entry, plain, quorate_code_t, quorate_error_t};
+use crate::error::{self, Progress, entry, plain, quorate_code_t, quorate_error_t};
 use crate::event::Event;
 use crate::handle::{borrow, give, opaque, take};
 use crate::memory::{self, optional};
+use crate::operation::complete;
 use crate::queue::{self, quorate_queue_t};
 use crate::registration::c_text;
 use crate::runtime;
@@ -33,6 +34,8 @@ opaque!(quorate_config_t, State, "configuration", b"QUconfig");
 pub(crate) struct State {
     opened: Inherited<Arc<Opened>>,
     prefix: CString,
+    /// Whether the program pulls the candidates itself.
+    is_pulled: bool,
 }
 
 struct Opened {
@@ -54,6 +57,34 @@ impl Opened {
 unsafe fn config<'a>(config: *const quorate_config_t) -> Result<&'a Config, Error> {
     // SAFETY: as the caller promises.
     Ok(&unsafe { borrow(config) }?.opened.get()?.config)
+}
+
+/// A clone of the configuration behind a handle of quorate_config_start().
+///
+/// # Safety
+/// As [`borrow`].
+unsafe fn started(config: *const quorate_config_t) -> Result<Config, Error> {
+    // SAFETY: as the caller promises.
+    let state = unsafe { borrow(config) }?;
+    if !state.is_pulled {
+        return Err(invalid(
+            "the configuration is not one of quorate_config_start()",
+        ));
+    }
+    Ok(state.opened.get()?.config.clone())
+}
+
+/// Accepts the outstanding candidate, or rejects it for a reason.
+///
+/// # Safety
+/// `reason` is null or ends with a NUL.
+unsafe fn decide(config: &Config, reason: *const c_char) {
+    if reason.is_null() {
+        config.accept();
+    } else {
+        // SAFETY: as the caller promises.
+        config.reject(unsafe { CStr::from_ptr(reason) }.to_string_lossy());
+    }
 }
 
 /// Returns NULL to accept a candidate, or the reason to reject it. The library copies the reason
@@ -119,19 +150,12 @@ impl Validator {
         let mut candidate = memory::own(|memory| config_snapshot::snapshot(memory, candidate));
         // SAFETY: the contract of `quorate_validator_t`. The reason may point into the candidate,
         // which `own` made.
-        let reason = unsafe {
+        unsafe {
             let reason = (self.callback)(candidate, self.user_data.0);
-            let reason =
-                (!reason.is_null()).then(|| CStr::from_ptr(reason).to_string_lossy().into_owned());
+            decide(&self.config, reason);
             memory::free(&raw mut candidate);
-            reason
-        };
-        let Some(reason) = reason else {
-            self.config.accept();
-            return true;
-        };
-        self.config.reject(reason);
-        false
+            reason.is_null()
+        }
     }
 
     /// Validates on this thread until a candidate is accepted, and on `thread` from then on.
@@ -158,6 +182,35 @@ impl Validator {
     }
 }
 
+/// The request that the arguments describe.
+///
+/// # Safety
+/// The crate's contract for callers.
+unsafe fn request(
+    client: *const quorate_client_t,
+    prefix: *const c_char,
+    options: &quorate_config_options_t,
+    timeout_ms: i64,
+) -> Result<ConfigRequest, Error> {
+    // SAFETY: as the caller promises.
+    let mut request = unsafe { self::client(client)?.config(text(prefix, "prefix")?) };
+    if options.json != 0 {
+        request = request.json();
+    }
+    if let Some(timeout) = timeout(timeout_ms) {
+        request = request.timeout(timeout);
+    }
+    Ok(request)
+}
+
+fn handle(config: Config, validating: CallbackThread, is_pulled: bool) -> *mut quorate_config_t {
+    give(State {
+        is_pulled,
+        prefix: c_text(config.prefix()),
+        opened: Inherited::new(Arc::new(Opened { config, validating })),
+    })
+}
+
 /// Reads the keys under `prefix` and follows their changes. The prefix is a directory: `app` means
 /// `app/`. If no server is reachable or the values are rejected, it starts from the client's
 /// `cache_dir`. Without a cache it retries as long as `timeout_ms` allows, or for one request timeout
@@ -180,33 +233,119 @@ pub unsafe extern "C" fn quorate_config_open(
     unsafe {
         entry(error, || {
             let place = place(config, "configuration")?;
-            let mut request = self::client(client)?.config(text(prefix, "prefix")?);
             let given = arguments::options(options)?;
-            if given.json != 0 {
-                request = request.json();
-            }
-            if let Some(timeout) = timeout(timeout_ms) {
-                request = request.timeout(timeout);
-            }
+            let request = request(client, prefix, &given, timeout_ms)?;
             let validating = CallbackThread::new();
-            let config = match given.validator {
-                None => block(request.open(), -1, cancel)?,
-                Some(callback) => {
-                    let config = request.start(true)?;
-                    let validator = Validator {
-                        callback,
-                        user_data: UserData(given.user_data),
-                        config: config.clone(),
-                    };
-                    validator.start(&validating, cancel)?;
-                    config
-                }
+            let Some(callback) = given.validator else {
+                return complete(async move { request.open().await }, -1, cancel, |config| {
+                    place.put(handle(config, validating, false));
+                });
             };
-            place.put(give(State {
-                prefix: c_text(config.prefix()),
-                opened: Inherited::new(Arc::new(Opened { config, validating })),
-            }));
+            let config = request.start(true)?;
+            let validator = Validator {
+                callback,
+                user_data: UserData(given.user_data),
+                config: config.clone(),
+            };
+            validator.start(&validating, cancel)?;
+            place.put(handle(config, validating, false));
+            Ok(Progress::Done)
+        })
+    }
+}
+
+/// As quorate_config_open(), for a program that validates without a callback. Does not wait, and has no
+/// values at first. Call quorate_config_next_candidate() and quorate_config_decide() in turn for as
+/// long as it is open. `timeout_ms` limits the time until the first candidate is accepted.
+///
+/// Errors: QUORATE_INVALID_ARGUMENT, also if `options` has a validator; QUORATE_CLOSED.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn quorate_config_start(
+    client: *const quorate_client_t,
+    prefix: *const c_char,
+    options: *const quorate_config_options_t,
+    timeout_ms: i64,
+    config: *mut *mut quorate_config_t,
+    error: *mut *mut quorate_error_t,
+) -> quorate_code_t {
+    // SAFETY: the crate's contract for callers.
+    unsafe {
+        entry(error, || {
+            let place = place(config, "configuration")?;
+            let given = arguments::options(options)?;
+            if given.validator.is_some() {
+                return Err(invalid("a validator needs quorate_config_open()"));
+            }
+            let config = request(client, prefix, &given, timeout_ms)?.start(true)?;
+            place.put(handle(config, CallbackThread::new(), true));
             Ok(())
+        })
+    }
+}
+
+/// Waits for values to validate, in a configuration of quorate_config_start(). Free the candidate with
+/// quorate_config_snapshot_free().
+///
+/// Errors: QUORATE_CLOSED once the configuration is closed; before the first acceptance, those of
+/// quorate_config_open(); QUORATE_TIMEOUT, QUORATE_CANCELLED, QUORATE_INVALID_ARGUMENT.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn quorate_config_next_candidate(
+    config: *const quorate_config_t,
+    timeout_ms: i64,
+    cancel: *mut quorate_cancel_t,
+    candidate: *mut *mut quorate_config_snapshot_t,
+    error: *mut *mut quorate_error_t,
+) -> quorate_code_t {
+    // SAFETY: the crate's contract for callers.
+    unsafe {
+        entry(error, || {
+            let place = place(candidate, "candidate")?;
+            let config = started(config)?;
+            let work = async move { config.next_candidate().await };
+            complete(work, timeout_ms, cancel, |next| {
+                place.put(memory::own(|memory| {
+                    config_snapshot::snapshot(memory, &next)
+                }));
+            })
+        })
+    }
+}
+
+/// Accepts the candidate if `reason` is NULL, and rejects it otherwise. Does nothing if there is none.
+///
+/// Errors: QUORATE_INVALID_ARGUMENT, QUORATE_FORKED.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn quorate_config_decide(
+    config: *mut quorate_config_t,
+    reason: *const c_char,
+    error: *mut *mut quorate_error_t,
+) -> quorate_code_t {
+    // SAFETY: the crate's contract for callers.
+    unsafe {
+        entry(error, || {
+            decide(&started(config)?, reason);
+            Ok(())
+        })
+    }
+}
+
+/// Waits until the accepted values are in the client's `cache_dir`, if it has one, as
+/// quorate_config_open() does before it returns.
+///
+/// Errors: QUORATE_TIMEOUT, QUORATE_CANCELLED, QUORATE_INVALID_ARGUMENT, QUORATE_FORKED.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn quorate_config_saved(
+    config: *const quorate_config_t,
+    timeout_ms: i64,
+    cancel: *mut quorate_cancel_t,
+    error: *mut *mut quorate_error_t,
+) -> quorate_code_t {
+    // SAFETY: the crate's contract for callers.
+    unsafe {
+        entry(error, || {
+            let config = self::config(config)?.clone();
+            let work = async move { config.saved().map(Ok).await };
+            complete(work, timeout_ms, cancel, drop)
         })
     }
 }

@@ -2,16 +2,20 @@
 
 use std::ffi::c_char;
 
+use antidote::Mutex;
 use quorate::{Error, ServiceHandle, ServiceSummary};
 use quorate_bridge::Inherited;
 
 use crate::arguments::{optional_text, place, text, timeout};
-use crate::cancel::{block, quorate_cancel_t};
+use crate::call::{self, quorate_text_t, text_entry};
+use crate::cancel::quorate_cancel_t;
 use crate::client::{client, quorate_client_t};
 use crate::error::{entry, plain, quorate_code_t, quorate_error_t};
 use crate::handle::{borrow, give, opaque, take};
 use crate::memory::{self, list, one};
+use crate::operation::complete;
 use crate::runtime;
+use crate::ticket::Picks;
 use crate::view::{self, quorate_view_t};
 
 /// A followed service, for those who pick often: without the look-up by name.
@@ -20,10 +24,15 @@ pub struct quorate_service_t {
 }
 opaque!(
     quorate_service_t,
-    Inherited<ServiceHandle>,
+    Inherited<Service>,
     "service",
     b"QUservic"
 );
+
+pub(crate) struct Service {
+    pub(crate) handle: ServiceHandle,
+    pub(crate) picks: Mutex<Picks>,
+}
 
 /// The service behind a handle, in the process that made it.
 ///
@@ -33,7 +42,7 @@ pub(crate) unsafe fn service<'a>(
     service: *const quorate_service_t,
 ) -> Result<&'a ServiceHandle, Error> {
     // SAFETY: as the caller promises.
-    unsafe { borrow(service) }?.get()
+    Ok(&unsafe { borrow(service) }?.get()?.handle)
 }
 
 /// The instances of a service, from memory if it is followed already. The first call waits for a
@@ -56,17 +65,17 @@ pub unsafe extern "C" fn quorate_discover(
     unsafe {
         entry(error, || {
             let place = place(view, "view")?;
-            let client = self::client(client)?;
-            let service = text(service, "service")?;
-            let discovery = async {
+            let client = self::client(client)?.clone();
+            let service = text(service, "service")?.to_owned();
+            let discovery = async move {
                 match timeout(timeout_ms) {
-                    Some(timeout) => client.discover_within(service, timeout).await,
-                    None => client.discover(service).await,
+                    Some(timeout) => client.discover_within(&service, timeout).await,
+                    None => client.discover(&service).await,
                 }
             };
-            let found = block(discovery, -1, cancel)?;
-            place.put(memory::own(|memory| view::view(memory, &found)));
-            Ok(())
+            complete(discovery, -1, cancel, |found| {
+                place.put(memory::own(|memory| view::view(memory, &found)));
+            })
         })
     }
 }
@@ -96,7 +105,10 @@ pub unsafe extern "C" fn quorate_service_open(
             let name = text(name, "service")?;
             let runtime = runtime::handle()?;
             let _inside = runtime.enter();
-            place.put(give(Inherited::new(client.service(name)?)));
+            place.put(give(Inherited::new(Service {
+                handle: client.service(name)?,
+                picks: Mutex::new(Picks::default()),
+            })));
             Ok(())
         })
     }
@@ -129,6 +141,43 @@ pub unsafe extern "C" fn quorate_service_view(
                 place.put(memory::own(|memory| view::view(memory, &known)));
             }
             Ok(())
+        })
+    }
+}
+
+/// The service that this handle's name means as the host of a URL, whose letter case URL parsers do
+/// not keep. From memory; NULL if quorate_service_find_host() has to search. Free the name with
+/// quorate_text_free().
+///
+/// Errors: QUORATE_INVALID_ARGUMENT, also if several services differ only in case; QUORATE_FORKED.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn quorate_service_match_host(
+    service: *const quorate_service_t,
+    name: *mut *mut quorate_text_t,
+    error: *mut *mut quorate_error_t,
+) -> quorate_code_t {
+    // SAFETY: the crate's contract for callers.
+    unsafe { text_entry(name, error, || self::service(service)?.match_host()) }
+}
+
+/// As quorate_service_match_host(), but searches the services that the servers know.
+///
+/// Errors: those of quorate_service_match_host() and quorate_discover().
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn quorate_service_find_host(
+    service: *const quorate_service_t,
+    timeout_ms: i64,
+    cancel: *mut quorate_cancel_t,
+    name: *mut *mut quorate_text_t,
+    error: *mut *mut quorate_error_t,
+) -> quorate_code_t {
+    // SAFETY: the crate's contract for callers.
+    unsafe {
+        entry(error, || {
+            let place = place(name, "text")?;
+            let service = self::service(service)?.clone();
+            let work = async move { service.find_host(timeout(timeout_ms)).await };
+            complete(work, -1, cancel, |found| place.put(call::own_text(&found)))
         })
     }
 }
@@ -179,17 +228,18 @@ pub unsafe extern "C" fn quorate_list_services(
     unsafe {
         entry(error, || {
             let place = place(services, "services")?;
-            let client = self::client(client)?;
-            let namespace = optional_text(of_namespace, "namespace")?;
-            let all = block(client.list_services(namespace), timeout_ms, cancel)?;
-            place.put(memory::own(|memory| quorate_summary_list_t {
-                services: list(
-                    memory,
-                    all.iter().map(|of| one(memory, summary(memory, of))),
-                ),
-                service_count: all.len(),
-            }));
-            Ok(())
+            let client = self::client(client)?.clone();
+            let namespace = optional_text(of_namespace, "namespace")?.map(str::to_owned);
+            let work = async move { client.list_services(namespace.as_deref()).await };
+            complete(work, timeout_ms, cancel, |all| {
+                place.put(memory::own(|memory| quorate_summary_list_t {
+                    services: list(
+                        memory,
+                        all.iter().map(|of| one(memory, summary(memory, of))),
+                    ),
+                    service_count: all.len(),
+                }));
+            })
         })
     }
 }

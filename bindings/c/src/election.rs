@@ -11,12 +11,13 @@ use quorate::{Error, ErrorCode};
 use quorate_bridge::{Holding, Inherited};
 
 use crate::arguments::{bytes, place, text, timeout};
-use crate::cancel::{block, quorate_cancel_t};
+use crate::cancel::quorate_cancel_t;
 use crate::client::{client, quorate_client_t};
 use crate::error::{entry, plain, quorate_code_t, quorate_error_t};
 use crate::handle::{borrow, give, opaque, take};
 use crate::lock::{self, quorate_hold_options_t};
 use crate::memory;
+use crate::operation::complete;
 use crate::queue::quorate_queue_t;
 use crate::registration::c_text;
 use crate::watch::quorate_watch_t;
@@ -58,22 +59,24 @@ pub unsafe extern "C" fn quorate_campaign(
             let place = place(leadership, "leadership")?;
             let client = self::client(client)?;
             let name = text(election, "election")?;
-            let value = bytes(value, value_size, "value")?;
+            let value = bytes(value, value_size, "value")?.to_vec();
             let mut election = client.election(name).ttl(lock::ttl(options)?);
             if let Some(timeout) = timeout(timeout_ms) {
                 election = election.timeout(timeout);
             }
             // The election keeps the time, as it also withdraws.
-            let leads = block(election.campaign(value), -1, cancel)?;
-            let lost = leads.lost();
-            place.put(give(State {
-                fence: Inherited::new(leads.fence()),
-                name: c_text(name),
-                key: [leads.key(), b"\0"].concat(),
-                token: leads.token(),
-                holding: Holding::new(leads, lost),
-            }));
-            Ok(())
+            let work = async move { election.campaign(value).await };
+            let name = c_text(name);
+            complete(work, -1, cancel, |leads| {
+                let lost = leads.lost();
+                place.put(give(State {
+                    fence: Inherited::new(leads.fence()),
+                    name,
+                    key: [leads.key(), b"\0"].concat(),
+                    token: leads.token(),
+                    holding: Holding::new(leads, lost),
+                }));
+            })
         })
     }
 }
@@ -193,7 +196,7 @@ pub unsafe extern "C" fn quorate_leadership_proclaim(
                     )
                 },
             )?;
-            block(proclaim, timeout_ms, cancel)
+            complete(proclaim, timeout_ms, cancel, drop)
         })
     }
 }
@@ -213,7 +216,7 @@ pub unsafe extern "C" fn quorate_leadership_resign(
     unsafe {
         entry(error, || {
             let end = borrow(leadership)?.holding.give_up(Leadership::resign)?;
-            block(end, timeout_ms, cancel)
+            complete(end, timeout_ms, cancel, drop)
         })
     }
 }
@@ -271,10 +274,12 @@ pub unsafe extern "C" fn quorate_leader(
         entry(error, || {
             let place = place(leader, "leader")?;
             let election = self::client(client)?.election(text(election, "election")?);
-            if let Some(found) = block(election.leader(), timeout_ms, cancel)? {
-                place.put(memory::own(|memory| self::leader(memory, &found)));
-            }
-            Ok(())
+            let work = async move { election.leader().await };
+            complete(work, timeout_ms, cancel, |found| {
+                if let Some(found) = found {
+                    place.put(memory::own(|memory| self::leader(memory, &found)));
+                }
+            })
         })
     }
 }

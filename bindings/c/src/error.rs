@@ -16,6 +16,8 @@ use crate::memory;
 #[repr(i32)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum quorate_code_t {
+    /// Not an error: the call was given an operation, and goes on. See quorate_operation_open().
+    QUORATE_PENDING = -1,
     /// It succeeded.
     QUORATE_OK = 0,
     /// The arguments can never be right.
@@ -116,28 +118,40 @@ pub(crate) fn read(memory: &Bump, error: &Error) -> quorate_error_t {
     }
 }
 
+/// How far a call has come that did not fail.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Progress {
+    Done,
+    Pending,
+}
+
+impl From<()> for Progress {
+    fn from((): ()) -> Self {
+        Self::Done
+    }
+}
+
 /// Runs the body of an exported function: what goes wrong, a defect's panic included, becomes a
 /// code and, if wanted, an error object.
 ///
 /// # Safety
 /// `error` is null or can be written to.
-pub(crate) unsafe fn entry(
+pub(crate) unsafe fn entry<P: Into<Progress>>(
     error: *mut *mut quorate_error_t,
-    body: impl FnOnce() -> Result<(), Error>,
+    body: impl FnOnce() -> Result<P, Error>,
 ) -> quorate_code_t {
-    let result = catch_unwind(AssertUnwindSafe(body));
-    let failed = match result {
-        Ok(Ok(())) => None,
-        Ok(Err(failed)) => Some(failed),
-        Err(panic) => Some(defect(panic)),
-    };
+    let result = catch_unwind(AssertUnwindSafe(body)).unwrap_or_else(|panic| Err(defect(panic)));
     let object = |failed: &Error| memory::own(|memory| read(memory, failed));
     if !error.is_null() {
-        let object = failed.as_ref().map_or(std::ptr::null_mut(), object);
+        let object = result.as_ref().err().map_or(std::ptr::null_mut(), object);
         // SAFETY: as the caller promises.
         unsafe { error.write(object) };
     }
-    failed.map_or(quorate_code_t::QUORATE_OK, |failed| failed.code().into())
+    match result.map(Into::into) {
+        Ok(Progress::Done) => quorate_code_t::QUORATE_OK,
+        Ok(Progress::Pending) => quorate_code_t::QUORATE_PENDING,
+        Err(failed) => failed.code().into(),
+    }
 }
 
 /// Runs the body of an exported function that cannot fail; `otherwise` after a defect's panic.
@@ -165,7 +179,8 @@ fn names(code: i32) -> &'static CStr {
             let name = CString::new(code.name()).ok()?;
             Some((i32::from(code.number()), name))
         });
-        names.chain([(0, c"ok".to_owned())]).collect()
+        let others = [(0, c"ok".to_owned()), (-1, c"pending".to_owned())];
+        names.chain(others).collect()
     });
     NAMES.get(&code).map_or(c"unknown", CString::as_c_str)
 }
@@ -183,7 +198,7 @@ mod tests {
             let name = names(i32::from(code.number()));
             assert_eq!(name.to_str().unwrap(), code.name());
         }
-        assert_eq!((names(0), names(-1)), (c"ok", c"unknown"));
+        assert_eq!([0, -1, -2].map(names), [c"ok", c"pending", c"unknown"]);
     }
 
     #[test]
@@ -191,7 +206,7 @@ mod tests {
         let mut error = ptr::null_mut();
         // SAFETY: a place that can be written to.
         unsafe {
-            let code = entry(&raw mut error, || panic!("at the disco"));
+            let code = entry::<()>(&raw mut error, || panic!("at the disco"));
             assert_eq!(code, quorate_code_t::QUORATE_INTERNAL);
             let message = CStr::from_ptr((*error).message);
             assert_eq!(message, c"panic: at the disco");
@@ -199,7 +214,7 @@ mod tests {
             assert!(error.is_null());
             assert_eq!(entry(&raw mut error, || Ok(())), quorate_code_t::QUORATE_OK);
             assert!(error.is_null());
-            let code = entry(ptr::null_mut(), || Err(crate::arguments::invalid("no")));
+            let code = entry::<()>(ptr::null_mut(), || Err(crate::arguments::invalid("no")));
             assert_eq!(code, quorate_code_t::QUORATE_INVALID_ARGUMENT);
         }
         assert_eq!(plain(3, || panic!("again")), 3);

@@ -9,7 +9,8 @@ use quorate::config::ConfigSnapshot;
 use quorate::election::Leader;
 use quorate::watch::{EventKind, WatchBatch};
 use quorate::{Error, RemovalReason, ServiceEvent, ServiceView};
-use quorate_bridge::{LogLevel, LogRecord};
+use quorate_bridge::{Inherited, LogLevel, LogRecord};
+use tokio::sync::OwnedSemaphorePermit;
 
 use crate::config_snapshot::{self, quorate_config_snapshot_t};
 use crate::election::{self, quorate_leader_t};
@@ -26,6 +27,7 @@ pub(crate) enum Event {
     Config(ConfigSnapshot),
     Lost,
     Check,
+    Done,
     Evicted(RemovalReason),
     /// A record, and how many were dropped before it.
     Log(LogRecord, u64),
@@ -55,6 +57,8 @@ pub enum quorate_event_kind_t {
     QUORATE_EVENT_CHECK = 8,
     /// A configuration that is watched: see `config`.
     QUORATE_EVENT_CONFIG = 9,
+    /// An operation's call has ended: call quorate_operation_finish().
+    QUORATE_EVENT_DONE = 10,
 }
 
 /// What happened to a key.
@@ -143,7 +147,7 @@ pub struct quorate_event_t {
     pub kind: quorate_event_kind_t,
     /// Why an instance was removed, in QUORATE_EVENT_EVICTED.
     pub reason: quorate_reason_t,
-    /// As it was given when the watch was made; NULL in QUORATE_EVENT_LOG.
+    /// As it was given when the watch or the operation was made; NULL in QUORATE_EVENT_LOG.
     pub user_data: *mut c_void,
     /// Of QUORATE_EVENT_SERVICE.
     pub service: *const quorate_service_event_t,
@@ -159,10 +163,26 @@ pub struct quorate_event_t {
     pub config: *const quorate_config_snapshot_t,
 }
 
+/// An event that the program has taken.
+#[repr(C)]
+struct Taken {
+    /// First, so that a pointer to it is one to the whole.
+    event: quorate_event_t,
+    _permit: Option<Inherited<OwnedSemaphorePermit>>,
+}
+
 impl Event {
-    /// The event as C reads it; to be freed by [`quorate_event_free`].
-    pub(crate) fn read(&self, user_data: *mut c_void) -> *mut quorate_event_t {
-        memory::own(|memory| self.fill(memory, user_data))
+    /// The event as C reads it. It keeps `permit` until [`quorate_event_free`].
+    pub(crate) fn read(
+        &self,
+        user_data: *mut c_void,
+        permit: Option<OwnedSemaphorePermit>,
+    ) -> *mut quorate_event_t {
+        let taken = memory::own(|memory| Taken {
+            event: self.fill(memory, user_data),
+            _permit: permit.map(Inherited::new),
+        });
+        taken.cast()
     }
 
     fn fill(&self, memory: &Bump, user_data: *mut c_void) -> quorate_event_t {
@@ -196,6 +216,7 @@ impl Event {
                 Kind::QUORATE_EVENT_CONFIG
             }
             Self::Check => Kind::QUORATE_EVENT_CHECK,
+            Self::Done => Kind::QUORATE_EVENT_DONE,
             Self::Lost => Kind::QUORATE_EVENT_LOST,
             Self::Evicted(reason) => {
                 event.reason = (*reason).into();
@@ -250,5 +271,5 @@ fn log_record(memory: &Bump, record: &LogRecord, lost: u64) -> quorate_log_recor
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_event_free(event: *mut *mut quorate_event_t) {
     // SAFETY: as the crate's page asks of every caller.
-    plain((), || unsafe { memory::free(event) });
+    plain((), || unsafe { memory::free(event.cast::<*mut Taken>()) });
 }

@@ -6,13 +6,14 @@ use quorate::Error;
 use quorate::lock::Fence;
 
 use crate::arguments::{bytes, place};
-use crate::cancel::{block, quorate_cancel_t};
+use crate::cancel::quorate_cancel_t;
 use crate::election::quorate_leadership_t;
-use crate::error::{entry, quorate_code_t, quorate_error_t};
+use crate::error::{Progress, entry, quorate_code_t, quorate_error_t};
 use crate::handle::borrow;
 use crate::kv::{put_options, put_result, quorate_put_options_t, quorate_put_result_t};
 use crate::lock::quorate_lock_t;
 use crate::memory;
+use crate::operation::complete;
 use crate::options::quorate_instance_options_t;
 use crate::registration::{self, quorate_registration_t};
 use crate::txn::{quorate_txn_result_t, quorate_txn_t, txn_result};
@@ -31,21 +32,20 @@ unsafe fn put(
     timeout_ms: i64,
     cancel: *mut quorate_cancel_t,
     result: *mut *mut quorate_put_result_t,
-) -> Result<(), Error> {
+) -> Result<Progress, Error> {
     // SAFETY: as the caller promises.
     unsafe {
         let place = place(result, "result");
-        let fence = fence?;
-        let (key, value) = (
-            bytes(key, key_size, "key")?,
-            bytes(value, value_size, "value")?,
-        );
-        let put = fence.put_with(key, value, put_options(options)?);
-        let done = block(put, timeout_ms, cancel)?;
-        if let Ok(place) = place {
-            place.put(memory::own(|memory| put_result(memory, &done)));
-        }
-        Ok(())
+        let fence = fence?.clone();
+        let key = bytes(key, key_size, "key")?.to_vec();
+        let value = bytes(value, value_size, "value")?.to_vec();
+        let options = put_options(options)?;
+        let work = async move { fence.put_with(key, value, options).await };
+        complete(work, timeout_ms, cancel, |done| {
+            if let Ok(place) = place {
+                place.put(memory::own(|memory| put_result(memory, &done)));
+            }
+        })
     }
 }
 
@@ -59,14 +59,16 @@ unsafe fn commit(
     timeout_ms: i64,
     cancel: *mut quorate_cancel_t,
     result: *mut *mut quorate_txn_result_t,
-) -> Result<(), Error> {
+) -> Result<Progress, Error> {
     // SAFETY: as the caller promises.
     unsafe {
         let place = place(result, "result")?;
         let txn = borrow(txn)?.lock().clone();
-        let done = block(fence?.txn(txn), timeout_ms, cancel)?;
-        place.put(memory::own(|memory| txn_result(memory, &done)));
-        Ok(())
+        let fence = fence?.clone();
+        let work = async move { fence.txn(txn).await };
+        complete(work, timeout_ms, cancel, |done| {
+            place.put(memory::own(|memory| txn_result(memory, &done)));
+        })
     }
 }
 
@@ -185,11 +187,12 @@ pub unsafe extern "C" fn quorate_leadership_register(
     unsafe {
         entry(error, || {
             let place = place(registration, "registration")?;
-            let fence = borrow(leadership)?.fence.get()?;
+            let fence = borrow(leadership)?.fence.get()?.clone();
             let wanted = registration::wanted(service, address, options)?;
-            let registered = block(fence.register(wanted), timeout_ms, cancel)?;
-            place.put(registration::handle(registered));
-            Ok(())
+            let work = async move { fence.register(wanted).await };
+            complete(work, timeout_ms, cancel, |registered| {
+                place.put(registration::handle(registered));
+            })
         })
     }
 }

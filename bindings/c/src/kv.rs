@@ -8,10 +8,11 @@ use quorate::Error;
 use quorate::kv::{KeyValue, Order, PutOptions, PutResult, RangeOptions, RangeResult, SortBy};
 
 use crate::arguments::{self, Options, bytes, choice, initialise, place, write_optional};
-use crate::cancel::{block, quorate_cancel_t};
+use crate::cancel::quorate_cancel_t;
 use crate::client::{client, quorate_client_t};
 use crate::error::{entry, plain, quorate_code_t, quorate_error_t};
 use crate::memory::{self, list, one, optional};
+use crate::operation::complete;
 
 /// Bytes. A NUL follows, which does not count.
 #[repr(C)]
@@ -155,15 +156,16 @@ pub unsafe extern "C" fn quorate_put(
     unsafe {
         entry(error, || {
             let place = place(result, "result");
-            let client = self::client(client)?;
-            let key = bytes(key, key_size, "key")?;
-            let value = bytes(value, value_size, "value")?;
+            let client = self::client(client)?.clone();
+            let key = bytes(key, key_size, "key")?.to_vec();
+            let value = bytes(value, value_size, "value")?.to_vec();
             let options = put_options(options)?;
-            let done = block(client.put_with(key, value, options), timeout_ms, cancel)?;
-            if let Ok(place) = place {
-                place.put(memory::own(|memory| put_result(memory, &done)));
-            }
-            Ok(())
+            let work = async move { client.put_with(key, value, options).await };
+            complete(work, timeout_ms, cancel, |done| {
+                if let Ok(place) = place {
+                    place.put(memory::own(|memory| put_result(memory, &done)));
+                }
+            })
         })
     }
 }
@@ -198,16 +200,17 @@ pub unsafe extern "C" fn quorate_get(
     unsafe {
         entry(error, || {
             let place = place(found, "key-value")?;
-            let client = self::client(client)?;
+            let client = self::client(client)?.clone();
             let mut options = RangeOptions::key(bytes(key, key_size, "key")?).revision(revision);
             if serializable {
                 options = options.serializable();
             }
-            let read = block(client.range(options), timeout_ms, cancel)?;
-            if let Some(kv) = read.kvs.first() {
-                place.put(memory::own(|memory| key_value(memory, kv)));
-            }
-            Ok(())
+            let work = async move { client.range(options).await };
+            complete(work, timeout_ms, cancel, |read| {
+                if let Some(kv) = read.kvs.first() {
+                    place.put(memory::own(|memory| key_value(memory, kv)));
+                }
+            })
         })
     }
 }
@@ -404,11 +407,12 @@ pub unsafe extern "C" fn quorate_range(
     unsafe {
         entry(error, || {
             let place = place(result, "result")?;
-            let client = self::client(client)?;
+            let client = self::client(client)?.clone();
             let options = range_options(options)?;
-            let read = block(client.range(options), timeout_ms, cancel)?;
-            place.put(memory::own(|memory| range_result(memory, &read)));
-            Ok(())
+            let work = async move { client.range(options).await };
+            complete(work, timeout_ms, cancel, |read| {
+                place.put(memory::own(|memory| range_result(memory, &read)));
+            })
         })
     }
 }
@@ -438,15 +442,18 @@ pub unsafe extern "C" fn quorate_delete(
     // SAFETY: as the crate's page asks of every caller.
     unsafe {
         entry(error, || {
-            let client = self::client(client)?;
-            let key = bytes(key, key_size, "key")?;
-            let gone = if prefix {
-                block(client.delete_prefix(key), timeout_ms, cancel)?
-            } else {
-                block(client.delete(key), timeout_ms, cancel)?
+            let client = self::client(client)?.clone();
+            let key = bytes(key, key_size, "key")?.to_vec();
+            let work = async move {
+                if prefix {
+                    client.delete_prefix(key).await
+                } else {
+                    client.delete(key).await
+                }
             };
-            write_optional(deleted, gone);
-            Ok(())
+            complete(work, timeout_ms, cancel, move |count| {
+                write_optional(deleted, count);
+            })
         })
     }
 }
@@ -467,8 +474,9 @@ pub unsafe extern "C" fn quorate_compact(
     // SAFETY: as the crate's page asks of every caller.
     unsafe {
         entry(error, || {
-            let client = self::client(client)?;
-            block(client.compact(revision), timeout_ms, cancel)
+            let client = self::client(client)?.clone();
+            let work = async move { client.compact(revision).await };
+            complete(work, timeout_ms, cancel, drop)
         })
     }
 }

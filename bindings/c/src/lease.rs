@@ -7,13 +7,14 @@ use quorate::lease::Lease;
 use quorate_bridge::Holding;
 
 use crate::arguments::{milliseconds, place};
-use crate::cancel::{block, quorate_cancel_t};
+use crate::cancel::quorate_cancel_t;
 use crate::client::{client, quorate_client_t};
 use crate::error::{entry, plain, quorate_code_t, quorate_error_t};
 use crate::handle::{borrow, give, opaque, take};
 use crate::kv::{quorate_bytes_t, read_bytes};
 use crate::lock;
 use crate::memory;
+use crate::operation::complete;
 use crate::queue::quorate_queue_t;
 use crate::watch::quorate_watch_t;
 
@@ -47,16 +48,17 @@ pub unsafe extern "C" fn quorate_lease(
     unsafe {
         entry(error, || {
             let place = place(lease, "lease")?;
-            let client = self::client(client)?;
+            let client = self::client(client)?.clone();
             let ttl = milliseconds(ttl_ms, "ttl_ms")?;
-            let granted = block(client.lease(ttl), timeout_ms, cancel)?;
-            let lost = granted.lost();
-            place.put(give(State {
-                id: granted.id(),
-                ttl_ms: i64::try_from(granted.ttl().as_millis()).unwrap_or(i64::MAX),
-                holding: Holding::new(granted, lost),
-            }));
-            Ok(())
+            let work = async move { client.lease(ttl).await };
+            complete(work, timeout_ms, cancel, |granted| {
+                let lost = granted.lost();
+                place.put(give(State {
+                    id: granted.id(),
+                    ttl_ms: i64::try_from(granted.ttl().as_millis()).unwrap_or(i64::MAX),
+                    holding: Holding::new(granted, lost),
+                }));
+            })
         })
     }
 }
@@ -145,7 +147,7 @@ pub unsafe extern "C" fn quorate_lease_revoke(
     unsafe {
         entry(error, || {
             let end = borrow(lease)?.holding.give_up(Lease::revoke)?;
-            block(end, timeout_ms, cancel)
+            complete(end, timeout_ms, cancel, drop)
         })
     }
 }
@@ -192,21 +194,21 @@ pub unsafe extern "C" fn quorate_lease_time_to_live(
     unsafe {
         entry(error, || {
             let place = place(info, "lease info")?;
-            let client = self::client(client)?;
-            let Some(found) = block(client.lease_time_to_live(id), timeout_ms, cancel)? else {
-                return Ok(());
-            };
-            let milliseconds = |of: Duration| i64::try_from(of.as_millis()).unwrap_or(i64::MAX);
-            place.put(memory::own(|memory| quorate_lease_info_t {
-                id: found.id,
-                granted_ms: milliseconds(found.granted),
-                remaining_ms: milliseconds(found.remaining),
-                keys: memory
-                    .alloc_slice_fill_iter(found.keys.iter().map(|key| read_bytes(memory, key)))
-                    .as_ptr(),
-                key_count: found.keys.len(),
-            }));
-            Ok(())
+            let client = self::client(client)?.clone();
+            let work = async move { client.lease_time_to_live(id).await };
+            complete(work, timeout_ms, cancel, |found| {
+                let Some(found) = found else { return };
+                let milliseconds = |of: Duration| i64::try_from(of.as_millis()).unwrap_or(i64::MAX);
+                place.put(memory::own(|memory| quorate_lease_info_t {
+                    id: found.id,
+                    granted_ms: milliseconds(found.granted),
+                    remaining_ms: milliseconds(found.remaining),
+                    keys: memory
+                        .alloc_slice_fill_iter(found.keys.iter().map(|key| read_bytes(memory, key)))
+                        .as_ptr(),
+                    key_count: found.keys.len(),
+                }));
+            })
         })
     }
 }

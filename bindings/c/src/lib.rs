@@ -4,12 +4,14 @@
 //! - [`handle`]: opaque pointers with a tag; [`memory`]: results as structs, freed at once;
 //! - [`arguments`]: what is read of a caller, and how; [`error`]: codes, and the frame around every
 //!   function, which no panic leaves;
-//! - [`cancel`]: blocking calls, with a time limit and a handle to withdraw them;
+//! - [`cancel`]: blocking calls, with a time limit and a handle to withdraw them; [`operation`]: the
+//!   same calls without blocking;
 //! - [`queue`], [`event`], [`watch`], [`log`]: what comes by itself, through a pollable queue;
 //! - [`client`], [`options`], [`discovery`], [`view`], [`pick`], [`registration`], [`kv`], [`txn`],
 //!   [`lock`], [`election`], [`lease`]: the operations;
 //! - [`fence`], [`work_queue`], [`barrier`], [`once`], [`config`], [`config_snapshot`]: the recipes;
 //! - [`call`], [`route`], [`policy`]: a call's attributes, a policy's effect on a pick, and admission;
+//! - [`ticket`]: picks as numbers; [`outcome`]: the outcome of an HTTP or gRPC response;
 //! - [`runtime`]: the client's threads, and their end with the process; [`callback_thread`]: the
 //!   threads that call the program.
 //!
@@ -47,13 +49,16 @@ pub mod lock;
 pub mod log;
 mod memory;
 pub mod once;
+pub mod operation;
 pub mod options;
+pub mod outcome;
 pub mod pick;
 pub mod policy;
 pub mod queue;
 pub mod registration;
 pub mod route;
 mod runtime;
+pub mod ticket;
 pub mod txn;
 pub mod view;
 pub mod watch;

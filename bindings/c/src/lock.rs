@@ -4,16 +4,18 @@ use std::ffi::{CString, c_char, c_void};
 use std::ptr;
 use std::time::Duration;
 
+use futures::FutureExt;
 use quorate::lock::{self, Fence, LockGuard, LockRequest};
 use quorate::{Client, Error};
 use quorate_bridge::{Holding, Inherited};
 
 use crate::arguments::{self, Options, initialise, milliseconds, place, text, timeout};
-use crate::cancel::{block, quorate_cancel_t};
+use crate::cancel::quorate_cancel_t;
 use crate::client::{client, quorate_client_t};
-use crate::error::{entry, plain, quorate_code_t, quorate_error_t};
+use crate::error::{Progress, entry, plain, quorate_code_t, quorate_error_t};
 use crate::event::Event;
 use crate::handle::{borrow, give, opaque, take};
+use crate::operation::complete;
 use crate::queue::{self, quorate_queue_t};
 use crate::registration::c_text;
 use crate::runtime;
@@ -90,12 +92,12 @@ pub(crate) unsafe fn record_done(
     kind: Kind,
     timeout_ms: i64,
     cancel: *mut quorate_cancel_t,
-) -> Result<(), Error> {
+) -> Result<Progress, Error> {
     // SAFETY: as the caller promises.
     let guard = unsafe { guard(lock, kind) }?;
     runtime::handle()?.spawn(guard.finish(None)?);
     // SAFETY: as the caller promises. The repeated call waits for the result of the first.
-    unsafe { block(guard.finish(None)?, timeout_ms, cancel) }
+    unsafe { complete(guard.finish(None)?, timeout_ms, cancel, drop) }
 }
 
 /// How to hold a lock of any kind, or leadership. Initialise it with quorate_hold_options_init().
@@ -168,15 +170,16 @@ unsafe fn acquire(
             let place = place(lock, "lock")?;
             let client = self::client(client)?;
             let request = request(client, text(name, "name")?).ttl(ttl(options)?);
-            let guard = match (busy, timeout(timeout_ms)) {
+            let (work, timeout_ms) = match (busy, timeout(timeout_ms)) {
                 // The request keeps the time, as it also leaves the wait queue.
-                (Busy::Wait, Some(limit)) => block(request.timeout(limit).acquire(), -1, cancel),
-                (Busy::Wait, None) => block(request.acquire(), -1, cancel),
-                (Busy::Fail, Some(Duration::ZERO)) => block(request.try_acquire(), -1, cancel),
-                (Busy::Fail, _) => block(request.try_acquire(), timeout_ms, cancel),
+                (Busy::Wait, Some(limit)) => (request.timeout(limit).acquire().boxed(), -1),
+                (Busy::Wait, None) => (request.acquire().boxed(), -1),
+                (Busy::Fail, Some(Duration::ZERO)) => (request.try_acquire().boxed(), -1),
+                (Busy::Fail, _) => (request.try_acquire().boxed(), timeout_ms),
             };
-            place.put(handle(guard?, Kind::Lock));
-            Ok(())
+            complete(work, timeout_ms, cancel, |guard| {
+                place.put(handle(guard, Kind::Lock));
+            })
         })
     }
 }
@@ -446,7 +449,7 @@ pub(crate) unsafe fn wait_lost<T: Send + Sync + 'static>(
     timeout_ms: i64,
     cancel: *mut quorate_cancel_t,
     lost: *mut bool,
-) -> Result<(), Error> {
+) -> Result<Progress, Error> {
     if lost.is_null() {
         return Err(arguments::invalid(
             "the output pointer for the result is NULL",
@@ -454,10 +457,7 @@ pub(crate) unsafe fn wait_lost<T: Send + Sync + 'static>(
     }
     let end = holding.wait_lost(timeout(timeout_ms))?;
     // SAFETY: as the caller promises.
-    let is_lost = unsafe { block(async { Ok(end.await) }, -1, cancel) }?;
-    // SAFETY: as the caller promises.
-    unsafe { lost.write(is_lost) };
-    Ok(())
+    unsafe { complete(end.map(Ok), -1, cancel, move |is_lost| lost.write(is_lost)) }
 }
 
 /// Puts a QUORATE_EVENT_LOST with `user_data` into the queue when the lock is lost. Free the watch
@@ -516,7 +516,7 @@ pub unsafe extern "C" fn quorate_lock_unlock(
     unsafe {
         entry(error, || {
             let end = borrow(lock)?.holding.give_up(LockGuard::unlock)?;
-            block(end, timeout_ms, cancel)
+            complete(end, timeout_ms, cancel, drop)
         })
     }
 }

@@ -4,6 +4,7 @@ use std::ffi::{c_char, c_void};
 use std::ptr;
 use std::time::UNIX_EPOCH;
 
+use quorate::once::Once;
 use quorate::{Error, ErrorCode};
 
 use crate::arguments::{invalid, milliseconds, place, text, timeout, write_optional};
@@ -13,24 +14,24 @@ use crate::error::{entry, quorate_code_t, quorate_error_t};
 use crate::lock::{
     self, Kind, quorate_hold_options_t, quorate_lock_free, quorate_lock_t, quorate_lock_unlock,
 };
+use crate::operation::complete;
 
 /// The job of quorate_run_once(); returns whether it succeeded. It may use `run` for fenced writes
 /// and to detect a loss, but not after it returns. It must not throw or jump out.
 pub type quorate_job_t =
     Option<unsafe extern "C" fn(run: *const quorate_lock_t, user_data: *mut c_void) -> bool>;
 
-/// A new handle of the run; `None` if that time is done.
+/// The request that the arguments describe.
 ///
 /// # Safety
 /// The crate's contract for callers.
-unsafe fn acquire(
+unsafe fn request(
     client: *const quorate_client_t,
     name: *const c_char,
     scheduled_ms: i64,
     options: *const quorate_hold_options_t,
     timeout_ms: i64,
-    cancel: *mut quorate_cancel_t,
-) -> Result<Option<*mut quorate_lock_t>, Error> {
+) -> Result<Once, Error> {
     let scheduled = UNIX_EPOCH.checked_add(milliseconds(scheduled_ms, "scheduled_ms")?);
     let scheduled = scheduled.ok_or_else(|| invalid("scheduled_ms is too large"))?;
     // SAFETY: as the caller promises.
@@ -40,8 +41,7 @@ unsafe fn acquire(
         if let Some(timeout) = timeout(timeout_ms) {
             once = once.timeout(timeout);
         }
-        let run = block(once.acquire(), -1, cancel)?;
-        Ok(run.map(|run| lock::handle(run.into_guard(), Kind::Run)))
+        Ok(once)
     }
 }
 
@@ -67,10 +67,12 @@ pub unsafe extern "C" fn quorate_once_acquire(
     unsafe {
         entry(error, || {
             let place = place(run, "run")?;
-            if let Some(run) = acquire(client, name, scheduled_ms, options, timeout_ms, cancel)? {
-                place.put(run);
-            }
-            Ok(())
+            let once = request(client, name, scheduled_ms, options, timeout_ms)?;
+            complete(async move { once.acquire().await }, -1, cancel, |run| {
+                if let Some(run) = run {
+                    place.put(lock::handle(run.into_guard(), Kind::Run));
+                }
+            })
         })
     }
 }
@@ -117,13 +119,14 @@ pub unsafe extern "C" fn quorate_run_once(
         entry(error, || {
             write_optional(ran, false);
             let job = job.ok_or_else(|| invalid("the job is NULL"))?;
-            let Some(mut run) = acquire(client, name, scheduled_ms, options, timeout_ms, cancel)?
-            else {
+            let once = request(client, name, scheduled_ms, options, timeout_ms)?;
+            let Some(run) = block(once.acquire(), -1, cancel)? else {
                 return Ok(());
             };
+            let mut run = lock::handle(run.into_guard(), Kind::Run);
             write_optional(ran, true);
             let result = if job(run, user_data) {
-                lock::record_done(run, Kind::Run, -1, ptr::null_mut())
+                lock::record_done(run, Kind::Run, -1, ptr::null_mut()).map(drop)
             } else {
                 // If this fails, the run is released in the background.
                 quorate_lock_unlock(run, -1, ptr::null_mut(), ptr::null_mut());

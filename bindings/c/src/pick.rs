@@ -10,9 +10,7 @@ use antidote::Mutex;
 use quorate::{Error, Instance, Outcome, PickOptions, Why};
 use quorate_bridge::Inherited;
 
-use crate::arguments::{
-    self, Options, bytes, initialise, invalid, milliseconds, place, text, texts,
-};
+use crate::arguments::{self, Options, bytes, initialise, invalid, place, text, texts, timeout};
 use crate::call::{quorate_call_t, with_call};
 use crate::client::{client, quorate_client_t};
 use crate::discovery::{quorate_service_t, service};
@@ -93,6 +91,26 @@ pub(crate) struct Pick {
     state: quorate_state_t,
     texts: Texts,
     pub(crate) routed: Routed,
+}
+
+impl Pick {
+    /// One that has nothing to report.
+    #[inline]
+    pub(crate) fn describing(picked: &quorate::Pick) -> Self {
+        let mut chosen = Self {
+            pick: Mutex::new(None),
+            instance: Arc::clone(picked.instance()),
+            why: picked.why(),
+            state: picked.state().into(),
+            routed: Routed::of(picked),
+            texts: Texts {
+                bytes: [MaybeUninit::uninit(); ROOM],
+                id_at: 0,
+            },
+        };
+        chosen.texts.write(picked.instance());
+        chosen
+    }
 }
 
 /// Longest address and id, with a NUL behind each.
@@ -206,7 +224,8 @@ pub unsafe extern "C" fn quorate_pick_call(
             let client = self::client(client)?;
             let service = text(service, "service")?;
             place.put(with_call(call, |call| {
-                pick_with(options, |options| client.pick_call(service, options, call))
+                with_options(options, |options| client.pick_call(service, options, call))
+                    .map(handle)
             })?);
             Ok(())
         })
@@ -244,21 +263,23 @@ pub unsafe extern "C" fn quorate_service_pick_call(
             let place = place(pick, "pick")?;
             let service = self::service(service)?;
             place.put(with_call(call, |call| {
-                pick_with(options, |options| service.pick_call(options, call))
+                with_options(options, |options| service.pick_call(options, call)).map(handle)
             })?);
             Ok(())
         })
     }
 }
 
+/// Picks with the program's options; NULL is the defaults.
+///
 /// # Safety
 /// `options` as [`arguments::options`] wants it, with arrays that can be read.
-unsafe fn pick_with(
+pub(crate) unsafe fn with_options(
     options: *const quorate_pick_options_t,
     pick: impl FnOnce(&PickOptions<'_>) -> Result<quorate::Pick, Error>,
-) -> Result<*mut quorate_pick_t, Error> {
-    let picked = if options.is_null() {
-        pick(&PickOptions::default())?
+) -> Result<quorate::Pick, Error> {
+    if options.is_null() {
+        pick(&PickOptions::default())
     } else {
         // SAFETY: as the caller promises.
         let (options, sticky, exclude) = unsafe {
@@ -277,24 +298,15 @@ unsafe fn pick_with(
         } else {
             PickOptions::sticky(sticky)
         };
-        pick(&wanted.excluding(&exclude))?
-    };
-    let mut chosen = Pick {
-        instance: Arc::clone(picked.instance()),
-        why: picked.why(),
-        state: picked.state().into(),
-        routed: Routed::of(&picked),
-        pick: Mutex::new(Some(Inherited::new(picked))),
-        texts: Texts {
-            bytes: [MaybeUninit::uninit(); ROOM],
-            id_at: 0,
-        },
-    };
-    let Pick {
-        instance, texts, ..
-    } = &mut chosen;
-    texts.write(instance);
-    Ok(give(chosen))
+        pick(&wanted.excluding(&exclude))
+    }
+}
+
+/// A new handle that owns a pick.
+fn handle(picked: quorate::Pick) -> *mut quorate_pick_t {
+    let mut chosen = Pick::describing(&picked);
+    chosen.pick = Mutex::new(Some(Inherited::new(picked)));
+    give(chosen)
 }
 
 /// Where to call: `host:port`. The text lives as long as the pick. NULL for no pick.
@@ -358,6 +370,22 @@ pub unsafe extern "C" fn quorate_instance_free(instance: *mut *mut quorate_insta
     plain((), || unsafe { memory::free(instance) });
 }
 
+/// The outcome and the latency in the arguments of a report.
+pub(crate) fn report(
+    outcome: i32,
+    latency_us: i64,
+    retry_after_ms: i64,
+) -> Result<(Outcome, Option<Duration>), Error> {
+    let known = u8::try_from(outcome).ok();
+    let known = known.and_then(|number| Outcome::from_number(number, timeout(retry_after_ms)));
+    let outcome =
+        known.ok_or_else(|| invalid(format!("{outcome} is not a valid quorate_outcome_t")))?;
+    Ok((
+        outcome,
+        u64::try_from(latency_us).ok().map(Duration::from_micros),
+    ))
+}
+
 /// Says how the call went: a quorate_outcome_t. Only the first report counts. `latency_us` is how
 /// long the call took, in microseconds; below 0: the time since the pick. `retry_after_ms` is for
 /// how long an overloaded instance wants to be left alone; below 0: it did not say. Both only
@@ -376,14 +404,7 @@ pub unsafe extern "C" fn quorate_pick_report(
     unsafe {
         entry(error, || {
             let chosen = borrow(pick)?;
-            let retry_after = (retry_after_ms >= 0)
-                .then(|| milliseconds(retry_after_ms, "retry_after_ms"))
-                .transpose()?;
-            let known = u8::try_from(outcome).ok();
-            let known = known.and_then(|number| Outcome::from_number(number, retry_after));
-            let outcome = known
-                .ok_or_else(|| invalid(format!("{outcome} is not a valid quorate_outcome_t")))?;
-            let latency = u64::try_from(latency_us).ok().map(Duration::from_micros);
+            let (outcome, latency) = report(outcome, latency_us, retry_after_ms)?;
             let first = chosen.pick.lock().take();
             if let Some(first) = first {
                 first.into_inner()?.report(outcome, latency);

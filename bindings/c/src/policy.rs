@@ -2,15 +2,16 @@
 
 use std::ffi::c_char;
 
-use quorate::{Admission, Error, ErrorCode};
+use quorate::{Admission, Error, ErrorCode, Refusal};
 
-use crate::arguments::{place, text};
-use crate::call::{quorate_call_t, with_call};
-use crate::cancel::{block, quorate_cancel_t};
+use crate::arguments::{place, text, write_optional};
+use crate::call::{OwnedCall, quorate_call_t, with_call};
+use crate::cancel::quorate_cancel_t;
 use crate::client::{client, quorate_client_t};
-use crate::error::{entry, plain, quorate_code_t, quorate_error_t};
+use crate::error::{Progress, entry, plain, quorate_code_t, quorate_error_t};
 use crate::handle::{give, opaque, peek, take};
 use crate::memory;
+use crate::operation::try_complete;
 use crate::route::rounded_up;
 
 /// The policy of a service. More fields may follow in a newer library.
@@ -85,29 +86,32 @@ pub unsafe extern "C" fn quorate_admit(
     retry_after_ms: *mut i64,
     error: *mut *mut quorate_error_t,
 ) -> quorate_code_t {
-    let mut retry_after = None;
     // SAFETY: as the crate's page asks of every caller.
     unsafe {
-        let code = entry(error, || {
+        entry(error, || {
+            write_optional(retry_after_ms, -1);
             let place = place(admission, "admission")?;
             let client = self::client(client)?;
             let service = text(service, "service")?;
-            let decision = with_call(call, |call| {
-                if let Some(decision) = client.try_admit(service, call) {
-                    return Ok(decision);
-                }
-                block(client.policy_known(service), timeout_ms, cancel)?;
+            let deliver = move |decision: Result<Admission, Refusal>| {
+                let admitted = decision.inspect_err(|refusal| {
+                    write_optional(retry_after_ms, rounded_up(refusal.retry_after()));
+                })?;
+                place.put(give(admitted));
+                Ok(())
+            };
+            if let Some(decision) = with_call(call, |call| Ok(client.try_admit(service, call)))? {
+                return deliver(decision).map(|()| Progress::Done);
+            }
+            let (client, service, call) =
+                (client.clone(), service.to_owned(), OwnedCall::new(call)?);
+            let work = async move {
+                client.policy_known(&service).await?;
                 let unknown = || Error::new(ErrorCode::Unavailable, "the policy is not known yet");
-                client.try_admit(service, call).ok_or_else(unknown)
-            })?;
-            let admitted = decision.inspect_err(|refusal| retry_after = refusal.retry_after())?;
-            place.put(give(admitted));
-            Ok(())
-        });
-        if !retry_after_ms.is_null() {
-            retry_after_ms.write(rounded_up(retry_after));
-        }
-        code
+                client.try_admit(&service, &call.call()).ok_or_else(unknown)
+            };
+            try_complete(work, timeout_ms, cancel, deliver)
+        })
     }
 }
 

@@ -17,7 +17,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::arguments::{invalid, place, timeout};
 use crate::callback_thread::CallbackThread;
-use crate::cancel::{Cancel, cancelled, optional, quorate_cancel_t};
+use crate::cancel::{Interrupt, cancelled, optional, quorate_cancel_t};
 use crate::error::{entry, plain, quorate_code_t, quorate_error_t};
 use crate::event::{Event, quorate_event_free, quorate_event_t};
 use crate::handle::{borrow, give, opaque, peek, take};
@@ -58,6 +58,12 @@ pub(crate) struct Queue {
     /// Whether a callback takes the events.
     dispatched: AtomicBool,
     dispatcher: CallbackThread,
+    /// Whether an event pauses its watch until it is freed, instead of until it is taken.
+    pauses_until_freed: AtomicBool,
+}
+
+pub(crate) fn closed() -> Error {
+    Error::new(ErrorCode::Closed, "the queue was closed")
 }
 
 fn ring(bell: &UnixStream) {
@@ -80,6 +86,7 @@ impl Queue {
             closed: CancellationToken::new(),
             dispatched: AtomicBool::new(false),
             dispatcher: CallbackThread::new(),
+            pauses_until_freed: AtomicBool::new(false),
         })
     }
 
@@ -110,16 +117,18 @@ impl Queue {
                 self.unring();
             }
             match taken? {
-                Waiting::Event(event, origin, _permit) => {
+                Waiting::Event(event, origin, permit) => {
                     if !origin.is_stopped() {
-                        return Some(event.read(origin.user_data()));
+                        let permit =
+                            permit.filter(|_| self.pauses_until_freed.load(Ordering::SeqCst));
+                        return Some(event.read(origin.user_data(), permit));
                     }
                 }
                 Waiting::Logs => {
                     if let Some((record, lost)) = log::take(self) {
                         // There may be more.
                         self.push_logs();
-                        return Some(Event::Log(record, lost).read(std::ptr::null_mut()));
+                        return Some(Event::Log(record, lost).read(std::ptr::null_mut(), None));
                     }
                 }
             }
@@ -142,15 +151,15 @@ impl Queue {
     fn next(
         &self,
         at_most: Option<Duration>,
-        cancel: Option<&Cancel>,
+        cancel: Option<&Interrupt>,
     ) -> Result<*mut quorate_event_t, Error> {
         // A timeout too long to add to the clock is none.
         let deadline = at_most.and_then(|at_most| Instant::now().checked_add(at_most));
         loop {
             if self.closed.is_cancelled() {
-                return Err(Error::new(ErrorCode::Closed, "the queue was closed"));
+                return Err(closed());
             }
-            if cancel.is_some_and(Cancel::is_fired) {
+            if cancel.is_some_and(Interrupt::is_fired) {
                 return Err(cancelled());
             }
             if let Some(event) = self.take() {
@@ -169,10 +178,10 @@ impl Queue {
     }
 
     /// Waits until the bell or the cancel handle is rung, or a signal comes.
-    fn poll(&self, at_most: Option<Duration>, cancel: Option<&Cancel>) -> Result<(), Error> {
+    fn poll(&self, at_most: Option<Duration>, cancel: Option<&Interrupt>) -> Result<(), Error> {
         let at_most = at_most.and_then(|at_most| Timespec::try_from(at_most).ok());
         let rung = self.rung.as_fd();
-        let cancel = cancel.map_or(rung, Cancel::descriptor);
+        let cancel = cancel.map_or(rung, Interrupt::descriptor);
         let mut descriptors = [rung, cancel].map(|of| PollFd::from_borrowed_fd(of, PollFlags::IN));
         match poll(&mut descriptors, at_most.as_ref()) {
             Ok(_) | Err(rustix::io::Errno::INTR) => Ok(()),
@@ -201,7 +210,7 @@ pub(crate) unsafe fn queue(queue: *const quorate_queue_t) -> Result<Arc<Queue>, 
     // SAFETY: as the caller promises.
     let queue = Arc::clone(unsafe { borrow(queue) }?.queue.get()?);
     if queue.closed.is_cancelled() {
-        return Err(Error::new(ErrorCode::Closed, "the queue was closed"));
+        return Err(closed());
     }
     Ok(queue)
 }
@@ -227,6 +236,25 @@ pub unsafe extern "C" fn quorate_queue_open(
             place.put(give(State {
                 queue: Inherited::new(Arc::new(made)),
             }));
+            Ok(())
+        })
+    }
+}
+
+/// From now on an event counts as unread until it is freed, instead of until it is taken. A watch
+/// pauses at 16 unread events, so a program that hands events on to slower consumers stays bounded.
+///
+/// Errors: QUORATE_INVALID_ARGUMENT, QUORATE_CLOSED.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn quorate_queue_pause_until_freed(
+    queue: *mut quorate_queue_t,
+    error: *mut *mut quorate_error_t,
+) -> quorate_code_t {
+    // SAFETY: the crate's contract for callers.
+    unsafe {
+        entry(error, || {
+            let queue = self::queue(queue)?;
+            queue.pauses_until_freed.store(true, Ordering::SeqCst);
             Ok(())
         })
     }
@@ -318,8 +346,8 @@ pub unsafe extern "C" fn quorate_queue_dispatch(
 }
 
 /// Closes a queue: whoever waits for its next event gets QUORATE_CLOSED, and no callback is called
-/// any more. Waits for a callback that runs, unless that is what calls. What put events into it
-/// still has to be freed.
+/// any more. Waits for a callback that runs, unless that is what calls. Pending calls are cancelled.
+/// Its watches and operations still have to be freed.
 ///
 /// Errors: QUORATE_INVALID_ARGUMENT, QUORATE_FORKED.
 #[unsafe(no_mangle)]

@@ -12,11 +12,12 @@ use quorate_bridge::{Holding, Inherited};
 use crate::arguments::{
     self, Options, initialise, labels, milliseconds, optional_text, place, quorate_label_t, text,
 };
-use crate::cancel::{block, quorate_cancel_t};
+use crate::cancel::quorate_cancel_t;
 use crate::client::{client, quorate_client_t};
 use crate::error::{entry, plain, quorate_code_t, quorate_error_t};
 use crate::event::Event;
 use crate::handle::{borrow, give, opaque, take};
+use crate::operation::complete;
 use crate::options::{quorate_instance_options_t, status};
 use crate::queue::{self, quorate_queue_t};
 use crate::view::quorate_reason_t;
@@ -113,10 +114,12 @@ pub unsafe extern "C" fn quorate_register(
     unsafe {
         entry(error, || {
             let place = place(registration, "registration")?;
-            let client = self::client(client)?;
+            let client = self::client(client)?.clone();
             let wanted = wanted(service, address, options)?;
-            place.put(handle(block(client.register(wanted), timeout_ms, cancel)?));
-            Ok(())
+            let work = async move { client.register(wanted).await };
+            complete(work, timeout_ms, cancel, |registered| {
+                place.put(handle(registered));
+            })
         })
     }
 }
@@ -272,7 +275,7 @@ pub unsafe extern "C" fn quorate_registration_update(
                     )
                 },
             )?;
-            block(change, timeout_ms, cancel)
+            complete(change, timeout_ms, cancel, drop)
         })
     }
 }
@@ -294,7 +297,7 @@ pub unsafe extern "C" fn quorate_registration_deregister(
             let end = borrow(registration)?
                 .holding
                 .give_up(Registered::deregister)?;
-            block(end, timeout_ms, cancel)
+            complete(end, timeout_ms, cancel, drop)
         })
     }
 }

@@ -146,11 +146,49 @@ pub unsafe extern "C" fn quorate_pick_should_retry(
     elapsed_ms: i64,
     idempotent: bool,
 ) -> bool {
+    // SAFETY: the crate's contract for callers.
+    let rules = unsafe { peek(pick).map(|_| rules(pick)) };
+    should_retry(rules, outcome, attempts_made, elapsed_ms, idempotent)
+}
+
+/// As quorate_pick_should_retry(), with the program's own number of `retries`, which applies unless the
+/// policy gives a number of attempts.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn quorate_pick_should_retry_or(
+    pick: *const quorate_pick_t,
+    outcome: i32,
+    attempts_made: u32,
+    elapsed_ms: i64,
+    idempotent: bool,
+    retries: u32,
+) -> bool {
+    // SAFETY: the crate's contract for callers.
+    let rules = unsafe { peek(pick).map(|_| rules(pick).or_retries(retries)) };
+    should_retry(rules, outcome, attempts_made, elapsed_ms, idempotent)
+}
+
+fn should_retry(
+    rules: Option<CallRules>,
+    outcome: i32,
+    attempts_made: u32,
+    elapsed_ms: i64,
+    idempotent: bool,
+) -> bool {
     let decide = || {
-        // SAFETY: as the crate's page asks of every caller.
-        let rules = unsafe { peek(pick).map(|_| rules(pick)) }?;
         let outcome = Outcome::from_number(outcome.try_into().ok()?, None)?;
-        Some(rules.should_retry(outcome, attempts_made, timeout(elapsed_ms)?, idempotent))
+        Some(rules?.should_retry(outcome, attempts_made, timeout(elapsed_ms)?, idempotent))
     };
     plain(None, decide).unwrap_or(false)
+}
+
+/// The timeout of an attempt that starts `elapsed_ms` after the first one did, by both of the policy's
+/// timeouts; or QUORATE_NO_LIMIT.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn quorate_pick_attempt_timeout_ms(
+    pick: *const quorate_pick_t,
+    elapsed_ms: i64,
+) -> i64 {
+    let elapsed = timeout(elapsed_ms).unwrap_or_default();
+    // SAFETY: the crate's contract for callers.
+    rounded_up(unsafe { rules(pick) }.attempt_timeout(elapsed))
 }

@@ -9,7 +9,7 @@ use quorate::Error;
 use quorate::kv::{Compare, Comparison, Op, OpResult, Txn, TxnResult};
 
 use crate::arguments::{bytes, choice, place};
-use crate::cancel::{block, quorate_cancel_t};
+use crate::cancel::quorate_cancel_t;
 use crate::client::{client, quorate_client_t};
 use crate::error::{entry, plain, quorate_code_t, quorate_error_t};
 use crate::handle::{borrow, give, opaque, take};
@@ -18,6 +18,7 @@ use crate::kv::{
     quorate_range_result_t, range_options, range_result,
 };
 use crate::memory::{self, list, one};
+use crate::operation::complete;
 
 /// A transaction under construction: add conditions and operations, then quorate_txn_commit() it.
 /// Belongs to no client, and may be committed several times.
@@ -432,11 +433,12 @@ pub unsafe extern "C" fn quorate_txn_commit(
     unsafe {
         entry(error, || {
             let place = place(result, "result")?;
-            let client = self::client(client)?;
+            let client = self::client(client)?.clone();
             let txn = borrow(txn)?.lock().clone();
-            let done = block(client.txn(txn), timeout_ms, cancel)?;
-            place.put(memory::own(|memory| txn_result(memory, &done)));
-            Ok(())
+            let work = async move { client.txn(txn).await };
+            complete(work, timeout_ms, cancel, |done| {
+                place.put(memory::own(|memory| txn_result(memory, &done)));
+            })
         })
     }
 }

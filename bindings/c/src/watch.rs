@@ -31,7 +31,7 @@ opaque!(quorate_watch_t, Source, "watch", b"QUwatche");
 /// is lost, and a queue is bounded by the number of its watches.
 const AHEAD: usize = 16;
 
-/// A watch, for as long as the program keeps its handle.
+/// A watch or a pending call, for as long as the program keeps its handle.
 pub(crate) struct Source {
     origin: Inherited<Arc<Origin>>,
 }
@@ -53,6 +53,13 @@ unsafe impl Send for UserData {}
 unsafe impl Sync for UserData {}
 
 impl Origin {
+    fn new(user_data: *mut c_void) -> Arc<Self> {
+        Arc::new(Self {
+            user_data: UserData(user_data),
+            stopped: CancellationToken::new(),
+        })
+    }
+
     pub(crate) fn user_data(&self) -> *mut c_void {
         self.user_data.0
     }
@@ -79,12 +86,27 @@ impl Source {
         events: impl Stream<Item = Result<Event, Error>> + Send + 'static,
         ahead: usize,
     ) -> Result<Self, Error> {
-        let origin = Arc::new(Origin {
-            user_data: UserData(user_data),
-            stopped: CancellationToken::new(),
-        });
+        let origin = Origin::new(user_data);
         let pump = pump(queue, Arc::clone(&origin), events, ahead);
         runtime::handle()?.spawn(pump);
+        Ok(Self {
+            origin: Inherited::new(origin),
+        })
+    }
+
+    /// Runs work that ends by itself when the queue is closed, and puts its event into the queue.
+    pub(crate) fn single(
+        queue: Arc<Queue>,
+        user_data: *mut c_void,
+        work: impl Future<Output = Option<Event>> + Send + 'static,
+    ) -> Result<Self, Error> {
+        let origin = Origin::new(user_data);
+        let from = Arc::clone(&origin);
+        runtime::handle()?.spawn(async move {
+            if let Some(Some(event)) = from.stopped.run_until_cancelled(work).await {
+                queue.push(event, from, None);
+            }
+        });
         Ok(Self {
             origin: Inherited::new(origin),
         })
@@ -318,10 +340,7 @@ mod tests {
     #[test]
     fn a_panic_is_told_as_the_end() {
         let queue = Arc::new(Queue::new().unwrap());
-        let origin = Arc::new(Origin {
-            user_data: UserData(ptr::null_mut()),
-            stopped: CancellationToken::new(),
-        });
+        let origin = Origin::new(ptr::null_mut());
         let panics = stream::poll_fn(|_| -> Poll<Option<Result<Event, Error>>> {
             panic!("in a stream");
         });

@@ -12,12 +12,13 @@ use crate::arguments::{
     self, Options, QUORATE_UNSET, bytes, initialise, milliseconds, optional_number, optional_text,
     place, text, timeout, write_optional,
 };
-use crate::cancel::{block, quorate_cancel_t};
+use crate::cancel::quorate_cancel_t;
 use crate::client::{client, quorate_client_t};
 use crate::error::{entry, plain, quorate_code_t, quorate_error_t};
 use crate::handle::{borrow, give, opaque, take};
 use crate::lock::{self, Kind, quorate_hold_options_t, quorate_lock_t};
 use crate::memory::{self, list, one};
+use crate::operation::complete;
 use crate::registration::c_text;
 
 /// A queue of work items in the cluster. Keep one handle per queue for all threads.
@@ -31,13 +32,13 @@ pub(crate) struct State {
     name: CString,
 }
 
-/// The queue behind a handle, in the process that made it.
+/// A clone of the queue behind a handle, in the process that made it.
 ///
 /// # Safety
 /// As [`borrow`].
-unsafe fn queue<'a>(queue: *const quorate_work_queue_t) -> Result<&'a Queue, Error> {
+unsafe fn queue(queue: *const quorate_work_queue_t) -> Result<Queue, Error> {
     // SAFETY: as the caller promises.
-    unsafe { borrow(queue) }?.queue.get()
+    unsafe { borrow(queue) }?.queue.get().cloned()
 }
 
 /// A work queue's settings. All but `ttl_ms` are stored with the queue: a handle that leaves one
@@ -214,7 +215,7 @@ pub unsafe extern "C" fn quorate_work_queue_put(
     unsafe {
         entry(error, || {
             let queue = self::queue(queue)?;
-            let value = bytes(value, value_size, "value")?;
+            let value = bytes(value, value_size, "value")?.to_vec();
             let given = arguments::options(options)?;
             let mut options = ItemOptions::new();
             if let Some(name) = optional_text(given.name, "item's name")? {
@@ -226,11 +227,10 @@ pub unsafe extern "C" fn quorate_work_queue_put(
             if let Some(priority) = optional_number(given.priority, "priority")? {
                 options = options.priority(priority);
             }
-            write_optional(
-                added,
-                block(queue.put_with(value, options), timeout_ms, cancel)?,
-            );
-            Ok(())
+            let work = async move { queue.put_with(value, options).await };
+            complete(work, timeout_ms, cancel, move |is_new| {
+                write_optional(added, is_new);
+            })
         })
     }
 }
@@ -288,11 +288,12 @@ pub unsafe extern "C" fn quorate_work_queue_claim(
             let (claim, item) = (place(claim, "claim"), place(item, "item"));
             let (claim, item) = (claim?, item?);
             let queue = self::queue(queue)?;
-            let (guard, claimed) =
-                block(queue.claim(timeout(timeout_ms)), -1, cancel)?.into_parts();
-            claim.put(lock::handle(guard, Kind::Claim));
-            item.put(memory::own(|memory| work_item(memory, &claimed)));
-            Ok(())
+            let work = async move { Ok(queue.claim(timeout(timeout_ms)).await?.undelivered()) };
+            complete(work, -1, cancel, |claimed| {
+                let (guard, claimed) = claimed.into_parts();
+                claim.put(lock::handle(guard, Kind::Claim));
+                item.put(memory::own(|memory| work_item(memory, &claimed)));
+            })
         })
     }
 }
@@ -332,7 +333,13 @@ pub unsafe extern "C" fn quorate_work_queue_release(
     // SAFETY: the crate's contract for callers.
     unsafe {
         entry(error, || {
-            block(self::queue(queue)?.release(), timeout_ms, cancel)
+            let queue = self::queue(queue)?;
+            complete(
+                async move { queue.release().await },
+                timeout_ms,
+                cancel,
+                drop,
+            )
         })
     }
 }
@@ -367,15 +374,17 @@ pub unsafe extern "C" fn quorate_work_queue_status(
     unsafe {
         entry(error, || {
             let place = place(status, "status")?;
-            let status = block(self::queue(queue)?.status(), timeout_ms, cancel)?;
-            place.put(memory::own(|_| quorate_work_queue_status_t {
-                ready: status.ready,
-                claimed: status.claimed,
-                dead: status.dead,
-                waiting: status.waiting,
-                open: status.open,
-            }));
-            Ok(())
+            let queue = self::queue(queue)?;
+            let work = async move { queue.status().await };
+            complete(work, timeout_ms, cancel, |status| {
+                place.put(memory::own(|_| quorate_work_queue_status_t {
+                    ready: status.ready,
+                    claimed: status.claimed,
+                    dead: status.dead,
+                    waiting: status.waiting,
+                    open: status.open,
+                }));
+            })
         })
     }
 }
@@ -415,15 +424,17 @@ pub unsafe extern "C" fn quorate_work_queue_dead_letters(
     unsafe {
         entry(error, || {
             let place = place(items, "items")?;
-            let dead = block(self::queue(queue)?.dead_letters(limit), timeout_ms, cancel)?;
-            place.put(memory::own(|memory| {
-                let items = dead.iter().map(|item| one(memory, work_item(memory, item)));
-                quorate_work_item_list_t {
-                    items: list(memory, items),
-                    item_count: dead.len(),
-                }
-            }));
-            Ok(())
+            let queue = self::queue(queue)?;
+            let work = async move { queue.dead_letters(limit).await };
+            complete(work, timeout_ms, cancel, |dead| {
+                place.put(memory::own(|memory| {
+                    let items = dead.iter().map(|item| one(memory, work_item(memory, item)));
+                    quorate_work_item_list_t {
+                        items: list(memory, items),
+                        item_count: dead.len(),
+                    }
+                }));
+            })
         })
     }
 }
@@ -451,11 +462,10 @@ pub unsafe extern "C" fn quorate_work_queue_requeue_dead_letters(
     unsafe {
         entry(error, || {
             let queue = self::queue(queue)?;
-            write_optional(
-                count,
-                block(queue.requeue_dead_letters(), timeout_ms, cancel)?,
-            );
-            Ok(())
+            let work = async move { queue.requeue_dead_letters().await };
+            complete(work, timeout_ms, cancel, move |requeued| {
+                write_optional(count, requeued);
+            })
         })
     }
 }
@@ -476,8 +486,10 @@ pub unsafe extern "C" fn quorate_work_queue_purge(
     unsafe {
         entry(error, || {
             let queue = self::queue(queue)?;
-            write_optional(count, block(queue.purge(), timeout_ms, cancel)?);
-            Ok(())
+            let work = async move { queue.purge().await };
+            complete(work, timeout_ms, cancel, move |deleted| {
+                write_optional(count, deleted);
+            })
         })
     }
 }
@@ -495,7 +507,8 @@ pub unsafe extern "C" fn quorate_work_queue_reset(
     // SAFETY: the crate's contract for callers.
     unsafe {
         entry(error, || {
-            block(self::queue(queue)?.reset(), timeout_ms, cancel)
+            let queue = self::queue(queue)?;
+            complete(async move { queue.reset().await }, timeout_ms, cancel, drop)
         })
     }
 }

@@ -59,6 +59,11 @@ fn recipes() {
 }
 
 #[test]
+fn operations() {
+    passes("operations");
+}
+
+#[test]
 fn discovery() {
     passes("discovery");
 }

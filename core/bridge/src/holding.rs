@@ -41,6 +41,12 @@ struct Inner<T> {
 /// Read by the calls that use it, written by the one that releases it.
 type Held<T> = Arc<RwLock<Option<T>>>;
 
+impl<T> Drop for Inner<T> {
+    fn drop(&mut self) {
+        self.given_up.cancel();
+    }
+}
+
 impl<T> Inner<T> {
     fn lost(&self) -> impl Future<Output = ()> + Send + use<T> {
         let (mut lost, polling) = (self.lost.clone(), Arc::clone(&self.polling));
@@ -355,5 +361,11 @@ mod tests {
         given_up.await.unwrap();
         assert!(!waiting.await);
         assert_eq!(holding.is_lost(), Ok(false));
+    }
+
+    #[test]
+    fn dropping_it_ends_the_wait_for_its_loss() {
+        let waiting = Holding::new((), pending()).wait_lost(None).unwrap();
+        assert_eq!(waiting.now_or_never(), Some(false));
     }
 }

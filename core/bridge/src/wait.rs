@@ -39,12 +39,15 @@ pub fn wait<T>(
             return Err(Error::new(ErrorCode::Cancelled, "the call was interrupted"));
         }
         if deadline.is_some_and(|deadline| Instant::now() >= deadline) {
-            return Err(Error::new(
-                ErrorCode::Timeout,
-                format!("no response within {:?}", at_most.unwrap_or_default()),
-            ));
+            return Err(timed_out(at_most.unwrap_or_default()));
         }
     }
+}
+
+/// The error of a wait that reached its deadline.
+#[must_use]
+pub fn timed_out(after: Duration) -> Error {
+    Error::new(ErrorCode::Timeout, format!("no response within {after:?}"))
 }
 
 #[cfg(test)]

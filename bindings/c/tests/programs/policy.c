@@ -101,6 +101,36 @@ static void routes(quorate_client_t *client) {
   CHECK(!quorate_pick_should_retry(NULL, QUORATE_OUTCOME_CONNECT_FAIL, 1, 0, true));
 }
 
+static void tickets(quorate_client_t *client) {
+  quorate_service_t *service = NULL;
+  quorate_pick_t *described = NULL, *none = NULL;
+  uint64_t first = 0, second = 0, stable = 0, again = 0, canary = 0, fallen_back = 0;
+  OK(quorate_service_open(client, "governed", &service, &error));
+  OK(quorate_ticket_pick(service, NULL, NULL, &first, &stable, &error));
+  OK(quorate_ticket_pick(service, NULL, NULL, &second, &again, &error));
+  CHECK(first > 0 && first != second && stable > 0 && stable == again);
+  /* The same instance by two routes is two choices. */
+  quorate_call_t call = call_of(NULL, "/next", NULL);
+  OK(quorate_ticket_pick(service, NULL, &call, &second, &fallen_back, &error));
+  call = call_of("GET", "/cart", &(quorate_label_t){"group", "beta"});
+  OK(quorate_ticket_pick(service, NULL, &call, &second, &canary, &error));
+  CHECK(canary != stable && canary != fallen_back);
+
+  OK(quorate_ticket_describe(service, second, &described, &error));
+  FAILS(QUORATE_INVALID_ARGUMENT, quorate_ticket_report(service, second, 99, -1, -1, &error));
+  OK(quorate_ticket_report(service, second, QUORATE_OUTCOME_OK, -1, -1, &error));
+  OK(quorate_ticket_report(service, second, QUORATE_OUTCOME_FAIL, -1, -1, &error));
+  FAILS(QUORATE_NOT_FOUND, quorate_ticket_describe(service, second, &none, &error));
+  FAILS(QUORATE_INVALID_ARGUMENT, quorate_ticket_pick(service, NULL, NULL, NULL, NULL, &error));
+  quorate_service_free(&service);
+  CHECK(is(quorate_pick_address(described), "10.0.0.2:80") &&
+        is(quorate_pick_route(described), "testers"));
+  CHECK(quorate_pick_attempt_timeout_ms(described, 0) == 800 &&
+        quorate_pick_attempt_timeout_ms(described, 1500) == 500);
+  CHECK(!quorate_pick_should_retry_or(described, QUORATE_OUTCOME_TIMEOUT, 2, 0, true, 9));
+  quorate_pick_free(&described);
+}
+
 /* With a new client, whose first admission has to wait for the policy. */
 static void admission(const char *server) {
   quorate_client_t *client = open_client(server);
@@ -155,6 +185,13 @@ static void headers(void) {
   CHECK(was(&text, "lane=blue,a=1"));
   OK(quorate_baggage_with_lane("lane=red,b=\xff", NULL, &text, &error));
   CHECK(was(&text, ""));
+  OK(quorate_baggage_merge("a=1", "a=2,b=3", &text, &error));
+  CHECK(was(&text, "a=1,b=3"));
+  int64_t wait = 0;
+  CHECK(quorate_http_outcome(503, "2", &wait) == QUORATE_OUTCOME_OVERLOADED && wait == 2000);
+  CHECK(quorate_http_outcome(503, "\xff", &wait) == QUORATE_OUTCOME_OVERLOADED && wait == -1);
+  CHECK(quorate_http_outcome(503, NULL, NULL) == QUORATE_OUTCOME_FAIL);
+  CHECK(quorate_grpc_outcome(8, "250", &wait) == QUORATE_OUTCOME_OVERLOADED && wait == 250);
   OK(quorate_certificate_caller(TEXT("no certificate"), &text, &error));
   CHECK(was(&text, NULL));
   FAILS(QUORATE_INVALID_ARGUMENT, quorate_baggage_lane("lane=a", NULL, &error));
@@ -174,11 +211,14 @@ int main(int argc, char **argv) {
 
   quorate_client_t *client = open_caller(argv[1], 0);
   routes(client);
+  tickets(client);
   close_client(&client);
   client = open_caller(argv[1], 1);
   quorate_pick_t *pick = NULL;
   OK(quorate_pick(client, "governed", NULL, &pick, &error));
   CHECK(quorate_pick_route(pick) == NULL && quorate_pick_timeout_ms(pick) == QUORATE_NO_LIMIT);
+  CHECK(quorate_pick_should_retry_or(pick, QUORATE_OUTCOME_FAIL, 9, 0, true, 9) &&
+        !quorate_pick_should_retry_or(pick, QUORATE_OUTCOME_FAIL, 1, 0, true, 0));
   quorate_pick_free(&pick);
   close_client(&client);
 
