@@ -1,0 +1,145 @@
+package quorate_test
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"log/slog"
+	"os"
+	"runtime"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"quorate.io/quorate"
+)
+
+func TestClosingEndsEverythingInUse(t *testing.T) {
+	client, observer, ctx := open(t), open(t), t.Context()
+	lock := must(client.Lock(ctx, t.Name(), nil))
+	stream := must(client.Watch(t.Name()+"-idle", nil))
+	results := []<-chan error{
+		inBackground(func() error { _, err := client.Lock(ctx, t.Name(), nil); return err }),
+		inBackground(func() error { _, err := stream.Next(ctx); return err }),
+	}
+	for range 8 {
+		results = append(results, inBackground(func() error {
+			for {
+				if _, err := client.Get(ctx, t.Name(), nil); err != nil {
+					return err
+				}
+				watch, err := client.Watch(t.Name(), nil)
+				if err != nil {
+					return err
+				}
+				watch.Close()
+			}
+		}))
+	}
+	eventually(t, "the waiter is queued", func() bool { return countKeys(t, observer, t.Name()+"/") == 2 })
+
+	other := inBackground(client.Close)
+	check(t, client.Close())
+	if count := countKeys(t, observer, lock.Key()); count != 0 {
+		t.Error("the lock is held after Close")
+	}
+	check(t, <-other)
+	for _, result := range results {
+		matches(t, <-result, quorate.ErrClosed)
+	}
+	<-lock.Lost()
+	_, err := lock.Put(ctx, t.Name(), nil, nil)
+	matches(t, err, quorate.ErrClosed)
+}
+
+func TestClosingLeavesNoGoroutineOrDescriptor(t *testing.T) {
+	use := func() {
+		client := open(t)
+		must(client.Lock(t.Context(), t.Name(), nil))
+		must(client.Watch(t.Name(), nil))
+		check(t, client.Close())
+	}
+	descriptors := func() int { return len(must(os.ReadDir("/dev/fd"))) }
+	use() // Starts the library's threads.
+	goroutinesBefore, descriptorsBefore := runtime.NumGoroutine(), descriptors()
+	for range 10 {
+		use()
+	}
+	eventually(t, "the goroutines have ended", func() bool { return runtime.NumGoroutine() <= goroutinesBefore })
+	eventually(t, "the descriptors are closed", func() bool { return descriptors() <= descriptorsBefore })
+}
+
+func TestBytesSurviveAndTextIsChecked(t *testing.T) {
+	client, ctx := open(t), t.Context()
+	key := t.Name() + "\x00\xff"
+	// cgo rejects a pointer into a struct that also has pointers.
+	holder := &struct {
+		value [3]byte
+		other *int
+	}{[3]byte{0, 0xff, 0}, new(int)}
+	must(client.Put(ctx, key, holder.value[:], nil))
+	if kv := must(client.Get(ctx, key, nil)); kv.Key != key || !bytes.Equal(kv.Value, holder.value[:]) {
+		t.Errorf("got %+v", kv)
+	}
+
+	failure := func(_ any, err error) error { return err }
+	for name, err := range map[string]error{
+		"NUL in a name":     failure(client.Lock(ctx, t.Name()+"\x00other", nil)),
+		"invalid UTF-8":     failure(client.Lock(ctx, t.Name()+"\xff", nil)),
+		"NUL in an option":  failure(quorate.Open(&quorate.Options{User: "root", Password: "a\x00b"})),
+		"negative TTL":      failure(client.Lock(ctx, t.Name(), &quorate.LockOptions{TTL: -time.Nanosecond})),
+		"negative limit":    failure(client.Range(ctx, quorate.RangeOptions{Limit: -1})),
+		"unknown enum":      failure(client.Range(ctx, quorate.RangeOptions{Sort: 99})),
+		"zero Compare":      failure(client.Txn(ctx, quorate.Txn{When: make([]quorate.Compare, 1)})),
+		"zero Op in a nest": failure(client.Txn(ctx, quorate.Txn{Then: []quorate.Op{quorate.OpTxn(quorate.Txn{Then: make([]quorate.Op, 1)})}})),
+	} {
+		var e *quorate.Error
+		if !errors.As(err, &e) || e.Code != quorate.ErrInvalidArgument || e.NextStep == "" {
+			t.Errorf("%s: got %v", name, err)
+		}
+	}
+}
+
+func TestOptionsPrintNoSecret(t *testing.T) {
+	options := quorate.Options{User: "alice", Password: "hunter2", Token: "hunter2"}
+	var printed bytes.Buffer
+	fmt.Fprintf(&printed, "%v %+v %#v %s", options, &options, options, must(json.Marshal(options)))
+	slog.New(slog.NewJSONHandler(&printed, nil)).Info("", "options", options, "password", options.Password)
+	if text := printed.String(); strings.Contains(text, "hunter2") || !strings.Contains(text, "alice") {
+		t.Error(text)
+	}
+}
+
+// blockingHandler passes on the first record, and blocks until it is released.
+type blockingHandler struct {
+	slog.Handler
+	first    chan slog.Record
+	once     sync.Once
+	released chan struct{}
+}
+
+func (h *blockingHandler) Enabled(context.Context, slog.Level) bool { return true }
+
+func (h *blockingHandler) Handle(_ context.Context, record slog.Record) error {
+	h.once.Do(func() { h.first <- record })
+	<-h.released
+	return nil
+}
+
+func TestABlockedLoggerDelaysNoCall(t *testing.T) {
+	handler := &blockingHandler{first: make(chan slog.Record, 1), released: make(chan struct{})}
+	quorate.SetLogger(slog.New(handler))
+	defer quorate.SetLogger(slog.New(slog.DiscardHandler))
+	defer close(handler.released)
+
+	client := open(t)
+	lease := must(client.Lease(t.Context(), time.Minute))
+	record := <-handler.first
+	if record.Message == "" || record.NumAttrs() == 0 {
+		t.Errorf("got the record %+v", record)
+	}
+	check(t, lease.Revoke(t.Context()))
+}

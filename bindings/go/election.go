@@ -1,0 +1,138 @@
+// Leader election.
+
+package quorate
+
+// #include <quorate.h>
+import "C"
+
+import (
+	"context"
+	"runtime"
+	"unsafe"
+)
+
+// Election is a named leader election.
+type Election struct {
+	client  *Client
+	name    string
+	options HoldOptions
+}
+
+// Election returns an election without contacting a server. The options apply to its campaigns.
+func (c *Client) Election(name string, options *HoldOptions) *Election {
+	return &Election{c, name, orZero(options)}
+}
+
+// Name returns the election's name.
+func (e *Election) Name() string { return e.name }
+
+// Campaign waits to become the leader, in the order of arrival. Observers then see value.
+func (e *Election) Campaign(ctx context.Context, value []byte) (*Leadership, error) {
+	return e.campaign(ctx, value, untilDeadline)
+}
+
+// TryCampaign is [Election.Campaign], but fails with [ErrTimeout] instead of waiting for a leader to
+// resign.
+func (e *Election) TryCampaign(ctx context.Context, value []byte) (*Leadership, error) {
+	return e.campaign(ctx, value, tryOnce)
+}
+
+func (e *Election) campaign(ctx context.Context, value []byte, wait waitMode) (*Leadership, error) {
+	c := e.client
+	var leadership *C.quorate_leadership_t
+	err := c.await(ctx, func(k *call) C.quorate_code_t {
+		return C.quorate_campaign(c.handle.in(k), k.text(e.name), k.bytes(value), size(value), e.options.native(),
+			wait.timeout(k), k.cancel, pin(k, &leadership), k.err)
+	})
+	if err != nil {
+		return nil, err
+	}
+	var keySize C.size_t
+	key := C.quorate_leadership_key(leadership, &keySize)
+	l := &Leadership{grant: grant{e.name, goString(key, keySize), int64(C.quorate_leadership_token(leadership))}}
+	h := newHandle(leadership, func(p *C.quorate_leadership_t) { C.quorate_leadership_free(&p) })
+	l.handle = h
+	isLost := func() bool {
+		defer runtime.KeepAlive(h)
+		return bool(C.quorate_leadership_is_lost(h.ptr))
+	}
+	notify := func(k *call, queue *C.quorate_queue_t, userData unsafe.Pointer, watch **C.quorate_watch_t) C.quorate_code_t {
+		return C.quorate_leadership_notify(h.in(k), queue, userData, watch, k.err)
+	}
+	if l.holding, err = c.hold(l.loss(), isLost, notify); err != nil {
+		return nil, err
+	}
+	return l, nil
+}
+
+// Leader describes an election's leader.
+type Leader struct {
+	// Key represents the leader.
+	Key string
+	// Value is from its campaign or its last proclamation.
+	Value []byte
+	// Token is its fencing token.
+	Token int64
+}
+
+func convertLeader(leader *C.quorate_leader_t) Leader {
+	return Leader{goString(leader.key, leader.key_size), goBytes(leader.value, leader.value_size), int64(leader.token)}
+}
+
+// Leader returns the current leader, or nil if there is none.
+func (e *Election) Leader(ctx context.Context) (*Leader, error) {
+	var leader *C.quorate_leader_t
+	defer C.quorate_leader_free(&leader)
+	err := e.client.await(ctx, func(k *call) C.quorate_code_t {
+		return C.quorate_leader(e.client.handle.in(k), k.text(e.name), k.timeout, k.cancel, pin(k, &leader), k.err)
+	})
+	return convertOptional(leader, convertLeader), err
+}
+
+// Observe streams the current leader, and then every new leader and value.
+func (e *Election) Observe() (*Stream[Leader], error) {
+	start := func(k *call, queue *C.quorate_queue_t, userData unsafe.Pointer, watch **C.quorate_watch_t) C.quorate_code_t {
+		return C.quorate_observe(e.client.handle.in(k), k.text(e.name), queue, userData, watch, k.err)
+	}
+	return newStream(e.client, start, func(event *C.quorate_event_t) Leader { return convertLeader(event.leader) })
+}
+
+// Leadership is a won election. It is renewed in the background until it is resigned or lost, or its
+// client is closed.
+type Leadership struct {
+	*holding
+	grant
+	handle *handle[*C.quorate_leadership_t]
+}
+
+// Proclaim changes the value that observers see. It fails with [ErrLockLost] after leadership has
+// ended.
+func (l *Leadership) Proclaim(ctx context.Context, value []byte) error {
+	return l.client.await(ctx, func(k *call) C.quorate_code_t {
+		return C.quorate_leadership_proclaim(l.handle.in(k), k.bytes(value), size(value), k.timeout, k.cancel, k.err)
+	})
+}
+
+// Put is [Client.Put], but fails with [ErrLockLost] and writes nothing after leadership has ended.
+// The server checks that in the same transaction.
+func (l *Leadership) Put(ctx context.Context, key string, value []byte, options *PutOptions) (*PutResult, error) {
+	return l.client.put(ctx, func(k *call, result **C.quorate_put_result_t) C.quorate_code_t {
+		return C.quorate_leadership_put(l.handle.in(k), k.key(key), size(key), k.bytes(value), size(value),
+			options.native(), k.timeout, k.cancel, result, k.err)
+	})
+}
+
+// Txn is [Client.Txn], fenced like [Leadership.Put].
+func (l *Leadership) Txn(ctx context.Context, txn Txn) (*TxnResult, error) {
+	return l.client.commit(ctx, txn, func(k *call, built *C.quorate_txn_t, result **C.quorate_txn_result_t) C.quorate_code_t {
+		return C.quorate_leadership_txn(l.handle.in(k), built, k.timeout, k.cancel, result, k.err)
+	})
+}
+
+// Resign lets the next candidate lead, and fails with [ErrLockLost] if leadership had been lost.
+// Resigning again does nothing.
+func (l *Leadership) Resign(ctx context.Context) error {
+	return l.release(ctx, func(k *call) C.quorate_code_t {
+		return C.quorate_leadership_resign(l.handle.in(k), k.timeout, k.cancel, k.err)
+	})
+}

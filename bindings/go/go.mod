@@ -1,0 +1,3 @@
+module quorate.io/quorate
+
+go 1.24

@@ -1,0 +1,221 @@
+// Work queues.
+
+package quorate
+
+// #include <quorate.h>
+import "C"
+
+import (
+	"context"
+	"time"
+)
+
+// QueueOptions are a work queue's settings. All but TTL are stored with the queue: a zero field
+// follows the stored value, and calls fail with [ErrConflict] if another value is stored. A queue
+// with conditions hands out items once any of them has been met.
+type QueueOptions struct {
+	// TTL is how long a claim outlives a consumer that vanishes. The default is 10 s.
+	TTL time.Duration
+	// Priority makes it a priority queue. A new queue is FIFO otherwise.
+	Priority bool
+	// MaxDeliveries sets an item aside as a dead letter after so many deliveries without an
+	// acknowledgement. The default for a new queue is 10.
+	MaxDeliveries int
+	// OpensAtSize is the condition that the queue has so many items (1 to 100,000).
+	OpensAtSize int
+	// OpensOnItem is the condition that the queue has an item of this name.
+	OpensOnItem string
+	// OpensOnRelease is the condition that [Queue.Release] has been called.
+	OpensOnRelease bool
+}
+
+func (o QueueOptions) native(k *call) *C.quorate_work_queue_options_t {
+	to := new(C.quorate_work_queue_options_t)
+	C.quorate_work_queue_options_init(to, C.sizeof_quorate_work_queue_options_t)
+	setDuration(&to.ttl_ms, o.TTL)
+	to.priority = flag(o.Priority)
+	if o.MaxDeliveries != 0 {
+		to.max_deliveries = C.int64_t(k.uint32(o.MaxDeliveries, "MaxDeliveries"))
+	}
+	if o.OpensAtSize != 0 {
+		to.opens_at_size = C.int64_t(k.uint32(o.OpensAtSize, "OpensAtSize"))
+	}
+	to.opens_on_item = k.optionalText(o.OpensOnItem)
+	to.opens_on_release = flag(o.OpensOnRelease)
+	return to
+}
+
+// Queue is a work queue, which delivers each item at least once. Share one value among the
+// goroutines that use a queue.
+type Queue struct {
+	client *Client
+	handle *handle[*C.quorate_work_queue_t]
+	name   string
+}
+
+// Queue returns a work queue without contacting a server.
+func (c *Client) Queue(name string, options *QueueOptions) (*Queue, error) {
+	var queue *C.quorate_work_queue_t
+	err := invoke(func(k *call) C.quorate_code_t {
+		return C.quorate_work_queue_open(c.handle.in(k), k.text(name), orZero(options).native(k), &queue, k.err)
+	})
+	if err != nil {
+		return nil, err
+	}
+	return &Queue{c, newHandle(queue, func(p *C.quorate_work_queue_t) { C.quorate_work_queue_free(&p) }), name}, nil
+}
+
+// Name returns the queue's name.
+func (q *Queue) Name() string { return q.name }
+
+// ItemOptions are the attributes of a new item.
+type ItemOptions struct {
+	// Priority is from 0 to 65,535 in a priority queue. Lower numbers come first.
+	Priority int
+	// Name is for consumers, and for the condition OpensOnItem.
+	Name string
+	// IdempotencyKey makes the put add nothing if the same key was used in the last hour.
+	IdempotencyKey string
+}
+
+func (o ItemOptions) native(k *call) *C.quorate_work_item_options_t {
+	to := new(C.quorate_work_item_options_t)
+	C.quorate_work_item_options_init(to, C.sizeof_quorate_work_item_options_t)
+	if o.Priority != 0 {
+		to.priority = C.int64_t(k.uint32(o.Priority, "Priority"))
+	}
+	to.name = k.optionalText(o.Name)
+	to.idempotency_key = k.optionalText(o.IdempotencyKey)
+	return to
+}
+
+// Put adds an item of at most 1 MiB, unless its idempotency key was used before. After
+// [ErrUnavailable], [ErrTimeout] or [ErrCancelled] the item may have been added, so repeat the call
+// only with such a key.
+func (q *Queue) Put(ctx context.Context, value []byte, options *ItemOptions) (added bool, err error) {
+	var result C.bool
+	err = q.client.await(ctx, func(k *call) C.quorate_code_t {
+		return C.quorate_work_queue_put(q.handle.in(k), k.bytes(value), size(value), orZero(options).native(k),
+			k.timeout, k.cancel, pin(k, &result), k.err)
+	})
+	return bool(result), err
+}
+
+// Item is an item of a work queue.
+type Item struct {
+	Value    []byte
+	Name     string
+	Priority int
+	// Deliveries is 1 in the item's first claim.
+	Deliveries int
+}
+
+func convertItem(item *C.quorate_work_item_t) Item {
+	return Item{goBytes(item.value, item.value_size), C.GoString(item.name), int(item.priority), int(item.deliveries)}
+}
+
+// Claim is the exclusive right to process an item. If it is released or lost before [Claim.Ack], the
+// item is delivered again.
+type Claim struct {
+	*guard
+	Item Item
+}
+
+// Claim waits for the next item.
+func (q *Queue) Claim(ctx context.Context) (*Claim, error) { return q.claim(ctx, untilDeadline) }
+
+// TryClaim is [Queue.Claim], but fails with [ErrTimeout] instead of waiting for an item.
+func (q *Queue) TryClaim(ctx context.Context) (*Claim, error) { return q.claim(ctx, tryOnce) }
+
+func (q *Queue) claim(ctx context.Context, wait waitMode) (*Claim, error) {
+	var item *C.quorate_work_item_t
+	defer C.quorate_work_item_free(&item)
+	g, err := q.client.acquire(ctx, func(k *call, claim **C.quorate_lock_t) C.quorate_code_t {
+		return C.quorate_work_queue_claim(q.handle.in(k), wait.timeout(k), k.cancel, claim, pin(k, &item), k.err)
+	})
+	if err != nil {
+		return nil, err
+	}
+	return &Claim{g, convertItem(item)}, nil
+}
+
+// Ack removes the item for good. After [ErrLockLost], another consumer may repeat the work. If the
+// context ends first, call Ack again for the result.
+func (c *Claim) Ack(ctx context.Context) error {
+	return c.release(ctx, func(k *call) C.quorate_code_t {
+		return C.quorate_claim_ack(c.handle.in(k), k.timeout, k.cancel, k.err)
+	})
+}
+
+// Release returns the item to its queue. It does nothing after Ack, so it can be deferred.
+func (c *Claim) Release(ctx context.Context) error { return c.unlock(ctx) }
+
+// Release opens a conditional queue, whatever its conditions. It fails with [ErrFailedPrecondition]
+// if the queue has none.
+func (q *Queue) Release(ctx context.Context) error {
+	return q.client.await(ctx, func(k *call) C.quorate_code_t {
+		return C.quorate_work_queue_release(q.handle.in(k), k.timeout, k.cancel, k.err)
+	})
+}
+
+// QueueStatus has the counts of a work queue.
+type QueueStatus struct {
+	Ready   int64 // Items that wait for a consumer.
+	Claimed int64 // Items that are claimed.
+	Dead    int64 // Dead letters.
+	Waiting int64 // Consumers that wait for an item.
+	Open    bool  // Whether the queue hands out items.
+}
+
+// Status reads the queue's counts.
+func (q *Queue) Status(ctx context.Context) (*QueueStatus, error) {
+	var status *C.quorate_work_queue_status_t
+	defer C.quorate_work_queue_status_free(&status)
+	err := q.client.await(ctx, func(k *call) C.quorate_code_t {
+		return C.quorate_work_queue_status(q.handle.in(k), k.timeout, k.cancel, pin(k, &status), k.err)
+	})
+	return convertOptional(status, func(s *C.quorate_work_queue_status_t) QueueStatus {
+		return QueueStatus{int64(s.ready), int64(s.claimed), int64(s.dead), int64(s.waiting), bool(s.open)}
+	}), err
+}
+
+// DeadLetters reads the first items that were set aside, up to a limit of 1 to 1,000.
+func (q *Queue) DeadLetters(ctx context.Context, limit int) ([]Item, error) {
+	var list *C.quorate_work_item_list_t
+	err := q.client.await(ctx, func(k *call) C.quorate_code_t {
+		return C.quorate_work_queue_dead_letters(q.handle.in(k), C.size_t(k.uint32(limit, "the limit")),
+			k.timeout, k.cancel, pin(k, &list), k.err)
+	})
+	if err != nil {
+		return nil, err
+	}
+	defer C.quorate_work_item_list_free(&list)
+	return convertAll(list.items, list.item_count, convertItem), nil
+}
+
+// RequeueDeadLetters moves the dead letters back into the queue, restarts their delivery counts and
+// returns their number.
+func (q *Queue) RequeueDeadLetters(ctx context.Context) (int64, error) {
+	var count C.uint64_t
+	err := q.client.await(ctx, func(k *call) C.quorate_code_t {
+		return C.quorate_work_queue_requeue_dead_letters(q.handle.in(k), k.timeout, k.cancel, pin(k, &count), k.err)
+	})
+	return int64(count), err
+}
+
+// Purge deletes all items that are not claimed, including dead letters, and returns their number.
+func (q *Queue) Purge(ctx context.Context) (int64, error) {
+	var count C.uint64_t
+	err := q.client.await(ctx, func(k *call) C.quorate_code_t {
+		return C.quorate_work_queue_purge(q.handle.in(k), k.timeout, k.cancel, pin(k, &count), k.err)
+	})
+	return int64(count), err
+}
+
+// Reset allows new settings. Items stay, a priority queue remains one, and a closed queue stays
+// closed.
+func (q *Queue) Reset(ctx context.Context) error {
+	return q.client.await(ctx, func(k *call) C.quorate_code_t {
+		return C.quorate_work_queue_reset(q.handle.in(k), k.timeout, k.cancel, k.err)
+	})
+}
