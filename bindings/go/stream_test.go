@@ -20,7 +20,6 @@ func TestAnUnreadStreamIsBoundedAndLosesNothing(t *testing.T) {
 	const writes, limit = 48, 16
 	client := open(t)
 	unread, read := watch(t, client), watch(t, client)
-	must(unread.Next(t.Context()))
 	for i := range writes {
 		must(client.Put(t.Context(), t.Name(), []byte(strconv.Itoa(i)), nil))
 		must(read.Next(t.Context()))
