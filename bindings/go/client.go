@@ -14,6 +14,8 @@ import (
 type Client struct {
 	handle *handle[*C.quorate_client_t]
 	events *eventLoop
+	// The services that were picked from recently, by name.
+	services sync.Map
 
 	closing  sync.Once
 	closed   chan struct{}

@@ -1,0 +1,148 @@
+// Choosing an instance for one call, and reporting the outcome: one C call each, with numbers as results.
+
+package quorate
+
+/*
+#include <quorate.h>
+
+// These return by value, because Go moves a variable to the heap if C is given its address.
+
+typedef struct {
+	uint64_t ticket;
+	uint64_t choice;
+	quorate_error_t *error;
+} picked_t;
+
+static picked_t pick(const quorate_service_t *service, const quorate_pick_options_t *options, const quorate_call_t *call) {
+	picked_t picked = {0};
+	quorate_ticket_pick(service, options, call, &picked.ticket, &picked.choice, &picked.error);
+	return picked;
+}
+
+static quorate_error_t *report(const quorate_service_t *service, uint64_t ticket, int32_t outcome, int64_t latency_us, int64_t retry_after_ms) {
+	quorate_error_t *error = NULL;
+	quorate_ticket_report(service, ticket, outcome, latency_us, retry_after_ms, &error);
+	return error;
+}
+*/
+import "C"
+
+import (
+	"runtime"
+	"time"
+)
+
+// PickOptions describe the call that an instance is picked for.
+type PickOptions struct {
+	// Sticky is a key that gets the same instance on every client, under every algorithm.
+	Sticky string
+	// Hash is a hash of such a key, instead of Sticky.
+	Hash *uint64
+	// Exclude lists the ids of instances to avoid, such as those that the call has tried.
+	Exclude []string
+	// Method is the HTTP method, for the policy's routes; POST for gRPC.
+	Method string
+	// Path is the request's path; /package.Service/Method for gRPC. A query is ignored.
+	Path string
+	// Labels are matched by routes and sticky splits. They are not sent anywhere.
+	Labels map[string]string
+	// Baggage is the call's W3C baggage header, whose member lane chooses a lane.
+	Baggage string
+}
+
+// Pick is an instance that was chosen for one call. Report the call's outcome, also if the call is never made:
+// until then it counts as in flight. Beyond 65,536 unreported picks of a [Service], the oldest counts as cancelled.
+type Pick struct {
+	service *Service
+	ticket  C.uint64_t
+	choice  *choice
+}
+
+// Pick chooses an instance of a service from memory, without waiting. It subscribes to a service that is new to the
+// client, and fails with [ErrNoEndpoints] until that is known: call [Client.Discover] first to wait for it. The
+// options may be nil.
+func (c *Client) Pick(service string, options *PickOptions) (*Pick, error) {
+	s, err := c.Service(service)
+	if err != nil {
+		return nil, err
+	}
+	return s.Pick(options)
+}
+
+// Pick is like [Client.Pick].
+func (s *Service) Pick(options *PickOptions) (*Pick, error) {
+	var picked C.picked_t
+	if options == nil {
+		picked = C.pick(s.handle.ptr, nil, nil)
+	} else {
+		var err error
+		if picked, err = s.pickWith(options); err != nil {
+			return nil, err
+		}
+	}
+	runtime.KeepAlive(s.handle)
+	if picked.error != nil {
+		return nil, takeError(picked.error)
+	}
+	choice, err := s.choice(picked.choice, picked.ticket)
+	if err != nil {
+		return nil, err
+	}
+	return &Pick{s, picked.ticket, choice}, nil
+}
+
+func (s *Service) pickWith(o *PickOptions) (picked C.picked_t, err error) {
+	err = invoke(func(k *call) C.quorate_code_t {
+		to := pin(k, &C.quorate_pick_options_t{struct_size: C.sizeof_quorate_pick_options_t})
+		if o.Sticky != "" {
+			to.sticky, to.sticky_size = k.key(o.Sticky), size(o.Sticky)
+		}
+		if o.Hash != nil {
+			to.hash, to.has_hash = C.uint64_t(*o.Hash), 1
+		}
+		to.exclude, to.exclude_count = k.texts(o.Exclude)
+		described := nativeCall(k, o.Method, o.Path, o.Labels)
+		described.baggage = k.optionalText(requestText(o.Baggage))
+		picked = C.pick(s.handle.ptr, to, described)
+		return C.QUORATE_OK
+	})
+	return picked, err
+}
+
+// ReportOptions are the details of an outcome.
+type ReportOptions struct {
+	// Latency is how long the call took. The default is the time since the pick.
+	Latency time.Duration
+	// RetryAfter is the time for which an overloaded instance has asked to get no calls, if it has.
+	RetryAfter time.Duration
+}
+
+// Report records the call's outcome. Only the first report of a pick counts. It fails only if the outcome is none
+// of the constants.
+func (p *Pick) Report(outcome Outcome) error {
+	return p.ReportWith(outcome, ReportOptions{})
+}
+
+// ReportWith is like [Pick.Report], with details. It also fails if one of them is negative.
+func (p *Pick) ReportWith(outcome Outcome, options ReportOptions) error {
+	number := outcome.native()
+	if number < 0 {
+		return newError(ErrInvalidArgument, "unknown outcome "+string(outcome), "use one of the Outcome constants")
+	}
+	if options.Latency < 0 || options.RetryAfter < 0 {
+		return newError(ErrInvalidArgument, "the latency or retry-after is negative", "pass 0 for the default")
+	}
+	latency, retryAfter := C.int64_t(-1), C.int64_t(-1)
+	if options.Latency > 0 {
+		latency = C.int64_t(options.Latency.Microseconds())
+	}
+	if options.RetryAfter > 0 {
+		retryAfter = milliseconds(options.RetryAfter)
+	}
+	failure := C.report(p.service.handle.ptr, p.ticket, number, latency, retryAfter)
+	runtime.KeepAlive(p.service.handle)
+	if failure != nil {
+		return takeError(failure)
+	}
+	return nil
+}
