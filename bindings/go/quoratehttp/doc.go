@@ -1,0 +1,8 @@
+// Package quoratehttp connects net/http to Quorate: a [Transport] that takes service names as hosts, and a
+// [Middleware] that admits requests by a service's policy.
+//
+//	web := &http.Client{Transport: quoratehttp.NewTransport(client, nil)}
+//	response, err := web.Get("http://shop/items")
+//
+// Give an outgoing request the context of the request being served, and it inherits the lane, baggage and trace.
+package quoratehttp

@@ -1,0 +1,101 @@
+// Admission of incoming requests.
+
+package quoratehttp
+
+import (
+	"encoding/json"
+	"errors"
+	"net/http"
+	"net/url"
+	"slices"
+	"strconv"
+	"time"
+
+	"quorate.io/quorate"
+	"quorate.io/quorate/internal/adapter"
+)
+
+// MiddlewareOptions are the options of [Middleware].
+type MiddlewareOptions struct {
+	// Labels returns the labels of a request, for the policy's limits.
+	Labels func(*http.Request) map[string]string
+	// Entry means that requests come from outsiders, so their lane and their quorate-caller header are removed.
+	Entry bool
+	// Lane returns the lane of a request. With "" the request keeps its own, unless this is an Entry.
+	Lane func(*http.Request) string
+	// Exempt lists exact paths that are always admitted, such as those of health checks.
+	Exempt []string
+	// TrustCallerHeader sets whether the quorate-caller header names a caller that has no verified client
+	// certificate. By default it does so only on connections without TLS.
+	TrustCallerHeader *bool
+}
+
+// Middleware admits each request by the policy of service, or responds with 403 or 429, or with 503 if the policy
+// cannot be read. A request counts against concurrency limits until its handler returns. The handler finds the
+// established caller in the header [quorate.CallerHeader], and the lane, baggage and trace in the request's context.
+//
+// It fails if the name is invalid or the client is closed. The options may be nil.
+func Middleware(client *quorate.Client, service string, options *MiddlewareOptions) (func(http.Handler) http.Handler, error) {
+	var o MiddlewareOptions
+	if options != nil {
+		o = *options
+	}
+	provider := adapter.Provider{
+		Client:            client,
+		Service:           service,
+		Entry:             o.Entry,
+		Exempt:            slices.Clone(o.Exempt),
+		TrustCallerHeader: o.TrustCallerHeader,
+	}
+	if err := provider.Subscribe(); err != nil {
+		return nil, err
+	}
+	return func(next http.Handler) http.Handler {
+		return http.HandlerFunc(func(w http.ResponseWriter, original *http.Request) {
+			// A handler must not modify the request that it is given.
+			r := original.WithContext(original.Context())
+			r.Header = cloneHeader(r.Header)
+			call := adapter.Incoming{Method: r.Method, Path: requestPath(r), Headers: headers(r.Header), TLS: r.TLS}
+			if o.Lane != nil {
+				call.Lane = func() string { return o.Lane(r) }
+			}
+			if o.Labels != nil {
+				call.Labels = func() map[string]string { return o.Labels(r) }
+			}
+			ctx, release, err := provider.Admit(r.Context(), call)
+			if err != nil {
+				reject(w, err)
+				return
+			}
+			defer release()
+			next.ServeHTTP(w, r.WithContext(ctx))
+		})
+	}, nil
+}
+
+// requestPath returns the path as the caller sent it, also behind http.StripPrefix.
+func requestPath(r *http.Request) string {
+	target, err := url.ParseRequestURI(r.RequestURI)
+	if err != nil {
+		target = r.URL
+	}
+	return pathOf(target)
+}
+
+func reject(w http.ResponseWriter, err error) {
+	refusal := &quorate.Error{Code: quorate.ErrUnavailable, Message: err.Error()}
+	errors.As(err, &refusal)
+	status := http.StatusServiceUnavailable
+	switch refusal.Code {
+	case quorate.ErrPermissionDenied:
+		status = http.StatusForbidden
+	case quorate.ErrResourceExhausted:
+		status = http.StatusTooManyRequests
+		seconds := max(1, (refusal.RetryAfter+time.Second-1)/time.Second)
+		w.Header().Set("Retry-After", strconv.FormatInt(int64(seconds), 10))
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(status)
+	// A write fails only if the caller has left.
+	_ = json.NewEncoder(w).Encode(map[string]string{"code": string(refusal.Code), "message": refusal.Message})
+}
