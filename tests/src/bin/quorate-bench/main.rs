@@ -38,7 +38,7 @@ use quorate_tests::pki::Pki;
 
 use crate::generator::Generator;
 use crate::load::{Load, Measure};
-use crate::programs::Programs;
+use crate::programs::{Programs, Sdks};
 use crate::rows::{Plan, heading, median, percentiles};
 use crate::side::Side;
 
@@ -55,15 +55,8 @@ struct Arguments {
     /// The r-nacos binary (cargo install rnacos --locked); without it, the r-nacos comparison is skipped.
     #[arg(long)]
     rnacos: Option<PathBuf>,
-    /// A Python interpreter that has the quorate package; without it, Python is skipped.
-    #[arg(long)]
-    python: Option<PathBuf>,
-    /// The Node.js binary; without it, Node.js is skipped. The package in bindings/node must be built.
-    #[arg(long)]
-    node: Option<PathBuf>,
-    /// Directory of the programs built from tests/bench/*.c; without it, C is skipped.
-    #[arg(long)]
-    c: Option<PathBuf>,
+    #[command(flatten)]
+    sdks: Sdks,
     /// The program built from tests/interop/recipes; without it, etcd's Go queue is skipped.
     #[arg(long)]
     go_recipes: Option<PathBuf>,
@@ -167,11 +160,7 @@ async fn main() -> Result<()> {
         a_million_keys(&arguments).await?;
     }
     let (mut ours, mut theirs) = arguments.sides(1, None).await?;
-    let programs = Programs::of(
-        arguments.python.as_deref(),
-        arguments.node.as_deref(),
-        arguments.c.as_deref(),
-    );
+    let programs = arguments.sdks.programs();
     if wanted(Part::Alone) {
         heading("One server, callers");
         let plan = arguments.plan()?;
@@ -387,7 +376,7 @@ async fn memory_of_clients(programs: &[Programs], ours: &Side) -> Result<()> {
         println!("  {name:<38} {client:>8.1} KiB {service:>8.1} KiB");
     };
     row("Rust", memory::rust(ours.address())?);
-    for program in programs {
+    for program in programs.iter().filter(|one| one.measures_memory()) {
         let figures = program.numbers("memory", &[ours.address()])?;
         row(program.language, figures);
     }

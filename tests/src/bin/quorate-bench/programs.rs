@@ -1,11 +1,51 @@
-//! The clients of other languages measure themselves: a program per language and figure, which
-//! prints its numbers, separated by white space. A language more is an entry more in [`Programs::of`].
+//! The SDKs of other languages measure themselves: one program for each language and figure, which prints its
+//! numbers, separated by white space.
 
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
+
+/// The SDKs to measure. One whose option is absent is skipped.
+#[derive(clap::Args, Debug)]
+pub(crate) struct Sdks {
+    /// A Python interpreter that has the quorate package.
+    #[arg(long)]
+    python: Option<PathBuf>,
+    /// The Node.js binary. The package in bindings/node must be built.
+    #[arg(long)]
+    node: Option<PathBuf>,
+    /// Directory of the programs built from tests/bench/*.c.
+    #[arg(long)]
+    c: Option<PathBuf>,
+    /// An argument file for `java`, with the SDK's class path and native library.
+    #[arg(long)]
+    java: Option<PathBuf>,
+    /// Directory of the programs built from tests/bench/go.
+    #[arg(long)]
+    go: Option<PathBuf>,
+}
+
+impl Sdks {
+    pub(crate) fn programs(&self) -> Vec<Programs> {
+        let script = |interpreter, extension| Start::Script {
+            interpreter,
+            extension,
+        };
+        let starts = [
+            ("Python", self.python.clone().map(|path| script(path, "py"))),
+            ("Node.js", self.node.clone().map(|path| script(path, "mjs"))),
+            ("C", self.c.clone().map(Start::Built)),
+            ("Java", self.java.clone().map(Start::Java)),
+            ("Go", self.go.clone().map(Start::Built)),
+        ];
+        starts
+            .into_iter()
+            .filter_map(|(language, start)| start.map(|start| Programs { language, start }))
+            .collect()
+    }
+}
 
 /// How the programs of a language are started.
 pub(crate) struct Programs {
@@ -20,36 +60,16 @@ enum Start {
         interpreter: PathBuf,
         extension: &'static str,
     },
-    /// `FIGURE` in a directory, built from `tests/bench/FIGURE.c`.
-    Built { directory: PathBuf },
+    /// `tests/bench/FIGURE.java`, with this argument file.
+    Java(PathBuf),
+    /// `FIGURE` in this directory.
+    Built(PathBuf),
 }
 
 impl Programs {
-    /// The languages there is something to run for: interpreters, and where the C programs are.
-    pub(crate) fn of(python: Option<&Path>, node: Option<&Path>, c: Option<&Path>) -> Vec<Self> {
-        let script = |language, interpreter: Option<&Path>, extension| {
-            interpreter.map(|interpreter| Self {
-                language,
-                start: Start::Script {
-                    interpreter: interpreter.to_owned(),
-                    extension,
-                },
-            })
-        };
-        let c = c.map(|directory| Self {
-            language: "C",
-            start: Start::Built {
-                directory: directory.to_owned(),
-            },
-        });
-        [
-            script("Python", python, "py"),
-            script("Node.js", node, "mjs"),
-            c,
-        ]
-        .into_iter()
-        .flatten()
-        .collect()
+    /// A JVM's resident size shows its heap policy, not what a client needs.
+    pub(crate) fn measures_memory(&self) -> bool {
+        !matches!(self.start, Start::Java(_))
     }
 
     /// Runs the program for a figure and reads `N` numbers.
@@ -58,18 +78,25 @@ impl Programs {
         figure: &str,
         arguments: &[&str],
     ) -> Result<[f64; N]> {
-        let mut command = match &self.start {
+        let source = |extension| {
+            Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("bench/{figure}.{extension}"))
+        };
+        let mut command;
+        match &self.start {
             Start::Script {
                 interpreter,
                 extension,
             } => {
-                let file = format!("bench/{figure}.{extension}");
-                let mut command = Command::new(interpreter);
-                command.arg(Path::new(env!("CARGO_MANIFEST_DIR")).join(file));
-                command
+                command = Command::new(interpreter);
+                command.arg(source(*extension));
             }
-            Start::Built { directory } => Command::new(directory.join(figure)),
-        };
+            Start::Java(file) => {
+                command = Command::new("java");
+                command.arg(format!("@{}", file.display()));
+                command.arg(source("java"));
+            }
+            Start::Built(directory) => command = Command::new(directory.join(figure)),
+        }
         numbers(command.args(arguments))
     }
 }
