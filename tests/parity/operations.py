@@ -409,6 +409,16 @@ BESIDE: dict[str, dict[str, str]] = {
         "quorate_update_t.set_metadata": "Marks `metadata` as set, because C has no optional values.",
         "quorate_metrics_t.*": "A struct that the caller provides, with the same counters as in the other SDKs.",
         "quorate_queue_*": "An event queue, in place of iterators and callbacks.",
+        "quorate_operation_*": "Makes a call non-blocking, in place of futures and promises.",
+        "quorate_ticket_*": "Picks as numbers, for bindings to other languages.",
+        **dict.fromkeys(
+            ("quorate_pick_should_retry_or", "quorate_pick_attempt_timeout_ms", "quorate_http_outcome", "quorate_grpc_outcome", "quorate_baggage_merge", "quorate_service_*_host"),
+            "For HTTP and gRPC adapters, which the other SDKs include.",
+        ),
+        **dict.fromkeys(
+            ("quorate_config_start", "quorate_config_next_candidate", "quorate_config_decide", "quorate_config_saved"),
+            "Validates a configuration without a callback, for event loops.",
+        ),
         "quorate_code_name": "The name of an error code. In the other SDKs, the error carries it.",
         "quorate_version": "The library version. In the other SDKs, the package carries it.",
     },

@@ -2595,6 +2595,7 @@ quorate_code_t quorate_config_next_candidate(const struct quorate_config_t *conf
 
 /**
  * Accepts the candidate if `reason` is NULL, and rejects it otherwise. Does nothing if there is none.
+ * The status shows a rejection once the next candidate has been requested.
  *
  * Errors: QUORATE_INVALID_ARGUMENT, QUORATE_FORKED.
  */

@@ -217,6 +217,11 @@ pub unsafe extern "C" fn quorate_cancel_reset(cancel: *mut quorate_cancel_t) {
 pub unsafe extern "C" fn quorate_cancel_free(cancel: *mut *mut quorate_cancel_t) {
     plain((), || {
         // SAFETY: as the crate's page asks of every caller.
+        let state = unsafe { cancel.as_ref().and_then(|&handle| peek(handle)) };
+        if let Some(Ok(Cancel::Operation(operation))) = state.map(Inherited::get) {
+            operation.abandon();
+        }
+        // SAFETY: as above.
         drop(unsafe { take(cancel) });
     });
 }

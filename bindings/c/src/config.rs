@@ -312,6 +312,7 @@ pub unsafe extern "C" fn quorate_config_next_candidate(
 }
 
 /// Accepts the candidate if `reason` is NULL, and rejects it otherwise. Does nothing if there is none.
+/// The status shows a rejection once the next candidate has been requested.
 ///
 /// Errors: QUORATE_INVALID_ARGUMENT, QUORATE_FORKED.
 #[unsafe(no_mangle)]

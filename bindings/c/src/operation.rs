@@ -56,6 +56,12 @@ impl Operation {
         *self.fired.lock() = CancellationToken::new();
     }
 
+    /// Drops the pending call. Its event can reach another thread before [`Self::start`] has returned,
+    /// so that thread waits here before it frees the operation.
+    pub(crate) fn abandon(&self) {
+        self.pending.lock().take();
+    }
+
     fn start<T: Send + 'static>(
         &self,
         work: BoxFuture<'static, Result<T, Error>>,

@@ -37,7 +37,7 @@ def codes() -> dict[str, str]:
     for item in walk(_root()):
         if item.type == "enum_specifier" and field(item, "name") == "quorate_code_t":
             for constant in walk(item):
-                if constant.type == "enumerator" and field(constant, "value") != "0":
+                if constant.type == "enumerator" and field(constant, "value") not in ("0", "-1"):
                     name = field(constant, "name")
                     found[name.removeprefix("QUORATE_").lower()] = name
     return found

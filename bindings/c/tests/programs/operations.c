@@ -3,6 +3,7 @@
 #include "check.h"
 
 #include <dirent.h>
+#include <semaphore.h>
 
 #define INVALID(call) FAILS(QUORATE_INVALID_ARGUMENT, call)
 #define PENDING(call)                                                                              \
@@ -220,13 +221,13 @@ static void a_configuration_is_validated_without_a_callback(void) {
   CHECK(strcmp(quorate_config_snapshot_get(candidate, "size")->value, "-1") == 0);
   quorate_config_snapshot_free(&candidate);
   OK(quorate_config_decide(config, "negative", &error));
+  PENDING(quorate_config_next_candidate(config, SOON, op, &candidate, &error));
   OK(quorate_config_status(config, &status, &error));
   OK(quorate_config_get(config, "size", &value, &error));
   CHECK(strcmp(status->rejection->message, "negative") == 0 && strcmp(value->value, "1") == 0);
   quorate_config_status_free(&status);
   quorate_config_value_free(&value);
 
-  PENDING(quorate_config_next_candidate(config, SOON, op, &candidate, &error));
   quorate_config_free(&config);
   FAILS(QUORATE_CLOSED, settle(QUORATE_PENDING, &error));
   RUN(quorate_config_open(client, NAME("app"), NULL, SOON, op, &config, &error));
@@ -258,6 +259,28 @@ static void a_watch_pauses_until_its_events_are_freed(void) {
   quorate_event_free(&kept[0]);
   quorate_put_result_free(&first);
   quorate_watch_free(&watch);
+}
+
+static void free_operation(const quorate_event_t *event, void *freed) {
+  quorate_cancel_free(event->user_data);
+  sem_post(freed);
+}
+
+/* The callback can run before the call has returned. */
+static void a_callback_frees_the_operation(void) {
+  sem_t freed;
+  sem_init(&freed, 0, 0);
+  quorate_queue_t *queue = open_queue();
+  OK(quorate_queue_dispatch(queue, free_operation, &freed, &error));
+  for (int i = 0; i < 20; i++) {
+    quorate_cancel_t *operation = NULL;
+    OK(quorate_operation_open(queue, &operation, &operation, &error));
+    quorate_code_t code = quorate_barrier_remove(client, "none", SOON, operation, NULL, NULL);
+    if (code == QUORATE_PENDING) sem_wait(&freed);
+    quorate_cancel_free(&operation);
+  }
+  quorate_queue_free(&queue);
+  sem_destroy(&freed);
 }
 
 static bool job(const quorate_lock_t *run, void *user_data) { return run == user_data; }
@@ -300,6 +323,7 @@ int main(int argc, char **argv) {
   ten_thousand_calls_wait_without_threads_or_descriptors();
   a_configuration_is_validated_without_a_callback();
   a_watch_pauses_until_its_events_are_freed();
+  a_callback_frees_the_operation();
   misuse();
   closing_the_queue_cancels_its_calls();
   quorate_cancel_free(&op);
