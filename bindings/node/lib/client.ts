@@ -174,6 +174,7 @@ export interface WatchOptions extends Waiting {
 export class Client implements AsyncDisposable {
   readonly #core: native.Core;
   readonly #picks: Picks;
+  readonly #pick: (service: string) => number;
   readonly #held = new Set<object>();
   readonly #keeper: Keeper = {
     keep: (handle) => this.#held.add(handle),
@@ -198,6 +199,7 @@ export class Client implements AsyncDisposable {
     const backupEndpoints = typeof backups === 'string' ? [backups] : [...backups];
     this.#core = call(() => new native.Core({ ...given, endpoints, backupEndpoints }));
     this.#picks = new Picks(this.#core);
+    this.#pick = this.#core.pickFunction();
     opened(this);
   }
 
@@ -266,10 +268,11 @@ export class Client implements AsyncDisposable {
    * `NoEndpointsError`; also for a service that was not followed before: it is from now on. To wait
    * until it is known, `discover` it first. */
   pick(service: string, options?: PickOptions): Pick {
-    const given = wishes(options);
-    const { hash, exclude } = given;
-    const described = describe(given);
     try {
+      if (options === undefined) return this.#picks.read(this.#pick(service));
+      const given = wishes(options);
+      const { hash, exclude } = given;
+      const described = describe(given);
       if (described) return this.#picks.read(this.#core.pickCall(service, described, hash, exclude));
       return this.#picks.read(this.#core.pick(service, hash, exclude));
     } catch (error) {

@@ -3,7 +3,7 @@
 import type { CacheState, Fallback, Instance, Outcome, ServiceView, Why } from '../native/index.js';
 import { describe } from './call.js';
 import type { CallOptions } from './call.js';
-import { fromNative } from './errors.js';
+import { fromNative, InvalidArgumentError } from './errors.js';
 import { call, native, run } from './native.js';
 import { known } from './options.js';
 
@@ -25,9 +25,11 @@ export interface ReportOptions {
   retryAfterMs?: number | undefined;
 }
 
-const { states, whys } = native.pickNames();
+const { states, whys, outcomes } = native.pickNames();
 const FRESH = 1 << 5;
 const ROUTED = 1 << 6;
+
+type Report = ReturnType<native.Picker['reportFunction']>;
 
 /** The routing of a service without a policy. */
 export const UNROUTED: native.Routing = {
@@ -44,7 +46,7 @@ export const UNROUTED: native.Routing = {
 
 /** An instance chosen for one call: say how the call went with `report`, or let `run` do so. */
 export class Pick implements Disposable {
-  readonly #picker: native.Picker;
+  readonly #report: Report;
   readonly #ticket: number;
   readonly #routing: native.Routing;
   /** Everything known of the instance; shared by its picks, and frozen. */
@@ -55,8 +57,8 @@ export class Pick implements Disposable {
   readonly why: Why;
 
   /** @internal */
-  constructor(picker: native.Picker, ticket: number, instance: Instance, state: CacheState, why: Why, routing: native.Routing) {
-    this.#picker = picker;
+  constructor(report: Report, ticket: number, instance: Instance, state: CacheState, why: Why, routing: native.Routing) {
+    this.#report = report;
     this.#ticket = ticket;
     this.#routing = routing;
     this.instance = instance;
@@ -123,8 +125,14 @@ export class Pick implements Disposable {
   report(outcome: Outcome, options?: ReportOptions): void {
     const latency = options?.latencyMs;
     const retryAfter = options?.retryAfterMs;
+    const number = outcomes.indexOf(outcome);
+    if (number < 0) {
+      throw new InvalidArgumentError(
+        `unknown outcome "${String(outcome)}": use ok, fail, timeout, connect_fail, overloaded or cancelled`,
+      );
+    }
     try {
-      this.#picker.report(this.#ticket, outcome, latency, retryAfter);
+      this.#report(this.#ticket, number, latency, retryAfter);
     } catch (error) {
       throw fromNative(error);
     }
@@ -181,11 +189,15 @@ export function outcomeOfAbort(reason: unknown): Outcome {
 /** Makes picks of the numbers that cross the border; see `bindings/node/src/pick.rs`. */
 export class Picks {
   readonly #picker: native.Picker;
+  readonly #report: Report;
+  readonly #routingPlace: () => number;
   #instances: Instance[] = [];
   readonly #routings: native.Routing[] = [];
 
   constructor(core: native.Core) {
     this.#picker = core.picker();
+    this.#report = this.#picker.reportFunction();
+    this.#routingPlace = this.#picker.routingPlaceFunction();
   }
 
   read(number: number): Pick {
@@ -195,12 +207,12 @@ export class Picks {
     const instance = this.#instances[low >>> 7] ?? this.#learn(low >>> 7);
     const state = states[low & 3] as CacheState;
     const routing = (low & ROUTED) === 0 ? UNROUTED : this.#routing();
-    return new Pick(this.#picker, ticket, instance, state, whys[(low >>> 2) & 7] as Why, routing);
+    return new Pick(this.#report, ticket, instance, state, whys[(low >>> 2) & 7] as Why, routing);
   }
 
   /** The routing of the latest pick. */
   #routing(): native.Routing {
-    const place = this.#picker.routingPlace() ?? 0;
+    const place = this.#routingPlace();
     const routing = place < 0 ? this.#picker.routing() : this.#routings[place];
     if (!routing) throw new Error('the pick has no routing');
     if (place < 0) {
@@ -223,6 +235,8 @@ export class Picks {
 export class Service {
   readonly #native: native.Service;
   readonly #picks: Picks;
+  /** Made by the first pick without options. */
+  #pick: (() => number) | undefined;
   /** The service's name. */
   readonly name: string;
 
@@ -242,7 +256,10 @@ export class Service {
    * `NoEndpointsError`. */
   pick(options?: PickOptions): Pick {
     try {
-      if (options === undefined) return this.#picks.read(this.#native.pick());
+      if (options === undefined) {
+        this.#pick ??= this.#native.pickFunction();
+        return this.#picks.read(this.#pick());
+      }
       const given = wishes(options);
       const { hash, exclude } = given;
       const described = describe(given);

@@ -87,6 +87,8 @@ export declare class Core {
   picker(): Picker
   /** Chooses an instance for one call, from memory. */
   pick(service: string, hash?: string | Uint8Array | bigint | undefined, exclude?: string[] | undefined): number
+  /** A function that is `pick` without options. */
+  pickFunction(): (service: string) => number
   /** Chooses an instance for a call that a policy can match. */
   pickCall(service: string, call: CallDescription, hash?: string | Uint8Array | bigint | undefined, exclude?: string[] | undefined): number
   /** Whether the service can afford one more retry. */
@@ -224,17 +226,17 @@ export declare class Picker {
   /** The instance at this place. */
   instance(place: number): Instance | null
   /**
-   * Where JavaScript keeps the routing of the latest pick. A negative result is the complement of
-   * a place that it has to fill from `routing` first.
+   * A function that says where JavaScript keeps the routing of the latest pick. A negative result is
+   * the complement of a place that it has to fill from `routing` first.
    */
-  routingPlace(): number | null
+  routingPlaceFunction(): () => number
   /** The routing of the latest pick. */
   routing(): Routing | null
   /**
-   * Says how a call went; does nothing the second time. Without `latency_ms`, the time since the
-   * pick.
+   * A function that says how a call went, and does nothing the second time. Without `latencyMs`, the
+   * time since the pick counts.
    */
-  report(ticket: number, outcome: Outcome, latencyMs?: number | undefined | null, retryAfterMs?: number | undefined | null): void
+  reportFunction(): (ticket: number, outcome: number, latencyMs: number | undefined, retryAfterMs: number | undefined) => void
 }
 
 /** A work queue. */
@@ -299,6 +301,8 @@ export declare class Service {
   view(): ServiceView | null
   /** Chooses an instance for one call, from memory. */
   pick(hash?: string | Uint8Array | bigint | undefined, exclude?: string[] | undefined): number
+  /** A function that is `pick` without options. */
+  pickFunction(): () => number
   /** Chooses an instance for a call that a policy can match. */
   pickCall(call: CallDescription, hash?: string | Uint8Array | bigint | undefined, exclude?: string[] | undefined): number
   /** Whether the service can afford one more retry; takes it out of the budget if so. */
@@ -687,6 +691,8 @@ export interface PickNames {
   states: CacheState[]
   /** By number. */
   whys: Why[]
+  /** By number. */
+  outcomes: Outcome[]
 }
 
 /** The policy of a service that is in force in a client. */

@@ -4,27 +4,28 @@
 //! and asks for one only at its first pick; so a pick makes neither a string nor a wrapped object,
 //! and the report of it goes back with the ticket that is in the number. What a policy decided is
 //! kept in the same way, and costs a second call, which a pick without a policy does not make.
+//!
+//! The calls that every pick makes are closures, not methods: for each call of a method, napi-rs unwraps
+//! `this`, checks its type and records the borrow, which costs several times as much as the pick.
 
 use std::cell::RefCell;
-use std::collections::{BTreeMap, HashMap};
+use std::collections::HashMap;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use napi::bindgen_prelude::PromiseRaw;
+use napi::bindgen_prelude::{Function, FunctionCallContext, PromiseRaw, ToNapiValue};
 use napi::{Env, sys};
 use napi_derive::napi;
 use quorate::{CacheState, Error, Outcome, Pick, PickOptions, RouteFacts, ServiceHandle, Why};
+use quorate_bridge::Tickets;
 
-use crate::arguments::{self, Hash, Text, milliseconds};
+use crate::arguments::{Hash, Text, milliseconds};
 use crate::delivery::{Cancel, Deliveries, IntoJs, Pending, give};
-use crate::errors::{Result, raise};
+use crate::errors::{Result, invalid, of_node, raise};
 use crate::policy::{CallDescription, Routing};
 use crate::values::{self, Instance, ServiceView};
 
-/// Picks under way at most; with more, the oldest counts as cancelled. The balancer has a bound of
-/// its own for each service.
-const MOST_UNDER_WAY: usize = 1 << 16;
 /// Instances remembered at most; then all are forgotten, and asked for again.
 const MOST_INSTANCES: usize = 1 << 14;
 /// Routing decisions remembered at most; then all are forgotten.
@@ -43,6 +44,9 @@ pub struct PickNames {
     /// By number.
     #[napi(ts_type = "Why[]")]
     pub whys: Vec<&'static str>,
+    /// By number.
+    #[napi(ts_type = "Outcome[]")]
+    pub outcomes: Vec<&'static str>,
 }
 
 const STATES: [CacheState; 4] = [
@@ -65,6 +69,10 @@ pub fn pick_names() -> PickNames {
     PickNames {
         states: STATES.iter().map(|state| state.name()).collect(),
         whys: WHYS.iter().map(|why| why.name()).collect(),
+        outcomes: (0..)
+            .map_while(|number| Outcome::from_number(number, None))
+            .map(Outcome::name)
+            .collect(),
     }
 }
 
@@ -105,10 +113,7 @@ impl From<Outcome> for HttpOutcome {
 /// The picks under way of one client, and the instances JavaScript knows.
 #[derive(Default)]
 pub(crate) struct Picks {
-    /// By their number: the first pick is 0.
-    under_way: BTreeMap<u64, Pick>,
-    /// That of the next.
-    next: u64,
+    tickets: Tickets<Pick>,
     instances: Vec<Arc<quorate::Instance>>,
     /// Where in `instances` each is, by its address in memory, which it keeps while it is there.
     places: HashMap<*const quorate::Instance, usize>,
@@ -124,12 +129,7 @@ impl Picks {
         let why = WHYS.iter().position(|why| *why == pick.why());
         let routed = usize::from(pick.facts().is_some());
         let (place, fresh) = self.place(pick.instance());
-        if self.under_way.len() == MOST_UNDER_WAY {
-            self.under_way.pop_first();
-        }
-        let ticket = self.next % TICKETS;
-        self.under_way.insert(self.next, pick);
-        self.next += 1;
+        let ticket = self.tickets.insert(pick) % TICKETS;
         let flags = routed << 6 | usize::from(fresh) << 5;
         let bits = flags | why.unwrap_or(0) << 2 | state.unwrap_or(0);
         // Exact: 32 bits, 14 and 7 are 53.
@@ -155,9 +155,62 @@ impl Picks {
     /// The pick with this ticket, if it was not reported yet.
     fn take(&mut self, ticket: f64) -> Option<Pick> {
         // The newest pick with this ticket. A number that is none finds nothing.
-        let behind = self.next.wrapping_sub(ticket as u64) % TICKETS;
-        self.under_way.remove(&self.next.wrapping_sub(behind))
+        let latest = self.tickets.latest();
+        let behind = latest.wrapping_sub(ticket as u64) % TICKETS;
+        self.tickets.remove(latest.wrapping_sub(behind))
     }
+
+    /// See [`Picker::routing_place_function`].
+    fn routing_place(&mut self) -> Option<i32> {
+        let pick = self.tickets.get(self.tickets.latest())?;
+        let facts = pick.facts()?;
+        let fallback = pick.fallback().map_or(0, |fallback| fallback.number());
+        let key = (Arc::as_ptr(facts), fallback);
+        if let Some((place, _)) = self.routings.get(&key) {
+            return Some(*place);
+        }
+        if self.routings.len() == MAX_ROUTINGS {
+            self.routings.clear();
+        }
+        let place = self.routings.len() as i32;
+        self.routings.insert(key, (place, Arc::clone(facts)));
+        Some(!place)
+    }
+
+    fn report(
+        &mut self,
+        ticket: f64,
+        outcome: u8,
+        latency_ms: Option<f64>,
+        retry_after_ms: Option<f64>,
+    ) -> Result<()> {
+        let latency = latency_ms.map(milliseconds).transpose()?;
+        let retry_after = retry_after_ms.map(milliseconds).transpose()?;
+        let outcome = Outcome::from_number(outcome, retry_after)
+            .ok_or_else(|| invalid(format!("unknown outcome {outcome}")))?;
+        if let Some(pick) = self.take(ticket) {
+            pick.report(outcome, latency);
+        }
+        Ok(())
+    }
+}
+
+/// A JavaScript function that owns its state. The outer error of `call` is an argument's conversion.
+pub(crate) fn closure<'env, R: ToNapiValue>(
+    env: &'env Env,
+    name: &str,
+    call: impl Fn(&FunctionCallContext<'_>) -> napi::Result<Result<R>> + 'static,
+) -> Result<Function<'env, (), Option<R>>> {
+    let function = env.create_function_from_closure(name, move |context| match call(&context)? {
+        Ok(value) => Ok(Some(value)),
+        Err(error) => {
+            context
+                .env
+                .throw_error(&error.reason, Some(error.status.as_ref()))?;
+            Ok(None)
+        }
+    });
+    function.map_err(of_node)
 }
 
 /// The picks of one client: they are reported, and their instances read, here.
@@ -207,52 +260,40 @@ impl Picker {
         Some(Instance::from(&**instance))
     }
 
-    /// Where JavaScript keeps the routing of the latest pick. A negative result is the complement of
-    /// a place that it has to fill from `routing` first.
-    #[napi]
-    pub fn routing_place(&self) -> Option<i32> {
-        let picks = &mut *self.picks.borrow_mut();
-        let (_, pick) = picks.under_way.last_key_value()?;
-        let facts = pick.facts()?;
-        let fallback = pick.fallback().map_or(0, |fallback| fallback.number());
-        let key = (Arc::as_ptr(facts), fallback);
-        if let Some((place, _)) = picks.routings.get(&key) {
-            return Some(*place);
-        }
-        if picks.routings.len() == MAX_ROUTINGS {
-            picks.routings.clear();
-        }
-        let place = picks.routings.len() as i32;
-        picks.routings.insert(key, (place, Arc::clone(facts)));
-        Some(!place)
+    /// A function that says where JavaScript keeps the routing of the latest pick. A negative result is
+    /// the complement of a place that it has to fill from `routing` first.
+    #[napi(ts_return_type = "() => number")]
+    pub fn routing_place_function<'env>(
+        &self,
+        env: &'env Env,
+    ) -> Result<Function<'env, (), Option<i32>>> {
+        let picks = Rc::clone(&self.picks);
+        closure(env, "routingPlace", move |_| {
+            Ok(Ok(picks.borrow_mut().routing_place().unwrap_or(0)))
+        })
     }
 
     /// The routing of the latest pick.
     #[napi]
     pub fn routing(&self) -> Option<Routing> {
         let picks = self.picks.borrow();
-        let (_, pick) = picks.under_way.last_key_value()?;
-        Some(pick.into())
+        Some(picks.tickets.get(picks.tickets.latest())?.into())
     }
 
-    /// Says how a call went; does nothing the second time. Without `latency_ms`, the time since the
-    /// pick.
-    #[napi]
-    pub fn report(
-        &self,
-        ticket: f64,
-        #[napi(ts_arg_type = "Outcome")] outcome: String,
-        latency_ms: Option<f64>,
-        retry_after_ms: Option<f64>,
-    ) -> Result<()> {
-        let latency = latency_ms.map(milliseconds).transpose()?;
-        let retry_after = retry_after_ms.map(milliseconds).transpose()?;
-        let outcome = arguments::outcome(&outcome, retry_after)?;
-        let taken = self.picks.borrow_mut().take(ticket);
-        if let Some(pick) = taken {
-            pick.report(outcome, latency);
-        }
-        Ok(())
+    /// A function that says how a call went, and does nothing the second time. Without `latencyMs`, the
+    /// time since the pick counts.
+    #[napi(
+        ts_return_type = "(ticket: number, outcome: number, latencyMs: number | undefined, retryAfterMs: number | undefined) => void"
+    )]
+    pub fn report_function<'env>(&self, env: &'env Env) -> Result<Function<'env, (), Option<()>>> {
+        let picks = Rc::clone(&self.picks);
+        closure(env, "report", move |call| {
+            let (ticket, outcome) = (call.get(0)?, call.get(1)?);
+            let (latency_ms, retry_after_ms) = (call.get(2)?, call.get(3)?);
+            Ok(picks
+                .borrow_mut()
+                .report(ticket, outcome, latency_ms, retry_after_ms))
+        })
     }
 }
 
@@ -286,6 +327,15 @@ impl Service {
     ) -> Result<f64> {
         self.picker
             .pick(hash, exclude, |options| self.handle.pick(options))
+    }
+
+    /// A function that is `pick` without options.
+    #[napi(ts_return_type = "() => number")]
+    pub fn pick_function<'env>(&self, env: &'env Env) -> Result<Function<'env, (), Option<f64>>> {
+        let (handle, picker) = (self.handle.clone(), self.picker.clone());
+        closure(env, "pick", move |_| {
+            Ok(picker.pick(None, None, |options| handle.pick(options)))
+        })
     }
 
     /// Chooses an instance for a call that a policy can match.

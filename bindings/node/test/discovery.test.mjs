@@ -193,6 +193,10 @@ test('a pick reports how its call went', async () => {
   assert.ok(failures > 0 && failures < 40, String(failures));
   handle.pick()[Symbol.dispose]();
   assert.throws(() => handle.pick().report('great'), InvalidArgumentError);
+  assert.throws(() => handle.pick().report(0), InvalidArgumentError);
+  assert.throws(() => handle.pick().report('ok', { latencyMs: -1 }), InvalidArgumentError);
+  assert.throws(() => handle.pick().report('ok', { latencyMs: '1' }), InvalidArgumentError);
+  assert.throws(() => client.pick(7), InvalidArgumentError);
 });
 
 test('without instances there is nothing to pick', async () => {

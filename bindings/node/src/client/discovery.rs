@@ -1,7 +1,7 @@
 //! Registering, discovering, picking.
 
 use napi::Env;
-use napi::bindgen_prelude::PromiseRaw;
+use napi::bindgen_prelude::{Function, PromiseRaw};
 use napi_derive::napi;
 
 use super::Core;
@@ -9,7 +9,7 @@ use crate::arguments::{Hash, Text, milliseconds};
 use crate::delivery::Cancel;
 use crate::errors::{Result, raise};
 use crate::options::InstanceDescription;
-use crate::pick::{Picker, Service};
+use crate::pick::{Picker, Service, closure};
 use crate::policy::CallDescription;
 use crate::registration::Registration;
 use crate::runtime;
@@ -88,6 +88,16 @@ impl Core {
     ) -> Result<f64> {
         self.picker.pick(hash, exclude, |options| {
             self.client.pick(&service.0, options)
+        })
+    }
+
+    /// A function that is `pick` without options.
+    #[napi(ts_return_type = "(service: string) => number")]
+    pub fn pick_function<'env>(&self, env: &'env Env) -> Result<Function<'env, (), Option<f64>>> {
+        let (client, picker) = (self.client.clone(), self.picker.clone());
+        closure(env, "pick", move |call| {
+            let service: Text = call.get(0)?;
+            Ok(picker.pick(None, None, |options| client.pick(&service.0, options)))
         })
     }
 
