@@ -8,13 +8,13 @@ MAKEFLAGS += --no-print-directory
 PROFILE ?= $(if $(filter bench bench-console,$(MAKECMDGOALS)),release,dev)
 TARGET := target/$(if $(filter dev,$(PROFILE)),debug,$(PROFILE))
 
-# Cargo resolves features per package selection, and recompiles a dependency whose features differ. These three
+# Cargo resolves features per package selection, and recompiles a dependency whose features differ. These four
 # selections resolve to the same features (`make lint-features`), so they share one build; `-p CRATE` does not.
 # Default features are off because the server's allocator takes minutes to build.
 WORKSPACE := --workspace --no-default-features
-WITH_BINDINGS := $(WORKSPACE) --exclude quorate-foreign
-RUST := --workspace --no-default-features \
-	--exclude quorate-foreign --exclude quorate-c --exclude quorate-node --exclude quorate-python
+WITH_JVM := $(WORKSPACE) --exclude quorate-foreign
+WITH_BINDINGS := $(WITH_JVM) --exclude quorate-jvm --exclude quorate-jvm-bindgen
+RUST := $(WITH_BINDINGS) --exclude quorate-c --exclude quorate-node --exclude quorate-python
 CARGO_BUILD := cargo build --locked
 CARGO_TEST := cargo test --locked
 # The build scripts of pyo3 and napi read these, and run again when one changes. PYO3_NO_PYTHON also stops pyo3
@@ -111,12 +111,14 @@ lint-rustfmt:
 	$(call need,cargo fmt --version,install rustfmt with 'rustup component add rustfmt')
 	cargo fmt --all --check
 
-# Clippy has a directory of its own, so that it does not hold cargo's lock against builds and tests.
+# Clippy has a directory of its own, so that it does not hold cargo's lock against builds and tests. It skips the
+# few lines of the Kotlin generator, whose dependencies it would have to compile again.
 lint-clippy: NAPI_TYPES := $(CURDIR)/target/lint/napi-types
 lint-clippy:
 	$(call need,cargo clippy --version,install Clippy with 'rustup component add clippy')
 	@mkdir -p $(NAPI_TYPES)
-	QUORATE_CONSOLE=skip $(BINDINGS_ENV) cargo clippy -q --locked --target-dir target/lint $(WITH_BINDINGS) --all-targets -- -D warnings
+	QUORATE_CONSOLE=skip $(BINDINGS_ENV) cargo clippy -q --locked --target-dir target/lint $(WITH_JVM) \
+		--exclude quorate-jvm-bindgen --all-targets -- -D warnings
 
 features = cargo tree --locked $(1) --prefix none --format '{p} [{f}]' | sed 's/ (\*)$$//' | sort -u
 lint-features:
@@ -125,7 +127,7 @@ lint-features:
 	differing=$$(comm -23 <(echo "$$tests") <(echo "$$all")); \
 	[ -z "$$differing" ] || { echo "$$differing"; \
 		echo "A binding or tests/foreign enables more features of these crates, so they would be compiled twice." \
-			"Enable the same features under [dev-dependencies] in tests/Cargo.toml."; exit 1; } >&2
+			"Enable the same features under [dev-dependencies] or [build-dependencies] in tests/Cargo.toml."; exit 1; } >&2
 
 # $(call sources,FIND EXPRESSION) finds the project's own files, with or without git.
 sources = find . \( -name '.?*' -o -name target -o -name node_modules \) -prune -o \( $(1) \) -type f -print

@@ -20,6 +20,7 @@
   </licenses>
 
   <modules>
+    <module>native</module>
     <module>sdk</module>
   </modules>
 

@@ -56,6 +56,7 @@ fn the_client_side_does_not_reach_the_server_side() {
         "quorate",
         "quorate-bridge",
         "quorate-c",
+        "quorate-jvm",
         "quorate-node",
         "quorate-python",
     ] {
@@ -128,7 +129,7 @@ fn the_pure_rooms_have_no_runtime() {
 /// threads then reuse.
 #[test]
 fn no_sdk_links_parking_lot_in_its_own_build_or_in_the_shared_one() {
-    for package in ["quorate-c", "quorate-node", "quorate-python"] {
+    for package in ["quorate-c", "quorate-jvm", "quorate-node", "quorate-python"] {
         assert_not_reached(package, &["parking_lot_core"]);
     }
     let output = Command::new(env!("CARGO"))

@@ -76,18 +76,26 @@ struct Known {
     _referents: (Arc<Instance>, Option<Arc<RouteFacts>>),
 }
 
+fn key(pick: &Pick) -> Key {
+    let fallback = pick.fallback().map_or(0, |fallback| fallback.number());
+    (
+        Arc::as_ptr(pick.instance()).addr(),
+        pick.facts().map_or(0, |facts| Arc::as_ptr(facts).addr()),
+        [fallback, pick.state() as u8, pick.why() as u8],
+    )
+}
+
 impl Choices {
+    /// The number of this pick's choice, if it has one yet. Threads can share this call.
+    #[must_use]
+    pub fn get(&self, pick: &Pick) -> Option<u64> {
+        Some(self.known.get(&key(pick))?.number)
+    }
+
     /// The number of this pick's choice.
     pub fn number(&mut self, pick: &Pick) -> u64 {
-        let (instance, facts) = (pick.instance(), pick.facts());
-        let fallback = pick.fallback().map_or(0, |fallback| fallback.number());
-        let key = (
-            Arc::as_ptr(instance).addr(),
-            facts.map_or(0, |facts| Arc::as_ptr(facts).addr()),
-            [fallback, pick.state() as u8, pick.why() as u8],
-        );
-        if let Some(known) = self.known.get(&key) {
-            return known.number;
+        if let Some(number) = self.get(pick) {
+            return number;
         }
         if self.known.len() == MAX_CHOICES {
             self.known.clear();
@@ -95,9 +103,9 @@ impl Choices {
         self.latest += 1;
         let known = Known {
             number: self.latest,
-            _referents: (Arc::clone(instance), facts.cloned()),
+            _referents: (Arc::clone(pick.instance()), pick.facts().cloned()),
         };
-        self.known.insert(key, known);
+        self.known.insert(key(pick), known);
         self.latest
     }
 }

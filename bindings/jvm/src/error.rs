@@ -1,0 +1,67 @@
+//! Errors as one record, from which Java builds its exceptions.
+
+use quorate::{Error, ErrorCode, Refusal};
+use quorate_bridge::Failure;
+
+use crate::arguments::nanos;
+
+pub(crate) type Result<T, E = NativeError> = std::result::Result<T, E>;
+
+#[derive(Debug, uniffi::Record)]
+pub(crate) struct RawFailure {
+    pub(crate) code: String,
+    pub(crate) number: i32,
+    pub(crate) message: String,
+    pub(crate) retryable: bool,
+    pub(crate) next_step: String,
+    /// Of a call that a rate limit rejected.
+    pub(crate) retry_after: Option<i64>,
+}
+
+impl From<Error> for RawFailure {
+    fn from(error: Error) -> Self {
+        let failure = Failure::from(&error);
+        Self {
+            code: failure.name.to_owned(),
+            number: failure.code.into(),
+            message: failure.message,
+            retryable: failure.retryable,
+            next_step: failure.next_step.to_owned(),
+            retry_after: None,
+        }
+    }
+}
+
+impl From<Refusal> for RawFailure {
+    fn from(refusal: Refusal) -> Self {
+        Self {
+            retry_after: refusal.retry_after().map(nanos),
+            ..Error::from(refusal).into()
+        }
+    }
+}
+
+/// `NativeException` in Java. UniFFI needs an enum.
+#[derive(Debug, thiserror::Error, uniffi::Error)]
+pub(crate) enum NativeError {
+    #[error("{}", failure.message)]
+    Failed { failure: RawFailure },
+}
+
+impl From<Error> for NativeError {
+    fn from(error: Error) -> Self {
+        let failure = error.into();
+        Self::Failed { failure }
+    }
+}
+
+pub(crate) fn invalid(message: impl Into<String>) -> Error {
+    Error::new(ErrorCode::InvalidArgument, message)
+}
+
+/// The record for an error that Java detects itself.
+#[uniffi::export]
+fn failure(code: String, message: String) -> RawFailure {
+    let known = ErrorCode::ALL.iter().find(|known| known.name() == code);
+    Error::new(known.copied().unwrap_or(ErrorCode::Internal), message).into()
+}

@@ -1,0 +1,150 @@
+//! What is held until it is released: a lock, permit, leadership, lease, claim, barrier, participation or run.
+
+use std::sync::Arc;
+
+use futures::FutureExt;
+use quorate::election::Leadership;
+use quorate::lease::Lease;
+use quorate::lock::{Fence, LockGuard};
+use quorate::{Error, ErrorCode};
+use quorate_bridge::Holding;
+
+use crate::arguments::{self, nanos};
+use crate::discovery::RawInstance;
+use crate::error::{NativeError, Result, invalid};
+use crate::kv::{RawOp, execute_fenced};
+use crate::operation::operation;
+use crate::queue::RawItem;
+use crate::registration::registration;
+use crate::value::Value;
+
+/// Released when Java collects it. One object serves all kinds, because each object generates much Kotlin.
+#[derive(uniffi::Object)]
+pub(crate) struct RawGuard(Held);
+
+enum Held {
+    Lock(Holding<LockGuard>, Fence),
+    Leadership(Holding<Leadership>, Fence),
+    Lease(Holding<Lease>),
+}
+
+/// Evaluates an expression on the holding of any kind.
+macro_rules! any {
+    ($guard:expr, $holding:ident => $expression:expr) => {
+        match &$guard.0 {
+            Held::Lock($holding, _) => $expression,
+            Held::Leadership($holding, _) => $expression,
+            Held::Lease($holding) => $expression,
+        }
+    };
+}
+
+fn unsupported(method: &str) -> NativeError {
+    invalid(format!("this kind of guard has no {method}")).into()
+}
+
+impl RawGuard {
+    fn fence(&self) -> Result<Fence> {
+        match &self.0 {
+            Held::Lock(_, fence) | Held::Leadership(_, fence) => Ok(fence.clone()),
+            Held::Lease(_) => Err(unsupported("fence")),
+        }
+    }
+}
+
+#[uniffi::export]
+impl RawGuard {
+    fn is_lost(&self) -> bool {
+        any!(self, holding => holding.is_lost()).unwrap_or(true)
+    }
+
+    /// Neither released nor lost.
+    fn is_active(&self) -> bool {
+        any!(self, holding => holding.ask(|held| !held.is_lost())) == Ok(Some(true))
+    }
+
+    /// `false` after the timeout or a release.
+    fn wait_lost(&self, timeout: Option<i64>) -> Result<i64> {
+        let timeout = arguments::timeout(timeout)?;
+        any!(self, holding => operation(holding.wait_lost(timeout)?.map(Ok)))
+    }
+
+    fn release(&self) -> Result<i64> {
+        match &self.0 {
+            Held::Lock(holding, _) => operation(holding.give_up(LockGuard::unlock)?),
+            Held::Leadership(holding, _) => operation(holding.give_up(Leadership::resign)?),
+            Held::Lease(holding) => operation(holding.give_up(Lease::revoke)?),
+        }
+    }
+
+    /// Acknowledges a claim, records a run as done, or leaves a double barrier.
+    fn finish(&self, timeout: Option<i64>) -> Result<i64> {
+        let Held::Lock(holding, _) = &self.0 else {
+            return Err(unsupported("finish"));
+        };
+        operation(holding.finish(arguments::timeout(timeout)?)?)
+    }
+
+    /// A fenced put or transaction.
+    fn execute(&self, op: RawOp) -> Result<i64> {
+        execute_fenced(self.fence()?, op)
+    }
+
+    fn proclaim(&self, value: Vec<u8>) -> Result<i64> {
+        let Held::Leadership(holding, _) = &self.0 else {
+            return Err(unsupported("proclaim"));
+        };
+        let resigned = || Error::new(ErrorCode::LockLost, "the leadership was already resigned");
+        operation(holding.using(|leadership| leadership.proclaim(value).boxed(), resigned)?)
+    }
+
+    /// Registers an instance that is listed only while the leadership is held.
+    fn register(&self, service: String, instance: RawInstance) -> Result<i64> {
+        let (fence, registration) = (self.fence()?, registration(service, instance)?);
+        operation(async move { fence.register(registration).await })
+    }
+}
+
+pub(crate) fn guard_value(guard: LockGuard, item: Option<RawItem>) -> Value {
+    let (lost, fence) = (guard.lost(), guard.fence());
+    Value::Guard {
+        name: guard.name().to_owned(),
+        key: guard.key().to_vec(),
+        token: guard.token(),
+        item,
+        guard: Arc::new(RawGuard(Held::Lock(Holding::new(guard, lost), fence))),
+    }
+}
+
+impl From<LockGuard> for Value {
+    fn from(guard: LockGuard) -> Self {
+        guard_value(guard, None)
+    }
+}
+
+impl From<Leadership> for Value {
+    fn from(leadership: Leadership) -> Self {
+        let (lost, fence) = (leadership.lost(), leadership.fence());
+        Self::Guard {
+            name: leadership.name().to_owned(),
+            key: leadership.key().to_vec(),
+            token: leadership.token(),
+            item: None,
+            guard: Arc::new(RawGuard(Held::Leadership(
+                Holding::new(leadership, lost),
+                fence,
+            ))),
+        }
+    }
+}
+
+impl From<Lease> for Value {
+    fn from(lease: Lease) -> Self {
+        let lost = lease.lost();
+        Self::Lease {
+            id: lease.id(),
+            ttl: nanos(lease.ttl()),
+            guard: Arc::new(RawGuard(Held::Lease(Holding::new(lease, lost)))),
+        }
+    }
+}

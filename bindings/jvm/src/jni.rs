@@ -1,0 +1,185 @@
+//! The native methods of `Jni.java`: the calls that a program makes for each request, for which JNA is too slow.
+//!
+//! They take numbers and byte arrays of UTF-8. A method that can fail returns -1, and the same thread then fetches
+//! the failure. Only the JVM calls these functions, with the types that `Jni.java` declares.
+
+#![allow(unsafe_code)]
+
+use std::cell::Cell;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::ptr::null_mut;
+use std::time::Duration;
+
+use jni_sys::{JNIEnv, jbyteArray, jclass, jint, jlong, jsize};
+use quorate::{Outcome, baggage};
+use quorate_bridge::defect;
+
+use crate::arguments::nanos;
+use crate::error::RawFailure;
+use crate::pick;
+
+thread_local! {
+    static FAILURE: Cell<Option<RawFailure>> = const { Cell::new(None) };
+}
+
+/// The environment that the JVM passed to the running native method.
+#[derive(Clone, Copy)]
+#[repr(transparent)]
+struct Env(*mut JNIEnv);
+
+/// A `byte[]` or `null` that is valid during the running native method.
+#[derive(Clone, Copy)]
+#[repr(transparent)]
+struct Array(jbyteArray);
+
+const NULL: Array = Array(null_mut());
+
+impl Env {
+    /// The bytes of an array; none for `null`.
+    fn bytes(self, Array(array): Array) -> Vec<u8> {
+        if array.is_null() {
+            return Vec::new();
+        }
+        // SAFETY: both pointers are valid by their types, and the buffer has the array's length.
+        unsafe {
+            let jni = &(**self.0).v1_1;
+            let length = (jni.GetArrayLength)(self.0, array);
+            let mut bytes = vec![0_u8; length as usize];
+            (jni.GetByteArrayRegion)(self.0, array, 0, length, bytes.as_mut_ptr().cast());
+            bytes
+        }
+    }
+
+    fn text(self, array: Array) -> String {
+        String::from_utf8(self.bytes(array)).unwrap_or_default()
+    }
+
+    /// A new array. If the heap is full, it is `null` and the JVM throws when the method returns.
+    fn array(self, text: &str) -> Array {
+        let Ok(length) = jsize::try_from(text.len()) else {
+            return NULL;
+        };
+        // SAFETY: the environment is valid by its type, and the new array has the text's length.
+        unsafe {
+            let jni = &(**self.0).v1_1;
+            let array = (jni.NewByteArray)(self.0, length);
+            if !array.is_null() {
+                (jni.SetByteArrayRegion)(self.0, array, 0, length, text.as_ptr().cast());
+            }
+            Array(array)
+        }
+    }
+}
+
+/// Keeps a panic from reaching the JVM.
+fn guarded<T>(after_panic: T, call: impl FnOnce() -> T) -> T {
+    catch_unwind(AssertUnwindSafe(call)).unwrap_or_else(|panic| {
+        FAILURE.set(Some(defect(panic).into()));
+        after_panic
+    })
+}
+
+fn fallible<E: Into<RawFailure>>(call: impl FnOnce() -> Result<jlong, E>) -> jlong {
+    guarded(-1, || {
+        call().unwrap_or_else(|error| {
+            FAILURE.set(Some(error.into()));
+            -1
+        })
+    })
+}
+
+/// `(retry_after + 1) << 8 | outcome`, where no delay is -1.
+fn packed(outcome: Outcome) -> jlong {
+    let delay = outcome.retry_after().map_or(-1, nanos);
+    (delay.min((jlong::MAX >> 8) - 1) + 1) << 8 | jlong::from(outcome.number())
+}
+
+/// The fields of this thread's last failure, one per line, with the message last.
+#[unsafe(export_name = "Java_io_quorate_internal_Jni_takeFailure")]
+extern "system" fn take_failure(env: Env, _: jclass) -> Array {
+    FAILURE.take().map_or(NULL, |failure| {
+        let RawFailure {
+            code,
+            number,
+            message,
+            retryable,
+            next_step,
+            retry_after,
+        } = failure;
+        let retry_after = retry_after.unwrap_or(-1);
+        env.array(&format!(
+            "{code}\n{number}\n{retryable}\n{next_step}\n{retry_after}\n{message}"
+        ))
+    })
+}
+
+#[unsafe(export_name = "Java_io_quorate_internal_Jni_nativePick")]
+extern "system" fn pick(env: Env, _: jclass, target: jlong, call: Array) -> jlong {
+    fallible(|| pick::pick(target, &env.bytes(call)))
+}
+
+#[unsafe(export_name = "Java_io_quorate_internal_Jni_choice")]
+extern "system" fn choice(_: Env, _: jclass, ticket: jlong) -> jlong {
+    guarded(None, || pick::choice(ticket)).unwrap_or(0)
+}
+
+#[unsafe(export_name = "Java_io_quorate_internal_Jni_report")]
+extern "system" fn report(
+    _: Env,
+    _: jclass,
+    ticket: jlong,
+    outcome: jint,
+    latency: jlong,
+    retry_after: jlong,
+) {
+    guarded((), || pick::report(ticket, outcome, latency, retry_after));
+}
+
+#[unsafe(export_name = "Java_io_quorate_internal_Jni_nativeTryAdmit")]
+extern "system" fn try_admit(env: Env, _: jclass, client: jlong, call: Array) -> jlong {
+    fallible(|| pick::try_admit(client, &env.bytes(call)))
+}
+
+#[unsafe(export_name = "Java_io_quorate_internal_Jni_release")]
+extern "system" fn release(_: Env, _: jclass, ticket: jlong) {
+    guarded((), || pick::release(ticket));
+}
+
+#[unsafe(export_name = "Java_io_quorate_internal_Jni_nativeHttpOutcome")]
+extern "system" fn http_outcome(env: Env, _: jclass, status: jint, retry_after: Array) -> jlong {
+    packed(guarded(Outcome::Cancelled, || {
+        let status = u16::try_from(status).unwrap_or(u16::MAX);
+        let retry_after = (!retry_after.0.is_null()).then(|| env.text(retry_after));
+        Outcome::of_http(status, retry_after.as_deref())
+    }))
+}
+
+#[unsafe(export_name = "Java_io_quorate_internal_Jni_nativeGrpcOutcome")]
+extern "system" fn grpc_outcome(env: Env, _: jclass, code: jint, pushback: Array) -> jlong {
+    packed(guarded(Outcome::Cancelled, || {
+        let pushback = env.text(pushback).parse().ok();
+        Outcome::of_grpc(code, pushback.map(Duration::from_millis))
+    }))
+}
+
+#[unsafe(export_name = "Java_io_quorate_internal_Jni_nativeLaneOf")]
+extern "system" fn lane_of(env: Env, _: jclass, header: Array) -> Array {
+    guarded(NULL, || {
+        baggage::lane(&env.text(header)).map_or(NULL, |lane| env.array(&lane))
+    })
+}
+
+#[unsafe(export_name = "Java_io_quorate_internal_Jni_nativeWithLane")]
+extern "system" fn with_lane(env: Env, _: jclass, header: Array, lane: Array) -> Array {
+    guarded(NULL, || {
+        let lane = Some(env.text(lane)).filter(|lane| !lane.is_empty());
+        env.array(&baggage::with_lane(&env.text(header), lane.as_deref()))
+    })
+}
+
+#[unsafe(export_name = "Java_io_quorate_internal_Jni_nativeMergeBaggage")]
+extern "system" fn merge_baggage(env: Env, _: jclass, own: Array, incoming: Array) -> Array {
+    guarded(NULL, || {
+        env.array(&baggage::merge(&env.text(own), &env.text(incoming)))
+    })
+}

@@ -1,0 +1,134 @@
+//! Registered instances and their health checks.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+
+use antidote::Mutex;
+use futures::{FutureExt, StreamExt};
+use quorate::{Check, Error, ErrorCode, InstanceUpdate, Registered, Registration};
+use quorate_bridge::Holding;
+
+use crate::arguments::{self, Optional, count, duration, nanos};
+use crate::client::RawClient;
+use crate::discovery::RawInstance;
+use crate::error::Result;
+use crate::operation::operation;
+use crate::stream::RawStream;
+use crate::value::Value;
+
+pub(crate) fn registration(service: String, instance: RawInstance) -> Result<Registration, Error> {
+    let registration = Registration::new(service, instance.address)
+        .with(
+            Some(instance.id).filter(|id| !id.is_empty()),
+            Registration::id,
+        )
+        .weight(count("weight", instance.weight)?)
+        .zone(instance.zone)
+        .version(instance.version)
+        .status(instance.status.parse()?)
+        .ttl(duration("ttl", instance.ttl)?);
+    let metadata = instance.metadata.into_iter();
+    Ok(metadata.fold(registration, |all, (key, value)| all.metadata(key, value)))
+}
+
+#[uniffi::export]
+impl RawClient {
+    fn register(&self, service: String, instance: RawInstance) -> Result<i64> {
+        let registration = registration(service, instance)?;
+        self.run(|client| async move { client.register(registration).await })
+    }
+}
+
+/// A registered instance. It is deregistered when Java collects this object.
+#[derive(uniffi::Object)]
+pub(crate) struct RawRegistration(Holding<Registered>);
+
+impl From<Registered> for Value {
+    fn from(registered: Registered) -> Self {
+        let evicted = registered.eviction().map(drop);
+        Self::Registration {
+            id: registered.id().to_owned(),
+            namespace: registered.service().namespace().to_owned(),
+            service: registered.service().name().to_owned(),
+            address: registered.address().to_owned(),
+            registration: Arc::new(RawRegistration(Holding::new(registered, evicted))),
+        }
+    }
+}
+
+fn deregistered() -> Error {
+    Error::new(ErrorCode::NotFound, "the instance was already deregistered")
+}
+
+#[uniffi::export]
+impl RawRegistration {
+    fn revision(&self) -> i64 {
+        let revision = self.0.ask(Registered::revision).ok().flatten();
+        revision.unwrap_or(0).cast_signed()
+    }
+
+    /// Neither deregistered nor evicted, and its client is open.
+    fn is_active(&self) -> bool {
+        self.0.ask(Registered::is_active) == Ok(Some(true))
+    }
+
+    fn evicted(&self) -> Option<String> {
+        let reason = self.0.ask(Registered::evicted).ok()???;
+        Some(reason.name().to_owned())
+    }
+
+    /// `false` after the timeout or a deregistration.
+    fn wait_evicted(&self, timeout: Option<i64>) -> Result<i64> {
+        operation(self.0.wait_lost(arguments::timeout(timeout)?)?.map(Ok))
+    }
+
+    fn update(
+        &self,
+        status: Option<String>,
+        weight: Option<i32>,
+        metadata: Option<HashMap<String, String>>,
+    ) -> Result<i64> {
+        let update = InstanceUpdate {
+            status: status.map(|status| status.parse()).transpose()?,
+            weight: weight.map(|weight| count("weight", weight)).transpose()?,
+            metadata: metadata.map(|metadata| metadata.into_iter().collect()),
+        };
+        operation(
+            self.0
+                .using(|registered| registered.update(update).boxed(), deregistered)?,
+        )
+    }
+
+    /// One item each time that the instance's health is to be checked.
+    fn checks(&self, interval: i64) -> Result<Arc<RawStream>> {
+        let interval = duration("interval", interval)?;
+        let checks = self.0.ask(|registered| registered.checks(interval))?;
+        Ok(RawStream::new(checks.ok_or_else(deregistered)??.map(Ok)))
+    }
+
+    fn deregister(&self) -> Result<i64> {
+        operation(self.0.give_up(Registered::deregister)?)
+    }
+}
+
+/// One health check that waits for its result.
+#[derive(uniffi::Object)]
+pub(crate) struct RawCheck(Mutex<Option<Check>>);
+
+impl From<Check> for Value {
+    fn from(check: Check) -> Self {
+        Self::Check {
+            patience: nanos(check.patience()),
+            check: Arc::new(RawCheck(Mutex::new(Some(check)))),
+        }
+    }
+}
+
+#[uniffi::export]
+impl RawCheck {
+    fn report(&self, healthy: bool) {
+        if let Some(check) = self.0.lock().take() {
+            check.report(healthy);
+        }
+    }
+}
