@@ -79,7 +79,7 @@ test: chromium ## Run everything that CI runs
 # The first suites need no cargo; -o keeps them from waiting for its lock only to learn that nothing has changed.
 .PHONY: suites test-programs rust-suites idle-clippy
 suites:
-	MAKEFLAGS= $(MAKE) PROFILE=$(PROFILE) -o workspace -o debug \
+	MAKEFLAGS= $(MAKE) PROFILE=$(PROFILE) -o workspace -o debug -o jvm-native \
 		test-python test-node test-parity test-conformance test-stored test-console test-governance test-recipes \
 		test-etcd test-packages-quick test-c test-docs test-foreign
 
@@ -310,7 +310,7 @@ dist: ## Build the server with profile-guided optimization: target/dist/quorate
 
 # Builds
 
-.PHONY: workspace debug server candidate python node c c-library performer
+.PHONY: workspace debug jvm-native server candidate python node c c-library performer
 
 # `--examples` matches no target, but makes cargo enable the features of dev-dependencies, as `cargo test` does.
 # MAKEFLAGS is cleared so that cargo uses every core, whatever make's -j is.
@@ -323,6 +323,11 @@ workspace:
 
 debug: workspace ## Build target/debug/quorate and the other programs that tests start
 	@$(BUILD_WORKSPACE) --bins
+
+# The JVM's library and the generator of its Kotlin interface. Only what needs a JDK waits for UniFFI to compile.
+jvm-native: debug
+	$(STEP) "Compiling the JVM SDK's native library"
+	@MAKEFLAGS= $(BINDINGS_ENV) $(CARGO_BUILD) $(WITH_JVM) --examples --lib --bins
 
 python: $(VENV)/created $(VENV)/quorate-installed-$(PROFILE) ## Install the Python SDK and the test tools into .venv
 
