@@ -1,0 +1,48 @@
+# Builds, tests and lints the JVM modules.
+
+.PHONY: jvm jvm-library test-jvm lint-jvm format-jvm
+
+JVM := bindings/jvm
+# Maven's runs are too short to profit from the optimizing compiler.
+MVN := MAVEN_OPTS="$${MAVEN_OPTS:--XX:TieredStopAtLevel=1 -XX:+UseSerialGC}" mvn -B -q
+JVM_MVN := $(MVN) -f $(JVM)/pom.xml
+NEED_MAVEN = $(call need,command -v mvn,install JDK 17 or newer and Maven)
+JVM_SOURCES := $(shell find $(JVM) -name target -prune -o \( -name pom.xml -o -path '$(JVM)/*/src/*' -o -path '$(JVM)/testing/*' \) -print)
+JVM_GENERATED := $(JVM)/native/target/generated
+
+jvm: $(JVM)/target/built jvm-library ## Build the JVM SDK, the Spring starter and the gRPC module in bindings/jvm
+
+jvm-library: jvm-native
+ifneq ($(PROFILE),dev)
+	MAKEFLAGS= $(CARGO_BUILD) --profile $(PROFILE) -p quorate-jvm
+endif
+
+target/debug/libquorate_jvm.so: jvm-native ;
+
+# The Kotlin compiler is slow, so the generated sources are replaced only if they differ.
+$(JVM_GENERATED): target/debug/libquorate_jvm.so
+	@rm -rf $@.new
+	@target/debug/quorate-jvm-bindgen $< $@.new
+	@if diff -rq $@ $@.new >/dev/null 2>&1; then rm -r $@.new; else rm -rf $@ && mv $@.new $@; fi
+
+$(JVM)/native/target/built: $(JVM_GENERATED) $(JVM)/native/pom.xml
+	$(NEED_MAVEN)
+	$(STEP) "Compiling the JVM SDK's generated interface"
+	@rm -rf $(JVM)/{native,sdk}/target/classes
+	@$(JVM_MVN) -pl native compile
+	@touch $@
+
+$(JVM)/target/built: $(JVM)/native/target/built $(JVM_SOURCES)
+	$(STEP) "Building the JVM modules in $(JVM)"
+	@$(JVM_MVN) -pl '!native' -DskipTests package
+	@mkdir -p $(@D) && touch $@
+
+test-jvm: jvm ## Test the JVM SDK, the Spring starter and the gRPC module against a real server
+	$(JVM_MVN) -pl '!native' -Dmaven.main.skip -Dkotlin.phase=none test
+
+lint-jvm:
+	$(NEED_MAVEN)
+	$(JVM_MVN) -N spotless:check
+
+format-jvm: ## Format the Java and Kotlin sources
+	$(JVM_MVN) -N spotless:apply

@@ -1,0 +1,64 @@
+package io.quorate;
+
+import io.quorate.internal.Value;
+import java.util.Objects;
+import java.util.Optional;
+import java.util.concurrent.CompletableFuture;
+
+/**
+ * A queue item that no other consumer gets while this is held. {@link #close()} cannot see whether
+ * its block threw, so it returns the item to the queue unless {@link #ack()} was called.
+ */
+public final class Claim extends Guard {
+  private final QueueItem item;
+
+  Claim(Value value) {
+    super(value);
+    item = QueueItem.from(Objects.requireNonNull(((Value.Guard) value).getItem()));
+  }
+
+  /** The item's content. */
+  public Bytes value() {
+    return item.value();
+  }
+
+  /** The name that the item was put with. */
+  public Optional<String> name() {
+    return item.name();
+  }
+
+  /** The item's priority: lower numbers come first; 0 in a FIFO queue. */
+  public int priority() {
+    return item.priority();
+  }
+
+  /** How often the item was claimed, including this time. */
+  public long deliveries() {
+    return item.deliveries();
+  }
+
+  /**
+   * Removes the item from the queue, also on an interrupted thread. After {@link
+   * UnavailableException} or {@link QuorateTimeoutException}, the outcome is unknown.
+   *
+   * @throws LockLostException if the claim was lost or released before
+   */
+  public void ack() {
+    finishOp(null).awaitUninterruptibly();
+  }
+
+  /** The asynchronous form of {@link #ack()}. */
+  public CompletableFuture<Void> ackAsync() {
+    return finishOp(null).future();
+  }
+
+  /** Returns the item to the front of the queue, or sets it aside after its last delivery. */
+  public void release() {
+    releaseOp().awaitUninterruptibly();
+  }
+
+  /** The asynchronous form of {@link #release()}. */
+  public CompletableFuture<Void> releaseAsync() {
+    return releaseOp().future();
+  }
+}

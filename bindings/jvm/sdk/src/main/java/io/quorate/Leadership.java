@@ -1,0 +1,59 @@
+package io.quorate;
+
+import io.quorate.internal.Value;
+import java.util.concurrent.CompletableFuture;
+import java.util.function.Supplier;
+
+/** The leadership of an {@link Election}. Closing it resigns. */
+public final class Leadership extends Guard {
+  Leadership(Value value) {
+    super(value);
+  }
+
+  /** The election's name. */
+  public String name() {
+    return name;
+  }
+
+  /**
+   * Changes the value that others see.
+   *
+   * @throws LockLostException if this is no longer the leader
+   */
+  public void proclaim(String value) {
+    proclaimOp(() -> Bytes.of(value)).await();
+  }
+
+  /** The asynchronous form of {@link #proclaim(String)}. */
+  public CompletableFuture<Void> proclaimAsync(String value) {
+    return proclaimOp(() -> Bytes.of(value)).future();
+  }
+
+  /** Like {@link #proclaim(String)}, with a binary value. */
+  public void proclaim(Bytes value) {
+    proclaimOp(() -> value).await();
+  }
+
+  /** The asynchronous form of {@link #proclaim(Bytes)}. */
+  public CompletableFuture<Void> proclaimAsync(Bytes value) {
+    return proclaimOp(() -> value).future();
+  }
+
+  Pending<Void> proclaimOp(Supplier<Bytes> value) {
+    return Pending.of(() -> raw.proclaim(value.get().array));
+  }
+
+  /**
+   * Lets the next candidate lead, also on an interrupted thread. A second call does nothing.
+   *
+   * @throws LockLostException if leadership was lost before
+   */
+  public void resign() {
+    releaseOp().awaitUninterruptibly();
+  }
+
+  /** The asynchronous form of {@link #resign()}. */
+  public CompletableFuture<Void> resignAsync() {
+    return releaseOp().future();
+  }
+}

@@ -1,0 +1,30 @@
+package io.quorate;
+
+import io.quorate.internal.Value;
+import java.util.concurrent.CompletableFuture;
+
+/** A held lock, semaphore permit or barrier. It belongs to no thread: any thread may unlock it. */
+public final class LockGuard extends Guard {
+  LockGuard(Value value) {
+    super(value);
+  }
+
+  /** The name of the lock, semaphore or barrier. */
+  public String name() {
+    return name;
+  }
+
+  /**
+   * Releases it, also on an interrupted thread. A second call does nothing.
+   *
+   * @throws LockLostException if it was lost before
+   */
+  public void unlock() {
+    releaseOp().awaitUninterruptibly();
+  }
+
+  /** The asynchronous form of {@link #unlock()}. */
+  public CompletableFuture<Void> unlockAsync() {
+    return releaseOp().future();
+  }
+}

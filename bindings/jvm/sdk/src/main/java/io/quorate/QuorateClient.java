@@ -1,0 +1,309 @@
+package io.quorate;
+
+import io.quorate.internal.RawClient;
+import io.quorate.internal.Value;
+import java.time.Duration;
+import java.time.Instant;
+import java.util.Optional;
+import java.util.concurrent.CompletableFuture;
+import java.util.function.Supplier;
+
+/**
+ * A connection to a Quorate cluster. It is thread-safe, and one serves a whole program. Heartbeats,
+ * lease renewals and reconnects run on native threads, so garbage collection does not delay them.
+ *
+ * <pre>{@code
+ * try (QuorateClient client = QuorateClient.open("127.0.0.1:2379");
+ *     LockGuard guard = client.lock("ledger").acquire()) {
+ *   guard.put("balance", "42");
+ * }
+ * }</pre>
+ *
+ * <p>The {@linkplain io.quorate package} describes how calls wait and how to cancel them.
+ */
+public final class QuorateClient implements AutoCloseable {
+  final RawClient raw;
+
+  QuorateClient(RawClient raw) {
+    this.raw = raw;
+  }
+
+  /** A builder for a client with options. */
+  public static ClientBuilder builder() {
+    return new ClientBuilder();
+  }
+
+  /** Opens a client with default options. See {@link ClientBuilder#endpoints(String...)}. */
+  public static QuorateClient open(String... endpoints) {
+    return builder().endpoints(endpoints).build();
+  }
+
+  /** Waits until a server responds. No other call needs this first. */
+  public void connected() {
+    connectedOp().await();
+  }
+
+  /** The asynchronous form of {@link #connected()}. */
+  public CompletableFuture<Void> connectedAsync() {
+    return connectedOp().future();
+  }
+
+  Pending<Void> connectedOp() {
+    return Pending.of(raw::connected);
+  }
+
+  /**
+   * Deregisters this client's instances, releases its locks and ends its streams, also on an
+   * interrupted thread. Later calls throw {@link ClosedException}.
+   */
+  @Override
+  public void close() {
+    closeOp().awaitUninterruptibly();
+  }
+
+  /** The asynchronous form of {@link #close()}. */
+  public CompletableFuture<Void> closeAsync() {
+    return closeOp().future();
+  }
+
+  Pending<Void> closeOp() {
+    return Pending.of(
+        raw::shutdown,
+        closed -> {
+          OpenClients.remove(this);
+          return null;
+        });
+  }
+
+  // Keys
+
+  /**
+   * Writes a key. For a lease or the previous value, {@link #execute} an {@link Op#put(String,
+   * String)}.
+   */
+  public PutResult put(String key, String value) {
+    return putOp(key, value).await();
+  }
+
+  /** The asynchronous form of {@link #put(String, String)}. */
+  public CompletableFuture<PutResult> putAsync(String key, String value) {
+    return putOp(key, value).future();
+  }
+
+  /** Writes a binary key and value. */
+  public PutResult put(Bytes key, Bytes value) {
+    return executeOp(Op.put(key, value)).await();
+  }
+
+  /** The asynchronous form of {@link #put(Bytes, Bytes)}. */
+  public CompletableFuture<PutResult> putAsync(Bytes key, Bytes value) {
+    return executeOp(Op.put(key, value)).future();
+  }
+
+  Pending<PutResult> putOp(String key, String value) {
+    return Op.execute(raw::execute, () -> Op.put(key, value));
+  }
+
+  /** Reads a key. For an earlier revision, {@link #execute} an {@link Op#get(String)}. */
+  public Optional<KeyValue> get(String key) {
+    return getOp(() -> Bytes.of(key)).await();
+  }
+
+  /** The asynchronous form of {@link #get(String)}. */
+  public CompletableFuture<Optional<KeyValue>> getAsync(String key) {
+    return getOp(() -> Bytes.of(key)).future();
+  }
+
+  /** Reads a binary key. */
+  public Optional<KeyValue> get(Bytes key) {
+    return getOp(() -> key).await();
+  }
+
+  /** The asynchronous form of {@link #get(Bytes)}. */
+  public CompletableFuture<Optional<KeyValue>> getAsync(Bytes key) {
+    return getOp(() -> key).future();
+  }
+
+  Pending<Optional<KeyValue>> getOp(Supplier<Bytes> key) {
+    return Op.execute(raw::execute, () -> Op.get(key.get()))
+        .map(found -> found.kvs().stream().findFirst());
+  }
+
+  /** Reads the keys with a prefix. For options, {@link #execute} an {@link Op#range(String)}. */
+  public RangeResult range(String prefix) {
+    return rangeOp(() -> Bytes.of(prefix)).await();
+  }
+
+  /** The asynchronous form of {@link #range(String)}. */
+  public CompletableFuture<RangeResult> rangeAsync(String prefix) {
+    return rangeOp(() -> Bytes.of(prefix)).future();
+  }
+
+  /** Reads the keys with a binary prefix. */
+  public RangeResult range(Bytes prefix) {
+    return rangeOp(() -> prefix).await();
+  }
+
+  /** The asynchronous form of {@link #range(Bytes)}. */
+  public CompletableFuture<RangeResult> rangeAsync(Bytes prefix) {
+    return rangeOp(() -> prefix).future();
+  }
+
+  Pending<RangeResult> rangeOp(Supplier<Bytes> prefix) {
+    return Op.execute(raw::execute, () -> Op.range(prefix.get()));
+  }
+
+  /** Deletes a key. For a prefix, {@link #execute} an {@link Op#delete(String)}. */
+  public DeleteResult delete(String key) {
+    return deleteOp(() -> Bytes.of(key)).await();
+  }
+
+  /** The asynchronous form of {@link #delete(String)}. */
+  public CompletableFuture<DeleteResult> deleteAsync(String key) {
+    return deleteOp(() -> Bytes.of(key)).future();
+  }
+
+  /** Deletes a binary key. */
+  public DeleteResult delete(Bytes key) {
+    return deleteOp(() -> key).await();
+  }
+
+  /** The asynchronous form of {@link #delete(Bytes)}. */
+  public CompletableFuture<DeleteResult> deleteAsync(Bytes key) {
+    return deleteOp(() -> key).future();
+  }
+
+  Pending<DeleteResult> deleteOp(Supplier<Bytes> key) {
+    return Op.execute(raw::execute, () -> Op.delete(key.get()));
+  }
+
+  /**
+   * Runs an operation with options, or a transaction. A write that is cancelled, or that fails with
+   * {@link UnavailableException} or {@link QuorateTimeoutException}, may have taken effect.
+   */
+  public <R extends OpResult> R execute(Op<R> op) {
+    return executeOp(op).await();
+  }
+
+  /** The asynchronous form of {@link #execute(Op)}. */
+  public <R extends OpResult> CompletableFuture<R> executeAsync(Op<R> op) {
+    return executeOp(op).future();
+  }
+
+  <R extends OpResult> Pending<R> executeOp(Op<R> op) {
+    return Op.execute(raw::execute, () -> op);
+  }
+
+  /** Discards all versions older than {@code revision}. */
+  public void compact(long revision) {
+    compactOp(revision).await();
+  }
+
+  /** The asynchronous form of {@link #compact(long)}. */
+  public CompletableFuture<Void> compactAsync(long revision) {
+    return compactOp(revision).future();
+  }
+
+  Pending<Void> compactOp(long revision) {
+    return Pending.of(() -> raw.compact(revision));
+  }
+
+  /** Watches a key from now on. */
+  public EventStream<WatchBatch> watch(String key) {
+    return watch(key, new WatchOptions());
+  }
+
+  /** Watches a binary key from now on. */
+  public EventStream<WatchBatch> watch(Bytes key) {
+    return watch(key, new WatchOptions());
+  }
+
+  /**
+   * Watches a key or a prefix: every change, in order and without gaps. The stream throws {@link
+   * OutOfRangeException} if the history that it needs was compacted.
+   */
+  public EventStream<WatchBatch> watch(String key, WatchOptions options) {
+    return watch(Bytes.of(key), options);
+  }
+
+  /** Like {@link #watch(String, WatchOptions)}, with a binary key. */
+  public EventStream<WatchBatch> watch(Bytes key, WatchOptions options) {
+    return new EventStream<>(
+        Native.call(
+            () -> raw.watch(key.array, options.prefix, options.startRevision, options.previous)),
+        WatchBatch::from);
+  }
+
+  // Locks, elections and leases
+
+  /** Names a lock. Nothing is locked until {@link LockRequest#acquire()}. */
+  public LockRequest lock(String name) {
+    return new LockRequest(raw, name, null);
+  }
+
+  /** Names a lock with up to {@code limit} holders. */
+  public LockRequest semaphore(String name, int limit) {
+    return new LockRequest(raw, name, limit);
+  }
+
+  /** Names an election. */
+  public Election election(String name) {
+    return new Election(raw, name);
+  }
+
+  /** Takes a lease, and renews it until it is closed. */
+  public Lease lease(Duration ttl) {
+    return leaseOp(ttl).await();
+  }
+
+  /** The asynchronous form of {@link #lease(Duration)}. */
+  public CompletableFuture<Lease> leaseAsync(Duration ttl) {
+    return leaseOp(ttl).future();
+  }
+
+  Pending<Lease> leaseOp(Duration ttl) {
+    return Pending.of(
+        () -> raw.lease(Native.nanos(ttl)), value -> new Lease(this, (Value.Lease) value));
+  }
+
+  /** The remaining time and the keys of any program's lease; empty if there is no such lease. */
+  public Optional<LeaseInfo> leaseTimeToLive(long id) {
+    return leaseTimeToLiveOp(id).await();
+  }
+
+  /** The asynchronous form of {@link #leaseTimeToLive(long)}. */
+  public CompletableFuture<Optional<LeaseInfo>> leaseTimeToLiveAsync(long id) {
+    return leaseTimeToLiveOp(id).future();
+  }
+
+  Pending<Optional<LeaseInfo>> leaseTimeToLiveOp(long id) {
+    return Pending.optional(() -> raw.leaseTimeToLive(id), LeaseInfo::from);
+  }
+
+  // Queues, barriers and run once
+
+  /** A work queue with its stored settings, or the defaults. */
+  public WorkQueue queue(String name) {
+    return queue(name, new QueueOptions());
+  }
+
+  /** A work queue with the given settings. */
+  public WorkQueue queue(String name, QueueOptions options) {
+    return new WorkQueue(raw, name, options);
+  }
+
+  /** Names a barrier. */
+  public Barrier barrier(String name) {
+    return new Barrier(raw, name);
+  }
+
+  /** Names a barrier that {@code count} participants enter together and leave together. */
+  public DoubleBarrier doubleBarrier(String name, int count) {
+    return new DoubleBarrier(raw, name, count);
+  }
+
+  /** Names one time of a job's schedule. Pass the scheduled time, not the current time. */
+  public Once once(String name, Instant scheduled) {
+    return new Once(raw, name, scheduled);
+  }
+}

@@ -1,0 +1,10 @@
+package io.quorate;
+
+import io.quorate.internal.RawFailure;
+
+/** The credentials are missing or invalid. */
+public final class UnauthenticatedException extends QuorateException {
+  UnauthenticatedException(RawFailure failure) {
+    super(failure);
+  }
+}

@@ -1,0 +1,216 @@
+package io.quorate;
+
+import io.quorate.internal.RawClient;
+import io.quorate.internal.RawQueue;
+import io.quorate.internal.Value;
+import java.time.Duration;
+import java.util.List;
+import java.util.Objects;
+import java.util.concurrent.CompletableFuture;
+import java.util.function.Supplier;
+import org.jspecify.annotations.Nullable;
+
+/**
+ * A queue that delivers each item until a consumer acknowledges it. Keep the object and share it:
+ * it caches settings and leases.
+ */
+public final class WorkQueue {
+  static final int DEAD_LETTERS = 100;
+
+  private final String name;
+  private final RawQueue raw;
+
+  WorkQueue(RawClient client, String name, QueueOptions options) {
+    this.name = name;
+    raw =
+        Native.call(
+            () ->
+                client.queue(
+                    name,
+                    options.priority,
+                    Native.nanosOrNull(options.ttl),
+                    options.maxDeliveries,
+                    options.opensAtSize,
+                    options.opensOnItem,
+                    options.opensOnRelease));
+  }
+
+  /** The queue's name. */
+  public String name() {
+    return name;
+  }
+
+  /** Adds an item, and returns {@code true}. */
+  public boolean put(String value) {
+    return putOp(() -> Bytes.of(value), new ItemOptions()).await();
+  }
+
+  /** The asynchronous form of {@link #put(String)}. */
+  public CompletableFuture<Boolean> putAsync(String value) {
+    return putOp(() -> Bytes.of(value), new ItemOptions()).future();
+  }
+
+  /** Adds an item, and returns {@code true}. */
+  public boolean put(Bytes value) {
+    return putOp(() -> value, new ItemOptions()).await();
+  }
+
+  /** The asynchronous form of {@link #put(Bytes)}. */
+  public CompletableFuture<Boolean> putAsync(Bytes value) {
+    return putOp(() -> value, new ItemOptions()).future();
+  }
+
+  /**
+   * Adds an item. Returns {@code false}, and adds nothing, if its idempotency key was used
+   * recently.
+   */
+  public boolean put(String value, ItemOptions options) {
+    return putOp(() -> Bytes.of(value), options).await();
+  }
+
+  /** The asynchronous form of {@link #put(String, ItemOptions)}. */
+  public CompletableFuture<Boolean> putAsync(String value, ItemOptions options) {
+    return putOp(() -> Bytes.of(value), options).future();
+  }
+
+  /** Like {@link #put(String, ItemOptions)}, with a binary value. */
+  public boolean put(Bytes value, ItemOptions options) {
+    return putOp(() -> value, options).await();
+  }
+
+  /** The asynchronous form of {@link #put(Bytes, ItemOptions)}. */
+  public CompletableFuture<Boolean> putAsync(Bytes value, ItemOptions options) {
+    return putOp(() -> value, options).future();
+  }
+
+  Pending<Boolean> putOp(Supplier<Bytes> value, ItemOptions options) {
+    return Pending.flag(
+        () -> raw.put(value.get().array, options.priority, options.name, options.idempotencyKey));
+  }
+
+  /** Waits for the next item. */
+  public Claim claim() {
+    return claimOp(null).await();
+  }
+
+  /** The asynchronous form of {@link #claim()}. */
+  public CompletableFuture<Claim> claimAsync() {
+    return claimOp(null).future();
+  }
+
+  /**
+   * Waits for the next item; a timeout of zero tries once.
+   *
+   * @throws QuorateTimeoutException if there is none in time
+   */
+  public Claim claim(Duration timeout) {
+    return claimOp(Objects.requireNonNull(timeout)).await();
+  }
+
+  /** The asynchronous form of {@link #claim(Duration)}. */
+  public CompletableFuture<Claim> claimAsync(Duration timeout) {
+    return claimOp(Objects.requireNonNull(timeout)).future();
+  }
+
+  Pending<Claim> claimOp(@Nullable Duration timeout) {
+    return Pending.of(() -> raw.claim(Native.nanosOrNull(timeout)), Claim::new);
+  }
+
+  /** Opens a conditional queue, whatever its conditions. Fails if the queue has none. */
+  public void release() {
+    releaseOp().await();
+  }
+
+  /** The asynchronous form of {@link #release()}. */
+  public CompletableFuture<Void> releaseAsync() {
+    return releaseOp().future();
+  }
+
+  Pending<Void> releaseOp() {
+    return Pending.of(raw::release);
+  }
+
+  /** Counts the items and the waiting consumers. */
+  public QueueStatus status() {
+    return statusOp().await();
+  }
+
+  /** The asynchronous form of {@link #status()}. */
+  public CompletableFuture<QueueStatus> statusAsync() {
+    return statusOp().future();
+  }
+
+  Pending<QueueStatus> statusOp() {
+    return Pending.of(raw::status, QueueStatus::from);
+  }
+
+  /** The first 100 items that were set aside. */
+  public List<QueueItem> deadLetters() {
+    return deadLetters(DEAD_LETTERS);
+  }
+
+  /** The asynchronous form of {@link #deadLetters()}. */
+  public CompletableFuture<List<QueueItem>> deadLettersAsync() {
+    return deadLettersAsync(DEAD_LETTERS);
+  }
+
+  /** The first {@code limit} items that were set aside; at most 1000. */
+  public List<QueueItem> deadLetters(int limit) {
+    return deadLettersOp(limit).await();
+  }
+
+  /** The asynchronous form of {@link #deadLetters(int)}. */
+  public CompletableFuture<List<QueueItem>> deadLettersAsync(int limit) {
+    return deadLettersOp(limit).future();
+  }
+
+  Pending<List<QueueItem>> deadLettersOp(int limit) {
+    return Pending.of(
+        () -> raw.deadLetters(limit),
+        value -> ((Value.Items) value).getItems().stream().map(QueueItem::from).toList());
+  }
+
+  /** Makes the items that were set aside ready again, with no deliveries; returns how many. */
+  public long requeueDeadLetters() {
+    return requeueDeadLettersOp().await();
+  }
+
+  /** The asynchronous form of {@link #requeueDeadLetters()}. */
+  public CompletableFuture<Long> requeueDeadLettersAsync() {
+    return requeueDeadLettersOp().future();
+  }
+
+  Pending<Long> requeueDeadLettersOp() {
+    return Pending.count(raw::requeueDeadLetters);
+  }
+
+  /** Deletes all items that are not claimed; returns how many. */
+  public long purge() {
+    return purgeOp().await();
+  }
+
+  /** The asynchronous form of {@link #purge()}. */
+  public CompletableFuture<Long> purgeAsync() {
+    return purgeOp().future();
+  }
+
+  Pending<Long> purgeOp() {
+    return Pending.count(raw::purge);
+  }
+
+  /**
+   * Allows new settings. Items stay, a priority queue remains one, and a closed queue stays closed.
+   */
+  public void reset() {
+    resetOp().await();
+  }
+
+  /** The asynchronous form of {@link #reset()}. */
+  public CompletableFuture<Void> resetAsync() {
+    return resetOp().future();
+  }
+
+  Pending<Void> resetOp() {
+    return Pending.of(raw::reset);
+  }
+}
