@@ -1,0 +1,133 @@
+// One attempt of a call: finding a pick with a connection, and reporting the call's status.
+
+package quorategrpc
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"sync"
+	"time"
+
+	"google.golang.org/grpc/balancer"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/connectivity"
+	"google.golang.org/grpc/metadata"
+	"google.golang.org/grpc/status"
+
+	"quorate.io/quorate"
+	"quorate.io/quorate/internal/adapter"
+)
+
+// maxSkipped is the number of instances without a connection that a call passes over before it waits or fails.
+const maxSkipped = 8
+
+// attemptKey is the context key under which the interceptors hand an attempt to the picker.
+type attemptKey struct{}
+
+type attempt struct {
+	// ctx is the context for the call on the channel.
+	ctx      context.Context
+	attempts *adapter.Attempts
+	timeouts *adapter.Timeouts
+
+	mutex sync.Mutex
+	// The instance that has the call or that the call waits for, or nil.
+	pick *quorate.Pick
+	// When the call was given the pick's connection; zero before that.
+	sent time.Time
+	// Zero until the response's headers arrive.
+	latency time.Duration
+	ended   bool
+}
+
+func startAttempt(ctx context.Context, attempts *adapter.Attempts, pick *quorate.Pick) *attempt {
+	a := &attempt{attempts: attempts, timeouts: attempts.Start(ctx), pick: pick}
+	a.ctx = context.WithValue(a.timeouts.Context, attemptKey{}, a)
+	return a
+}
+
+// choose returns the connection for the call. It passes over instances without one, which is not a retry, because
+// nothing was sent.
+func (a *attempt) choose(connections map[string]balancer.State, info balancer.PickInfo) (balancer.PickResult, error) {
+	a.mutex.Lock()
+	defer a.mutex.Unlock()
+	if a.ended {
+		// The call's context has ended too.
+		return balancer.PickResult{}, balancer.ErrNoSubConnAvailable
+	}
+	pick := a.pick
+	a.pick = nil
+	if pick != nil {
+		// The connection closed before the instance took the call, or the instance is gone.
+		if _, listed := connections[pick.Address()]; !a.sent.IsZero() || !listed {
+			pick.Report(quorate.OutcomeCancelled)
+			pick, a.sent = nil, time.Time{}
+		}
+	}
+	if pick == nil {
+		pick = a.attempts.Other(nil)
+	}
+	failure := errors.New("quorate: the service has no instance for the call")
+	for skipped := []string{}; pick != nil; pick = a.attempts.Other(skipped) {
+		connection := connections[pick.Address()]
+		switch {
+		case connection.ConnectivityState == connectivity.Ready:
+			if a.pick != nil {
+				a.pick.Report(quorate.OutcomeCancelled)
+			}
+			a.pick, a.sent = pick, time.Now()
+			return connection.Picker.Pick(info)
+		case connection.ConnectivityState == connectivity.TransientFailure:
+			pick.Report(quorate.OutcomeConnectFail)
+			_, failure = connection.Picker.Pick(info)
+		case a.pick == nil:
+			a.pick = pick
+		default:
+			pick.Report(quorate.OutcomeCancelled)
+		}
+		if skipped = append(skipped, pick.ID()); len(skipped) == maxSkipped {
+			break
+		}
+	}
+	if a.pick != nil {
+		return balancer.PickResult{}, balancer.ErrNoSubConnAvailable
+	}
+	return balancer.PickResult{}, failure
+}
+
+// responded notes that the response's headers have arrived, which fixes the latency.
+func (a *attempt) responded() {
+	a.timeouts.Responded()
+	a.mutex.Lock()
+	defer a.mutex.Unlock()
+	a.latency = time.Since(a.sent)
+}
+
+// end reports the attempt, and returns the error for the application. With mayRetry it also returns the pick of a
+// retry, if there is one. Only the first end counts.
+func (a *attempt) end(err error, trailer metadata.MD, mayRetry bool) (*quorate.Pick, error) {
+	defer a.timeouts.Stop()
+	if exceeded := a.timeouts.Exceeded(); exceeded != nil && err != nil {
+		err = status.Error(codes.DeadlineExceeded, exceeded.Error())
+	}
+	a.mutex.Lock()
+	defer a.mutex.Unlock()
+	pick := a.pick
+	a.pick, a.ended = nil, true
+	if pick == nil {
+		return nil, err
+	}
+	outcome, retryAfter := quorate.GRPCOutcome(int(status.Code(err)), headers(trailer).Get(pushbackTrailer))
+	if !a.sent.IsZero() {
+		a.latency = cmp.Or(a.latency, time.Since(a.sent))
+	} else if outcome != quorate.OutcomeTimeout {
+		// The call never reached the instance. Only waiting too long for its connection counts against it.
+		outcome = quorate.OutcomeCancelled
+	}
+	pick.ReportWith(outcome, quorate.ReportOptions{Latency: a.latency, RetryAfter: retryAfter})
+	if !mayRetry || !a.timeouts.AllowRetry(outcome) {
+		return nil, err
+	}
+	return a.attempts.Retry(pick, outcome), err
+}
