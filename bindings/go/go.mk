@@ -5,11 +5,19 @@ GO_MODULES = $(patsubst %/go.mod,%,$(shell find bindings/go tests/bench tests/co
 STATICCHECK_VERSION := v0.8.2
 STATICCHECK := $(CURDIR)/target/staticcheck-$(STATICCHECK_VERSION)/staticcheck
 
-.PHONY: test-go lint-go
+.PHONY: test-go lint-go performer-go bench-go
 
 test-go: debug c ## Test the Go SDK against a real server, under the race detector
 	$(call need,go version,install Go 1.24 or newer)
 	for module in $(filter bindings/%,$(GO_MODULES)); do $(GO_ENV) go -C $$module test -race -count=1 -timeout=5m ./...; done
+
+performer-go: c
+	$(call need,go version,install Go 1.24 or newer)
+	$(GO_ENV) go -C tests/conformance/performers/go build -buildvcs=false -o $(abspath $(TARGET))/quorate-performer-go .
+
+# The programs that `make bench` runs.
+bench-go: c
+	$(GO_ENV) go -C tests/bench/go build -buildvcs=false -o $(abspath $(TARGET))/bench-go/ ./...
 
 lint-go: c $(STATICCHECK)
 	@unformatted=$$($(call sources,-name '*.go') | xargs gofmt -l); \

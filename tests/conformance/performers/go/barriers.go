@@ -1,0 +1,71 @@
+// Commands for barriers and run once.
+
+package main
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"quorate.io/quorate"
+)
+
+func init() {
+	define(map[string]operation{
+		"hold_barrier": func(ctx context.Context, a arguments, out fields) {
+			hold(a, out, must(barrier(a).Hold(ctx, holdOptions(a))))
+		},
+		"set_barrier": func(ctx context.Context, a arguments, _ fields) {
+			check(barrier(a).Set(ctx))
+		},
+		"remove_barrier": func(ctx context.Context, a arguments, out fields) {
+			out.set("removed", must(barrier(a).Remove(ctx)))
+		},
+		"wait_barrier": func(ctx context.Context, a arguments, _ fields) {
+			b := barrier(a)
+			waitOrTry(ctx, a, noResult(b.Wait), noResult(b.TryWait))
+		},
+		"enter": func(ctx context.Context, a arguments, out fields) {
+			b := client(a).DoubleBarrier(a.needed("name"), a.int("count"), holdOptions(a))
+			hold(a, out, waitOrTry(ctx, a, b.Enter, b.TryEnter))
+		},
+		"leave": func(ctx context.Context, a arguments, _ fields) {
+			must(limited(ctx, a, noResult(named[*quorate.Participant](a, "holding").Leave)))
+		},
+		"once": func(ctx context.Context, a arguments, out fields) {
+			job, scheduled := once(a)
+			if run := waitOrTry(ctx, a, with(job.Acquire, scheduled), with(job.TryAcquire, scheduled)); run != nil {
+				hold(a, out, run)
+			} else {
+				a.take("as")
+				out.set("none", true)
+			}
+		},
+		"done": func(ctx context.Context, a arguments, _ fields) {
+			check(named[*quorate.Run](a, "holding").Done(ctx))
+		},
+		"run_once": func(ctx context.Context, a arguments, out fields) {
+			job, scheduled := once(a)
+			key, fails := a.needed("key"), a.flag("fail")
+			ran, err := job.Run(ctx, scheduled, func(ctx context.Context, run *quorate.Run) error {
+				if _, err := run.Put(ctx, key, []byte("ran"), nil); err != nil || !fails {
+					return err
+				}
+				return errJob
+			})
+			if errors.Is(err, errJob) {
+				out.set("failed", true)
+			} else {
+				out.set("value", must(ran, err))
+			}
+		},
+	})
+}
+
+var errJob = errors.New("the job failed")
+
+func barrier(a arguments) *quorate.Barrier { return client(a).Barrier(a.needed("name")) }
+
+func once(a arguments) (*quorate.Once, time.Time) {
+	return client(a).Once(a.needed("name"), holdOptions(a)), time.UnixMilli(a.int64("scheduled_ms"))
+}

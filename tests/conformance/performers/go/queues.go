@@ -1,0 +1,67 @@
+// Commands for queues.
+
+package main
+
+import (
+	"context"
+
+	"quorate.io/quorate"
+)
+
+func init() {
+	define(map[string]operation{
+		"queue": func(_ context.Context, a arguments, _ fields) {
+			bind(a, must(client(a).Queue(a.needed("name"), &quorate.QueueOptions{
+				TTL:            a.ttl(),
+				Priority:       a.flag("priority"),
+				MaxDeliveries:  nonZero(a, "max_deliveries", a.int),
+				OpensAtSize:    nonZero(a, "opens_at_size", a.int),
+				OpensOnItem:    nonZero(a, "opens_on_item", a.text),
+				OpensOnRelease: a.flag("opens_on_release"),
+			})))
+		},
+		"enqueue": func(ctx context.Context, a arguments, out fields) {
+			options := quorate.ItemOptions{Priority: a.int("priority"), Name: nonZero(a, "name", a.text), IdempotencyKey: nonZero(a, "idempotency_key", a.text)}
+			out.set("added", must(queue(a).Put(ctx, a.bytes("value"), &options)))
+		},
+		"claim": func(ctx context.Context, a arguments, out fields) {
+			q := queue(a)
+			claim := waitOrTry(ctx, a, q.Claim, q.TryClaim)
+			hold(a, out, claim)
+			out.item(claim.Item)
+		},
+		"ack": func(ctx context.Context, a arguments, _ fields) {
+			check(named[*quorate.Claim](a, "holding").Ack(ctx))
+		},
+		"release_queue": func(ctx context.Context, a arguments, _ fields) {
+			check(queue(a).Release(ctx))
+		},
+		"queue_status": func(ctx context.Context, a arguments, out fields) {
+			s := must(queue(a).Status(ctx))
+			out.set("ready", s.Ready, "claimed", s.Claimed, "dead", s.Dead, "waiting", s.Waiting, "open", s.Open)
+		},
+		"dead_letters": func(ctx context.Context, a arguments, out fields) {
+			items := must(queue(a).DeadLetters(ctx, a.int("limit")))
+			out.set("items", len(items))
+			for i, item := range items {
+				out.under("item", i).item(item)
+			}
+		},
+		"requeue_dead_letters": func(ctx context.Context, a arguments, out fields) {
+			out.set("count", must(queue(a).RequeueDeadLetters(ctx)))
+		},
+		"purge_queue": func(ctx context.Context, a arguments, out fields) {
+			out.set("count", must(queue(a).Purge(ctx)))
+		},
+		"reset_queue": func(ctx context.Context, a arguments, _ fields) {
+			check(queue(a).Reset(ctx))
+		},
+	})
+}
+
+func queue(a arguments) *quorate.Queue { return named[*quorate.Queue](a, "queue") }
+
+func (f fields) item(item quorate.Item) {
+	f.set("value", item.Value, "priority", item.Priority, "deliveries", item.Deliveries)
+	optional(f, "name", item.Name)
+}
