@@ -85,7 +85,7 @@ public final class NativeLibrary {
     QuorateKt.uniffiEnsureInitialized();
   }
 
-  private static String platform() {
+  static String platform() {
     String arch = System.getProperty("os.arch");
     arch = arch.equals("amd64") ? "x86_64" : arch;
     String system = System.getProperty("os.name");
