@@ -63,7 +63,7 @@ fn insert(state: State) -> i64 {
     number
 }
 
-/// Runs an operation on the client's threads. Returns `false` if there is nothing to wait for.
+/// Runs an operation on the client's threads, unless it was started before. Returns whether it is running.
 #[uniffi::export]
 fn start_operation(number: i64) -> bool {
     let runtime = RUNTIMES.handle();

@@ -56,6 +56,15 @@ impl RawClient {
         acquire(request, ttl, timeout)
     }
 
+    fn try_semaphore(&self, name: String, limit: i64, ttl: Option<i64>) -> Result<i64> {
+        let request = self.client.semaphore(name, count("limit", limit)?);
+        operation(
+            request
+                .with_duration("ttl", ttl, LockRequest::ttl)?
+                .try_acquire(),
+        )
+    }
+
     fn campaign(
         &self,
         name: String,

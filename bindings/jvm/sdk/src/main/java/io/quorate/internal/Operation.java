@@ -29,9 +29,7 @@ public final class Operation implements AutoCloseable {
   public static Operation start(long number) {
     Operation operation = new Operation(number);
     RUNNING.put(number, operation);
-    if (!QuorateKt.startOperation(number)) {
-      complete(number);
-    }
+    ensureStarted(number);
     return operation;
   }
 
@@ -62,6 +60,12 @@ public final class Operation implements AutoCloseable {
     }
   }
 
+  private static void ensureStarted(long number) {
+    if (!QuorateKt.startOperation(number)) {
+      complete(number);
+    }
+  }
+
   private static void complete(long number) {
     Operation operation = RUNNING.remove(number);
     if (operation != null) {
@@ -70,9 +74,21 @@ public final class Operation implements AutoCloseable {
   }
 
   private static void dispatch() {
+    boolean missed = false;
     while (true) {
-      for (long number : QuorateKt.finishedOperations()) {
-        complete(number);
+      try {
+        if (missed) {
+          for (long number : RUNNING.keySet()) {
+            ensureStarted(number);
+          }
+          missed = false;
+        }
+        for (long number : QuorateKt.finishedOperations()) {
+          complete(number);
+        }
+      } catch (OutOfMemoryError e) {
+        // Without this thread, every call would wait forever, even after the heap has recovered.
+        missed = true;
       }
     }
   }

@@ -46,34 +46,27 @@ class NativeLibraryTest {
     assertFails("no native library for " + NativeLibrary.platform());
 
     Path resource = directory.resolve("resources/io/quorate/native/" + NativeLibrary.platform());
-    Files.createSymbolicLink(
-        Files.createDirectories(resource).resolve(System.mapLibraryName("quorate_jvm")),
-        Path.of(arguments[1]));
+    Path link = Files.createDirectories(resource).resolve(System.mapLibraryName("quorate_jvm"));
+    Files.createSymbolicLink(link, Path.of(arguments[1]));
     System.setProperty("quorate.tmpdir", unpacked.toString());
     assertFails("set -Dquorate.tmpdir");
 
     Files.createDirectory(unpacked);
     NativeLibrary.load();
+    Files.delete(link);
     assertArrayEquals(new String[0], unpacked.toFile().list());
 
     // JNI finds a client that JNA has created, so both use one copy of the library.
     Map<String, String> none = Map.of();
-    RawInstance instance =
-        new RawInstance("a:80", "a", 100, "", "", none, "up", 10_000_000_000L, 0);
+    List<String> endpoints = List.of(arguments[2]);
     RawClient client =
         new RawClient(
             new RawOptions(
-                List.of(arguments[2]),
-                List.of(),
-                none,
-                null,
-                null,
-                false,
-                true,
-                none,
-                none,
-                Map.of("s", List.of(instance))));
-    assertTrue(Jni.pick(client.number(), new CallBytes().service("s").toArray()) > 0);
+                endpoints, List.of(), none, null, null, false, false, none, none, Map.of()));
+    byte[] call = new CallBytes().service("nobody").toArray();
+    NativeException.Failed failed =
+        assertThrows(NativeException.Failed.class, () -> Jni.pick(client.number(), call));
+    assertEquals("no_endpoints", failed.getFailure().getCode());
     client.close();
   }
 

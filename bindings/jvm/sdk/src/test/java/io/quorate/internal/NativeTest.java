@@ -31,10 +31,12 @@ class NativeTest {
     NativeLibrary.load();
     List<String> endpoints = List.of(TestServer.shared().address());
     Map<String, String> none = Map.of();
+    // The end of slow start would change the choice of a pick.
+    Map<String, String> balancer = Map.of("slow_start_window_ms", "0");
     client =
         new RawClient(
             new RawOptions(
-                endpoints, List.of(), none, TIMEOUT, null, false, false, none, none, Map.of()));
+                endpoints, List.of(), none, TIMEOUT, null, false, false, balancer, none, Map.of()));
   }
 
   @AfterAll
