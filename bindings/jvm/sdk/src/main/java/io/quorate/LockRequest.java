@@ -101,7 +101,7 @@ public final class LockRequest {
         () ->
             limit == null
                 ? client.tryLock(name, shared, ttl)
-                : client.semaphore(name, limit, ttl, 0L),
+                : client.trySemaphore(name, limit, ttl),
         LockGuard::new);
   }
 }
