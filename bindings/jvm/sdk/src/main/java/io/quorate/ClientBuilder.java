@@ -205,6 +205,13 @@ public final class ClientBuilder {
     return this;
   }
 
+  /** The instances to use for a service while neither a server nor the disk cache has any. */
+  public ClientBuilder staticInstances(String service, List<Instance> instances) {
+    staticInstances.put(
+        Objects.requireNonNull(service), instances.stream().map(Instance::raw).toList());
+    return this;
+  }
+
   /**
    * Opens the client, which connects in the background.
    *

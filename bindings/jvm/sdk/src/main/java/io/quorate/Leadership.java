@@ -56,4 +56,30 @@ public final class Leadership extends Guard {
   public CompletableFuture<Void> resignAsync() {
     return releaseOp().future();
   }
+
+  /** Registers an instance that stays registered only while this leadership is held. */
+  public Registration register(String service, String address) {
+    return registerOp(service, address, new RegisterOptions()).await();
+  }
+
+  /** The asynchronous form of {@link #register(String, String)}. */
+  public CompletableFuture<Registration> registerAsync(String service, String address) {
+    return registerOp(service, address, new RegisterOptions()).future();
+  }
+
+  /** Like {@link #register(String, String)}, with options. */
+  public Registration register(String service, String address, RegisterOptions options) {
+    return registerOp(service, address, options).await();
+  }
+
+  /** The asynchronous form of {@link #register(String, String, RegisterOptions)}. */
+  public CompletableFuture<Registration> registerAsync(
+      String service, String address, RegisterOptions options) {
+    return registerOp(service, address, options).future();
+  }
+
+  Pending<Registration> registerOp(String service, String address, RegisterOptions options) {
+    return Pending.of(
+        () -> raw.register(service, options.instance(address).raw()), Registration::new);
+  }
 }

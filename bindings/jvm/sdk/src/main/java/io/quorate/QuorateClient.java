@@ -4,9 +4,15 @@ import io.quorate.internal.RawClient;
 import io.quorate.internal.Value;
 import java.time.Duration;
 import java.time.Instant;
+import java.util.Collections;
+import java.util.List;
+import java.util.Map;
+import java.util.Objects;
 import java.util.Optional;
+import java.util.TreeMap;
 import java.util.concurrent.CompletableFuture;
 import java.util.function.Supplier;
+import org.jspecify.annotations.Nullable;
 
 /**
  * A connection to a Quorate cluster. It is thread-safe, and one serves a whole program. Heartbeats,
@@ -24,8 +30,12 @@ import java.util.function.Supplier;
 public final class QuorateClient implements AutoCloseable {
   final RawClient raw;
 
+  /** Names the client in JNI calls. */
+  final long number;
+
   QuorateClient(RawClient raw) {
     this.raw = raw;
+    number = raw.number();
   }
 
   /** A builder for a client with options. */
@@ -305,5 +315,188 @@ public final class QuorateClient implements AutoCloseable {
   /** Names one time of a job's schedule. Pass the scheduled time, not the current time. */
   public Once once(String name, Instant scheduled) {
     return new Once(raw, name, scheduled);
+  }
+
+  // Registration and discovery
+
+  /**
+   * Registers an instance, and keeps it registered until the result or this client is closed.
+   *
+   * @param address {@code host:port}, or only a port, to publish the host by which this client
+   *     reaches the server
+   */
+  public Registration register(String service, String address) {
+    return registerOp(service, address, new RegisterOptions()).await();
+  }
+
+  /** The asynchronous form of {@link #register(String, String)}. */
+  public CompletableFuture<Registration> registerAsync(String service, String address) {
+    return registerOp(service, address, new RegisterOptions()).future();
+  }
+
+  /** Like {@link #register(String, String)}, with options. */
+  public Registration register(String service, String address, RegisterOptions options) {
+    return registerOp(service, address, options).await();
+  }
+
+  /** The asynchronous form of {@link #register(String, String, RegisterOptions)}. */
+  public CompletableFuture<Registration> registerAsync(
+      String service, String address, RegisterOptions options) {
+    return registerOp(service, address, options).future();
+  }
+
+  Pending<Registration> registerOp(String service, String address, RegisterOptions options) {
+    return Pending.of(
+        () -> raw.register(service, options.instance(address).raw()), Registration::new);
+  }
+
+  /**
+   * The instances of a service. The first call subscribes to it and waits for a server; later ones
+   * read the cache.
+   */
+  public ServiceView discover(String service) {
+    return discoverOp(service, null).await();
+  }
+
+  /** The asynchronous form of {@link #discover(String)}. */
+  public CompletableFuture<ServiceView> discoverAsync(String service) {
+    return discoverOp(service, null).future();
+  }
+
+  /** Like {@link #discover(String)}, with a timeout other than the request timeout. */
+  public ServiceView discover(String service, Duration timeout) {
+    return discoverOp(service, Objects.requireNonNull(timeout)).await();
+  }
+
+  /** The asynchronous form of {@link #discover(String, Duration)}. */
+  public CompletableFuture<ServiceView> discoverAsync(String service, Duration timeout) {
+    return discoverOp(service, Objects.requireNonNull(timeout)).future();
+  }
+
+  Pending<ServiceView> discoverOp(String service, @Nullable Duration timeout) {
+    return Pending.of(
+        () -> raw.discover(service, Native.nanosOrNull(timeout)),
+        value -> ServiceView.from(((Value.View) value).getView()));
+  }
+
+  /** A snapshot of a service's instances, and then each change. */
+  public EventStream<ServiceEvent> watchService(String service) {
+    return new EventStream<>(Native.call(() -> raw.watchService(service)), ServiceEvent::from);
+  }
+
+  /** The services in this client's namespace. */
+  public List<ServiceSummary> listServices() {
+    return listServicesOp(null).await();
+  }
+
+  /** The asynchronous form of {@link #listServices()}. */
+  public CompletableFuture<List<ServiceSummary>> listServicesAsync() {
+    return listServicesOp(null).future();
+  }
+
+  /** The services in a namespace. */
+  public List<ServiceSummary> listServices(String namespace) {
+    return listServicesOp(Objects.requireNonNull(namespace)).await();
+  }
+
+  /** The asynchronous form of {@link #listServices(String)}. */
+  public CompletableFuture<List<ServiceSummary>> listServicesAsync(String namespace) {
+    return listServicesOp(Objects.requireNonNull(namespace)).future();
+  }
+
+  Pending<List<ServiceSummary>> listServicesOp(@Nullable String namespace) {
+    return Pending.of(
+        () -> raw.listServices(namespace),
+        value ->
+            ((Value.Services) value).getServices().stream().map(ServiceSummary::from).toList());
+  }
+
+  // Picks and policies
+
+  /** Subscribes to a service, and returns a handle for frequent picks. It does not wait. */
+  public Service service(String service) {
+    return new Service(Native.call(() -> raw.service(service)));
+  }
+
+  /** Like {@link Service#pick()}, by the service's name. */
+  public Pick pick(String service) {
+    return pick(service, new Call());
+  }
+
+  /** Like {@link Service#pick(Call)}, by the service's name. */
+  public Pick pick(String service, Call call) {
+    return Pick.from(raw, number, call.encode(Objects.requireNonNull(service)));
+  }
+
+  /** Like {@link Service#mayRetry}, by the service's name. */
+  public boolean mayRetry(String service) {
+    return Native.call(() -> raw.mayRetry(service));
+  }
+
+  /**
+   * The policy in force for a service, from memory; empty if it has none, or if that is not known
+   * yet.
+   */
+  public Optional<Policy> policy(String service) {
+    return Native.call(() -> raw.policy(service)) instanceof Value.Policy policy
+        ? Optional.of(new Policy(policy.getRevision(), policy.getJson()))
+        : Optional.empty();
+  }
+
+  /**
+   * Applies the caller lists and limits of a service's policy to an incoming call, from memory.
+   * Only the first use of a service waits, for its policy. Close the result when the call ends.
+   *
+   * @throws PermissionDeniedException if the caller lists reject the call
+   * @throws ResourceExhaustedException if a limit rejects it
+   */
+  public Admission admit(String service, Call call) {
+    return new AdmissionRequest(this, service, call).await();
+  }
+
+  /** The asynchronous form of {@link #admit}. It is already complete if the policy is known. */
+  public CompletableFuture<Admission> admitAsync(String service, Call call) {
+    return new AdmissionRequest(this, service, call).future();
+  }
+
+  /** The service that this program calls as, {@code namespace/name}. */
+  public Optional<String> caller() {
+    return Optional.ofNullable(raw.caller());
+  }
+
+  /** The zone that this program runs in. */
+  public Optional<String> zone() {
+    return Optional.ofNullable(raw.zone());
+  }
+
+  // Configuration and monitoring
+
+  /**
+   * The live configuration in the keys under a prefix. The prefix is a directory: {@code app} means
+   * {@code app/}.
+   */
+  public ConfigRequest config(String prefix) {
+    return new ConfigRequest(raw, prefix);
+  }
+
+  /** This client's counters and gauges, sorted by name. The names are the same in every SDK. */
+  public Map<String, Long> metrics() {
+    return Collections.unmodifiableMap(new TreeMap<>(raw.metrics()));
+  }
+
+  /** Requests the status of each endpoint. */
+  public List<ServerStatus> serverStatus() {
+    return serverStatusOp().await();
+  }
+
+  /** The asynchronous form of {@link #serverStatus()}. */
+  public CompletableFuture<List<ServerStatus>> serverStatusAsync() {
+    return serverStatusOp().future();
+  }
+
+  Pending<List<ServerStatus>> serverStatusOp() {
+    return Pending.of(
+        raw::serverStatus,
+        value -> ((Value.Servers) value).getServers().stream().map(ServerStatus::from).toList());
   }
 }
