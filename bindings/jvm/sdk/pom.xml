@@ -15,11 +15,21 @@
   <name>Quorate SDK</name>
   <description>Service discovery, load balancing, locks, elections, queues and keys for Java and Kotlin</description>
 
+  <properties>
+    <!-- -Dkotlin.phase=none skips the Kotlin compiler if its output is current. -->
+    <kotlin.phase>process-test-classes</kotlin.phase>
+  </properties>
+
   <dependencies>
     <dependency>
       <groupId>org.jetbrains.kotlin</groupId>
       <artifactId>kotlin-stdlib</artifactId>
       <version>${kotlin.version}</version>
+    </dependency>
+    <dependency>
+      <groupId>org.jetbrains.kotlinx</groupId>
+      <artifactId>kotlinx-coroutines-core-jvm</artifactId>
+      <version>${coroutines.version}</version>
     </dependency>
     <dependency>
       <groupId>net.java.dev.jna</groupId>
@@ -47,6 +57,49 @@
       </resource>
     </resources>
     <plugins>
+      <plugin>
+        <!-- After javac, because the Kotlin API and its tests use the Java classes. -->
+        <groupId>org.jetbrains.kotlin</groupId>
+        <artifactId>kotlin-maven-plugin</artifactId>
+        <version>${kotlin.version}</version>
+        <executions>
+          <execution>
+            <id>compile</id>
+            <phase>${kotlin.phase}</phase>
+            <goals>
+              <goal>compile</goal>
+            </goals>
+            <configuration>
+              <sourceDirs>
+                <sourceDir>src/main/kotlin</sourceDir>
+              </sourceDirs>
+            </configuration>
+          </execution>
+          <execution>
+            <id>test-compile</id>
+            <phase>${kotlin.phase}</phase>
+            <goals>
+              <goal>test-compile</goal>
+            </goals>
+            <configuration>
+              <sourceDirs>
+                <sourceDir>src/test/kotlin</sourceDir>
+              </sourceDirs>
+            </configuration>
+          </execution>
+        </executions>
+        <configuration>
+          <jvmTarget>${maven.compiler.release}</jvmTarget>
+          <!-- An application's build may select an older Kotlin. -->
+          <apiVersion>2.2</apiVersion>
+          <languageVersion>2.2</languageVersion>
+          <args>
+            <arg>-Werror</arg>
+            <arg>-Xsuppress-version-warnings</arg>
+          </args>
+          <useDaemon>false</useDaemon>
+        </configuration>
+      </plugin>
       <plugin>
         <artifactId>maven-jar-plugin</artifactId>
         <configuration>
