@@ -85,7 +85,7 @@ impl RawService {
     }
 }
 
-/// A discovered instance, a static one, or one to register. An empty id is the default.
+/// A discovered instance, a static one, or one to register.
 #[derive(uniffi::Record)]
 pub(crate) struct RawInstance {
     pub(crate) address: String,

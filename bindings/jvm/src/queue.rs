@@ -11,7 +11,7 @@ use crate::value::{Value, list};
 
 #[uniffi::export]
 impl RawClient {
-    #[expect(
+    #[allow(
         clippy::too_many_arguments,
         reason = "a record would generate more Kotlin"
     )]

@@ -17,11 +17,10 @@ use crate::stream::RawStream;
 use crate::value::Value;
 
 pub(crate) fn registration(service: String, instance: RawInstance) -> Result<Registration, Error> {
+    // Java's default id is the address, which the core may still complete.
+    let id = (instance.id != instance.address).then_some(instance.id);
     let registration = Registration::new(service, instance.address)
-        .with(
-            Some(instance.id).filter(|id| !id.is_empty()),
-            Registration::id,
-        )
+        .with(id, Registration::id)
         .weight(count("weight", instance.weight)?)
         .zone(instance.zone)
         .version(instance.version)
