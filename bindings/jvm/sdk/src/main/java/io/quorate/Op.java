@@ -294,8 +294,8 @@ public abstract sealed class Op<R extends OpResult> {
 
   /** A transaction. Each method appends to it, and copies the operations as they are then. */
   public static final class Txn extends Op<TxnResult> {
-    /** The conversion to native values recurses on the caller's stack. */
-    private static final int MAX_DEPTH = 64;
+    /** The conversion to native values recurses, and so does the server's decoder. */
+    private static final int MAX_DEPTH = 32;
 
     private final List<RawCompare> conditions = new ArrayList<>();
     private final List<RawOp> then = new ArrayList<>();

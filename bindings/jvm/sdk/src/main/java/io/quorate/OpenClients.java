@@ -42,7 +42,7 @@ final class OpenClients {
       CompletableFuture.allOf(closing).get(1, TimeUnit.SECONDS);
     } catch (InterruptedException | ExecutionException | TimeoutException e) {
       Logs.LOGGER.warn(
-          "no server responded at exit; instances and locks stay until their TTL ends");
+          "closing took over 1 s at exit; instances and locks may stay until their TTL");
     }
     Logs.flush();
   }

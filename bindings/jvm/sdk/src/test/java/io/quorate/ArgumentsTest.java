@@ -16,6 +16,7 @@ import java.time.temporal.ChronoUnit;
 import java.util.List;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CompletionException;
+import java.util.stream.Stream;
 import org.junit.jupiter.api.AutoClose;
 import org.junit.jupiter.api.Test;
 
@@ -96,13 +97,9 @@ class ArgumentsTest {
     client.put(name + "/child", "");
     assertEquals(List.of(new DeleteResult(0)), client.execute(txn).results());
 
-    assertThrows(
-        InvalidArgumentException.class,
-        () -> {
-          for (Op.Txn nested = txn; ; ) {
-            nested = Op.txn().then(nested);
-          }
-        });
+    Op.Txn deepest = Stream.iterate(txn, inner -> Op.txn().then(inner)).skip(31).findFirst().get();
+    client.execute(deepest);
+    assertThrows(InvalidArgumentException.class, () -> Op.txn().then(deepest));
   }
 
   @Test

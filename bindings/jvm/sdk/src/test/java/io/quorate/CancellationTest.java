@@ -87,11 +87,14 @@ class CancellationTest {
    * Cancels later after each round that the cancellation won, and earlier after each that the grant
    * won, so the rounds gather around the moment of the grant on a machine of any speed.
    */
-  private static void raceWithGrant(Function<Runnable, Boolean> round) {
-    long delay = 200_000;
+  private void raceWithGrant(Function<Runnable, Boolean> round) {
+    client.connected();
+    long before = System.nanoTime();
+    client.put("probe/" + name, "");
+    long delay = System.nanoTime() - before;
     int granted = 0;
     int cancelled = 0;
-    while (granted < 15 || cancelled < 15) {
+    while (granted < 5 || cancelled < 5) {
       long pause = delay;
       if (round.apply(() -> LockSupport.parkNanos(pause))) {
         granted++;

@@ -160,7 +160,9 @@ class LifecycleTest {
   static final class Program {
     public static void main(String[] args) {
       ClientBuilder builder = QuorateClient.builder().endpoints(args[0]).requestTimeout(TTL);
-      builder.build().lock(args[1] + "/closed").ttl(TTL).acquire();
+      QuorateClient closed = builder.build();
+      closed.discover(args[1]); // Opens a session, which is logged at debug level.
+      closed.lock(args[1] + "/closed").ttl(TTL).acquire();
       builder.closeOnExit(false).build().lock(args[1] + "/kept").ttl(TTL).acquire();
     }
   }
@@ -180,7 +182,7 @@ class LifecycleTest {
             .start();
     String log = new String(program.getErrorStream().readAllBytes(), UTF_8);
     assertEquals(0, program.waitFor(), log);
-    assertTrue(log.contains(" io.quorate.driver"), log);
+    assertTrue(log.contains("DEBUG io.quorate.engine."), log);
     eventually(() -> client.range(name + "/closed/").count() == 0);
     assertEquals(1, client.range(name + "/kept/").count());
   }
