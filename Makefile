@@ -212,6 +212,7 @@ test-recipes: debug python $(VENV)/etcdctl ## Test queues, barriers, semaphores 
 test-console: chromium debug python $(CONSOLE_MODULES) ## Drive the web console in headless Chromium against real servers and SDK traffic
 	$(VENV_PYTHON) -m pytest -q tests/console
 
+include bindings/jvm/jvm.mk
 include tests/interop/interop.mk
 
 # The last release, built from this repository's history.
