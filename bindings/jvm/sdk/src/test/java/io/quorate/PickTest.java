@@ -31,6 +31,10 @@ class PickTest {
   private final QuorateClient client =
       QuorateClient.builder()
           .endpoints("127.0.0.1:1")
+          // One failure to connect opens an instance's breaker for the rest of the test.
+          .balancer("breaker_consecutive_failures", 2)
+          .balancer("breaker_backoff_ms", 600_000)
+          .balancer("breaker_max_backoff_ms", 600_000)
           .staticInstances("many", instances)
           .staticInstances("two", instances.subList(0, 2))
           .build();
@@ -68,15 +72,15 @@ class PickTest {
   @Test
   void onlyTheFirstReportCountsFromAnyThread() {
     client.discover("two");
-    Pick overloaded = client.pick("two");
+    Pick refused = client.pick("two");
     assertThrows(
-        InvalidArgumentException.class, () -> overloaded.report(Outcome.OK, Duration.ofNanos(-1)));
-    CompletableFuture.runAsync(() -> overloaded.report(Report.ofHttp(429, "300"))).join();
+        InvalidArgumentException.class, () -> refused.report(Outcome.OK, Duration.ofNanos(-1)));
+    CompletableFuture.runAsync(() -> refused.report(Outcome.CONNECT_FAIL)).join();
     try (Pick other = client.pick("two")) {
       other.report(Outcome.OK);
-      other.report(Report.ofHttp(429, "300"));
+      other.report(Outcome.CONNECT_FAIL);
     }
-    assertAvoided(overloaded.id());
+    assertAvoided(refused.id());
   }
 
   @Test
@@ -84,17 +88,15 @@ class PickTest {
     client.discover("two");
     var elsewhere = new Call().exclude(client.pick("two").run(Pick::id));
     String refusing = client.pick("two", elsewhere).run(Pick::id);
-    for (int attempt = 0; attempt < 2; attempt++) {
-      assertThrows(
-          ConnectException.class,
-          () ->
-              client
-                  .pick("two", elsewhere)
-                  .run(
-                      pick -> {
-                        throw new ConnectException();
-                      }));
-    }
+    assertThrows(
+        ConnectException.class,
+        () ->
+            client
+                .pick("two", elsewhere)
+                .run(
+                    pick -> {
+                      throw new ConnectException();
+                    }));
     assertAvoided(refusing);
   }
 
