@@ -64,6 +64,11 @@ fn operations() {
 }
 
 #[test]
+fn closing() {
+    passes("closing");
+}
+
+#[test]
 fn discovery() {
     passes("discovery");
 }

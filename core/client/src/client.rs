@@ -167,6 +167,12 @@ impl Client {
             tracing::warn!("timed out closing the client; remaining leases expire at their TTL");
             inner.abandon.cancel();
         }
+        // A garbage-collected host may keep its handles for a long time.
+        let sites = inner.calls.sites();
+        sites.primary().disconnect();
+        if let Some(backup) = sites.backup() {
+            backup.disconnect();
+        }
     }
 
     /// Resolves when this client's background work has ended: after [`Client::close`], or after its

@@ -129,6 +129,13 @@ impl Servers {
         (server, self.open(server))
     }
 
+    /// Lets go of all connections. Each closes with the last call or stream on it.
+    pub(crate) fn disconnect(&self) {
+        for server in self.shared.servers.read().iter() {
+            server.current.lock().take();
+        }
+    }
+
     pub(crate) fn dialer(&self) -> &Dialer {
         &self.shared.options.dialer
     }
