@@ -22,6 +22,8 @@
   <modules>
     <module>native</module>
     <module>sdk</module>
+    <module>grpc</module>
+    <module>spring</module>
   </modules>
 
   <properties>
@@ -32,6 +34,7 @@
     <coroutines.version>1.11.0</coroutines.version>
     <jna.version>5.19.1</jna.version>
     <slf4j.version>2.0.17</slf4j.version>
+    <opentelemetry.version>1.68.0</opentelemetry.version>
     <junit.version>6.0.3</junit.version>
     <!-- The programs that the tests use. -->
     <quorate.server>${project.basedir}/../../../target/debug/quorate</quorate.server>

@@ -1,0 +1,196 @@
+package io.quorate.grpc;
+
+import static java.util.concurrent.TimeUnit.SECONDS;
+
+import io.grpc.Context;
+import io.grpc.Contexts;
+import io.grpc.ForwardingServerCall.SimpleForwardingServerCall;
+import io.grpc.ForwardingServerCallListener.SimpleForwardingServerCallListener;
+import io.grpc.Grpc;
+import io.grpc.Metadata;
+import io.grpc.ServerCall;
+import io.grpc.ServerCallHandler;
+import io.grpc.ServerInterceptor;
+import io.grpc.Status;
+import io.quorate.Admission;
+import io.quorate.CallContext;
+import io.quorate.PermissionDeniedException;
+import io.quorate.QuorateClient;
+import io.quorate.QuorateException;
+import io.quorate.ResourceExhaustedException;
+import io.quorate.adapter.Provider;
+import io.quorate.adapter.ProviderOptions;
+import java.security.cert.X509Certificate;
+import java.util.Optional;
+import java.util.concurrent.CompletableFuture;
+import javax.net.ssl.SSLPeerUnverifiedException;
+import javax.net.ssl.SSLSession;
+import org.jspecify.annotations.Nullable;
+import org.slf4j.Logger;
+import org.slf4j.LoggerFactory;
+
+/**
+ * Admits each call by a service's policy, or ends it with {@code PERMISSION_DENIED} or {@code
+ * RESOURCE_EXHAUSTED}. Handlers run in the call's {@link CallContext}, so the adapters pass its
+ * baggage and trace on. Until the policy has first arrived, calls wait for it on the server's
+ * executor.
+ *
+ * <pre>{@code
+ * serverBuilder.intercept(new AdmissionInterceptor(client, "shop"));
+ * }</pre>
+ */
+public final class AdmissionInterceptor implements ServerInterceptor {
+  private static final Logger LOG = LoggerFactory.getLogger(AdmissionInterceptor.class);
+
+  /** How long a cancelled call still counts, if its handler never responds. */
+  private static final long ABANDONED_TIMEOUT_SECONDS = 30;
+
+  private final Provider<IncomingCall> provider;
+
+  /**
+   * A call, as the {@code labels} and {@code lane} functions see it.
+   *
+   * @param path {@code /package.Service/Method}
+   * @param metadata the request's
+   */
+  public record IncomingCall(String path, Metadata metadata) {
+    /** Without the metadata, which may have credentials. */
+    @Override
+    public String toString() {
+      return "IncomingCall[path=" + path + "]";
+    }
+  }
+
+  /** Enforces the policy of {@code service}. */
+  public AdmissionInterceptor(QuorateClient client, String service) {
+    this(client, service, new ProviderOptions<>());
+  }
+
+  /** Enforces the policy of {@code service}, with options. */
+  public AdmissionInterceptor(
+      QuorateClient client, String service, ProviderOptions<IncomingCall> options) {
+    provider = new Provider<>(client, service, options);
+  }
+
+  @Override
+  public <Q, R> ServerCall.Listener<Q> interceptCall(
+      ServerCall<Q, R> call, Metadata metadata, ServerCallHandler<Q, R> next) {
+    String path = "/" + call.getMethodDescriptor().getFullMethodName();
+    Provider.Incoming incoming =
+        provider.read(
+            new IncomingCall(path, metadata), "POST", path, Keys.headers(metadata), peer(call));
+    Keys.set(metadata, incoming.headers());
+    Optional<Admission> admission;
+    try {
+      admission = incoming.call().map(provider::admit);
+    } catch (QuorateException failure) {
+      reject(call, failure);
+      return new ServerCall.Listener<>() {};
+    }
+
+    CompletableFuture<@Nullable Void> ended = new CompletableFuture<>();
+    ended.thenRun(() -> admission.ifPresent(Admission::release));
+    ServerCall<Q, R> admitted =
+        new SimpleForwardingServerCall<>(call) {
+          @Override
+          public void close(Status status, Metadata trailers) {
+            ended.complete(null);
+            super.close(status, trailers);
+          }
+        };
+    Context context = Context.current().withValue(Keys.CALL_CONTEXT, incoming.context());
+    try (var scope = incoming.context().attach()) {
+      return new Handler<>(
+          Contexts.interceptCall(context, admitted, metadata, next),
+          incoming.context(),
+          ended,
+          call.getMethodDescriptor().getType().serverSendsOneMessage());
+    } catch (RuntimeException | Error failure) {
+      ended.complete(null);
+      throw failure;
+    }
+  }
+
+  private static void reject(ServerCall<?, ?> call, QuorateException failure) {
+    Metadata trailers = new Metadata();
+    Status status;
+    if (failure instanceof PermissionDeniedException) {
+      status = Status.PERMISSION_DENIED.withDescription(failure.getMessage());
+    } else if (failure instanceof ResourceExhaustedException limit) {
+      status = Status.RESOURCE_EXHAUSTED.withDescription(failure.getMessage());
+      limit
+          .retryAfter()
+          .ifPresent(wait -> trailers.put(Keys.PUSHBACK, "" + wait.plusNanos(999_999).toMillis()));
+    } else {
+      // The cause concerns the operator, and may name internal addresses.
+      LOG.warn("cannot check a call against its policy: {}", failure.getMessage());
+      status =
+          Status.UNAVAILABLE.withDescription(
+              "the service cannot check its policy; try again later");
+    }
+    call.close(status, trailers);
+  }
+
+  private static @Nullable X509Certificate peer(ServerCall<?, ?> call) {
+    SSLSession session = call.getAttributes().get(Grpc.TRANSPORT_ATTR_SSL_SESSION);
+    try {
+      return session == null ? null : (X509Certificate) session.getPeerCertificates()[0];
+    } catch (SSLPeerUnverifiedException none) {
+      return null;
+    }
+  }
+
+  /**
+   * Runs a handler in its context, and notices the end of a call that the handler did not close.
+   */
+  private static final class Handler<Q> extends SimpleForwardingServerCallListener<Q> {
+    private final CallContext context;
+    private final CompletableFuture<@Nullable Void> ended;
+    private final boolean respondsOnce;
+    private boolean hasRequest;
+
+    Handler(
+        ServerCall.Listener<Q> listener,
+        CallContext context,
+        CompletableFuture<@Nullable Void> ended,
+        boolean respondsOnce) {
+      super(listener);
+      this.context = context;
+      this.ended = ended;
+      this.respondsOnce = respondsOnce;
+    }
+
+    @Override
+    public void onMessage(Q message) {
+      context.wrap(() -> super.onMessage(message)).run();
+    }
+
+    @Override
+    public void onHalfClose() {
+      context.wrap(super::onHalfClose).run();
+      hasRequest = true;
+    }
+
+    @Override
+    public void onReady() {
+      context.wrap(super::onReady).run();
+    }
+
+    @Override
+    public void onCancel() {
+      // Cancelling ends a handler that streams, but not one that works on its only response.
+      if (hasRequest && respondsOnce) {
+        ended.completeOnTimeout(null, ABANDONED_TIMEOUT_SECONDS, SECONDS);
+      } else {
+        ended.complete(null);
+      }
+      context.wrap(super::onCancel).run();
+    }
+
+    @Override
+    public void onComplete() {
+      ended.complete(null);
+      context.wrap(super::onComplete).run();
+    }
+  }
+}

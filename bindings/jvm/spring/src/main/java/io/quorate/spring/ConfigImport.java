@@ -1,0 +1,99 @@
+package io.quorate.spring;
+
+import io.quorate.Config;
+import io.quorate.QuorateClient;
+import io.quorate.QuorateException;
+import java.util.List;
+import org.apache.commons.logging.Log;
+import org.springframework.boot.context.config.ConfigData;
+import org.springframework.boot.context.config.ConfigDataLoader;
+import org.springframework.boot.context.config.ConfigDataLoaderContext;
+import org.springframework.boot.context.config.ConfigDataLocation;
+import org.springframework.boot.context.config.ConfigDataLocationResolver;
+import org.springframework.boot.context.config.ConfigDataLocationResolverContext;
+import org.springframework.boot.context.config.ConfigDataResource;
+import org.springframework.boot.context.config.Profiles;
+import org.springframework.boot.logging.DeferredLogFactory;
+
+/**
+ * Loads {@code spring.config.import=quorate:PREFIX} before any bean exists, with a client of its
+ * own. {@link ConfigRefresher} applies later changes.
+ */
+final class ConfigImport
+    implements ConfigDataLocationResolver<ConfigImport.Prefix>,
+        ConfigDataLoader<ConfigImport.Prefix> {
+  private final Log log;
+
+  ConfigImport(DeferredLogFactory logs) {
+    log = logs.getLog(ConfigImport.class);
+  }
+
+  @Override
+  public boolean isResolvable(ConfigDataLocationResolverContext context, ConfigDataLocation at) {
+    return at.hasPrefix(ConfigSource.SCHEME);
+  }
+
+  /** Waits for the profiles, whose files may name other servers. */
+  @Override
+  public List<Prefix> resolve(ConfigDataLocationResolverContext context, ConfigDataLocation at) {
+    return List.of();
+  }
+
+  @Override
+  public List<Prefix> resolveProfileSpecific(
+      ConfigDataLocationResolverContext context, ConfigDataLocation at, Profiles profiles) {
+    var properties =
+        context.getBinder().bindOrCreate(QuorateProperties.PREFIX, QuorateProperties.class);
+    return List.of(
+        new Prefix(at.getNonPrefixedValue(ConfigSource.SCHEME), at.isOptional(), properties));
+  }
+
+  @Override
+  public ConfigData load(ConfigDataLoaderContext context, Prefix prefix) {
+    if (!prefix.properties.enabled()) {
+      return ConfigData.EMPTY;
+    }
+    ConfigSource source;
+    try (QuorateClient client = prefix.properties.clientBuilder().build();
+        Config config = client.config(prefix.name).open()) {
+      source = new ConfigSource(prefix.name, config.snapshot());
+    } catch (QuorateException failure) {
+      if (!prefix.optional || !failure.retryable()) {
+        throw failure;
+      }
+      log.warn("continuing without " + prefix + ": " + failure.getMessage());
+      source = new ConfigSource(prefix.name);
+    }
+    return new ConfigData(
+        List.of(source), ConfigData.Option.IGNORE_IMPORTS, ConfigData.Option.IGNORE_PROFILES);
+  }
+
+  /** One import. Spring loads equal ones only once. */
+  static final class Prefix extends ConfigDataResource {
+    private final String name;
+    private final boolean optional;
+    private final QuorateProperties properties;
+
+    Prefix(String name, boolean optional, QuorateProperties properties) {
+      super(optional);
+      this.name = name;
+      this.optional = optional;
+      this.properties = properties;
+    }
+
+    @Override
+    public boolean equals(Object other) {
+      return other instanceof Prefix that && name.equals(that.name);
+    }
+
+    @Override
+    public int hashCode() {
+      return name.hashCode();
+    }
+
+    @Override
+    public String toString() {
+      return ConfigSource.SCHEME + name;
+    }
+  }
+}

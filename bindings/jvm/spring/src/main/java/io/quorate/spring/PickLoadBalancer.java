@@ -1,0 +1,75 @@
+package io.quorate.spring;
+
+import io.quorate.CallContext;
+import io.quorate.NoEndpointsException;
+import io.quorate.adapter.Caller;
+import java.lang.ref.Cleaner;
+import java.net.URI;
+import org.jspecify.annotations.Nullable;
+import org.springframework.cloud.client.ServiceInstance;
+import org.springframework.cloud.client.loadbalancer.DefaultResponse;
+import org.springframework.cloud.client.loadbalancer.EmptyResponse;
+import org.springframework.cloud.client.loadbalancer.Request;
+import org.springframework.cloud.client.loadbalancer.RequestData;
+import org.springframework.cloud.client.loadbalancer.RequestDataContext;
+import org.springframework.cloud.client.loadbalancer.Response;
+import org.springframework.cloud.client.loadbalancer.RetryableRequestContext;
+import org.springframework.cloud.loadbalancer.core.ReactorServiceInstanceLoadBalancer;
+import reactor.core.publisher.Mono;
+
+/**
+ * The balancer of one service for Spring Cloud's other clients, such as OpenFeign. They send the
+ * request themselves, and {@link PickReporter} learns how it ended.
+ */
+final class PickLoadBalancer implements ReactorServiceInstanceLoadBalancer {
+  /** Spring Cloud reports neither a cancelled request nor a bare {@code choose}. */
+  private static final Cleaner UNREPORTED = Cleaner.create(new DaemonThreads("quorate-cleaner"));
+
+  private final Caller caller;
+  private final String service;
+
+  PickLoadBalancer(Caller caller, String service) {
+    this.caller = caller;
+    this.service = service;
+  }
+
+  @Override
+  @SuppressWarnings("rawtypes") // As in the interface.
+  public Mono<Response<ServiceInstance>> choose(Request request) {
+    Object described = request.getContext();
+    RequestData data =
+        described instanceof RequestDataContext http ? http.getClientRequest() : null;
+    ServiceInstance previous =
+        described instanceof RetryableRequestContext retry
+            ? retry.getPreviousServiceInstance()
+            : null;
+    return Mono.deferContextual(
+            context ->
+                exchange(data, context.getOrDefault(CallContext.class, CallContext.current()))
+                    .firstLater(previous == null ? null : previous.getInstanceId()))
+        .<Response<ServiceInstance>>map(
+            instance -> {
+              if (request == REQUEST) {
+                instance.attempt().close();
+              } else {
+                UNREPORTED.register(instance, instance.attempt()::close);
+              }
+              return new DefaultResponse(instance);
+            })
+        .onErrorReturn(NoEndpointsException.class, new EmptyResponse());
+  }
+
+  private Exchange exchange(@Nullable RequestData data, CallContext context) {
+    if (data == null) {
+      return new Exchange(caller, service, "GET", URI.create("http:/"), name -> null, context);
+    }
+    var headers = data.getHeaders();
+    return new Exchange(
+        caller,
+        service,
+        data.getHttpMethod().name(),
+        data.getUrl(),
+        name -> headers == null ? null : headers.get(name),
+        context);
+  }
+}

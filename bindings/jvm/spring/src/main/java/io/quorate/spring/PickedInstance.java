@@ -1,0 +1,59 @@
+package io.quorate.spring;
+
+import io.quorate.Outcome;
+import io.quorate.Report;
+import io.quorate.adapter.Attempt;
+import java.net.URI;
+import java.util.Map;
+import java.util.Optional;
+import org.springframework.cloud.client.loadbalancer.LoadBalancerUriTools;
+import org.springframework.core.NestedExceptionUtils;
+import org.springframework.http.HttpHeaders;
+import org.springframework.http.HttpStatusCode;
+
+/**
+ * The instance of one HTTP attempt, which carries the attempt through Spring Cloud to its report.
+ */
+final class PickedInstance extends QuorateServiceInstance {
+  private final Attempt attempt;
+
+  PickedInstance(String service, Attempt attempt) {
+    super(service, attempt.pick().instance());
+    this.attempt = attempt;
+  }
+
+  Attempt attempt() {
+    return attempt;
+  }
+
+  /** The URL with this instance in place of the service. */
+  URI direct(URI url) {
+    return LoadBalancerUriTools.reconstructURI(this, url);
+  }
+
+  /** Sets the caller's name, the baggage and the trace. */
+  void setHeaders(HttpHeaders headers) {
+    HeaderChanges.apply(headers, attempt.headers());
+  }
+
+  /** Reports the head of a response. */
+  Outcome responded(HttpStatusCode status, HttpHeaders headers) {
+    Report report = Report.ofHttp(status.value(), headers.getFirst(HttpHeaders.RETRY_AFTER));
+    attempt.end(
+        report,
+        status.value() >= 400 ? String.valueOf(status.value()) : null,
+        Map.of("http.response.status_code", status.value()));
+    return report.outcome();
+  }
+
+  /** Reports that no response came. */
+  Outcome failed(Throwable failure) {
+    String type = NestedExceptionUtils.getMostSpecificCause(failure).getClass().getName();
+    Outcome known = Outcome.of(failure);
+    // Netty's timeouts extend none of the JDK's.
+    Outcome outcome =
+        known == Outcome.FAIL && type.endsWith("TimeoutException") ? Outcome.TIMEOUT : known;
+    attempt.end(new Report(outcome, Optional.empty()), type, Map.of());
+    return outcome;
+  }
+}

@@ -1,0 +1,117 @@
+package io.quorate.spring;
+
+import io.quorate.ClientBuilder;
+import io.quorate.QuorateClient;
+import org.springframework.beans.factory.ObjectProvider;
+import org.springframework.boot.autoconfigure.AutoConfiguration;
+import org.springframework.boot.autoconfigure.condition.ConditionalOnBooleanProperty;
+import org.springframework.boot.autoconfigure.condition.ConditionalOnClass;
+import org.springframework.boot.autoconfigure.condition.ConditionalOnMissingBean;
+import org.springframework.boot.context.properties.EnableConfigurationProperties;
+import org.springframework.boot.health.autoconfigure.contributor.ConditionalOnEnabledHealthIndicator;
+import org.springframework.boot.health.contributor.HealthIndicator;
+import org.springframework.cloud.client.CommonsClientAutoConfiguration;
+import org.springframework.cloud.client.ConditionalOnBlockingDiscoveryEnabled;
+import org.springframework.cloud.client.ConditionalOnDiscoveryEnabled;
+import org.springframework.cloud.client.ConditionalOnReactiveDiscoveryEnabled;
+import org.springframework.cloud.client.ReactiveCommonsClientAutoConfiguration;
+import org.springframework.cloud.client.discovery.DiscoveryClient;
+import org.springframework.cloud.client.discovery.ReactiveDiscoveryClient;
+import org.springframework.cloud.client.serviceregistry.ServiceRegistry;
+import org.springframework.cloud.client.serviceregistry.ServiceRegistryAutoConfiguration;
+import org.springframework.cloud.context.scope.refresh.RefreshScope;
+import org.springframework.context.ConfigurableApplicationContext;
+import org.springframework.context.annotation.Bean;
+import org.springframework.context.annotation.Configuration;
+import org.springframework.core.env.Environment;
+
+/** The client, and the beans of discovery, registration, live configuration and health. */
+@AutoConfiguration(
+    before = {
+      CommonsClientAutoConfiguration.class,
+      ReactiveCommonsClientAutoConfiguration.class,
+      ServiceRegistryAutoConfiguration.class
+    })
+@ConditionalOnBooleanProperty(name = "quorate.enabled", matchIfMissing = true)
+@EnableConfigurationProperties(QuorateProperties.class)
+public final class QuorateAutoConfiguration {
+  QuorateAutoConfiguration() {}
+
+  @Bean
+  @ConditionalOnMissingBean
+  QuorateClient quorateClient(QuorateProperties properties, Environment environment) {
+    ClientBuilder builder = properties.clientBuilder();
+    boolean named =
+        properties.service() != null || environment.containsProperty("spring.application.name");
+    if (properties.caller() == null && named) {
+      builder.caller(properties.serviceName(environment));
+    }
+    return builder.build();
+  }
+
+  @Configuration(proxyBeanMethods = false)
+  @ConditionalOnDiscoveryEnabled
+  @ConditionalOnBlockingDiscoveryEnabled
+  static class Discovery {
+    @Bean
+    DiscoveryClient quorateDiscoveryClient(QuorateClient client) {
+      return new QuorateDiscoveryClient(client);
+    }
+  }
+
+  @Configuration(proxyBeanMethods = false)
+  @ConditionalOnDiscoveryEnabled
+  @ConditionalOnReactiveDiscoveryEnabled
+  static class ReactiveDiscovery {
+    @Bean
+    ReactiveDiscoveryClient quorateReactiveDiscoveryClient(QuorateClient client) {
+      return new QuorateReactiveDiscoveryClient(client);
+    }
+  }
+
+  @Bean
+  QuorateRegistration quorateRegistration(
+      QuorateClient client, QuorateProperties properties, Environment environment) {
+    return new QuorateRegistration(client, properties, environment);
+  }
+
+  @Bean
+  ServiceRegistry<QuorateRegistration> quorateServiceRegistry() {
+    return new QuorateServiceRegistry();
+  }
+
+  @Configuration(proxyBeanMethods = false)
+  @ConditionalOnDiscoveryEnabled
+  @ConditionalOnBooleanProperty(
+      name = {
+        "quorate.registration.enabled",
+        "spring.cloud.service-registry.auto-registration.enabled"
+      },
+      matchIfMissing = true)
+  static class Registering {
+    @Bean
+    AutoRegistration quorateAutoRegistration(
+        QuorateRegistration registration, ConfigurableApplicationContext context) {
+      return new AutoRegistration(registration, context);
+    }
+  }
+
+  @Bean
+  ConfigRefresher quorateConfigRefresher(
+      QuorateClient client,
+      ConfigurableApplicationContext context,
+      ObjectProvider<RefreshScope> scope) {
+    return new ConfigRefresher(client, context, scope);
+  }
+
+  @Configuration(proxyBeanMethods = false)
+  @ConditionalOnClass(HealthIndicator.class)
+  static class Health {
+    @Bean
+    @ConditionalOnEnabledHealthIndicator("quorate")
+    HealthIndicator quorateHealthIndicator(
+        QuorateClient client, QuorateRegistration registration, ConfigRefresher refresher) {
+      return new QuorateHealthIndicator(client, registration, refresher);
+    }
+  }
+}

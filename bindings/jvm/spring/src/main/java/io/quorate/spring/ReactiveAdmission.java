@@ -1,0 +1,85 @@
+package io.quorate.spring;
+
+import io.quorate.Admission;
+import io.quorate.Call;
+import io.quorate.CallContext;
+import io.quorate.QuorateException;
+import io.quorate.adapter.Provider;
+import java.net.InetSocketAddress;
+import java.security.cert.X509Certificate;
+import java.util.concurrent.CompletableFuture;
+import org.jspecify.annotations.Nullable;
+import org.springframework.http.server.reactive.HttpHandler;
+import org.springframework.http.server.reactive.HttpHandlerDecoratorFactory;
+import org.springframework.http.server.reactive.ServerHttpRequest;
+import org.springframework.http.server.reactive.ServerHttpResponse;
+import org.springframework.http.server.reactive.SslInfo;
+import reactor.core.publisher.Mono;
+
+/**
+ * Admits the requests of a WebFlux application, and puts their {@link CallContext} into Reactor's.
+ * Unlike a {@code WebFilter}, it runs before the tracer reads an outsider's baggage.
+ */
+final class ReactiveAdmission implements HttpHandlerDecoratorFactory {
+  private final Provider<ServerHttpRequest> provider;
+  private final String basePath;
+  private final int managementPort;
+
+  /** The actuator's separate server inherits this bean, so requests to its port are passed on. */
+  ReactiveAdmission(Provider<ServerHttpRequest> provider, String basePath, int managementPort) {
+    this.provider = provider;
+    this.basePath = basePath;
+    this.managementPort = managementPort;
+  }
+
+  @Override
+  public HttpHandler apply(HttpHandler next) {
+    return (request, response) -> {
+      InetSocketAddress local = request.getLocalAddress();
+      return local != null && local.getPort() == managementPort
+          ? next.handle(request, response)
+          : Mono.defer(() -> handle(request, response, next));
+    };
+  }
+
+  private Mono<Void> handle(
+      ServerHttpRequest request, ServerHttpResponse response, HttpHandler next) {
+    Provider.Incoming incoming =
+        provider.read(
+            request,
+            request.getMethod().name(),
+            RoutedPath.of(request.getPath().pathWithinApplication().value(), basePath),
+            request.getHeaders()::get,
+            peer(request.getSslInfo()));
+    ServerHttpRequest rewritten =
+        request
+            .mutate()
+            .headers(headers -> HeaderChanges.apply(headers, incoming.headers()))
+            .build();
+    Mono<Void> handled =
+        Mono.defer(() -> next.handle(rewritten, response))
+            .contextWrite(context -> context.put(CallContext.class, incoming.context()));
+    return incoming.call().map(call -> admit(call, handled, response)).orElse(handled);
+  }
+
+  private Mono<Void> admit(Call call, Mono<Void> handled, ServerHttpResponse response) {
+    CompletableFuture<Admission> admission = provider.admitAsync(call);
+    return Mono.fromFuture(admission)
+        .thenReturn(handled)
+        .onErrorResume(QuorateException.class, failure -> Mono.just(reject(response, failure)))
+        .flatMap(result -> result)
+        .doFinally(signal -> admission.thenAccept(Admission::release));
+  }
+
+  private static Mono<Void> reject(ServerHttpResponse response, QuorateException failure) {
+    Rejection rejection = Rejection.of(failure);
+    response.setRawStatusCode(rejection.status());
+    response.getHeaders().setAll(rejection.headers());
+    return response.writeWith(Mono.just(response.bufferFactory().wrap(rejection.body())));
+  }
+
+  private static @Nullable X509Certificate peer(@Nullable SslInfo tls) {
+    X509Certificate[] chain = tls == null ? null : tls.getPeerCertificates();
+    return chain == null || chain.length == 0 ? null : chain[0];
+  }
+}

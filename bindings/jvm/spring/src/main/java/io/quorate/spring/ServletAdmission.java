@@ -1,0 +1,136 @@
+package io.quorate.spring;
+
+import io.quorate.Admission;
+import io.quorate.CallContext;
+import io.quorate.QuorateException;
+import io.quorate.adapter.Provider;
+import jakarta.servlet.AsyncEvent;
+import jakarta.servlet.AsyncListener;
+import jakarta.servlet.DispatcherType;
+import jakarta.servlet.FilterChain;
+import jakarta.servlet.ServletException;
+import jakarta.servlet.http.HttpFilter;
+import jakarta.servlet.http.HttpServletRequest;
+import jakarta.servlet.http.HttpServletRequestWrapper;
+import jakarta.servlet.http.HttpServletResponse;
+import java.io.IOException;
+import java.security.cert.X509Certificate;
+import java.util.Collections;
+import java.util.Enumeration;
+import java.util.List;
+import java.util.Locale;
+import java.util.Map;
+import java.util.Optional;
+import org.jspecify.annotations.Nullable;
+
+/** Admits the requests of a servlet application, and runs them in their {@link CallContext}. */
+final class ServletAdmission extends HttpFilter {
+  private static final String CONTEXT = CallContext.class.getName();
+  private static final String CERTIFICATES = "jakarta.servlet.request.X509Certificate";
+
+  private final Provider<HttpServletRequest> provider;
+
+  ServletAdmission(Provider<HttpServletRequest> provider) {
+    this.provider = provider;
+  }
+
+  @Override
+  protected void doFilter(
+      HttpServletRequest request, HttpServletResponse response, FilterChain next)
+      throws IOException, ServletException {
+    if (request.getDispatcherType() != DispatcherType.REQUEST) {
+      // An asynchronous request continues on another thread.
+      CallContext context =
+          request.getAttribute(CONTEXT) instanceof CallContext kept ? kept : CallContext.EMPTY;
+      try (var scope = context.attach()) {
+        next.doFilter(request, response);
+      }
+      return;
+    }
+    Provider.Incoming incoming =
+        provider.read(
+            request,
+            request.getMethod(),
+            RoutedPath.of(request.getRequestURI(), request.getContextPath()),
+            name -> Collections.list(request.getHeaders(name)),
+            request.getAttribute(CERTIFICATES) instanceof X509Certificate[] chain
+                    && chain.length > 0
+                ? chain[0]
+                : null);
+    Optional<Admission> admission;
+    try {
+      admission = incoming.call().map(provider::admit);
+    } catch (QuorateException failure) {
+      Rejection rejection = Rejection.of(failure);
+      response.setStatus(rejection.status());
+      rejection.headers().forEach(response::setHeader);
+      response.getOutputStream().write(rejection.body());
+      return;
+    }
+    request.setAttribute(CONTEXT, incoming.context());
+    try (var scope = incoming.context().attach()) {
+      next.doFilter(new Rewritten(request, incoming.headers()), response);
+    } finally {
+      if (admission.isPresent() && request.isAsyncStarted()) {
+        request.getAsyncContext().addListener(new Release(admission.get()));
+      } else {
+        admission.ifPresent(Admission::release);
+      }
+    }
+  }
+
+  /** The container also completes a request after its timeout or error. */
+  private record Release(Admission admission) implements AsyncListener {
+    @Override
+    public void onComplete(AsyncEvent event) {
+      admission.release();
+    }
+
+    @Override
+    public void onStartAsync(AsyncEvent event) {
+      event.getAsyncContext().addListener(this);
+    }
+
+    @Override
+    public void onTimeout(AsyncEvent event) {}
+
+    @Override
+    public void onError(AsyncEvent event) {}
+  }
+
+  /** Shows the application the established caller, and the lane in force. */
+  private static final class Rewritten extends HttpServletRequestWrapper {
+    private final Map<String, String> replaced;
+
+    Rewritten(HttpServletRequest request, Map<String, String> replaced) {
+      super(request);
+      this.replaced = replaced;
+    }
+
+    @Override
+    public @Nullable String getHeader(String name) {
+      String value = replacement(name);
+      return value == null ? super.getHeader(name) : value.isEmpty() ? null : value;
+    }
+
+    @Override
+    public Enumeration<String> getHeaders(String name) {
+      String value = replacement(name);
+      return value == null
+          ? super.getHeaders(name)
+          : Collections.enumeration(value.isEmpty() ? List.of() : List.of(value));
+    }
+
+    @Override
+    public Enumeration<String> getHeaderNames() {
+      List<String> names = Collections.list(super.getHeaderNames());
+      names.removeIf(name -> replacement(name) != null);
+      replaced.keySet().stream().filter(name -> getHeader(name) != null).forEach(names::add);
+      return Collections.enumeration(names);
+    }
+
+    private @Nullable String replacement(String name) {
+      return replaced.get(name.toLowerCase(Locale.ROOT));
+    }
+  }
+}

@@ -1,0 +1,134 @@
+package io.quorate.spring;
+
+import static io.quorate.testing.TestServer.eventually;
+import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertThrows;
+
+import io.quorate.InstanceStatus;
+import io.quorate.Op;
+import io.quorate.QuorateClient;
+import io.quorate.QuorateException;
+import io.quorate.testing.TestServer;
+import java.io.IOException;
+import java.util.Map;
+import java.util.function.Supplier;
+import org.junit.jupiter.api.Test;
+import org.springframework.beans.factory.annotation.Value;
+import org.springframework.boot.WebApplicationType;
+import org.springframework.boot.autoconfigure.EnableAutoConfiguration;
+import org.springframework.boot.context.properties.ConfigurationProperties;
+import org.springframework.boot.context.properties.EnableConfigurationProperties;
+import org.springframework.boot.health.contributor.Health;
+import org.springframework.boot.health.contributor.HealthIndicator;
+import org.springframework.boot.health.contributor.Status;
+import org.springframework.cloud.context.config.annotation.RefreshScope;
+import org.springframework.cloud.context.refresh.ContextRefresher;
+import org.springframework.context.ConfigurableApplicationContext;
+import org.springframework.context.annotation.Bean;
+
+/** Imported configuration, health, and a start during an outage. */
+class ConfigTest {
+  private final String name = TestServer.unique("configured");
+
+  @ConfigurationProperties("pool")
+  public static class Pool {
+    private volatile int size;
+
+    public int getSize() {
+      return size;
+    }
+
+    public void setSize(int size) {
+      this.size = size;
+    }
+  }
+
+  @EnableAutoConfiguration
+  @EnableConfigurationProperties(Pool.class)
+  static class Configured {
+    @Bean
+    @RefreshScope
+    Supplier<String> greeting(@Value("${greeting:none}") String greeting) {
+      return () -> greeting;
+    }
+  }
+
+  @Test
+  void appliesChangesAndUndoesThoseThatDoNotBind() {
+    try (QuorateClient client = TestServer.shared().client()) {
+      client.put(name + "/pool/size", "4");
+      try (var application =
+          Applications.builder(Configured.class, WebApplicationType.NONE, name)
+              .run("--spring.config.import=quorate:" + name)) {
+        Pool pool = application.getBean(Pool.class);
+        Supplier<?> greeting = application.getBean("greeting", Supplier.class);
+        assertEquals(4, pool.getSize());
+        assertEquals("none", greeting.get());
+
+        write(client, "8", "hello");
+        eventually(() -> greeting.get().equals("hello"));
+        assertEquals(8, pool.getSize());
+
+        write(client, "many", "hi");
+        eventually(() -> configuration(application).equals("rejected"));
+        assertEquals(8, pool.getSize());
+        assertEquals("hello", application.getEnvironment().getProperty("greeting"));
+
+        client.execute(Op.delete(name + "/").prefix(true));
+        eventually(
+            () -> greeting.get().equals("none") && configuration(application).equals("live"));
+        assertEquals(0, pool.getSize());
+
+        application.getBean(ContextRefresher.class).refresh();
+        write(client, "16", "again");
+        eventually(() -> pool.getSize() == 16);
+        eventually(() -> health(application).getStatus().equals(Status.UP));
+      }
+    }
+  }
+
+  @Test
+  void startsDuringAnOutageAndCatchesUp() throws IOException {
+    try (Gate gate = new Gate(TestServer.shared().address());
+        QuorateClient client = TestServer.shared().client()) {
+      client.put(name + "/pool/size", "4");
+      String[] outage = {
+        "--quorate.endpoints=" + gate.address(),
+        "--quorate.request-timeout=500ms",
+        "--quorate.registration.port=8080"
+      };
+      var required =
+          Applications.builder(Configured.class, WebApplicationType.NONE, name)
+              .properties("spring.config.import=quorate:" + name, "logging.level.root=off");
+      assertThrows(QuorateException.class, () -> required.run(outage));
+
+      try (var application =
+          Applications.builder(Configured.class, WebApplicationType.NONE, name)
+              .properties("spring.config.import=optional:quorate:" + name)
+              .run(outage)) {
+        assertEquals(Status.UNKNOWN, health(application).getStatus());
+        assertEquals("unavailable", configuration(application));
+
+        gate.open();
+        eventually(() -> application.getBean(Pool.class).getSize() == 4);
+        eventually(
+            () ->
+                client.discover(name).instances().stream()
+                    .anyMatch(one -> one.status() == InstanceStatus.UP));
+      }
+    }
+  }
+
+  private void write(QuorateClient client, String size, String greeting) {
+    client.execute(
+        Op.txn().then(Op.put(name + "/pool/size", size), Op.put(name + "/greeting", greeting)));
+  }
+
+  private static Health health(ConfigurableApplicationContext application) {
+    return application.getBean("quorateHealthIndicator", HealthIndicator.class).health();
+  }
+
+  private Object configuration(ConfigurableApplicationContext application) {
+    return ((Map<?, ?>) health(application).getDetails().get("configuration")).get(name);
+  }
+}
