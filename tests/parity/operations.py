@@ -4,20 +4,17 @@ Every row is an operation, or an option of one, and what it is called in Rust, i
 asyncio classes are the same with ``Async`` before their names), in Node.js and in C. Several names
 are separated by spaces: all of them must be there. A language that lacks something says why with
 ``lacks``; what a language has beside the list stands under ``BESIDE``, with the reason too.
+The names in Java and Go are in `java_and_go.py`.
 """
 
 from __future__ import annotations
 
 from dataclasses import dataclass
 
-LANGUAGES = ("Rust", "Python", "asyncio", "Node.js", "C")
+import java_and_go
+from spelling import Lacks, camel, each
 
-
-@dataclass(frozen=True)
-class Lacks:
-    """Why a language does not have it."""
-
-    reason: str
+LANGUAGES = ("Rust", "Python", "asyncio", "Node.js", "C", "Java", "Go")
 
 
 @dataclass(frozen=True)
@@ -41,21 +38,13 @@ def row(
     asyncio: str | Lacks | None = None,
 ) -> Row:
     both = python if asyncio is None else asyncio
-    return Row(name, dict(zip(LANGUAGES, (rust, python, both, node, c), strict=True)))
-
-
-def each(prefixes: str, suffix: str) -> str:
-    return " ".join(prefix + suffix for prefix in prefixes.split())
+    assert name in java_and_go.NAMES, f"add the row {name} to java_and_go.py"
+    return Row(name, dict(zip(LANGUAGES, (rust, python, both, node, c, *java_and_go.NAMES[name]), strict=True)))
 
 
 def ranges(option: str, rust: str, node: str, c: str) -> Row:
     python = f"Client.range({option}) Op.range({option})"
     return row(f"range.{option}", rust, python, each("Client.range Op.range", f"({node})"), c)
-
-
-def camel(name: str) -> str:
-    first, *rest = name.split("_")
-    return first + "".join(map(str.capitalize, rest))
 
 
 def fenced(name: str, handle: str, c: str) -> list[Row]:
@@ -72,7 +61,7 @@ def timed(name: str, rust: str, python: str, node_ttl: str, node_wait: str, c: s
     ]
 
 
-#: In Python and Node.js these classes have every member that the rows `guard.*` list for `LockGuard`.
+#: In Python, Node.js and Go these types have every member that the rows `guard.*` list for a lock's guard.
 GUARDS = ("Claim", "Participant", "Run")
 
 INSTANCE = ("id", "weight", "zone", "version", "metadata", "status")
@@ -422,4 +411,5 @@ BESIDE: dict[str, dict[str, str]] = {
         "quorate_code_name": "The name of an error code. In the other SDKs, the error carries it.",
         "quorate_version": "The library version. In the other SDKs, the package carries it.",
     },
+    **java_and_go.BESIDE,
 }

@@ -12,9 +12,10 @@ from collections.abc import Callable, Iterable
 from fnmatch import fnmatchcase
 from pathlib import Path
 
-from operations import BESIDE, GROUPS, GUARDS, LANGUAGES, Lacks
+from operations import BESIDE, GROUPS, GUARDS, LANGUAGES
 from quorate import _quorate
-from surfaces import c, node, python, rust
+from spelling import Lacks
+from surfaces import c, go, jvm, node, python, rust
 
 PAGE = Path(__file__).resolve().parents[2] / "docs/reference/sdk-operations.md"
 
@@ -24,6 +25,8 @@ SURFACES: dict[str, tuple[Callable[[], set[str]], Callable[[], dict[str, str]]]]
     "asyncio": (python.async_surface, python.codes),
     "Node.js": (node.surface, node.codes),
     "C": (c.surface, c.codes),
+    "Java": (jvm.surface, jvm.codes),
+    "Go": (go.surface, go.codes),
 }
 #: What must be built before, and by which target.
 NEEDED = {"Node.js": (node.INDEX, "node"), "C": (c.HEADER, "c")}
@@ -38,8 +41,9 @@ def differences(language: str, surface: set[str]) -> Iterable[str]:
         if isinstance(spelled, Lacks):
             continue
         names = spelled.split()
-        if row.name.startswith("guard.") and language in ("Python", "asyncio", "Node.js"):
-            members = [name.removeprefix("LockGuard") for name in names if name.startswith("LockGuard")]
+        if row.name.startswith("guard.") and language in ("Python", "asyncio", "Node.js", "Go"):
+            lock = "Lock" if language == "Go" else "LockGuard"
+            members = [name.removeprefix(lock) for name in names if name.startswith(lock)]
             names += [guard + member for guard in GUARDS for member in members]
         claimed |= set(names)
         for name in names:
@@ -49,8 +53,8 @@ def differences(language: str, surface: set[str]) -> Iterable[str]:
     for name in sorted(surface - claimed):
         patterns = [pattern for pattern in BESIDE[language] if fnmatchcase(name, pattern)]
         used |= set(patterns)
-        # Only a name that the list uses for another thing makes an argument an option in C.
-        if not patterns and not (language == "C" and "(" in name):
+        # Only a name that the list uses for another thing makes an argument an option in C and Java.
+        if not patterns and not (language in ("C", "Java") and "(" in name):
             yield f"{language} has {name}, which operations.py does not list"
     for pattern in BESIDE[language].keys() - used:
         yield f"{language} has no unlisted name that matches {pattern}"
@@ -76,8 +80,11 @@ def page(codes: dict[str, dict[str, str]]) -> str:
         "- A bold row is an operation. A row with a dot is one of its options, or a property of a handle.",
         "- `function(name)` is the parameter or option `name` of `function`.",
         "- A dash means that the language has no such name; the numbered [note](#notes) says why.",
-        "- Durations are `Duration` in Rust, seconds in Python, and milliseconds in Node.js and C.",
+        "- Durations are `Duration` in Rust, Java and Go, seconds in Python, and milliseconds in Node.js and C.",
         "- Python's asyncio classes have the prefix `Async`, as in `AsyncClient`.",
+        "- In Java, a method that waits has a twin that returns a `CompletableFuture`: `put` and `putAsync`.",
+        "- Kotlin uses the Java API, and has a suspending extension for each such twin: `awaitPut`. The irregular names are",
+        "  " + ", ".join(f"`{kotlin}` for `{java}`" for java, kotlin in jvm.SUSPENDING.items()) + ".",
         "- A claim, a participant and a run are guards too: the rows `guard.*` apply to them.",
         "",
         "[Balancer settings](balancer-settings.md) have the same names in every language.",
@@ -142,6 +149,8 @@ def main() -> int:
         wrong += differences(language, surface())
         codes[language] = codes_of()
         wrong += code_differences(language, codes[language])
+    if "Java" in languages:
+        wrong += jvm.missing_forms(jvm.java_names(), jvm.kotlin_names())
     if not wrong and len(languages) == len(LANGUAGES):
         text = page(codes)
         if not arguments.check:

@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
+import java_and_go
 import pytest
 import tree_sitter_c
 from operations import BESIDE, GROUPS
 from parity import ROWS, code_differences, differences
-from surfaces import python, rust
+from surfaces import jvm, python, rust
 from surfaces.syntax import parse
 
 
@@ -41,6 +42,14 @@ def test_an_exception_that_is_not_needed_any_more_is_named(monkeypatch: pytest.M
     ]
 
 
+def test_a_jvm_call_that_waits_needs_all_three_forms() -> None:
+    java, kotlin = jvm.java_names() - {"Lease.revoke"}, jvm.kotlin_names() - {"Holding.awaitLost"}
+    assert list(jvm.missing_forms(java, kotlin)) == [
+        "Java has Holding.waitLostAsync, but Kotlin has no Holding.awaitLost",
+        "Java has Lease.revokeAsync, but no Lease.revoke",
+    ]
+
+
 def test_error_codes_are_compared_both_ways() -> None:
     codes = rust.codes()
     assert list(code_differences("Rust", codes)) == []
@@ -55,6 +64,7 @@ def test_error_codes_are_compared_both_ways() -> None:
 def test_names_on_the_list_are_there_once() -> None:
     names = [row.name for row in ROWS]
     assert len(names) == len(set(names))
+    assert set(names) == java_and_go.NAMES.keys()
     assert sum(map(len, GROUPS.values())) == len(ROWS)
 
 
