@@ -12,19 +12,19 @@ TOOLS := $(CURDIR)/target/tools
 WITH_TOOLS := PATH="$(TOOLS)/bin:$(CURDIR)/$(VENV)/bin:$$PATH"
 ASSEMBLE := $(VENV_PYTHON) -m packages.assemble
 
-package: $(ARCHES:%=package-binaries-%) $(NODE_MODULES) ## Build every package for x86-64 and ARM Linux into dist/ (needs micromamba and Go)
+package: $(ARCHES:%=package-binaries-%) $(NODE_MODULES) jvm ## Build every package for x86-64 and ARM Linux into dist/ (needs micromamba, Go and Maven)
 	$(WITH_TOOLS) $(ASSEMBLE) --out dist --glibc $(GLIBC) $(foreach arch,$(ARCHES),$(arch)=$(BINARIES)/$(arch))
 
 test-packages: package ## Install and run every package in dist/
 	QUORATE_DIST=$(CURDIR)/dist QUORATE_TOOLS=$(TOOLS) $(VENV_PYTHON) -m pytest -q tests/packages
 
-# The same assembly and the tests not marked `full`, on the debug build, with no tools beyond .venv and npm.
-test-packages-quick: package-binaries-dev node $(VENV)/created
+# The same assembly and the tests not marked `full`, on the debug build, with no tools beyond those of `make test`.
+test-packages-quick: package-binaries-dev node jvm $(VENV)/created
 	$(ASSEMBLE) --out target/tmp/dist --quick $$(uname -m)=$(BINARIES)/dev
 	QUORATE_DIST=$(CURDIR)/target/tmp/dist $(VENV_PYTHON) -m pytest -q tests/packages -m 'not full'
 
 # $(call stage,CARGO'S OUTPUT DIRECTORY,NAME) collects the binaries that the packages are made from.
-BINARY_NAMES := quorate lib_quorate.so libquorate_node.so libquorate_c.so libquorate_c.a
+BINARY_NAMES := quorate lib_quorate.so libquorate_node.so libquorate_jvm.so libquorate_c.so libquorate_c.a
 stage = rm -rf $(BINARIES)/$(2) && mkdir -p $(BINARIES)/$(2) && cp $(BINARY_NAMES:%=$(1)/%) $(BINARIES)/$(2)
 
 package-binaries-dev: workspace
@@ -38,7 +38,7 @@ ZIGBUILD = MAKEFLAGS= $(WITH_TOOLS) $(if $(filter aarch64,$*),AARCH64_UNKNOWN_LI
 package-binaries-%: $(TOOLS)/installed $(VENV)/package-tools
 	$(STEP) "Compiling the server and the SDKs for $* (optimized; the first build takes about half an hour of CPU)"
 	$(ZIGBUILD) -p quorate-server
-	PYO3_NO_PYTHON=1 PYO3_BUILD_EXTENSION_MODULE=1 $(ZIGBUILD) -p quorate-python -p quorate-node -p quorate-c
+	PYO3_NO_PYTHON=1 PYO3_BUILD_EXTENSION_MODULE=1 $(ZIGBUILD) -p quorate-python -p quorate-node -p quorate-c -p quorate-jvm
 	$(call stage,target/cross/$*-unknown-linux-gnu/packaged,$*)
 
 NFPM_VERSION := 2.48.0

@@ -59,7 +59,8 @@ jobs:
         run: |
           apt-get update
           apt-get install -y --no-install-recommends \
-            cmake fish iproute2 man-db procps prometheus python3-venv rpm strace systemd umoci zsh
+            cmake fish iproute2 man-db maven openjdk-17-jdk-headless procps prometheus python3-venv rpm strace \
+            systemd umoci zsh
           git config --global --add safe.directory '*'
       - run: make test-packages
       - uses: actions/upload-artifact@v4
@@ -109,7 +110,7 @@ jobs:
         run: |
           flags=(--locked --profile packaged --target "$TARGET")
           cargo build "${flags[@]}" -p quorate-server
-          cargo build "${flags[@]}" -p quorate-node -p quorate-c
+          cargo build "${flags[@]}" -p quorate-node -p quorate-c -p quorate-jvm
           # Python supplies its symbols when it loads the module. The addon's build script passes the same arguments.
           cargo rustc "${flags[@]}" -p quorate-python -- -C link-arg=-undefined -C link-arg=dynamic_lookup
       - name: Compile for musl
@@ -118,7 +119,8 @@ jobs:
           flags=(--locked --profile packaged --target "$TARGET")
           cargo zigbuild "${flags[@]}" -p quorate-server
           # The server is static. A shared library has to use the C library of the program that loads it.
-          RUSTFLAGS="-C target-feature=-crt-static" cargo zigbuild "${flags[@]}" -p quorate-python -p quorate-node -p quorate-c
+          RUSTFLAGS="-C target-feature=-crt-static" cargo zigbuild "${flags[@]}" \
+            -p quorate-python -p quorate-node -p quorate-c -p quorate-jvm
 
       - run: python -m packages.assemble.other_target "$TARGET" "target/$TARGET/packaged" --out dist
       - name: Install the wheels and load both binaries

@@ -6,13 +6,15 @@ import shutil
 import tempfile
 from pathlib import Path
 
-from . import c_archive, chart, image, linux_packages, npm, server_archive, wheels
+from . import c_archive, chart, go_archive, image, linux_packages, maven, npm, server_archive, wheels
 from .build import Binaries, Build, require_console, workspace_version
 
 KINDS = {
     "wheels": wheels.assemble,
     "npm": npm.assemble,
     "c_archive": c_archive.assemble,
+    "maven": maven.assemble,
+    "go_archive": go_archive.assemble,
     "server_archive": server_archive.assemble,
     "linux_packages": linux_packages.assemble,
     "image": image.assemble,

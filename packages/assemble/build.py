@@ -41,6 +41,10 @@ class Binaries:
         return self.directory / "libquorate_node.so"
 
     @property
+    def jvm_library(self) -> Path:
+        return self.directory / "libquorate_jvm.so"
+
+    @property
     def c_shared(self) -> Path:
         return self.directory / "libquorate_c.so"
 

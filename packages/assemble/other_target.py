@@ -3,7 +3,7 @@
 import argparse
 from pathlib import Path
 
-from . import c_archive, npm, server_archive, wheels
+from . import c_archive, go_archive, maven, npm, server_archive, wheels
 from .build import Build, require_console, workspace_version
 
 TARGETS = [f"{arch}-{system}" for system in ("apple-darwin", "unknown-linux-musl") for arch in npm.CPUS]
@@ -39,6 +39,8 @@ def main() -> None:
     wheels.sdk_wheel(build, wheel_tag, directory / f"lib_quorate.{extension}")
     wheels.server_wheel(build, wheel_tag, server)
     c_archive.write_archive(build, name, directory / "libquorate_c.a")
+    go_archive.write_archive(build, f"quorate-go-{build.version}-{name}", node.os, {arch: directory / "libquorate_c.a"})
+    maven.write_native_jar(build, name, directory / f"libquorate_jvm.{extension}")
     server_archive.write_archive(build, name, server, [str(server)])
 
 

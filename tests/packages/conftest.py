@@ -1,10 +1,12 @@
 """Fixtures for tests that install the packages in QUORATE_DIST as a user would: elsewhere, and without Rust."""
 
 import os
+import platform
 import shutil
 from pathlib import Path
 
 import pytest
+from native import unpack
 
 
 def pytest_configure(config):
@@ -27,6 +29,12 @@ def artifact():
         return found[0]
 
     return find
+
+
+@pytest.fixture(scope="session")
+def packaged_server(artifact, tmp_path_factory):
+    archive = artifact(f"quorate-*-linux-{platform.machine()}.tar.gz")
+    return unpack(archive, tmp_path_factory.mktemp("server")) / "bin/quorate"
 
 
 @pytest.fixture(scope="session")

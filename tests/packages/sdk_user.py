@@ -1,4 +1,4 @@
-"""A user of the Python and npm packages: a directory outside the checkout, and the commands that they run in it."""
+"""A user of the SDKs' packages: a directory outside the checkout, and the commands that they run in it."""
 
 import contextlib
 import json
@@ -78,12 +78,22 @@ class User:
     def run_first_example(self, page, interpreter, quorate):
         """Runs a page's first Python or JavaScript program against a new server, and checks its output."""
         language, name = ("js", "example.mjs") if page == NODE_README else ("python", "example.py")
+        with self.first_example(page, language, name, quorate) as check:
+            check(self.run(*interpreter, name))
+
+    @contextlib.contextmanager
+    def first_example(self, page, language, name, quorate):
+        """Saves a page's first program in a language, for a new server. Yields the function that checks its output."""
         example = next(each for each in pages.examples(page) if each.is_program and each.language == language)
         assert example.expected
+
+        def check(output):
+            assert example.missing_from(output) is None, output
+
         with self.serve(*quorate) as (_, ready):
+            (self.directory / name).parent.mkdir(parents=True, exist_ok=True)
             (self.directory / name).write_text(example.code.replace("127.0.0.1:2379", ready["client"][0]))
-            output = self.run(*interpreter, name)
-        assert example.missing_from(output) is None, output
+            yield check
 
     def save_example(self, page, name):
         """Saves the block that a page marks with `test: file NAME`."""

@@ -16,11 +16,10 @@ def unpacked(artifact, tmp_path_factory):
 
 
 @pytest.fixture(scope="module")
-def example(artifact, repository, tmp_path_factory):
+def example(packaged_server, repository, tmp_path_factory):
     """The README's program, for a packaged server that is running."""
     directory = tmp_path_factory.mktemp("server")
-    server = unpack(artifact(f"quorate-*-linux-{HOST}.tar.gz"), directory) / "bin/quorate"
-    with serving([server], directory) as address:
+    with serving([packaged_server], directory) as address:
         source = directory / "example.c"
         source.write_text(readme_block(repository / "bindings/c/README.md", "c", address))
         yield source

@@ -1,10 +1,11 @@
-"""The server and the C library run on the oldest glibc that they claim, on x86-64 and, under qemu, on ARM."""
+"""The server and the libraries run on the oldest glibc that they claim, on x86-64 and, under qemu, on ARM."""
 
 import os
 import re
 import shlex
 import subprocess
 import sys
+import zipfile
 from pathlib import Path
 
 import pytest
@@ -31,6 +32,14 @@ def library(arch, artifact, tmp_path_factory):
 
 
 @pytest.fixture(scope="module")
+def jvm_library(arch, artifact, tmp_path_factory):
+    top = unpack(artifact("quorate-maven-*.tar.gz"), tmp_path_factory.mktemp("maven"))
+    (jar,) = top.glob("io/quorate/quorate/*/*[0-9].jar")
+    with zipfile.ZipFile(jar) as archive:
+        return archive.extract(f"io/quorate/native/linux-{arch}/libquorate_jvm.so", top)
+
+
+@pytest.fixture(scope="module")
 def loader(arch, tool):
     """The command that runs a program with the old glibc's loader and libraries."""
     libraries = Path(os.environ["QUORATE_TOOLS"], f"glibc-{GLIBC}/{arch}-conda-linux-gnu/sysroot/lib64")
@@ -39,8 +48,9 @@ def loader(arch, tool):
     return [*emulator, libraries / f"ld-{GLIBC}.so", "--inhibit-cache", "--library-path", libraries]
 
 
-def test_the_binaries_need_only_that_glibc(server, library):
-    for binary in (server, library / "lib/libquorate.so"):
+def test_the_binaries_need_only_that_glibc(arch, server, library, jvm_library):
+    for binary in (server, library / "lib/libquorate.so", jvm_library):
+        assert {"x86_64": "X86-64", "aarch64": "AArch64"}[arch] in run("readelf", "--file-header", binary)
         versions = re.findall(r"Name: GLIBC_([\d.]+)", run("readelf", "--version-info", binary))
         assert max(tuple(map(int, version.split("."))) for version in versions) <= tuple(map(int, GLIBC.split(".")))
         for needed in re.findall(r"\(NEEDED\).*\[(.+)\]", run("readelf", "--dynamic", binary)):
@@ -71,9 +81,9 @@ def test_the_c_example_runs(arch, server, library, loader, repository, tmp_path,
 
 
 @pytest.mark.parametrize("arch", ["aarch64"], indirect=True)
-def test_arm_binaries_are_built_for_64_kib_pages(arch, server, library, loader):
+def test_arm_binaries_are_built_for_64_kib_pages(arch, server, library, jvm_library, loader):
     """qemu has only its host's page size, so this checks the segments' alignment and the allocator's page size."""
-    for binary in (server, library / "lib/libquorate.so"):
+    for binary in (server, library / "lib/libquorate.so", jvm_library):
         alignments = re.findall(r"^ *LOAD .* (0x\w+)$", run("readelf", "--wide", "--segments", binary), re.M)
         assert min(int(alignment, 16) for alignment in alignments) >= 65536, binary
     statistics = {"_RJEM_MALLOC_CONF": "stats_print:true"}

@@ -2,6 +2,7 @@
 
 import os
 import sys
+import zipfile
 
 import pytest
 from native import run, unpack
@@ -29,7 +30,7 @@ def test_other_targets_get_packages_of_their_own(
     version, binaries, out = top.name.split("-")[1], top / "bin", tmp_path / "dist"
     for library in (
         "libquorate_c.a",
-        *(f"lib{each}.{extension}" for each in ("_quorate", "quorate_node", "quorate_c")),
+        *(f"lib{each}.{extension}" for each in ("_quorate", "quorate_node", "quorate_c", "quorate_jvm")),
     ):
         (binaries / library).write_text(library)
     run(sys.executable, "-m", "packages.assemble.other_target", target, binaries, "--out", out, cwd=repository)
@@ -39,8 +40,12 @@ def test_other_targets_get_packages_of_their_own(
         f"libquorate-{version}-{name}.tar.gz",
         f"quorate-{version}-{name}.tgz",
         f"quorate-server-{version}-{name}.tgz",
+        f"quorate-native-{version}-{name}.jar",
+        f"quorate-go-{version}-{name}.tar.gz",
         f"quorate_sdk-{version}-cp310-abi3-{wheel_tag}.whl",
         f"quorate_server-{version}-py3-none-{wheel_tag}.whl",
     }
     library = unpack(out / f"libquorate-{version}-{name}.tar.gz", tmp_path / "library")
     assert (library / "lib" / soname.format(version.rpartition(".")[0])).read_text() == f"libquorate_c.{extension}"
+    with zipfile.ZipFile(out / f"quorate-native-{version}-{name}.jar") as jar:
+        assert f"io/quorate/native/{name}/libquorate_jvm.{extension}" in jar.namelist()
