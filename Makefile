@@ -189,7 +189,7 @@ test-foreign: debug $(VENV)/etcdctl ## Test unmodified etcd clients, and compare
 
 # The languages that must pass: directories of tests/conformance/performers.
 LANGUAGES ?= rust,python,python-asyncio,node,c
-test-conformance: debug performer node python ## Run the same scenarios in every language and print a table
+test-conformance: debug performer performer-jvm performer-go node python ## Run the same scenarios in every language and print a table
 	$(VENV_PYTHON) -m pytest -q tests/conformance
 	target/debug/quorate-conformance --keep-going --languages $(LANGUAGES)
 
@@ -200,8 +200,12 @@ test-parity: python node ## Check that every SDK has the same operations, option
 test-stored: debug python $(VENV)/etcdctl ## Open the data that released versions have stored
 	$(VENV_PYTHON) -m pytest -q tests/stored
 
-test-docs: debug python node c $(VENV)/etcdctl ## Run the examples in the documentation
+test-docs: debug python node c jvm target/kotlinc.classpath $(VENV)/etcdctl ## Run the examples in the documentation
 	$(VENV_PYTHON) -m pytest -q tests/docs
+
+target/kotlinc.classpath: tests/docs/pom.xml bindings/jvm/pom.xml
+	$(MVN) -f $< dependency:build-classpath -DincludeScope=runtime -Dmdep.outputFile=$(CURDIR)/$@
+	@touch $@
 
 test-etcd: debug python $(VENV)/etcdctl ## Test etcd's HTTP APIs, flags and endpoints with real clients
 	$(VENV_PYTHON) -m pytest -q tests/etcd
@@ -216,6 +220,8 @@ test-console: chromium debug python $(CONSOLE_MODULES) ## Drive the web console 
 	$(VENV_PYTHON) -m pytest -q tests/console
 
 include bindings/jvm/jvm.mk
+include bindings/go/go.mk
+include tests/conformance/performers/jvm/performer.mk
 include tests/interop/interop.mk
 
 # The last release, built from this repository's history.

@@ -13,8 +13,6 @@ from .build import REPOSITORY, Build
 from .tarball import TIMESTAMP, write_tarball
 
 SOURCE = REPOSITORY / "bindings/jvm"
-#: The parent and the modules that users get. The classes of `native` are part of the SDK's jar.
-MODULES = (".", "sdk", "grpc", "spring")
 LICENCE = {"META-INF/LICENSE": REPOSITORY / "LICENSE"}
 
 
@@ -22,7 +20,9 @@ def assemble(build: Build) -> None:
     libraries = {_resource(f"linux-{each.arch}", each.jvm_library): each.jvm_library for each in build.binaries}
     with tempfile.TemporaryDirectory() as scratch:
         top = Path(scratch, f"quorate-maven-{build.version}")
-        for module in MODULES:
+        modules = {each.text or "" for each in ElementTree.parse(SOURCE / "pom.xml").iterfind("{*}modules/{*}module")}
+        # The classes of `native` are part of the SDK's jar.
+        for module in {".", *modules} - {"native"}:
             _add_module(build, SOURCE / module, top, libraries if module == "sdk" else {})
         for path in [path for path in top.rglob("*") if path.is_file()]:
             Path(f"{path}.sha1").write_text(hashlib.sha1(path.read_bytes()).hexdigest())

@@ -44,7 +44,8 @@ class Batch:
         if language == "go":
             return shlex.join([str(out / "examples"), package])
         main = _class_name(program) + ("Kt" if language == "kotlin" else "")
-        return shlex.join(["java", *SHORT_LIVED, *NO_LOGS, "-cp", f"{out}:{_class_path()}", f"{package}.{main}"])
+        options = [*SHORT_LIVED, *NO_LOGS, f"-Dquorate.library={ROOT}/target/debug/libquorate_jvm.so"]
+        return shlex.join(["java", *options, "-cp", f"{out}:{_class_path()}", f"{package}.{main}"])
 
     def close(self) -> None:
         for addresses in self.addresses.values():
