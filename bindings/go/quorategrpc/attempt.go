@@ -98,7 +98,8 @@ func (a *attempt) choose(connections map[string]balancer.State, info balancer.Pi
 
 // responded notes that the response's headers have arrived, which fixes the latency.
 func (a *attempt) responded() {
-	a.timeouts.Responded()
+	// If they are too late, the stream fails by its context.
+	_ = a.timeouts.Responded()
 	a.mutex.Lock()
 	defer a.mutex.Unlock()
 	a.latency = time.Since(a.sent)

@@ -62,11 +62,15 @@ func hang(ctx context.Context) error {
 	return status.FromContextError(ctx.Err()).Err()
 }
 
-func dial(t *testing.T, s *kit.Service, options *quorategrpc.ClientOptions, more ...grpc.DialOption) health.HealthClient {
+func connect(t *testing.T, s *kit.Service, options *quorategrpc.ClientOptions, more ...grpc.DialOption) *grpc.ClientConn {
 	all := append(quorategrpc.DialOptions(s.Client, options), grpc.WithTransportCredentials(insecure.NewCredentials()), grpc.WithNoProxy())
 	conn := kit.Must(grpc.NewClient("quorate:///"+s.Name, append(all, more...)...))
 	t.Cleanup(func() { conn.Close() })
-	return health.NewHealthClient(conn)
+	return conn
+}
+
+func dial(t *testing.T, s *kit.Service, options *quorategrpc.ClientOptions, more ...grpc.DialOption) health.HealthClient {
+	return health.NewHealthClient(connect(t, s, options, more...))
 }
 
 type call func(context.Context, health.HealthClient, ...grpc.CallOption) error
@@ -196,6 +200,29 @@ func TestRetries(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestStreamedRequestsAreNotRetried(t *testing.T) {
+	s := kit.NewService(t)
+	var calls atomic.Int32
+	failAfterRequests := grpc.UnknownServiceHandler(func(_ any, stream grpc.ServerStream) error {
+		calls.Add(1)
+		var requests int
+		for stream.RecvMsg(&health.HealthCheckRequest{}) == nil {
+			requests++
+		}
+		return status.Error(codes.Unavailable, fmt.Sprint(requests, " requests"))
+	})
+	s.Add(serve(t, nil, failAfterRequests), nil)
+	s.Add(serve(t, nil, failAfterRequests), nil)
+	desc := &grpc.StreamDesc{ClientStreams: true, ServerStreams: true}
+	stream := kit.Must(connect(t, s, idempotent).NewStream(t.Context(), desc, "/test.Test/Upload"))
+	for range 3 {
+		kit.Equal(t, "sending", stream.SendMsg(&health.HealthCheckRequest{}), nil)
+	}
+	kit.Equal(t, "closing", stream.CloseSend(), nil)
+	kit.Equal(t, "status", status.Convert(stream.RecvMsg(&health.HealthCheckResponse{})).Message(), "3 requests")
+	kit.Equal(t, "calls", calls.Load(), 1)
 }
 
 func TestTimeouts(t *testing.T) {

@@ -35,6 +35,11 @@ func send(base http.RoundTripper, request *http.Request, attempts *adapter.Attem
 	})
 	began := time.Now()
 	response, err := base.RoundTrip(directed(ctx, base, request, pick.Address()))
+	if err == nil {
+		if err = timeouts.Responded(); err != nil && response.Body != nil {
+			response.Body.Close()
+		}
+	}
 	if err != nil {
 		defer timeouts.Stop()
 		outcome, err := failure(timeouts, err, connecting.Load())
@@ -44,7 +49,6 @@ func send(base http.RoundTripper, request *http.Request, attempts *adapter.Attem
 		}
 		return nil, attempts.Retry(pick, outcome), err
 	}
-	timeouts.Responded()
 
 	outcome, retryAfter := quorate.HTTPOutcome(response.StatusCode, response.Header.Get("Retry-After"))
 	body := &reportingBody{response.Body, pick, timeouts, outcome, quorate.ReportOptions{Latency: time.Since(began), RetryAfter: retryAfter}}

@@ -126,6 +126,22 @@ type roundTripper func(*http.Request) (*http.Response, error)
 
 func (f roundTripper) RoundTrip(r *http.Request) (*http.Response, error) { return f(r) }
 
+func TestTryTimeoutEndsAtTheHead(t *testing.T) {
+	s := kit.NewService(t)
+	s.Add(serve(t, func(w http.ResponseWriter, _ *http.Request) {
+		w.(http.Flusher).Flush()
+		time.Sleep(200 * time.Millisecond)
+		io.WriteString(w, "slow")
+	}), nil)
+	s.Apply("call: {try_timeout: 100ms}")
+	var response *http.Response
+	kit.Eventually(t, "a head arrives in time", func() bool {
+		response, _ = web(s, nil).Get("http://" + s.Name)
+		return response != nil
+	})
+	kit.Equal(t, "response", text(response, nil), "200 slow")
+}
+
 func TestTimeoutCoversTheBody(t *testing.T) {
 	s := kit.NewService(t)
 	s.Add(serve(t, func(w http.ResponseWriter, r *http.Request) { w.(http.Flusher).Flush(); hang(w, r) }), nil)
@@ -226,7 +242,10 @@ func TestCertificateMustNameTheService(t *testing.T) {
 	s := kit.NewService(t)
 	server := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { io.WriteString(w, r.Proto) }))
 	server.TLS, server.EnableHTTP2 = kit.TLS(s.Name), true
-	base := &http.Transport{TLSClientConfig: server.TLS.Clone(), ForceAttemptHTTP2: true}
+	// A transport without settings speaks HTTP/2, and creates its TLS configuration on first use.
+	base := &http.Transport{}
+	base.CloseIdleConnections()
+	base.TLSClientConfig.RootCAs = server.TLS.RootCAs
 	server.StartTLS()
 	defer server.Close()
 	s.Add(server.Listener.Addr().String(), nil)

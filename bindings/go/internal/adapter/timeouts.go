@@ -58,11 +58,13 @@ func (a *Attempts) Start(ctx context.Context) *Timeouts {
 	return t
 }
 
-// Responded stops the try_timeout, because the head of the response has arrived.
-func (t *Timeouts) Responded() {
-	if t.try != nil {
-		t.try.Stop()
+// Responded stops the try_timeout, because the head of the response has arrived. It fails if that is too late.
+func (t *Timeouts) Responded() error {
+	if t.try == nil || t.try.Stop() {
+		return nil
 	}
+	<-t.Context.Done()
+	return context.Cause(t.Context)
 }
 
 // Exceeded returns the policy's timeout that has ended the attempt, or nil.
