@@ -3,6 +3,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 
 	"quorate.io/quorate"
@@ -41,7 +42,8 @@ func init() {
 			out.set("ready", s.Ready, "claimed", s.Claimed, "dead", s.Dead, "waiting", s.Waiting, "open", s.Open)
 		},
 		"dead_letters": func(ctx context.Context, a arguments, out fields) {
-			items := must(queue(a).DeadLetters(ctx, a.int("limit")))
+			// The method has no default, so this is that of the other SDKs.
+			items := must(queue(a).DeadLetters(ctx, cmp.Or(nonZero(a, "limit", a.int), 100)))
 			out.set("items", len(items))
 			for i, item := range items {
 				out.under("item", i).item(item)
