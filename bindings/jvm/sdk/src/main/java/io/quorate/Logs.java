@@ -3,6 +3,7 @@ package io.quorate;
 import io.quorate.internal.QuorateKt;
 import io.quorate.internal.RawLog;
 import java.util.List;
+import org.jspecify.annotations.Nullable;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 import org.slf4j.event.Level;
@@ -15,17 +16,17 @@ final class Logs {
   private static final List<Level> LEVELS =
       List.of(Level.TRACE, Level.DEBUG, Level.INFO, Level.WARN, Level.ERROR);
 
-  private static boolean started;
+  private static @Nullable Thread reader;
 
   private Logs() {}
 
   static synchronized void start() {
     updateLevel();
-    if (!started) {
-      Thread reader = new Thread(null, Logs::read, "quorate-logs", 0, false);
+    // An exception from a logger ends the thread.
+    if (reader == null || !reader.isAlive()) {
+      reader = new Thread(null, Logs::read, "quorate-logs", 0, false);
       reader.setDaemon(true);
       reader.start();
-      started = true;
     }
   }
 
