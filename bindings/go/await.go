@@ -8,6 +8,7 @@ import "C"
 import (
 	"context"
 	"errors"
+	"runtime"
 	"time"
 	"unsafe"
 )
@@ -15,6 +16,16 @@ import (
 // deadlineGrace is how long after its deadline a call waits for the library, which has the same
 // deadline and a better result: a cached view, or the reason why no server responded.
 const deadlineGrace = 50 * time.Millisecond
+
+// cgoGate limits how many goroutines start or end a call or watch at once. These C functions never
+// wait for a server, but each one that the OS preempts costs Go a new thread, and so does each one
+// that then waits for its mutex. Without a limit, a burst of calls could create thousands.
+var cgoGate = make(gate, 2*runtime.GOMAXPROCS(0))
+
+type gate chan struct{}
+
+func (g gate) enter() { g <- struct{}{} }
+func (g gate) leave() { <-g }
 
 // await makes a C call that waits. f passes k.timeout, k.cancel and k.err to it, and pins the places
 // for its results, which are written before await returns.
@@ -27,6 +38,8 @@ func (c *Client) await(ctx context.Context, f func(k *call) C.quorate_code_t) er
 
 // awaitRelease is await, but starts the call even if the context is done.
 func (c *Client) awaitRelease(ctx context.Context, f func(k *call) C.quorate_code_t) error {
+	cgoGate.enter()
+	defer cgoGate.leave()
 	k := newCall()
 	defer k.pinner.Unpin()
 	if deadline, ok := ctx.Deadline(); ok {
@@ -67,7 +80,10 @@ func (c *Client) awaitRelease(ctx context.Context, f func(k *call) C.quorate_cod
 	return blameDeadline(ctx, k.takeError())
 }
 
+// waitFor waits outside the gate, and reports whether the call has completed.
 func waitFor(ctx context.Context, completed <-chan struct{}) bool {
+	cgoGate.leave()
+	defer cgoGate.enter()
 	select {
 	case <-completed:
 		return true

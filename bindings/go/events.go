@@ -114,6 +114,8 @@ type subscription struct {
 }
 
 func (s *subscription) start(loop *eventLoop, start subscribe, receive receiver) (err error) {
+	cgoGate.enter()
+	defer cgoGate.leave()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	var watch *C.quorate_watch_t
