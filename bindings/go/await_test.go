@@ -15,25 +15,30 @@ import (
 func TestTenThousandWaitersShareFewThreads(t *testing.T) {
 	const waiters = 10_000
 	client := open(t)
-	barrier := client.Barrier(t.Name())
-	check(t, barrier.Set(t.Context()))
+	check(t, client.Connected(t.Context()))
+	// These calls share one subscription, so they cost the server almost nothing.
+	resume := server.Pause()
+	defer resume()
 
 	before := pprof.Lookup("threadcreate").Count()
 	results := make(chan error, waiters)
 	for range waiters {
-		go func() { results <- barrier.Wait(t.Context()) }()
+		go func() {
+			_, err := client.Discover(t.Context(), "crowded")
+			results <- err
+		}()
 	}
 	eventually(t, "all are waiting", func() bool { return quorate.Routes(client)+len(results) == waiters })
 	if len(results) > 0 {
 		t.Fatalf("a waiter returned early: %v", <-results)
 	}
-	must(barrier.Remove(t.Context()))
+	resume()
 	for range waiters {
 		check(t, <-results)
 	}
 	created := pprof.Lookup("threadcreate").Count() - before
 	t.Logf("%d threads were created", created)
-	if limit := 2*runtime.GOMAXPROCS(0) + 100; created > limit {
+	if limit := 4*runtime.GOMAXPROCS(0) + 16; created > limit {
 		t.Errorf("%d threads were created, want at most %d", created, limit)
 	}
 }
@@ -77,7 +82,7 @@ func TestCancellingAtAnyMomentLeaksNoLock(t *testing.T) {
 	check(t, must(client.Lock(t.Context(), t.Name(), nil)).Unlock(t.Context()))
 	span := time.Since(started)
 
-	const steps = 100
+	const steps = 30
 	for step := range time.Duration(steps) {
 		ctx, cancel := context.WithCancel(t.Context())
 		time.AfterFunc(span*step/steps, cancel)

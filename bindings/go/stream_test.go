@@ -12,7 +12,7 @@ import (
 
 // watch streams the changes of the test's key from now on.
 func watch(t *testing.T, client *quorate.Client) *quorate.Stream[quorate.KeyEvents] {
-	revision := must(client.Put(t.Context(), t.Name(), nil, nil)).Revision
+	revision := must(client.Range(t.Context(), quorate.RangeOptions{Prefix: t.Name()})).Revision
 	return must(client.Watch(t.Name(), &quorate.WatchOptions{StartRevision: revision + 1}))
 }
 

@@ -10,6 +10,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"runtime"
+	"syscall"
 	"time"
 )
 
@@ -24,6 +25,8 @@ type Server struct {
 	process   *os.Process
 	exited    chan struct{}
 }
+
+var attributes syscall.SysProcAttr
 
 // Start runs QUORATE_BINARY, or else the checkout's debug build, with more arguments for `serve`.
 func Start(args ...string) (*Server, error) {
@@ -40,6 +43,7 @@ func Start(args ...string) (*Server, error) {
 	}, args...)...)
 	var log bytes.Buffer
 	command.Stderr = &log
+	command.SysProcAttr = &attributes
 	if err := command.Start(); err != nil {
 		os.RemoveAll(directory)
 		return nil, err
@@ -66,6 +70,12 @@ func Start(args ...string) (*Server, error) {
 		s.Stop()
 		return nil, fmt.Errorf("the server did not start:\n%s", &log)
 	}
+}
+
+// Pause suspends the server, so that requests wait until resume is called.
+func (s *Server) Pause() (resume func()) {
+	s.process.Signal(syscall.SIGSTOP)
+	return func() { s.process.Signal(syscall.SIGCONT) }
 }
 
 // Stop kills the server and deletes its data.
