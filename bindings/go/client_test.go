@@ -57,23 +57,19 @@ func TestClosingEndsEverythingInUse(t *testing.T) {
 
 func TestClosingLeavesNoGoroutineOrDescriptor(t *testing.T) {
 	use := func() {
-		client := must(quorate.Open(&quorate.Options{Endpoints: []string{server.Address}, RequestTimeout: time.Minute}))
+		client := open(t) // Stays reachable, so the garbage collector closes nothing.
 		must(client.Lock(t.Context(), t.Name(), nil))
 		must(client.Watch(t.Name(), nil))
 		check(t, client.Close())
 	}
 	descriptors := func() int { return len(must(os.ReadDir("/dev/fd"))) }
 	use() // Starts the library's threads.
-	collectGarbage()
 	goroutinesBefore, descriptorsBefore := runtime.NumGoroutine(), descriptors()
 	for range 3 {
 		use()
 	}
 	eventually(t, "the goroutines have ended", func() bool { return runtime.NumGoroutine() <= goroutinesBefore })
-	eventually(t, "the descriptors are closed", func() bool {
-		runtime.GC() // Freeing the client closes its idle connection.
-		return descriptors() <= descriptorsBefore
-	})
+	eventually(t, "the descriptors are closed", func() bool { return descriptors() <= descriptorsBefore })
 }
 
 func TestBytesSurviveAndTextIsChecked(t *testing.T) {

@@ -4,6 +4,7 @@
 package quorate_test
 
 import (
+	"context"
 	"errors"
 	"log/slog"
 	"testing"
@@ -22,10 +23,16 @@ func TestMain(m *testing.M) {
 	m.Run()
 }
 
-// open returns a client that is closed when the test ends.
+// open returns a client that deletes the test's keys and is closed when the test ends.
 func open(t testing.TB) *quorate.Client {
 	client := must(quorate.Open(&quorate.Options{Endpoints: []string{server.Address}, RequestTimeout: time.Minute}))
-	t.Cleanup(func() { check(t, client.Close()) })
+	t.Cleanup(func() {
+		// For -count. This fails if the test has closed the client.
+		client.Txn(context.Background(), quorate.Txn{
+			Then: []quorate.Op{quorate.OpDeletePrefix(t.Name()), quorate.OpDeletePrefix("__quorate/")},
+		})
+		check(t, client.Close())
+	})
 	return client
 }
 
