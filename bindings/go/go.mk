@@ -1,7 +1,7 @@
 # The Go SDK: its tests and lints. The root Makefile includes this file.
 
 GO_ENV = PKG_CONFIG_PATH=$(C_PREFIX)/lib/pkgconfig
-GO_MODULES = $(patsubst %/go.mod,%,$(shell find bindings/go tests/bench tests/conformance -name go.mod))
+GO_MODULES = $(patsubst %/go.mod,%,$(shell find bindings/go tests/bench tests/conformance tests/languages -name go.mod))
 STATICCHECK_VERSION := v0.8.2
 STATICCHECK := $(CURDIR)/target/staticcheck-$(STATICCHECK_VERSION)/staticcheck
 

@@ -1,6 +1,6 @@
 # Builds, tests and lints the JVM modules.
 
-.PHONY: jvm jvm-library test-jvm lint-jvm format-jvm
+.PHONY: jvm jvm-library test-jvm test-languages lint-jvm format-jvm
 
 JVM := bindings/jvm
 # Maven's runs are too short to profit from the optimizing compiler.
@@ -39,6 +39,9 @@ $(JVM)/target/built: $(JVM)/native/target/built $(JVM_SOURCES)
 
 test-jvm: jvm ## Test the JVM SDK, the Spring starter and the gRPC module against a real server
 	$(JVM_MVN) -pl '!native' -Dmaven.main.skip -Dkotlin.phase=none test
+
+test-languages: debug jvm c node python ## Call a Spring Boot provider from Go, Python and Node under one canary policy
+	$(VENV_PYTHON) -m pytest -q tests/languages
 
 lint-jvm:
 	$(NEED_MAVEN)
