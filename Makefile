@@ -189,9 +189,13 @@ test-foreign: debug $(VENV)/etcdctl ## Test unmodified etcd clients, and compare
 
 # The languages that must pass: directories of tests/conformance/performers.
 LANGUAGES ?= rust,python,python-asyncio,node,c
-test-conformance: debug performer performer-jvm performer-go node python ## Run the same scenarios in every language and print a table
+test-conformance: debug performer node python ## Run the same scenarios in every language and print a table
 	$(VENV_PYTHON) -m pytest -q tests/conformance
 	target/debug/quorate-conformance --keep-going --languages $(LANGUAGES)
+
+.PHONY: test-conformance-jvm-go test-docs-jvm-go
+test-conformance-jvm-go: debug performer-jvm performer-go
+	target/debug/quorate-conformance --keep-going --languages jvm,go
 
 test-parity: python node ## Check that every SDK has the same operations, options and error codes
 	$(VENV_PYTHON) -m pytest -q tests/parity
@@ -200,8 +204,11 @@ test-parity: python node ## Check that every SDK has the same operations, option
 test-stored: debug python $(VENV)/etcdctl ## Open the data that released versions have stored
 	$(VENV_PYTHON) -m pytest -q tests/stored
 
-test-docs: debug python node c jvm target/kotlinc.classpath $(VENV)/etcdctl ## Run the examples in the documentation
-	$(VENV_PYTHON) -m pytest -q tests/docs
+test-docs: debug python node c $(VENV)/etcdctl ## Run the examples in the documentation, except those in Java, Kotlin and Go
+	$(VENV_PYTHON) -m pytest -q tests/docs -m 'not jvm_go'
+
+test-docs-jvm-go: debug c jvm target/kotlinc.classpath $(VENV)/created
+	$(VENV_PYTHON) -m pytest -q tests/docs -m jvm_go
 
 target/kotlinc.classpath: tests/docs/pom.xml bindings/jvm/pom.xml
 	$(MVN) -f $< dependency:build-classpath -DincludeScope=runtime -Dmdep.outputFile=$(CURDIR)/$@

@@ -18,13 +18,13 @@ package: $(ARCHES:%=package-binaries-%) $(NODE_MODULES) jvm ## Build every packa
 test-packages: package ## Install and run every package in dist/
 	QUORATE_DIST=$(CURDIR)/dist QUORATE_TOOLS=$(TOOLS) $(VENV_PYTHON) -m pytest -q tests/packages
 
-# The same assembly and the tests not marked `full`, on the debug build, with no tools beyond those of `make test`.
-test-packages-quick: package-binaries-dev node jvm $(VENV)/created
+# The same assembly and the tests not marked `full`, on the debug build, with no tools beyond .venv and npm.
+test-packages-quick: package-binaries-dev node $(VENV)/created
 	$(ASSEMBLE) --out target/tmp/dist --quick $$(uname -m)=$(BINARIES)/dev
 	QUORATE_DIST=$(CURDIR)/target/tmp/dist $(VENV_PYTHON) -m pytest -q tests/packages -m 'not full'
 
 # $(call stage,CARGO'S OUTPUT DIRECTORY,NAME) collects the binaries that the packages are made from.
-BINARY_NAMES := quorate lib_quorate.so libquorate_node.so libquorate_jvm.so libquorate_c.so libquorate_c.a
+BINARY_NAMES := quorate lib_quorate.so libquorate_node.so libquorate_c.so libquorate_c.a
 stage = rm -rf $(BINARIES)/$(2) && mkdir -p $(BINARIES)/$(2) && cp $(BINARY_NAMES:%=$(1)/%) $(BINARIES)/$(2)
 
 package-binaries-dev: workspace
@@ -40,6 +40,7 @@ package-binaries-%: $(TOOLS)/installed $(VENV)/package-tools
 	$(ZIGBUILD) -p quorate-server
 	PYO3_NO_PYTHON=1 PYO3_BUILD_EXTENSION_MODULE=1 $(ZIGBUILD) -p quorate-python -p quorate-node -p quorate-c -p quorate-jvm
 	$(call stage,target/cross/$*-unknown-linux-gnu/packaged,$*)
+	cp target/cross/$*-unknown-linux-gnu/packaged/libquorate_jvm.so $(BINARIES)/$*
 
 NFPM_VERSION := 2.48.0
 $(TOOLS)/installed: packages/tools.yml

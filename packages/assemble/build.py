@@ -62,5 +62,5 @@ class Build:
     glibc: str | None
     """The oldest glibc that the binaries were linked for; `None` for a debug build, which needs this machine's."""
     quick: bool
-    """Whether to leave out the packages that need target/tools, and to prefer speed to size."""
+    """Whether to leave out the packages that need target/tools, Maven or Go, and to prefer speed to size."""
     out: Path

@@ -34,7 +34,7 @@ import "C"
 
 def assemble(build: Build) -> None:
     if build.quick:
-        return  # Compiling it again in another directory would take too long for a quick test.
+        return
     write_archive(build, f"quorate-go-{build.version}", "linux", {each.arch: each.c_static for each in build.binaries})
 
 

@@ -17,6 +17,8 @@ LICENCE = {"META-INF/LICENSE": REPOSITORY / "LICENSE"}
 
 
 def assemble(build: Build) -> None:
+    if build.quick:
+        return
     libraries = {_resource(f"linux-{each.arch}", each.jvm_library): each.jvm_library for each in build.binaries}
     with tempfile.TemporaryDirectory() as scratch:
         top = Path(scratch, f"quorate-maven-{build.version}")
@@ -34,7 +36,7 @@ def assemble(build: Build) -> None:
 def write_native_jar(build: Build, platform: str, library: Path) -> None:
     """Writes a jar with one more platform's library, which the SDK finds on the class path."""
     jar = build.out / f"quorate-native-{build.version}-{platform}.jar"
-    _add_to_jar(build, jar, LICENCE | {_resource(platform, library): library})
+    _add_to_jar(jar, LICENCE | {_resource(platform, library): library})
 
 
 def _resource(platform: str, library: Path) -> str:
@@ -56,16 +58,15 @@ def _add_module(build: Build, module: Path, top: Path, libraries: Mapping[str, P
     if not jar.exists():
         raise SystemExit(f"{jar} is missing; `make jvm` builds it")
     shutil.copy(jar, directory)
-    _add_to_jar(build, directory / jar.name, {**LICENCE, **libraries})
+    _add_to_jar(directory / jar.name, {**LICENCE, **libraries})
     roots = [module / "src/main/java", module / "src/main/kotlin"]
     sources = {str(path.relative_to(root)): path for root in roots for path in root.rglob("*") if path.is_file()}
-    _add_to_jar(build, directory / f"{name}-sources.jar", LICENCE | sources)
+    _add_to_jar(directory / f"{name}-sources.jar", LICENCE | sources)
 
 
-def _add_to_jar(build: Build, jar: Path, files: Mapping[str, Path]) -> None:
-    compression = zipfile.ZIP_STORED if build.quick else zipfile.ZIP_DEFLATED
+def _add_to_jar(jar: Path, files: Mapping[str, Path]) -> None:
     with zipfile.ZipFile(jar, "a") as archive:
         for name, path in sorted(files.items()):
             entry = zipfile.ZipInfo(name, time.gmtime(TIMESTAMP)[:6])
             entry.external_attr = 0o644 << 16
-            archive.writestr(entry, path.read_bytes(), compression)
+            archive.writestr(entry, path.read_bytes(), zipfile.ZIP_DEFLATED)

@@ -54,9 +54,6 @@ def run(text, directory):
         (python("pass"), "printed nothing"),
         (python("print(1)") + python("print(2)") + output("2"), "lacks '2'"),
         (block("c", "// 127.0.0.1:2379\nint main(void) { int unused; }"), "unused"),
-        (block("java", "class A { java.util.List raw; }", "compile"), r"page.md:3: warning: \[rawtypes"),
-        (block("go", "package main\n\nfunc f() { unused := 1 }", "compile"), "page.md:5: declared and not used"),
-        (block("go", "package   main", "compile"), "gofmt"),
         (block("python", "print(1)", "compile"), "not a directive"),
     ],
     ids=lambda value: "page" if "```" in value else value,
@@ -64,6 +61,21 @@ def run(text, directory):
 def test_a_broken_example_fails(text, message, tmp_path):
     with pytest.raises(AssertionError, match=message):
         run(text, tmp_path)
+
+
+@pytest.mark.jvm_go
+@pytest.mark.parametrize(
+    ("language", "code", "message"),
+    [
+        ("java", "class A { java.util.List raw; }", r"page.md:3: warning: \[rawtypes"),
+        ("go", "package main\n\nfunc f() { unused := 1 }", "page.md:5: declared and not used"),
+        ("go", "package   main", "gofmt"),
+    ],
+    ids=["java", "go", "gofmt"],
+)
+def test_an_example_that_does_not_compile_fails(language, code, message, tmp_path):
+    with pytest.raises(AssertionError, match=message):
+        run(block(language, code, "compile"), tmp_path)
 
 
 def test_directives(tmp_path):

@@ -13,6 +13,8 @@ README = REPOSITORY / "bindings/jvm/README.md"
 SDK = REPOSITORY / "bindings/jvm/sdk"
 JAVA = ["java", "-XX:TieredStopAtLevel=1"]
 
+pytestmark = pytest.mark.full
+
 POM = """<project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
   <groupId>example</groupId><artifactId>example</artifactId><version>1</version>
@@ -83,20 +85,17 @@ def test_the_jar_has_its_licence_and_sources(jar):
         assert "io/quorate/QuorateClient.java" in sources.namelist()
 
 
-@pytest.mark.full
 def test_a_java_project_runs_the_readme_example(user, maven, packaged_server):
     main = re.search(r"public class (\w+)", readme_block(README, "java"))[1]
     with user.first_example(README, "java", f"src/main/java/{main}.java", [packaged_server]) as check:
         check(user.run(*JAVA, "-cp", maven(readme_block(README, "xml"), "compile"), main))
 
 
-@pytest.mark.full
 def test_a_project_with_the_oldest_supported_kotlin_runs_the_readme_example(user, maven, packaged_server):
     with user.first_example(README, "kotlin", "src/main/java/Example.kt", [packaged_server]) as check:
         check(user.run(*JAVA, "-cp", maven(readme_block(README, "xml"), "kotlin:compile"), "ExampleKt"))
 
 
-@pytest.mark.full
 @pytest.mark.parametrize("name", ["quorate-grpc", "quorate-spring-boot-starter"])
 def test_an_integration_brings_the_sdk(maven, version, name):
     dependency = f"<groupId>io.quorate</groupId><artifactId>{name}</artifactId><version>{version}</version>"
