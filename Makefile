@@ -48,7 +48,7 @@ CC_QUORATE = $(CC) -std=c11 -O2 -g -Wall -Wextra -Werror -pedantic -I$(C_PREFIX)
 need = @$(1) >/dev/null 2>&1 || { echo "'$(1)' failed: $(2)" >&2; exit 1; }
 STEP := @printf '==> %s\n'
 
-.PHONY: help demo check test docs clean
+.PHONY: help demo check test test-jvm-go docs clean
 
 # These need Node.js anyway, and fail without the web console. Elsewhere, a missing console is only a warning.
 demo test test-console bench-console release package test-packages-quick: \
@@ -76,10 +76,13 @@ test: chromium ## Run everything that CI runs
 	$(MAKE) -j3 PROFILE=$(PROFILE) suites rust-suites idle-clippy
 	@echo "make test: all passed"
 
+# Apart from `make test`, which has no time left for them.
+test-jvm-go: test-go test-jvm test-conformance-jvm-go test-docs-jvm-go test-languages ## Test the Java, Kotlin and Go SDKs
+
 # The first suites need no cargo; -o keeps them from waiting for its lock only to learn that nothing has changed.
 .PHONY: suites test-programs rust-suites idle-clippy
 suites:
-	MAKEFLAGS= $(MAKE) PROFILE=$(PROFILE) -o workspace -o debug -o jvm-native \
+	MAKEFLAGS= $(MAKE) PROFILE=$(PROFILE) -o workspace -o debug \
 		test-python test-node test-parity test-conformance test-stored test-console test-governance test-recipes \
 		test-etcd test-packages-quick test-c test-docs test-foreign
 
@@ -104,7 +107,7 @@ docs: python node ## Rewrite the generated pages in docs/reference
 .PHONY: lint lint-sources lint-rust lint-rustfmt lint-clippy lint-features lint-python lint-node lint-c
 
 lint: lint-sources lint-clippy ## Check formatting, lints and types in every language
-lint-sources: lint-c lint-python lint-node lint-features lint-rustfmt
+lint-sources: lint-c lint-python lint-node lint-jvm lint-features lint-rustfmt lint-go
 lint-rust: lint-rustfmt lint-clippy
 
 lint-rustfmt:
@@ -194,7 +197,7 @@ test-conformance: debug performer node python ## Run the same scenarios in every
 	target/debug/quorate-conformance --keep-going --languages $(LANGUAGES)
 
 .PHONY: test-conformance-jvm-go test-docs-jvm-go
-test-conformance-jvm-go: debug performer-jvm performer-go
+test-conformance-jvm-go: debug performer performer-jvm performer-go
 	target/debug/quorate-conformance --keep-going --languages jvm,go
 
 test-parity: python node ## Check that every SDK has the same operations, options and error codes
@@ -292,11 +295,13 @@ ETCD ?= $(ETCD_DIR)/etcd
 QUORATE ?= $(TARGET)/quorate
 # etcd's Go queue is measured only if Go builds etcd too.
 GO_RECIPES := $(if $(filter target/etcd-%,$(ETCD)),$(dir $(ETCD))go-recipes)
-bench: $(filter target/etcd-%,$(ETCD)) $(GO_RECIPES) server python node c $(VENV)/etcdctl ## Benchmark the server against etcd 3.7.4 (needs Go), and compare the SDKs
+bench: $(filter target/etcd-%,$(ETCD)) $(GO_RECIPES) server python node c jvm bench-go $(VENV)/etcdctl ## Benchmark the server against etcd 3.7.4 (needs Go), and compare the SDKs
 	mkdir -p $(C_PREFIX)/bench
 	for figure in pick lock memory; do \
 		$(CC_QUORATE) -o $(C_PREFIX)/bench/$$figure tests/bench/$$figure.c -lquorate; done
-	cargo run --locked --profile $(PROFILE) -q -p quorate-tests --bin quorate-bench -- \
+	echo -Dquorate.library=$(abspath $(TARGET))/libquorate_jvm.so \
+		-cp $(JVM)/sdk/target/classes:$$(cat $(JVM)/sdk/target/classpath) >$(TARGET)/bench-java
+	cargo run --locked --profile $(PROFILE) -q -p quorate-tests --bin quorate-bench -- --java $(TARGET)/bench-java --go $(TARGET)/bench-go \
 		--quorate $(QUORATE) --etcd $(ETCD) --python $(VENV_PYTHON) \
 		--node $$(command -v node) --c $(C_PREFIX)/bench $(addprefix --go-recipes ,$(GO_RECIPES)) $(BENCH)
 
@@ -471,4 +476,4 @@ include packages/packages.mk
 clean: ## Remove everything that was built or installed
 	cargo clean
 	rm -rf dist $(VENV) node_modules $(NODE)/dist $(NODE)/node_modules $(NODE)/native/*.node tests/foreign/node/node_modules \
-		console/dist console/generated console/node_modules
+		console/dist console/generated console/node_modules $(JVM)/target $(JVM)/*/target

@@ -8,11 +8,11 @@ STATICCHECK := $(CURDIR)/target/staticcheck-$(STATICCHECK_VERSION)/staticcheck
 .PHONY: test-go lint-go performer-go bench-go
 
 test-go: debug c ## Test the Go SDK against a real server, under the race detector
-	$(call need,go version,install Go 1.24 or newer)
+	$(call need,go version,install Go 1.26 or newer)
 	for module in $(filter bindings/%,$(GO_MODULES)); do $(GO_ENV) go -C $$module test -race -count=1 -timeout=5m ./...; done
 
 performer-go: c
-	$(call need,go version,install Go 1.24 or newer)
+	$(call need,go version,install Go 1.26 or newer)
 	$(GO_ENV) go -C tests/conformance/performers/go build -buildvcs=false -o $(abspath $(TARGET))/quorate-performer-go .
 
 # The programs that `make bench` runs.
@@ -25,6 +25,6 @@ lint-go: c $(STATICCHECK)
 	for module in $(GO_MODULES); do (cd $$module && export $(GO_ENV) && go vet ./... && $(STATICCHECK) ./...); done
 
 $(STATICCHECK):
-	$(call need,go version,install Go 1.24 or newer)
+	$(call need,go version,install Go 1.26 or newer)
 	$(STEP) "Compiling staticcheck $(STATICCHECK_VERSION), once"
 	GOBIN=$(@D) go install honnef.co/go/tools/cmd/staticcheck@$(STATICCHECK_VERSION)
