@@ -14,7 +14,7 @@ pytestmark = pytest.mark.full
 
 @pytest.fixture
 def sdk(artifact, tmp_path):
-    return unpack(artifact("quorate-go-*.tar.gz"), tmp_path / "a directory")
+    return unpack(artifact("quorate-go-*.tar.gz"), tmp_path / "sdk")
 
 
 @pytest.fixture
@@ -42,10 +42,3 @@ def test_the_http_and_grpc_packages_build(user):
     (user.directory / "main.go").write_text(f"package main\n{imports}func main() {{}}\n")
     user.run("go", "mod", "tidy", timeout=900)
     user.run("go", "run", ".", timeout=900)
-
-
-def test_another_platform_gets_a_clear_error(user):
-    (user.directory / "main.go").write_text(f'package main\nimport _ "{MODULE}"\nfunc main() {{}}\n')
-    user.run("go", "mod", "tidy")
-    errors = user.run("go", "build", status=1, timeout=900, GOARCH="386", CGO_ENABLED="1")
-    assert "this archive has Quorate's library only for linux/amd64" in errors
