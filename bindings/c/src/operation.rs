@@ -45,7 +45,9 @@ unsafe impl Send for Pending {}
 
 impl Operation {
     pub(crate) fn fire(&self) {
-        self.fired.lock().cancel();
+        // Unlocked first: once the call has ended, another thread may free the operation.
+        let fired = self.fired.lock().clone();
+        fired.cancel();
     }
 
     pub(crate) fn is_fired(&self) -> bool {
