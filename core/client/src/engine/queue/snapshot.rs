@@ -2,8 +2,8 @@
 
 use super::keys::{CLAIMED, ItemId, Keys, OPEN, OWNERS, RETURNED};
 use super::settings::Settings;
-use crate::engine::protocol::{ranges, ranges_in};
-use crate::kv::{KeyValue, Op, OpResult, Order, RangeOptions, RangeResult, SortBy, TxnResult};
+use crate::engine::protocol::ranges_in;
+use crate::kv::{KeyValue, Op, Order, RangeOptions, RangeResult, SortBy, TxnResult};
 
 /// What consumers and `status` both need to know.
 #[derive(Debug)]
