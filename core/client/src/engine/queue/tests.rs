@@ -9,6 +9,7 @@ use super::keys::{CLAIMED, DEAD, Keys, RETURNED, SETTINGS, WAITERS};
 use super::marker::{Marker, Written};
 use super::settings::{AT_SIZE, KIND, MAX_DELIVERIES, ON_RELEASE, PRIORITY, Settings};
 use crate::engine::model_store::ModelStore;
+use crate::engine::protocol::ranges;
 use crate::kv::{KeyValue, Op, Txn, TxnResult};
 use crate::watch::{EventKind, KeyEvent};
 
@@ -101,7 +102,7 @@ impl World {
         let key = if self.settings.is_priority() {
             let read = Txn::new().then([Op::range(self.keys.last_of(priority))]);
             let result = self.send(read).unwrap();
-            let [last] = super::ranges(&result);
+            let [last] = ranges(&result);
             let last = last.kvs.first();
             self.keys.priority_item(priority, last, tag, None)
         } else {
