@@ -100,7 +100,8 @@ def test_a_participant_counts_once_after_an_outage_longer_than_its_ttl(servers):
     line = [QUORATE, "--endpoints", server.url, "barrier", "enter", "outage", "--count", 2]
 
     def waiters():
-        return json.loads(server.quorate("get", "--prefix", "outage/waiters/", "--output", "json").stdout or "[]")
+        listed = server.quorate("get", "--prefix", "outage/waiters/", "--output", "json", check=False)
+        return json.loads(listed.stdout or "[]")
 
     lone = servers.spawn("lone", *line, "--ttl", 2, "--", "echo", "started")
     [before] = lone.until("it has entered", waiters)
