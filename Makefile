@@ -171,14 +171,17 @@ test-c: debug c ## Test the C SDK against a real server, with sanitizers and Val
 		--message-format json-render-diagnostics | grep -o '[^"]*/deps/quorate_c-[0-9a-f]*' | sort -u); "$$unit_tests"
 	$(C_TESTS) -- --test-threads=2
 
-# The etcd-client crate needs `protoc` to build; quorate-protoc, based on protox, replaces it. The last two
+# The etcd-client crate needs `protoc` to build; quorate-protoc, based on protox, replaces it. The other
 # commands run our client against a real etcd, and compare etcd's responses to random requests with ours.
 FOREIGN_TESTS = PROTOC=$(CURDIR)/target/debug/quorate-protoc QUORATE_ETCDCTL=$(CURDIR)/$(VENV)/etcdctl \
 		$(CARGO_TEST) $(WORKSPACE) $(patsubst tests/foreign/tests/%.rs,--test %,$(wildcard tests/foreign/tests/*.rs))
 test-foreign: debug $(VENV)/etcdctl ## Test unmodified etcd clients, and compare the server with a real etcd
 	cd tests/foreign/node && $(NPM_INSTALL)
 	$(FOREIGN_TESTS)
-	QUORATE_ETCD=$(CURDIR)/$(VENV)/etcd $(CARGO_TEST) $(RUST) --test etcd -- --test-threads=2
+	QUORATE_ETCD=$(CURDIR)/$(VENV)/etcd $(CARGO_TEST) $(RUST) --test etcd -- --test-threads=2 --skip at_any_point
+	@# Cancelled requests can crash that etcd, so the server takes its place.
+	mkdir -p target/debug/as-etcd && ln -sf ../quorate target/debug/as-etcd/etcd
+	QUORATE_ETCD=$(CURDIR)/target/debug/as-etcd/etcd $(CARGO_TEST) $(RUST) --test etcd -- --test-threads=2 at_any_point
 	QUORATE_ETCD=$(CURDIR)/$(VENV)/etcd DIFFERENTIAL_SECONDS=30 \
 		$(CARGO_TEST) $(RUST) --test differential -- --nocapture
 

@@ -65,7 +65,6 @@ async fn barriers_and_run_once_for_a_user_with_one_prefix() {
         Box::pin(rounds_follow_each_other(&client)),
         Box::pin(leaving_waits_for_the_living(&client)),
         Box::pin(a_failed_entry_leaves_no_key(&client)),
-        Box::pin(a_participant_cancelled_at_any_point_leaves_no_key(&client)),
         Box::pin(one_replica_runs_the_job(&client)),
         Box::pin(a_lost_or_failed_run_is_taken_over(&client)),
         Box::pin(a_forgotten_time_is_an_error(&client)),
@@ -161,7 +160,12 @@ async fn a_failed_entry_leaves_no_key(client: &Client) {
     until_keys(client, "app/failed/", 0).await;
 }
 
-async fn a_participant_cancelled_at_any_point_leaves_no_key(client: &Client) {
+#[tokio::test(flavor = "multi_thread")]
+async fn a_participant_cancelled_at_any_point_leaves_no_key() {
+    let Some(etcd) = crate::server::Etcd::start().await else {
+        return;
+    };
+    let client = &etcd.client();
     let barrier = client.double_barrier("app/cancelled", 1);
     for polls in 1.. {
         let mut round = Box::pin(async { barrier.enter().await?.leave(None).await });

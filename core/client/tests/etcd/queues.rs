@@ -71,7 +71,6 @@ async fn queues_deliver_in_order_until_an_ack_or_the_last_delivery() {
     Box::pin(purge_leaves_a_queue_open(&client)).await;
     Box::pin(each_ready_item_of_the_name_opens(&client)).await;
     Box::pin(settings_and_limits(&client)).await;
-    Box::pin(cancellation(&client)).await;
     Box::pin(many_consumers(&etcd)).await;
 }
 
@@ -261,7 +260,12 @@ async fn settings_and_limits(client: &Client) {
     assert_eq!(drain(&queue()).await[1].len(), MAX_ITEM_BYTES);
 }
 
-async fn cancellation(client: &Client) {
+#[tokio::test(flavor = "multi_thread")]
+async fn a_claim_cancelled_at_any_point_is_no_delivery() {
+    let Some(etcd) = Etcd::start().await else {
+        return;
+    };
+    let client = etcd.client();
     let queue = client.queue("cancel/q").max_deliveries(1);
     let brief = Some(Duration::from_millis(50));
     let error = queue.claim(brief).await.unwrap_err();
