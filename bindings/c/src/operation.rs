@@ -178,8 +178,8 @@ pub(crate) unsafe fn try_complete<T: Send + 'static>(
     deliver: impl FnOnce(T) -> Result<(), Error> + 'static,
 ) -> Result<Progress, Error> {
     let work = work.boxed();
-    // SAFETY: as the caller promises.
     if !cancel.is_null()
+        // SAFETY: as the caller promises.
         && let Cancel::Operation(operation) = unsafe { borrow(cancel) }?.get()?
     {
         return operation.start(work, timeout(timeout_ms), deliver);
