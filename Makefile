@@ -84,7 +84,7 @@ test-jvm-go: test-go test-jvm test-conformance-jvm-go test-docs-jvm-go test-lang
 suites:
 	MAKEFLAGS= $(MAKE) PROFILE=$(PROFILE) -o workspace -o debug \
 		test-python test-node test-parity test-conformance test-stored test-console test-governance test-recipes \
-		test-etcd test-packages-quick test-c test-docs test-foreign
+		test-frontends test-etcd test-packages-quick test-c test-docs test-foreign
 
 test-programs:
 	MAKEFLAGS= nice -n 19 $(CARGO_TEST) -q $(RUST) --no-run
@@ -156,7 +156,7 @@ lint-c: $(VENV)/created
 # Tests
 
 .PHONY: test-rust test-python test-node test-c test-foreign test-conformance test-parity test-docs
-.PHONY: test-stored test-etcd test-governance test-recipes test-console chromium upgrade-test chaos simulation
+.PHONY: test-stored test-etcd test-governance test-recipes test-frontends test-console chromium upgrade-test chaos simulation
 
 test-rust: ## Run the unit, property, process and end-to-end tests in Rust
 	MAKEFLAGS= $(CARGO_TEST) $(RUST)
@@ -225,6 +225,9 @@ test-governance: debug python ## Test policies, traffic monitoring, rollouts and
 
 test-recipes: debug python $(VENV)/etcdctl ## Test queues, barriers, semaphores and live configuration across processes
 	$(VENV_PYTHON) -m pytest -q tests/recipes
+
+test-frontends: debug python ## Test xDS, DNS, the Consul API and the other discovery front ends, with one light client each
+	$(VENV_PYTHON) -m pytest -q tests/frontends
 
 test-console: chromium debug python $(CONSOLE_MODULES) ## Drive the web console in headless Chromium against real servers and SDK traffic
 	$(VENV_PYTHON) -m pytest -q tests/console
