@@ -23,6 +23,8 @@ NAPI_TYPES := $(CURDIR)/target/napi-types
 BINDINGS_ENV = PYO3_NO_PYTHON=1 PYO3_BUILD_EXTENSION_MODULE=1 NAPI_TYPE_DEF_TMP_FOLDER=$(NAPI_TYPES)
 
 PYTHON ?= python3
+# Tests start thousands of interpreters. Without cached bytecode, each would compile the SDK again.
+unexport PYTHONDONTWRITEBYTECODE
 VENV := .venv
 VENV_PYTHON := $(VENV)/bin/python
 # Sources of the Python package: a change in one of them rebuilds it.
