@@ -20,6 +20,7 @@
 //! - `policies`: the effective traffic policies; `audience`: who receives each, and who has confirmed it;
 //! - `persistent`: the writes that a persistent instance rejects, and its failed probes;
 //! - `placement`: which nodes keep which slot; `replication`: one registry on many nodes;
+//! - `polling`: cheap checks for readers without a subscription;
 //! - `limit`: a limit that an upgraded cluster only warns about;
 //! - `registry`: the front of it all.
 //!
@@ -57,6 +58,7 @@ mod persistent;
 mod placement;
 mod plane;
 mod policies;
+mod polling;
 mod preservation;
 mod preview;
 mod push;

@@ -1,0 +1,33 @@
+//! Cheap checks for readers without a subscription: whether a service has changed, and whether a listing lacks any.
+
+use quorate_types::{Error, SLOTS, ServiceKey};
+
+use crate::Registry;
+use crate::service::Service;
+
+impl Registry {
+    /// A number that changes with a service's instances and their overrides; `None` while this node's view of it is
+    /// incomplete. The cost does not depend on the size of the service.
+    ///
+    /// # Errors
+    /// `ResourceExhausted` if this node mirrors too many services.
+    pub async fn revision(&self, key: &ServiceKey) -> Result<Option<u64>, Error> {
+        self.plane.learn(key).await?;
+        let now = self.plane.lease.now();
+        let slot = self.plane.slots.lock(key);
+        let revision = slot.get(key).map_or(slot.floor(), Service::order);
+        Ok(slot.freshness(key, now).complete.then_some(revision))
+    }
+
+    /// Whether [`list_services`](Self::list_services) has every service: each slot is complete here, or on a node that
+    /// responds.
+    #[must_use]
+    pub fn is_listing_complete(&self) -> bool {
+        let routes = self.plane.nodes.routes();
+        (0..SLOTS).all(|slot| {
+            let route = routes.of(slot);
+            (route.is_whole_elsewhere && route.source.is_some())
+                || self.plane.slots.lock_number(slot).is_whole()
+        })
+    }
+}
