@@ -106,7 +106,9 @@ impl RegistryService {
 /// Divides each destination's share of the calls among its instances, by their weights.
 fn routed(service: &ServiceKey, policy: &Policy, instances: Vec<Instance>) -> Vec<(Instance, f64)> {
     let preview = Preview::new(service, policy, Origin::default(), &instances, &[]);
-    let by_id = instances.into_iter().map(|one| (one.id.clone(), (one, 0.0)));
+    let by_id = instances
+        .into_iter()
+        .map(|one| (one.id.clone(), (one, 0.0)));
     let mut shares: HashMap<String, (Instance, f64)> = by_id.collect();
     for destination in preview.explain(&Call::new()).destinations {
         let members = destination.instances.iter().filter_map(|id| shares.get(id));

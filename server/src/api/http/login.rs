@@ -148,7 +148,7 @@ fn set_cookie(token: &str, lifetime: &str) -> [(header::HeaderName, String); 1] 
     [(header::SET_COOKIE, cookie)]
 }
 
-fn failed(status: Status) -> HttpError {
+pub(super) fn failed(status: Status) -> HttpError {
     let code = match status.code() {
         Code::FailedPrecondition => ErrorCode::FailedPrecondition,
         Code::ResourceExhausted => ErrorCode::ResourceExhausted,

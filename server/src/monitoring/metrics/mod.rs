@@ -5,6 +5,7 @@
 
 mod clients;
 mod cluster;
+mod dns;
 mod etcd;
 mod process;
 mod registry;
@@ -71,6 +72,7 @@ impl Collector for Scrape {
         watched.peers(&mut sheet)?;
         watched.store(&mut sheet)?;
         watched.standby(&mut sheet)?;
+        dns::write(&mut sheet)?;
         process::write(&mut sheet)?;
         watched.etcd_server(&mut sheet)?;
         watched.etcd_network(&mut sheet)?;

@@ -1,0 +1,139 @@
+//! Domain names, and what each name in the zone means.
+
+use std::fmt::Write as _;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
+use std::str::FromStr;
+
+use quorate_types::{ServiceKey, input};
+
+const MAX_LABEL: usize = 63;
+const MAX_NAME: usize = 253;
+/// Leaves room for the name of an IPv6 address below it.
+const MAX_DOMAIN: usize = 200;
+
+/// The apex of the zone, in lower case and without a final dot.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Domain(String);
+
+/// The meaning of a name in the zone.
+pub(crate) enum Subject {
+    Apex,
+    /// A name without records that can have names below it. NXDOMAIN would deny those too (RFC 8020).
+    Interior,
+    Service(ServiceKey),
+    Address(IpAddr),
+    Nothing,
+}
+
+impl Default for Domain {
+    fn default() -> Self {
+        Self("quorate".to_owned())
+    }
+}
+
+impl FromStr for Domain {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        let name = input::trim(text).trim_matches('.').to_ascii_lowercase();
+        if name.len() > MAX_DOMAIN || encode(&name).is_none() {
+            return Err(format!(
+                "expected a domain name of at most {MAX_DOMAIN} characters, such as quorate or discovery.example.com"
+            ));
+        }
+        Ok(Self(name))
+    }
+}
+
+impl Domain {
+    /// Its length on the wire.
+    pub(crate) fn encoded_len(&self) -> usize {
+        self.0.len() + 2
+    }
+
+    /// The name that resolves to an address, on the wire.
+    pub(crate) fn name_of(&self, address: IpAddr) -> Option<Vec<u8>> {
+        let mut name = String::new();
+        match address {
+            IpAddr::V4(address) => write!(name, "{:08x}", address.to_bits()).ok()?,
+            IpAddr::V6(address) => write!(name, "{:032x}", address.to_bits()).ok()?,
+        }
+        encode(&format!("{name}.addr.{}", self.0))
+    }
+
+    /// `None` for a name outside the zone. The labels are in lower case.
+    pub(crate) fn subject(&self, mut labels: &[&[u8]]) -> Option<Subject> {
+        for own in self.0.rsplit('.') {
+            let (last, rest) = labels.split_last()?;
+            labels = (*last == own.as_bytes()).then_some(rest)?;
+        }
+        Some(match labels {
+            [] => Subject::Apex,
+            [b"addr" | b"svc" | b"ns"] => Subject::Interior,
+            [hex, b"addr"] => address(hex).map_or(Subject::Nothing, Subject::Address),
+            [name @ .., b"service"] => service(name, &[]),
+            [name @ .., namespace, b"svc"] => service(name, &[namespace]),
+            [rest @ .., _, b"ns"] => match rest.iter().rposition(|label| *label == b"service") {
+                Some(at) => service(&labels[..at], &labels[at + 1..labels.len() - 1]),
+                None => Subject::Interior,
+            },
+            _ => Subject::Nothing,
+        })
+    }
+}
+
+fn service(name: &[&[u8]], namespace: &[&[u8]]) -> Subject {
+    let name = match name {
+        [] | [b"_tcp" | b"_udp", ..] => return Subject::Interior,
+        // RFC 2782: `_web._tcp`.
+        [[b'_', name @ ..], b"_tcp" | b"_udp"] => &[name][..],
+        // `_http._tcp.web`. An instance has one port, so the port's name does not matter.
+        [[b'_', ..], b"_tcp" | b"_udp", name @ ..] => name,
+        name => name,
+    };
+    let text = |labels: &[&[u8]]| String::from_utf8(labels.join(&b'.')).ok();
+    let key = text(namespace).zip(text(name));
+    let key = key.and_then(|(namespace, name)| ServiceKey::new(&namespace, &name).ok());
+    key.map_or(Subject::Nothing, Subject::Service)
+}
+
+fn address(hex: &[u8]) -> Option<IpAddr> {
+    let digit = |all: u128, byte: &u8| Some(all << 4 | u128::from(char::from(*byte).to_digit(16)?));
+    let bits = hex.iter().try_fold(0, digit)?;
+    match hex.len() {
+        8 => Some(Ipv4Addr::from_bits(bits as u32).into()),
+        32 => Some(Ipv6Addr::from_bits(bits).into()),
+        _ => None,
+    }
+}
+
+/// A host name on the wire; `None` if it is not a valid one.
+pub(crate) fn encode(name: &str) -> Option<Vec<u8>> {
+    let is_valid = |label: &str| {
+        let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"-_".contains(&byte);
+        (1..=MAX_LABEL).contains(&label.len()) && label.bytes().all(is_allowed)
+    };
+    (name.len() <= MAX_NAME && name.split('.').all(is_valid))
+        .then(|| join(name.split('.').map(str::as_bytes)))
+}
+
+/// The wire format of a name with these labels.
+pub(crate) fn join<'a>(labels: impl Iterator<Item = &'a [u8]>) -> Vec<u8> {
+    let mut name = Vec::with_capacity(64);
+    for label in labels {
+        name.push(label.len() as u8);
+        name.extend_from_slice(label);
+    }
+    name.push(0);
+    name
+}
+
+/// The inverse of [`join`].
+pub(crate) fn split(mut name: &[u8]) -> impl Iterator<Item = &[u8]> {
+    std::iter::from_fn(move || {
+        let (length, rest) = name.split_first().filter(|(length, _)| **length > 0)?;
+        let (label, rest) = rest.split_at_checked(usize::from(*length))?;
+        name = rest;
+        Some(label)
+    })
+}

@@ -1,0 +1,88 @@
+//! DNS: looks the service of a query up with the rights of `--dns-user`. `quorate_dns` has the names and the wire format.
+//!
+//! - `cache`: the encoded records of each service; `counters`: the metrics.
+
+mod cache;
+pub(crate) mod counters;
+
+use std::sync::Arc;
+
+use quorate_dns::{Query, Records, Rejection, Response, Route, Zone};
+use quorate_types::{Error, ErrorCode, ServiceKey};
+
+use self::cache::Cache;
+use crate::auth::Identity;
+use crate::config::DnsArguments;
+use crate::service::{Caller, RegistryService, Spellings};
+
+/// Responds to the queries of all DNS sockets.
+pub(crate) struct Responder {
+    zone: Zone,
+    registry: RegistryService,
+    caller: Caller,
+    spellings: Spellings,
+    cache: Cache,
+}
+
+impl Responder {
+    pub(crate) fn new(settings: &DnsArguments, registry: RegistryService) -> Self {
+        // Generation 0 matches every password of the user, as a certificate's does.
+        let identity = settings
+            .user()
+            .map_or(Identity::Anonymous, |user| Identity::Token {
+                user: user.into(),
+                generation: 0,
+                revision: None,
+            });
+        let caller = Caller::default().pinned(identity);
+        Self {
+            zone: settings.zone(),
+            spellings: Spellings::new(registry.clone(), caller.clone()),
+            registry,
+            caller,
+            cache: Cache::default(),
+        }
+    }
+
+    /// Completes at once, unless this node must first request a service, or the list of them, from other nodes.
+    pub(crate) async fn respond(&self, query: &Query) -> Response {
+        let service = match self.zone.route(query) {
+            Route::Respond(response) => return response,
+            Route::Lookup(service) => service,
+        };
+        match self.in_any_case(&service).await {
+            Ok(records) => self.zone.answer(query, &records, &mut fastrand::Rng::new()),
+            Err(error) => query.reject(match error.code() {
+                ErrorCode::Unauthenticated => Rejection::NoUser,
+                ErrorCode::PermissionDenied => Rejection::Denied,
+                ErrorCode::ResourceExhausted => Rejection::Overloaded,
+                _ => Rejection::Incomplete,
+            }),
+        }
+    }
+
+    /// The query's letter case never matters, because resolvers randomize it. A name in lower case takes precedence.
+    async fn in_any_case(&self, lower_case: &ServiceKey) -> Result<Arc<Records>, Error> {
+        let found = self.records(lower_case).await;
+        let may_differ = match &found {
+            Ok(records) => records.is_empty(),
+            Err(error) => error.code() == ErrorCode::PermissionDenied,
+        };
+        if may_differ && let Some(service) = self.spellings.find(lower_case).await? {
+            return self.records(&service).await;
+        }
+        found
+    }
+
+    async fn records(&self, service: &ServiceKey) -> Result<Arc<Records>, Error> {
+        let version = self.registry.version(&self.caller, service).await?;
+        if let Some(records) = self.cache.get(service, version) {
+            return Ok(records);
+        }
+        let shares = self.registry.traffic_shares(&self.caller, service).await?;
+        let shares = shares.iter().map(|(one, share)| (&*one.address, *share));
+        let records = Arc::new(Records::new(&self.zone.domain, shares));
+        self.cache.put(service, version, &records);
+        Ok(records)
+    }
+}

@@ -1,0 +1,19 @@
+# HAProxy and nginx against --listen-dns, and Prometheus against /v1/prometheus/targets.
+
+$(INTEROP_DIR)/haproxy/usr/sbin/haproxy:
+	$(call need,apt-get --version,HAProxy comes from the packages of Debian 12)
+	mkdir -p $(INTEROP_DIR)/haproxy
+	cd $(INTEROP_DIR)/haproxy && apt-get download haproxy liblua5.3-0 libopentracing-c-wrapper0 libopentracing1 && \
+		for package in *.deb; do dpkg-deb -x $$package .; done
+
+# Debian 12's nginx cannot resolve SRV records.
+$(INTEROP_DIR)/nginx/sbin/nginx:
+	$(call conda,$(INTEROP_DIR)/nginx,nginx=1.31.1)
+
+.PHONY: interop-dns interop-prometheus-targets
+interop: interop-dns interop-prometheus-targets
+interop-dns: debug $(VENV)/created $(INTEROP_DIR)/haproxy/usr/sbin/haproxy $(INTEROP_DIR)/nginx/sbin/nginx ## Send traffic through HAProxy and nginx, which find instances by DNS
+	$(INTEROP_PYTEST) tests/interop/test_dns_proxies.py
+
+interop-prometheus-targets: debug $(VENV)/created $(INTEROP_DIR)/prometheus/bin/prometheus ## Scrape what Prometheus finds with http_sd
+	$(INTEROP_PYTEST) tests/interop/test_prometheus_http_sd.py
