@@ -57,6 +57,14 @@ def test_an_invalid_parameter_is_rejected(server, params):
     assert get(server, **params).status_code == 400
 
 
+def test_too_many_targets_are_an_error_not_a_shorter_list(servers):
+    server = listed.start(servers, "--max-answer-size", "1MiB")
+    for host in range(140):
+        register(server, "web", f"10.0.0.{host}:80", zone=f"z{host % 2}", metadata={"padding": "x" * 8000})
+    assert get(server).status_code == 429
+    assert len(targets(server, select="zone=z0")) == 70
+
+
 def test_overrides_and_rights_apply(servers):
     server = listed.start(servers)
     for service, host in [("web", 1), ("web", 2), ("secret", 3)]:

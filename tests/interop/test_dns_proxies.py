@@ -71,6 +71,16 @@ def test_a_proxy_follows_instances_and_splits_and_outlasts_a_warm_up(servers, st
     assert calls(200).keys() == set(names)
 
 
+@pytest.mark.parametrize("start", [haproxy, nginx])
+def test_a_proxy_drops_the_last_instance(servers, start):
+    server, address = listed.start(servers), servers.address()
+    listed.register(server, "web", backend(servers, "only"), id="only")
+    proxy = start(servers, server, address)
+    proxy.until("the instance gets calls", lambda: fetch(f"http://{address}/") == (200, "only"))
+    listed.deregister(server, "web", "only")
+    proxy.until("it gets none", lambda: fetch(f"http://{address}/")[0] in (502, 503))
+
+
 def failures(server):
     lines = server.http("/metrics")[1].splitlines()
     return sum(int(line.split()[-1]) for line in lines if 'code="SERVFAIL"' in line)

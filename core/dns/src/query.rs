@@ -10,7 +10,7 @@ use crate::response::{Code, HEADER, Rejection, Response, Writer};
 pub const MAX_QUERY: usize = 1232;
 /// The size of a UDP response without EDNS.
 const CLASSIC_UDP: usize = 512;
-/// The largest UDP response, whatever the client offers. It bounds amplification; HAProxy's manual recommends this size.
+/// The largest UDP response, whatever the client offers. It bounds amplification.
 const MAX_UDP: usize = 8192;
 
 /// How a query arrived.
