@@ -104,6 +104,7 @@ def test_every_operation_responds_as_described(servers, connect, traffic):
     call("registerInstance", call("getInstance"))
     call.each("heartbeat", "deregisterInstance", "putPersistentInstance", "setOverride")
     call.each("listServices", "getService", "listOverrides", "listInstanceStates", "getServiceTimeline")
+    call.each("listPrometheusTargets")
     call.each("clearOverride", "deletePersistentInstance")
 
     until("calls are reported", lambda: any(edge["calls"] for edge in call("getGraph")["edges"]))

@@ -38,6 +38,8 @@ macro_rules! settings {
             $($(#[$meta])* pub(crate) $name: Option<$kind>,)*
             #[command(flatten)]
             pub(crate) tls: TlsArguments,
+            #[command(flatten)]
+            pub(crate) dns: super::dns::DnsArguments,
             #[arg(skip)]
             pub(crate) from_etcd: bool,
             #[arg(skip)]
@@ -55,6 +57,7 @@ macro_rules! settings {
                     force_new_cluster: self.force_new_cluster,
                     $($name: self.$name.or(below.$name),)*
                     tls: self.tls.over(below.tls),
+                    dns: self.dns.over(below.dns),
                     from_etcd: self.from_etcd,
                     etcd: self.etcd,
                     discovery_password: self.discovery_password,

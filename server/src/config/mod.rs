@@ -5,6 +5,7 @@ mod arguments;
 mod auth;
 mod cluster;
 mod discovery;
+mod dns;
 mod etcd;
 mod file;
 mod limits;
@@ -26,6 +27,7 @@ use quorate_registry::{DEFAULT_CAPACITY, EvictionBudget, MAX_CAPACITY};
 pub(crate) use arguments::ServeArguments;
 pub(crate) use cluster::{Duty, InitialClusterState, InitialMember, PeerUrl, Role};
 pub(crate) use discovery::{SrvDiscovery, TokenDiscovery, V2Discovery};
+pub(crate) use dns::DnsArguments;
 pub(crate) use etcd::{EtcdOptions, EtcdRequest, LogRotation, LogTarget, help as etcd_help};
 #[cfg(test)]
 pub(crate) use etcd::{
@@ -60,6 +62,7 @@ pub(crate) struct Config {
     pub(crate) listen_peer: Vec<ListenAddress>,
     pub(crate) listen_metrics: Vec<ListenAddress>,
     pub(crate) tls: TlsSettings,
+    pub(crate) dns: DnsArguments,
     /// Whether the settings came from `quorate etcd`.
     pub(crate) from_etcd: bool,
     pub(crate) etcd: EtcdOptions,
@@ -170,6 +173,7 @@ impl Config {
                 .unwrap_or_else(|| vec![fixed("127.0.0.1:2380")]),
             listen_metrics: settings.listen_metrics_urls.unwrap_or_default(),
             tls: TlsSettings::of(settings.tls),
+            dns: settings.dns,
             from_etcd: settings.from_etcd,
             etcd: settings.etcd,
             enable_v2: settings.enable_v2.unwrap_or_default(),

@@ -153,6 +153,7 @@ const ROUTES: &[&str] = &[
     "POST /v1/rollouts/{service}/{action}",
     "GET /v1/alerts",
     "POST /v1/alerts/test",
+    "GET /v1/prometheus/targets",
     "POST /v1/login",
     "POST /v1/logout",
     "GET /v1/me",

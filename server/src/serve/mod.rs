@@ -32,6 +32,7 @@ use crate::config::{Config, InitialClusterState};
 use crate::data_dir::DataDir;
 use crate::failure::{Exit, Failure, no_resources};
 use crate::listener::Listeners;
+use crate::listener::dns::DnsSockets;
 
 /// How long abandoned lock tickets may take to be given up at the end, and work on the disk that nobody waits for.
 const CHORES_WITHIN: Duration = Duration::from_secs(2);
@@ -60,6 +61,7 @@ pub(crate) fn run(mut config: Config) -> Result<(), Failure> {
         Some(Ok(_)) | None => {}
     }
     let listeners = Listeners::bind(&mut config)?;
+    let dns = DnsSockets::bind(config.dns.addresses())?;
     advertised::derive_peer_urls(&mut config, &listeners.addresses);
     // Everything that serves neither clients nor members runs here, on this thread.
     let background = tokio::runtime::Builder::new_current_thread()
@@ -113,7 +115,7 @@ pub(crate) fn run(mut config: Config) -> Result<(), Failure> {
         let signals = signals.map_or_else(StopSignals::catch, Ok);
         let signals = signals.map_err(no_resources)?;
         let addresses = listeners.addresses.clone();
-        let server = Server::start(&config, listeners, &data_dir, renewal).await?;
+        let server = Server::start(&config, listeners, dns, &data_dir, renewal).await?;
         let opening = server.open(&config, &addresses, &data_dir, &ready_file);
         let end = server.until_end(signals, &data_dir);
         let ended = tokio::select! {

@@ -23,6 +23,9 @@ pub(super) struct Ready<'a> {
     /// The addresses of `--listen-metrics-urls`.
     #[serde(skip_serializing_if = "<[_]>::is_empty")]
     pub(super) metrics: &'a [SocketAddr],
+    /// The addresses of `--listen-dns`, for both UDP and TCP.
+    #[serde(skip_serializing_if = "<[_]>::is_empty")]
+    pub(super) dns: &'a [SocketAddr],
     #[serde(flatten)]
     pub(super) identity: &'a Identity,
 }

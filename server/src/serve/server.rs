@@ -25,6 +25,7 @@ use crate::data_dir::{DataDir, Origin};
 use crate::failure::{Exit, Failure, no_resources};
 use crate::listener::client_threads::ClientThreads;
 use crate::listener::connection_limit::ConnectionLimit;
+use crate::listener::dns::{DnsSockets, DnsThreads};
 use crate::listener::{self, Addresses, Listeners, descriptors};
 use crate::member::Member;
 use crate::member::traffic::Traffic;
@@ -55,6 +56,7 @@ pub(super) struct Server {
     registry: Registry,
     health: HealthReporter,
     threads: ClientThreads,
+    dns: DnsThreads,
     accepting: listener::Accepting,
     /// Watching over time: leases, history, and the registry's sessions.
     keepers: JoinSet<()>,
@@ -66,6 +68,7 @@ impl Server {
     pub(super) async fn start(
         config: &Config,
         listeners: Listeners,
+        dns: DnsSockets,
         data_dir: &Arc<DataDir>,
         renewal: Option<credentials::Renewal>,
     ) -> Result<Self, Failure> {
@@ -210,6 +213,13 @@ impl Server {
         let only_monitoring = monitored.clone().fallback(monitoring::not_found).into();
         let mut monitored = monitored.into();
         let service = Service::new(member.clone(), registry.clone(), auth.clone());
+        let dns = {
+            let trusted = corruption_check::until_trusted(member.clone(), Arc::clone(&admission));
+            let may_serve = futures::future::join(trusted, secured.clone().cancelled_owned());
+            let responder = api::dns::Responder::new(&config.dns, service.registry().clone());
+            dns.serve(responder, config.client_threads, &connections, may_serve)
+                .map_err(no_resources)?
+        };
         if config.enable_v2 {
             let (v2, task) = V2Service::new(service.clone(), member.clone(), Arc::clone(&links));
             keepers.spawn(task);
@@ -259,6 +269,7 @@ impl Server {
             registry,
             health,
             threads,
+            dns,
             accepting,
             keepers,
             stopping,
@@ -296,6 +307,7 @@ impl Server {
             client: &addresses.clients,
             peer: &addresses.peers,
             metrics: &addresses.metrics,
+            dns: &self.dns.addresses,
             identity,
         })?;
         service_manager::notify(service_manager::READY);
@@ -366,6 +378,7 @@ impl Server {
                 "leadership transfer timed out; the other members will hold an election"
             );
         }
+        self.dns.stop();
         self.accepting.stop().await;
         self.registry
             .drain(RECONNECT_WITHIN, "the server is stopping");

@@ -6,6 +6,7 @@
 //! - `kv`, `range_stream`, `watch`, `lease`, `lock`, `election`, `cluster`, `maintenance`, `auth`: etcd's operations;
 //! - `v2`: those of etcd's v2 API;
 //! - `registry`, `session`: registration and discovery; `admin`: operators' changes to the registry;
+//! - `complete`: reads that fail while the view is incomplete; `spellings`: services by name in any letter case;
 //! - `inventory`: services and instances with their health; `overrides`: those in force, and dry runs of changes;
 //! - `browse`: keys, locks, users and roles for operators;
 //! - `policies`: traffic policies;
@@ -26,6 +27,7 @@ pub(crate) mod browse;
 mod caller;
 mod certificates;
 mod cluster;
+mod complete;
 mod diagnosis;
 mod election;
 mod inventory;
@@ -42,6 +44,7 @@ mod registry;
 mod registry_admission;
 mod rollouts;
 mod session;
+mod spellings;
 mod standby;
 mod top;
 mod traffic;
@@ -57,6 +60,7 @@ use tonic::Status;
 pub(crate) use self::admission::Service;
 pub(crate) use self::audit_log::{AuditFilter, AuditPage};
 pub(crate) use self::caller::Caller;
+pub(crate) use self::complete::ServiceVersion;
 pub(crate) use self::inventory::{
     InstanceListing, ListedService, ServiceCounts, ServiceFilter, ServiceHealth, ServiceTotals,
 };
@@ -64,6 +68,7 @@ pub(crate) use self::overrides::RegistryChange;
 pub(crate) use self::policies::MAX_POLICY_FILE_BYTES;
 pub(crate) use self::registry::ServiceWatch;
 pub(crate) use self::registry_admission::{RegistryService, User};
+pub(crate) use self::spellings::Spellings;
 pub(crate) use self::top::Top;
 pub(crate) use self::v2::{V2Cluster, V2Failure, V2Position, V2Service};
 

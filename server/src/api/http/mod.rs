@@ -30,6 +30,7 @@ mod login;
 mod me;
 mod page;
 mod policies;
+mod prometheus;
 mod registration;
 mod roles;
 mod rollouts;
@@ -90,6 +91,7 @@ fn groups() -> Vec<Group<Service>> {
         Group::with_host_check_for_pages("Policies", policies::routes()),
         Group::with_host_check_for_pages("Rollouts", rollouts::routes()),
         Group::with_host_check_for_pages("Alerts", alerts::routes()),
+        Group::without_host_check("Services", prometheus::routes()),
         Group::without_host_check("Login", login::routes()),
         Group::new("Login", me::routes()),
         Group::new("Keys", keys::routes()),

@@ -4,6 +4,8 @@
 //! figures depend on the machine and on its other load; the ratios, and above all those of CPU, carry over.
 
 mod config;
+mod consul_agent;
+mod dns;
 mod etcd;
 mod etcd_fleet;
 mod fleet;
@@ -55,6 +57,9 @@ struct Arguments {
     /// The r-nacos binary (cargo install rnacos --locked); without it, the r-nacos comparison is skipped.
     #[arg(long)]
     rnacos: Option<PathBuf>,
+    /// The consul binary; without it, the comparisons with Consul are skipped.
+    #[arg(long)]
+    consul: Option<PathBuf>,
     #[command(flatten)]
     sdks: Sdks,
     /// The program built from tests/interop/recipes; without it, etcd's Go queue is skipped.
@@ -127,6 +132,8 @@ enum Part {
     Locks,
     /// Configuration reads, queue throughput, and the cost of the recipes with many waiters and items.
     Recipes,
+    /// DNS queries, beside Consul. Needs --consul.
+    Dns,
     /// Client memory use.
     Memory,
 }
@@ -195,6 +202,10 @@ async fn main() -> Result<()> {
         memory_of_clients(&programs, &ours).await?;
     }
     drop((ours, theirs));
+    if let Some(consul) = arguments.consul.as_ref().filter(|_| wanted(Part::Dns)) {
+        let binary = arguments.quorate.as_deref().context("--quorate")?;
+        dns::queries(binary, consul, &arguments.plan()?).await?;
+    }
     if wanted(Part::Governance) {
         let binary = arguments.quorate.as_deref().context("--quorate")?;
         governance::of_a_fleet(binary).await?;
