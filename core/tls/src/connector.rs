@@ -11,7 +11,8 @@ use std::time::Duration;
 use quorate_types::{Error, ErrorCode};
 use rustls::client::{ResolvesClientCert, Resumption};
 use rustls::crypto::CryptoProvider;
-use rustls::pki_types::ServerName;
+use rustls::pki_types::pem::PemObject;
+use rustls::pki_types::{PrivateKeyDer, ServerName};
 use rustls::sign::CertifiedKey;
 use rustls::{
     ClientConfig, ProtocolVersion, RootCertStore, SignatureScheme, SupportedProtocolVersion,
@@ -124,6 +125,24 @@ impl Connector {
     pub fn with_ca_pem(mut self, pem: &[u8]) -> Result<Self, Error> {
         let (roots, _) = files::roots(pem).map_err(|why| invalid(format!("the CA {why}")))?;
         self.trust = Trust::Fixed(Arc::new(roots));
+        Ok(self)
+    }
+
+    /// Presents this certificate chain, leaf first, instead of whatever the options said.
+    ///
+    /// # Errors
+    /// `InvalidArgument` unless the texts hold a usable certificate and its key.
+    pub fn with_identity_pem(mut self, cert: &[u8], key: &[u8]) -> Result<Self, Error> {
+        let bad_cert = |why: &str| invalid(format!("the client certificate {why}"));
+        let chain = files::certificates(cert).map_err(bad_cert)?;
+        if let Some(defect) = Usage::Client.defect(&chain[0]) {
+            return Err(bad_cert(&defect));
+        }
+        let key = PrivateKeyDer::from_pem_slice(key).ok();
+        let identity = key.and_then(|key| CertifiedKey::from_der(chain, key, &self.provider).ok());
+        let identity =
+            identity.ok_or_else(|| bad_cert("has no matching key in unencrypted PEM"))?;
+        self.identity = Some(Arc::new(Reloading::new(&[], move || Ok(identity.clone()))?));
         Ok(self)
     }
 

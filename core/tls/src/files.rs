@@ -172,7 +172,7 @@ fn is_ca(certificate: &EndEntityCert<'_>) -> bool {
 
 const DAMAGED: &str = "is not valid PEM; it may be truncated or damaged";
 
-fn certificates(text: &[u8]) -> Result<Vec<CertificateDer<'static>>, &'static str> {
+pub(crate) fn certificates(text: &[u8]) -> Result<Vec<CertificateDer<'static>>, &'static str> {
     match CertificateDer::pem_slice_iter(text).collect::<Result<Vec<_>, _>>() {
         Ok(found) if found.is_empty() && PrivateKeyDer::from_pem_slice(text).is_ok() => {
             Err("has no certificate, but a private key; check whether the two files are swapped")
