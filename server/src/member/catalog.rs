@@ -21,9 +21,13 @@ const MAX_OVERRIDE_BYTES: usize = 16 << 20;
 const MAX_INSTANCE_BYTES: usize = 32 << 20;
 /// The oldest go.
 pub(crate) const AUDIT_RECORDS: usize = 1_000;
-/// The share of a full audit log that changes of keys may take from other changes, which need higher rights.
-const KEY_AUDIT_RECORDS: usize = 250;
-/// How the actions of those changes start.
+/// How much of a full audit log each [`Share`] may take from other changes.
+const SHARE_AUDIT_RECORDS: usize = 250;
+/// The author of the changes of `quorate sync`.
+pub(crate) const SYNC_AUTHOR: &str = "quorate sync";
+/// How the actions of changes of persistent instances start.
+const INSTANCE_ACTIONS: [&str; 2] = ["add persistent instance ", "remove persistent instance "];
+/// How the actions of changes of keys start. They need lower rights than other changes.
 const KEY_ACTIONS: [&str; 3] = ["put key ", "delete key", "revoke lease "];
 /// Of any text in a target or a signature, in bytes.
 const LONGEST_TEXT: usize = 512;
@@ -339,31 +343,45 @@ pub(crate) fn audited(
     Ok(amendment)
 }
 
-/// The records that make room for a new one: changes of keys beyond their share, and otherwise the oldest.
+/// The kinds of frequent changes. Each has a share of the audit log, so that it cannot displace all other records.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Share {
+    Keys,
+    Sync,
+}
+
+impl Share {
+    fn of(record: &v1::AuditRecord) -> Option<Self> {
+        let is_any = |starts: &[&str]| starts.iter().any(|start| record.action.starts_with(start));
+        let author = record.signature.as_ref().map(|signature| &*signature.by);
+        if is_any(&KEY_ACTIONS) {
+            Some(Self::Keys)
+        } else {
+            (author == Some(SYNC_AUTHOR) && is_any(&INSTANCE_ACTIONS)).then_some(Self::Sync)
+        }
+    }
+}
+
+/// The records that make room for a new one: those of a kind that is beyond its share, and otherwise the oldest.
 fn evicted(catalog: &Catalog, new: &v1::AuditRecord) -> Vec<String> {
     let too_many = (catalog.usage(AUDIT).0 + 1).saturating_sub(AUDIT_RECORDS);
     if too_many == 0 {
         return Vec::new();
     }
-    let is_of_keys = |record: &v1::AuditRecord| {
-        let mut starts = KEY_ACTIONS.iter();
-        starts.any(|start| record.action.starts_with(start))
-    };
-    let mut names: Vec<&str> = catalog
+    let mut records: Vec<(&str, Option<Share>)> = catalog
         .under(AUDIT)
-        .filter(|(name, content)| {
-            decode::<v1::AuditRecord>(name, content).is_some_and(|record| is_of_keys(&record))
-        })
-        .map(|(name, _)| name)
+        .map(|(name, content)| (name, decode(name, content).as_ref().and_then(Share::of)))
         .collect();
-    if names.len() + usize::from(is_of_keys(new)) <= KEY_AUDIT_RECORDS {
-        names = catalog.under(AUDIT).map(|(name, _)| name).collect();
-    }
-    names
-        .into_iter()
-        .take(too_many)
-        .map(str::to_owned)
-        .collect()
+    let exceeded = [Share::Sync, Share::Keys].into_iter().find(|&share| {
+        let shares = records
+            .iter()
+            .map(|(_, share)| *share)
+            .chain([Share::of(new)]);
+        shares.filter(|&one| one == Some(share)).count() > SHARE_AUDIT_RECORDS
+    });
+    records.retain(|(_, share)| exceeded.is_none() || *share == exceeded);
+    let oldest = records.into_iter().take(too_many);
+    oldest.map(|(name, _)| name.to_owned()).collect()
 }
 
 /// For people.
