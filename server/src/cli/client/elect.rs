@@ -171,7 +171,7 @@ fn registration(
     Ok(Some(registration))
 }
 
-fn default_value() -> String {
+pub(super) fn default_value() -> String {
     let host = rustix::system::uname();
     format!(
         "{}:{}",

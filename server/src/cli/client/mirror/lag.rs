@@ -4,17 +4,14 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
-use axum::routing::get;
-use http::header::CONTENT_TYPE;
 use parking_lot::Mutex;
-use prometheus_client::encoding::prometheus_text;
 use prometheus_client::metrics::gauge::ConstGauge;
 use prometheus_client::registry::Registry;
 use quorate_proto::v1::MirrorReport;
-use tokio::net::TcpListener;
 use tokio::time::Instant;
 
-use crate::failure::{Exit, Failure, warn};
+use crate::cli::client::metrics_server;
+use crate::failure::Failure;
 use crate::readable::duration;
 
 /// With more, the lag of a destination that is far behind is overestimated until it has caught up.
@@ -129,32 +126,11 @@ impl Lag {
 
     /// Serves `/metrics` for as long as the process runs.
     pub(super) async fn serve(self: &Arc<Self>, address: &str) -> Result<(), Failure> {
-        let failed = |error| {
-            let why =
-                format!("cannot listen on {address}: {error}; choose another --metrics-listen");
-            Failure::new(Exit::Listen, why)
-        };
-        let address = quorate_types::input::address(address);
-        let listener = match address.strip_prefix(':') {
-            Some(port) => TcpListener::bind(format!("0.0.0.0:{port}")).await,
-            None => TcpListener::bind(address).await,
-        };
-        let listener = listener.map_err(failed)?;
-        let bound = listener.local_addr().map_err(failed)?;
-        warn(format_args!("serving metrics at http://{bound}/metrics"));
         let lag = Arc::clone(self);
-        let metrics = get(move || async move {
-            (
-                [(CONTENT_TYPE, prometheus_text::CONTENT_TYPE)],
-                lag.metrics(),
-            )
-        });
-        let routes = axum::Router::new().route("/metrics", metrics);
-        tokio::spawn(axum::serve(listener, routes).into_future());
-        Ok(())
+        metrics_server::serve(address, axum::Router::new(), move || lag.metrics()).await
     }
 
-    fn metrics(&self) -> String {
+    fn metrics(&self) -> Registry {
         let state = self.state.lock();
         let mut registry = Registry::with_prefix("quorate_mirror");
         for (name, help, value) in [
@@ -176,9 +152,6 @@ impl Lag {
         ] {
             registry.register(name, help, ConstGauge::new(value));
         }
-        let mut text = String::new();
-        // Writing finite numbers to a string cannot fail.
-        let _ = prometheus_text::encode(&mut text, &registry);
-        text
+        registry
     }
 }

@@ -1,0 +1,196 @@
+//! Writes the reconciler's changes as persistent instances, one at a time.
+
+use std::convert::Infallible;
+use std::time::Duration;
+
+use quorate::election::Leadership;
+use quorate_kubernetes::Change;
+use quorate_proto::etcdserverpb::RangeRequest;
+use quorate_proto::etcdserverpb::kv_client::KvClient;
+use quorate_proto::v1::decision::What;
+use quorate_proto::v1::registry_admin_client::RegistryAdminClient;
+use quorate_proto::{convert, v1};
+use tokio::time::{Instant, timeout, timeout_at};
+use tonic::{Code, Status};
+
+use super::{Backoff, Term};
+use crate::cli::client::admin::{answer, query};
+use crate::cli::client::reach::Channel;
+use crate::cli::client::{Context, failure};
+use crate::failure::{Exit, Failure, warn};
+use crate::member::catalog::SYNC_AUTHOR;
+
+const SUBJECT: &str = "writing to Quorate";
+/// Above the servers' limits on persistent instances and overrides together.
+const MAX_LISTING_BYTES: usize = 64 << 20;
+/// Keeps a deadline from overflowing.
+const MAX_RESYNC_INTERVAL: Duration = Duration::from_secs(86_400);
+
+type Admin = RegistryAdminClient<Channel>;
+
+pub(super) struct Writer<'a> {
+    context: &'a Context,
+    term: &'a Term,
+    leadership: &'a Leadership,
+    signature: v1::Signature,
+}
+
+impl<'a> Writer<'a> {
+    pub(super) fn new(
+        context: &'a Context,
+        term: &'a Term,
+        leadership: &'a Leadership,
+        cluster: &str,
+    ) -> Self {
+        let signature = v1::Signature {
+            by: SYNC_AUTHOR.to_owned(),
+            why: format!("Kubernetes cluster {cluster}"),
+            ..Default::default()
+        };
+        Self {
+            context,
+            term,
+            leadership,
+            signature,
+        }
+    }
+
+    /// Keeps the registry equal to the reconciler's endpoints.
+    pub(super) async fn run(&self, resync_interval: Duration) -> Infallible {
+        let mut backoff = Backoff::new();
+        loop {
+            // A failed write may have taken effect, so the next round reads the registry again, too.
+            if let Err(failure) = self.round(resync_interval.min(MAX_RESYNC_INTERVAL)).await {
+                self.term.health.fail(SUBJECT, failure.to_string());
+                backoff.wait().await;
+            }
+        }
+    }
+
+    /// Reads the registry, then writes changes for `duration`.
+    async fn round(&self, duration: Duration) -> Result<(), Failure> {
+        let (term, mut admin) = (self.term, self.load().await?);
+        let (end, mut has_warned) = (Instant::now() + duration, false);
+        loop {
+            let changes = self.next_changes();
+            if changes.is_empty() {
+                term.health.recover(SUBJECT);
+                let deadline = {
+                    let reconciler = term.reconciler.lock();
+                    if reconciler.is_listed() {
+                        term.health.caught_up(reconciler.instances());
+                    }
+                    reconciler.deadline().map_or(end, Instant::from_std)
+                };
+                drop(timeout_at(deadline.min(end), term.updated.notified()).await);
+            }
+            for change in changes {
+                let rejection = self.write(&mut admin, change).await?;
+                term.health.recover(SUBJECT);
+                if let Some(rejection) = rejection
+                    && !std::mem::replace(&mut has_warned, true)
+                {
+                    warn(format_args!("{rejection}; retrying at the next resync"));
+                }
+            }
+            if Instant::now() >= end {
+                return Ok(());
+            }
+        }
+    }
+
+    /// For a reconciler without endpoints. Returns the number of removed instances.
+    pub(super) async fn remove_all(&self) -> Result<u64, Failure> {
+        let mut admin = self.load().await?;
+        loop {
+            let changes = self.next_changes();
+            if changes.is_empty() {
+                return Ok(self.term.health.changes.get());
+            }
+            for change in changes {
+                if let Some(rejection) = self.write(&mut admin, change).await? {
+                    return Err(rejection);
+                }
+            }
+        }
+    }
+
+    fn next_changes(&self) -> Vec<Change> {
+        let now = Instant::now().into_std();
+        self.term.reconciler.lock().next_changes(now)
+    }
+
+    /// Gives the reconciler the current persistent instances, and returns the server that has them.
+    async fn load(&self) -> Result<Admin, Failure> {
+        let read = |channel: Channel| async move {
+            // The listing is the member's own copy. After a linearizable read there, it has every earlier write.
+            let barrier = RangeRequest {
+                key: self.leadership.key().to_vec(),
+                ..Default::default()
+            };
+            KvClient::new(channel.clone()).range(barrier).await?;
+            let mut admin = Admin::new(channel).max_decoding_message_size(MAX_LISTING_BYTES);
+            let listing = admin.decisions(v1::DecisionsRequest {}).await?;
+            Ok(listing.map(|listing| (admin, listing.instances)))
+        };
+        let connection = self.context.connection_for_keys().await;
+        let (admin, instances) = Box::pin(query(&connection, read)).await?;
+        let instances = instances.into_iter().filter_map(|one| {
+            let service = convert::service_key(one.service.as_ref()).ok()?;
+            Some((service, convert::instance(one.instance).ok()?))
+        });
+        self.term.reconciler.lock().load(instances);
+        Ok(admin)
+    }
+
+    /// Returns the servers' reason if they reject this change. After an error, its outcome is unknown.
+    async fn write(&self, admin: &mut Admin, change: Change) -> Result<Option<Failure>, Failure> {
+        if self.leadership.is_lost() {
+            return Err(Failure::new(Exit::Lost, "the leadership was lost"));
+        }
+        let service = Some((&change.service).into());
+        let what = match &change.instance {
+            Some(instance) => What::PutInstance(v1::PersistentInstance {
+                service,
+                instance: Some(instance.into()),
+                probe: None,
+            }),
+            None => What::DeleteInstance(v1::DeregisterRequest {
+                service,
+                id: change.id.clone(),
+            }),
+        };
+        let decision = v1::Decision {
+            what: Some(what),
+            signature: Some(self.signature.clone()),
+        };
+        let response = timeout(self.context.timeout, admin.decide(decision)).await;
+        match response.unwrap_or_else(|_| Err(Status::unavailable("no response in time"))) {
+            Err(status) if is_rejection(&status) => {
+                let why = quorate::raw::denial(&status).map_or_else(
+                    || status.message().to_owned(),
+                    |error| failure(&error).to_string(),
+                );
+                let Change { service, id, .. } = &change;
+                let why = format!("cannot change instance {id} of {service}: {why}");
+                self.term.health.rejections.inc();
+                self.term.reconciler.lock().rejected(change);
+                Ok(Some(Failure::new(Exit::Failed, why)))
+            }
+            Err(status) if status.code() != Code::NotFound => answer(Err(status)),
+            _ => {
+                self.term.health.changes.inc();
+                self.term.reconciler.lock().applied(change);
+                Ok(None)
+            }
+        }
+    }
+}
+
+/// Whether the error concerns this change, so that others may still succeed.
+fn is_rejection(status: &Status) -> bool {
+    matches!(
+        status.code(),
+        Code::InvalidArgument | Code::PermissionDenied | Code::ResourceExhausted
+    )
+}
