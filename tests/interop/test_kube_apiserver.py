@@ -30,7 +30,7 @@ def tls(servers):
 
 
 class ApiServer:
-    def __init__(self, servers, members, tls):
+    def __init__(self, servers, members, tls, *more):
         (servers.directory / "tokens.csv").write_text("test-token,admin,admin,system:masters\n")
         host, port = servers.address().split(":")
         self.url, self.tls = f"https://{host}:{port}", tls
@@ -42,7 +42,8 @@ class ApiServer:
             --service-cluster-ip-range=10.96.0.0/24 --service-account-issuer=test
             --service-account-key-file=server.crt --service-account-signing-key-file=server.key
         """
-        self.program = servers.spawn("kube-apiserver", TOOLS / "kubernetes/bin/kube-apiserver", *flags.split())
+        program = TOOLS / "kubernetes/bin/kube-apiserver"
+        self.program = servers.spawn("kube-apiserver", program, *flags.split(), *more)
 
     def call(self, method, path, body=None):
         status, text = fetch(self.url + path, body and json.dumps(body), method, HEADERS, self.tls)

@@ -23,7 +23,7 @@ ip link set pods up
 openssl genrsa -out accounts.key 2048
 echo {TOKEN},admin,admin,system:masters >tokens.csv
 root/usr/bin/quorate serve --data-dir etcd 2>etcd.log &
-kube-apiserver --etcd-servers http://127.0.0.1:2379 --bind-address 127.0.0.1 --advertise-address 10.0.0.1 \\
+kube-apiserver --etcd-servers http://127.0.0.1:2379 --advertise-address 10.0.0.1 --authorization-mode RBAC \\
   --cert-dir certificates --token-auth-file tokens.csv --service-cluster-ip-range 10.96.0.0/16 \\
   --service-account-issuer test --service-account-key-file accounts.key \\
   --service-account-signing-key-file accounts.key --feature-gates PodTopologyLabelsAdmission=true 2>api.log &
@@ -31,7 +31,8 @@ until curl -skfo /dev/null -H 'Authorization: Bearer {TOKEN}' https://127.0.0.1:
   kill -0 $! && sleep 0.5 || exit
 done
 kube-controller-manager --kubeconfig "$KUBECONFIG" --leader-elect=false --secure-port 0 2>controllers.log \\
-  --controllers statefulset,job,endpointslice,disruption,garbagecollector,serviceaccount,pvc-protection &
+  --controllers statefulset,job,endpointslice,disruption,garbagecollector,serviceaccount,pvc-protection \\
+  --controllers deployment,replicaset &
 kubectl proxy --unix-socket api.sock &
 until [ -S api.sock ]; do sleep 0.1; done
 exec "$@"

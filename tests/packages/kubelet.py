@@ -143,7 +143,7 @@ class Pod:
 
     def prepare(self, container):
         """Resolves the environment and the volumes. Returns False while an object that they name is missing."""
-        self.environment = {}
+        self.environment = {"KUBERNETES_SERVICE_HOST": "10.0.0.1", "KUBERNETES_SERVICE_PORT": "6443"}
         for variable in container.get("env", []):
             source = variable.get("valueFrom")
             if not source:
@@ -176,6 +176,12 @@ class Pod:
                     (volume / name).unlink(missing_ok=True)
                     (volume / name).write_bytes(base64.b64decode(value))
                     (volume / name).chmod(secret["defaultMode"])
+            if "projected" in volumes[mount["name"]]:
+                account = f"{self.namespace}/serviceaccounts/{self.spec['serviceAccountName']}"
+                if not (found := api(self.directory, f"{account}/token", "POST", {"spec": {}})):
+                    return False
+                (volume / "token").write_text(found["status"]["token"])
+                (volume / "ca.crt").write_bytes((self.directory / "certificates/apiserver.crt").read_bytes())
             (self.directory / "root" / mount["mountPath"].lstrip("/")).mkdir(parents=True, exist_ok=True)
             self.mounts += [volume, mount["mountPath"]]
         return True
@@ -197,7 +203,7 @@ class Pod:
     def run_container(self):
         process = self.start(self.container)
         self.report("Running", ready=False)
-        probes = ["startupProbe"] if "startupProbe" in self.container else []
+        probes = ["startupProbe"] if "startupProbe" in self.container else self.later_probes()
         due, failures, ready = {}, {}, False
         while process.poll() is None and not self.deleted.wait(POLL_SECONDS):
             if self.fault() == "down":
@@ -218,8 +224,11 @@ class Pod:
                 elif failed:
                     return self.stop(process)
                 elif kind == "startupProbe" and passed:
-                    probes = ["readinessProbe", "livenessProbe"]
+                    probes = self.later_probes()
         return self.stop(process)
+
+    def later_probes(self):
+        return [kind for kind in ("readinessProbe", "livenessProbe") if kind in self.container]
 
     def stop(self, process):
         if process.poll() is None:
@@ -256,8 +265,10 @@ def publish_names(directory):
     for found in api(directory, "/apis/discovery.k8s.io/v1/endpointslices")["items"]:
         service = f"{found['metadata']['labels']['kubernetes.io/service-name']}.{found['metadata']['namespace']}"
         for endpoint in found["endpoints"] or []:
-            if "hostname" in endpoint and endpoint["conditions"]["ready"]:
-                lines.append(f"{endpoint['addresses'][0]} {endpoint['hostname']}.{service}.svc.cluster.local\n")
+            if endpoint["conditions"]["ready"]:
+                # Without kube-proxy, the name of a Service with a cluster IP leads to its pods, too.
+                name = f"{endpoint['hostname']}.{service}" if "hostname" in endpoint else service
+                lines.append(f"{endpoint['addresses'][0]} {name}.svc.cluster.local\n")
     (directory / "hosts").write_text("".join(lines))
     (directory / "hosts").rename(directory / "etc/hosts")
 

@@ -3,6 +3,7 @@
 import json
 import os
 import re
+import shlex
 import subprocess
 import tarfile
 from concurrent.futures import ThreadPoolExecutor
@@ -31,6 +32,17 @@ EVERY_VALUE = {
     "data": {"replicas": 3, "updateStrategy": "OnDelete"},
     "session": {"replicas": 2},
     "service": {"type": "NodePort", "annotations": {"a": "1"}},
+    "sync": {
+        "enabled": True,
+        "cluster": "1",
+        "allNamespaces": True,
+        "selector": "tier in (a, b), !c",
+        "readPods": False,
+        "credentialsSecret": "sync",
+        "extraArgs": ["--prefer-ipv6"],
+        "nodeSelector": {"disk": "ssd"},
+        "affinity": {"nodeAffinity": {}},
+    },
     "spread": {"zones": "DoNotSchedule"},
     "podAnnotations": {"a": "true"},
     "podLabels": {"b": "2"},
@@ -111,6 +123,10 @@ def test_the_archive_passes_lint_and_has_the_version_and_licence(chart, tool):
         ("data.replicas=8,session.replicas=8", "15 or fewer"),
         ("voters.data=false", "no member would hold"),
         ("voters.sessions=false", "no member would serve"),
+        ("sync.enabled=true,secure.enabled=false", "sync.cluster is empty"),
+        ("sync.enabled=true,sync.cluster=a", "needs sync.credentialsSecret"),
+        ("sync.enabled=true,sync.cluster=a,sync.allNamespaces=true,sync.namespaces={a}", "set one"),
+        ("sync.cluster=a/b", "/sync/cluster"),
         ("fullnameOverride=" + "x" * 45, "at most 44"),
     ],
 )
@@ -135,6 +151,8 @@ def test_the_api_server_accepts_every_field(kubernetes, chart):
     assert environment["QUORATE_MAX_INSTANCES"] == "5000000"
     assert environment["QUORATE_LEASE_READS"] == "false"
     assert environment["QUORATE_CORS"] == "http://a.test,http://b.test"
+    (role,) = [one for one in objects if one["kind"] in ("Role", "ClusterRole")]
+    assert (role["kind"], [rule["resources"] for rule in role["rules"]]) == ("ClusterRole", [["endpointslices"]])
 
 
 def test_a_default_release_is_closed_and_its_notes_give_a_service_access(release):
@@ -158,6 +176,28 @@ def test_a_default_release_is_closed_and_its_notes_give_a_service_access(release
     release.kubernetes.api(f"{release.path}/secrets/quorate-ca", "DELETE")
     with pytest.raises(AssertionError, match="quorate-ca is missing"):
         release.upgrade("config.quota=1GiB")
+
+
+def test_the_sync_registers_the_pods_of_a_service_with_its_service_account(release, repository):
+    release.install("voters.replicas=1")
+    release.settle(1)
+    guide = (repository / "docs/guides/kubernetes-sync.md").read_text()
+    for command in re.findall(r"^quorate ((?:role|user) .*)", guide, re.MULTILINE):
+        release.quorate(*shlex.split(command.replace("shop", release.namespace)))
+    (release.files / "sync.pem").write_text(release.quorate("cert", "issue", "--for-user=kubernetes-sync", "--out=-"))
+    secret = ["create", "secret", "generic", "sync", f"--from-file=credentials.pem={release.files / 'sync.pem'}"]
+    release.kubernetes.check("kubectl", "--namespace", release.namespace, *secret)
+    values = "sync.enabled=true,sync.cluster=east,sync.credentialsSecret=sync,podLabels.version=v7"
+    release.upgrade(values, "--wait")
+    release.settle(1)
+
+    def registered():
+        rows = json.loads(
+            release.quorate("instances", "quorate.client", "--namespace", release.namespace, "--output=json")
+        )
+        return [(row["address"], row["status"], row["zone"], row["version"]) for row in rows]
+
+    release.until(lambda: registered() == [(release.address("quorate-0"), "up", "a", "v7")])
 
 
 def test_own_ca_and_the_service_monitor(release):

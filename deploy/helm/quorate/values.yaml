@@ -89,6 +89,29 @@ resize:
   resources:
     requests: {cpu: 50m, memory: 64Mi}
 
+# Registers this Kubernetes cluster's EndpointSlices as instances. See docs/guides/kubernetes-sync.md.
+sync:
+  enabled: false
+  # This Kubernetes cluster's name, which marks its instances. No two clusters may share one.
+  cluster: ""
+  # The namespaces to read. Empty: the release's own.
+  namespaces: []
+  allNamespaces: false
+  # A label selector for Services. Empty: all.
+  selector: ""
+  # Whether to read the pods' labels, for versions. It takes the right to list and watch pods.
+  readPods: true
+  # With secure.enabled, a Secret with the sync's credentials file in credentials.pem.
+  credentialsSecret: ""
+  # More flags of `quorate sync kubernetes`, such as --copy-label=lane.
+  extraArgs: []
+  replicas: 2
+  resources:
+    requests: {cpu: 50m, memory: 64Mi}
+  nodeSelector: {}
+  tolerations: []
+  affinity: {}
+
 # How strictly each group is spread: ScheduleAnyway or DoNotSchedule.
 spread:
   zones: ScheduleAnyway

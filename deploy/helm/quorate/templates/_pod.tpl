@@ -1,9 +1,9 @@
 {{/* The pods. Both templates take (list $ GROUP). */}}
 
-{{/* The fields that members and the resize Job share. */}}
+{{/* The fields that members, the resize Job and the sync share. */}}
 {{- define "quorate.podSettings" -}}
 {{- $values := (first .).Values -}}
-automountServiceAccountToken: false
+automountServiceAccountToken: {{ eq (last .) "sync" }}
 # The variables of a Service named quorate-* would look like settings.
 enableServiceLinks: false
 securityContext: {{ toJson $values.podSecurityContext }}

@@ -18,6 +18,17 @@
 {{- if and .Values.secure.caSecret (not .Values.secure.enabled) }}
   {{- fail "secure.caSecret has no effect without secure.enabled; set both or neither" }}
 {{- end }}
+{{- if (.Values.sync).enabled }}
+  {{- if not .Values.sync.cluster }}
+    {{- fail "sync.cluster is empty; set it to a name that no other Kubernetes cluster uses" }}
+  {{- end }}
+  {{- if and .Values.sync.allNamespaces .Values.sync.namespaces }}
+    {{- fail "sync.allNamespaces conflicts with sync.namespaces; set one" }}
+  {{- end }}
+  {{- if and .Values.secure.enabled (not .Values.sync.credentialsSecret) }}
+    {{- fail "the sync needs sync.credentialsSecret; docs/guides/kubernetes-sync.md shows how to create it" }}
+  {{- end }}
+{{- end }}
 
 {{- with lookup "apps/v1" "StatefulSet" .Release.Namespace $name }}
   {{- $was := dig "metadata" "annotations" "quorate/secure" "false" . }}

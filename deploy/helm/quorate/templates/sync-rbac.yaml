@@ -1,0 +1,44 @@
+{{- if (.Values.sync).enabled -}}
+{{- $sync := .Values.sync -}}
+{{- $account := include "quorate.groupName" (list . "sync") -}}
+{{- /* Releases of the same name in two namespaces must not share a role. */ -}}
+{{- $name := print $account ":" .Release.Namespace -}}
+{{- $kind := $sync.allNamespaces | ternary "ClusterRole" "Role" -}}
+apiVersion: v1
+kind: ServiceAccount
+metadata:
+  name: {{ $account }}
+  namespace: {{ .Release.Namespace | quote }}
+  labels:
+    {{- include "quorate.labels" . | nindent 4 }}
+{{- range $namespace := $sync.namespaces | default (list .Release.Namespace) }}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: {{ $kind }}
+metadata:
+  name: {{ quote $name }}
+  {{- if not $sync.allNamespaces }}
+  namespace: {{ quote $namespace }}
+  {{- end }}
+  labels:
+    {{- include "quorate.labels" $ | nindent 4 }}
+rules:
+  - {apiGroups: [discovery.k8s.io], resources: [endpointslices], verbs: [list, watch]}
+  {{- if $sync.readPods }}
+  - {apiGroups: [""], resources: [pods], verbs: [list, watch]}
+  {{- end }}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: {{ $kind }}Binding
+metadata:
+  name: {{ quote $name }}
+  {{- if not $sync.allNamespaces }}
+  namespace: {{ quote $namespace }}
+  {{- end }}
+  labels:
+    {{- include "quorate.labels" $ | nindent 4 }}
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: {{ $kind }}, name: {{ quote $name }}}
+subjects:
+  - {kind: ServiceAccount, name: {{ $account }}, namespace: {{ quote $.Release.Namespace }}}
+{{- end }}
+{{- end }}
