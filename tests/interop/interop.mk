@@ -57,6 +57,8 @@ interop-kubernetes: $(INTEROP_NEEDS) $(INTEROP_DIR)/kubernetes/bin/kube-apiserve
 $(INTEROP_DIR)/kubernetes/bin/kube-apiserver:
 	$(call conda,$(INTEROP_DIR)/kubernetes,kubernetes-server=1.34.3)
 
+include tests/interop/kubernetes_sync.mk
+
 .PHONY: interop-jetcd
 interop: interop-jetcd
 interop-jetcd: $(INTEROP_NEEDS) $(INTEROP_DIR)/jetcd/fetched ## Run the Java client jetcd against the server and against etcd

@@ -10,7 +10,7 @@ const GROUPS: [(&str, &str); 8] = [
     ("Server", "serve etcd"),
     (
         "Service discovery",
-        "services instances why register deregister persistent override audit",
+        "services instances why register deregister persistent sync override audit",
     ),
     ("Traffic", "policy rollout top graph alerts"),
     ("Keys and leases", "get put del watch lease config"),

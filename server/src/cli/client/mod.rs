@@ -23,6 +23,7 @@ mod lease;
 mod lock;
 mod locks;
 mod member;
+mod metrics_server;
 mod mirror;
 mod once;
 pub(super) mod output;
@@ -45,6 +46,7 @@ mod snapshot;
 mod standby;
 mod status;
 mod survey;
+mod sync;
 mod token;
 mod traffic;
 mod user;
@@ -177,6 +179,9 @@ pub(crate) enum ClientCommand {
     /// List, add or remove persistent instances, which stay registered without a client
     #[command(after_help = persistent::EXAMPLES)]
     Persistent(persistent::PersistentArguments),
+    /// Register the endpoints of a Kubernetes cluster as instances
+    #[command(after_help = sync::EXAMPLES)]
+    Sync(Box<With<sync::SyncArguments>>),
     /// List, set or clear operator overrides: out of service, weight, eviction budget
     #[command(after_help = overrides::EXAMPLES)]
     Override(overrides::OverrideArguments),
@@ -312,6 +317,7 @@ async fn answer(command: ClientCommand) -> Ending {
         ClientCommand::Register(with) => Box::pin(with.run(register::run)).await,
         ClientCommand::Deregister(arguments) => deregister::run(arguments).await,
         ClientCommand::Persistent(arguments) => persistent::run(arguments).await,
+        ClientCommand::Sync(with) => Box::pin(sync::run(*with)).await,
         ClientCommand::Override(arguments) => overrides::run(arguments).await,
         ClientCommand::Policy(arguments) => Box::pin(policy::run(*arguments)).await,
         ClientCommand::Rollout(arguments) => Box::pin(rollout::run(arguments)).await,
