@@ -23,7 +23,7 @@ use tonic_health::pb::health_check_response::ServingStatus;
 use tonic_health::pb::health_client::HealthClient;
 use url::{Position, Url};
 
-use self::lookup::resolve;
+pub(crate) use self::lookup::resolve;
 pub(crate) use self::pool::{Lane, Pool, max_in_flight};
 pub(crate) use self::tls::check_version;
 use crate::dial::dial;

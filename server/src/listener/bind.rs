@@ -19,6 +19,7 @@ pub(crate) struct Bound {
     clients: Vec<Listening>,
     peers: Vec<Listening>,
     metrics: Vec<Listening>,
+    consul: Vec<Listening>,
     pub(crate) addresses: Addresses,
 }
 
@@ -32,6 +33,7 @@ impl Listeners {
             &config.listen_client,
             &config.listen_peer,
             &config.listen_metrics,
+            &config.listen_consul,
         ];
         let all: Vec<ListenAddress> = lists.into_iter().flatten().cloned().collect();
         let (is_lenient, from_etcd) = (config.is_lenient(), config.from_etcd);
@@ -66,15 +68,22 @@ impl Listeners {
             "metrics",
             "--listen-metrics-urls",
         )?;
+        let consul = bind_all(
+            &mut config.listen_consul,
+            "Consul clients",
+            "--listen-consul",
+        )?;
         let addresses = Addresses {
             clients: tcp_addresses(&clients),
             peers: tcp_addresses(&peers),
             metrics: tcp_addresses(&metrics),
+            consul: tcp_addresses(&consul),
         };
         Ok(Bound {
             clients,
             peers,
             metrics,
+            consul,
             addresses,
         })
     }
@@ -89,7 +98,12 @@ impl Bound {
         let addresses = self.addresses;
         let tls = Tls::load(
             config,
-            [&addresses.clients, &addresses.peers, &addresses.metrics],
+            [
+                &addresses.clients,
+                &addresses.peers,
+                &addresses.metrics,
+                &addresses.consul,
+            ],
         );
         let tls = tls.map_err(|error| Failure::new(Exit::Usage, format!("{error:#}")))?;
         crate::peers::use_tls(Outgoing {
@@ -114,6 +128,8 @@ impl Bound {
             clients: with_ports(self.clients, &config.listen_client, tls.client.as_ref()),
             peers: with_ports(self.peers, &config.listen_peer, tls.peer.as_ref()),
             metrics: with_ports(self.metrics, &config.listen_metrics, tls.client.as_ref()),
+            consul: with_ports(self.consul, &config.listen_consul, tls.client.as_ref()),
+            consul_routes: None,
             addresses,
             tls: Arc::new(tls),
         })
@@ -131,7 +147,7 @@ fn tcp_addresses(sockets: &[Listening]) -> Vec<SocketAddr> {
 }
 
 /// Listens on an address; `purpose` and `flag` are for the message when that fails.
-fn bind(
+pub(super) fn bind(
     address: &ListenAddress,
     options: SocketOptions,
     purpose: &str,

@@ -166,6 +166,14 @@ impl Dealer {
         }
     }
 
+    /// Deals to the same threads and within the same limit, for other routes.
+    pub(super) fn with_routes(&self, routes: Router) -> Self {
+        Self {
+            routes: Some(Arc::new(routes)),
+            ..self.clone()
+        }
+    }
+
     /// Accepts until `stopping`, and then those who were connected by then: they may have asked something already.
     pub(super) async fn accept_from(
         self,
@@ -217,7 +225,7 @@ impl Dealer {
 }
 
 /// A connection that broke while waiting is nothing; out of descriptors needs time to pass.
-async fn pause_after(error: &io::Error) {
+pub(super) async fn pause_after(error: &io::Error) {
     let broken = [
         io::ErrorKind::ConnectionAborted,
         io::ErrorKind::ConnectionReset,

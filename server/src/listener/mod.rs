@@ -46,6 +46,9 @@ pub(crate) struct Listeners {
     clients: Vec<(Listening, Arc<Port>)>,
     peers: Vec<(Listening, Arc<Port>)>,
     metrics: Vec<(Listening, Arc<Port>)>,
+    consul: Vec<(Listening, Arc<Port>)>,
+    /// The routes of the `consul` sockets.
+    pub(crate) consul_routes: Option<Router>,
     pub(crate) addresses: Addresses,
     pub(crate) tls: Arc<Tls>,
 }
@@ -57,6 +60,7 @@ pub(crate) struct Addresses {
     pub(crate) clients: Vec<SocketAddr>,
     pub(crate) peers: Vec<SocketAddr>,
     pub(crate) metrics: Vec<SocketAddr>,
+    pub(crate) consul: Vec<SocketAddr>,
 }
 
 /// A duplicate of a peer socket, for use before the server starts.
@@ -105,10 +109,12 @@ impl Listeners {
             descriptors::of_reserve(METRICS_CONNECTIONS),
             full,
         );
-        let clients = self
-            .clients
-            .into_iter()
-            .map(|one| (one, dealer, Some(secured.clone())));
+        let consul = self.consul_routes.map(|routes| dealer.with_routes(routes));
+        let consul = self.consul.into_iter().zip(consul.iter().cycle());
+        let clients = self.clients.into_iter().map(|one| (one, dealer));
+        let clients = clients
+            .chain(consul)
+            .map(|(one, dealer)| (one, dealer, Some(secured.clone())));
         for ((listener, port), dealer, secured) in
             clients.chain(self.metrics.into_iter().map(|one| (one, &metrics, None)))
         {

@@ -19,7 +19,7 @@ const MAX_LOOKUPS: usize = 4_096;
 type Outcome = Option<Result<Vec<SocketAddr>, String>>;
 
 /// The socket addresses of `host:port`.
-pub(super) async fn resolve(address: &str) -> anyhow::Result<Vec<SocketAddr>> {
+pub(crate) async fn resolve(address: &str) -> anyhow::Result<Vec<SocketAddr>> {
     static LOOKUPS: LazyLock<Arc<Lookups>> =
         LazyLock::new(|| Lookups::new(|host| Ok((host, 0).to_socket_addrs()?.collect())));
     if let Ok(literal) = address.parse() {

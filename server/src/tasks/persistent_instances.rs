@@ -15,6 +15,7 @@ use tokio::sync::watch;
 use tokio::time::{Instant, MissedTickBehavior, sleep, timeout_at};
 use tokio_util::task::AbortOnDropHandle;
 
+use crate::consul_record::Record;
 use crate::member::{Member, catalog};
 use crate::probe::{self, Lane, Pool, Verdict};
 
@@ -150,7 +151,16 @@ async fn keep_one(shared: Arc<Shared>, (key, id): Name, one: v1::PersistentInsta
     use v1::InstanceStatus::{Down, Up};
     let registry = &shared.registry;
     let instance = one.instance.unwrap_or_default();
-    let known = match one.probe {
+    let consul = Record::of(&instance.metadata);
+    if consul.as_ref().is_some_and(Record::has_ttl) {
+        // Its own heartbeats keep it.
+        return;
+    }
+    let (check, maintenance) = consul.map_or((None, None), |one| (one.check, one.maintenance));
+    let target = check.and_then(|check| check.target);
+    let target = target.as_ref().unwrap_or(&instance.address);
+    let probe = one.probe.filter(|_| maintenance.is_none());
+    let known = match probe {
         Some(_) => registry
             .instance(&key, &id)
             .await
@@ -159,13 +169,13 @@ async fn keep_one(shared: Arc<Shared>, (key, id): Name, one: v1::PersistentInsta
     };
     let (verdicts, mut status) = watch::channel(known);
     let probing = async {
-        let Some(probe) = &one.probe else { return };
+        let Some(probe) = &probe else { return };
         let interval = Duration::from_millis(probe.interval_ms.into());
         let mut verdict = Verdict::new(known.map(|status| status == Up));
         let mut lane = Lane::default();
         let mut log = registry.probe_log(&key, &id);
         loop {
-            let start = || probe::run(probe, &instance.address, &shared.connector);
+            let start = || probe::run(probe, target, &shared.connector);
             let result = shared.probes.run(&mut lane, start).await;
             let result = result.map_err(|error| probe::output(&error));
             match &result {

@@ -18,16 +18,17 @@ use crate::config::{Config, ListenAddress, PeerUrl, PortTls, Transport};
 use crate::dial::{Outgoing, Policy};
 
 impl Tls {
-    /// `bound` has the addresses of the client, peer and metrics listeners, in the order of their settings.
+    /// `bound` has the addresses of the client, peer, metrics and Consul listeners, in the order of their settings.
     ///
     /// # Errors
     /// One sentence, with the flag or the file.
-    pub(crate) fn load(config: &Config, bound: [&[SocketAddr]; 3]) -> anyhow::Result<Self> {
+    pub(crate) fn load(config: &Config, bound: [&[SocketAddr]; 4]) -> anyhow::Result<Self> {
         let mut tls = Self::default();
-        let [client_tls, peer_tls, metrics_tls] = [
+        let [client_tls, peer_tls, metrics_tls, consul_tls] = [
             &config.listen_client,
             &config.listen_peer,
             &config.listen_metrics,
+            &config.listen_consul,
         ]
         .map(|addresses| addresses.iter().any(ListenAddress::is_tls));
         let unless_optional = |loaded: anyhow::Result<()>| match loaded {
@@ -40,7 +41,7 @@ impl Tls {
         let settings = &config.tls;
         let protocol = std::cell::LazyCell::new(|| Protocol::of(settings));
         let protocol = || (*protocol).clone().map_err(anyhow::Error::msg);
-        if client_tls || metrics_tls {
+        if client_tls || metrics_tls || consul_tls {
             unless_optional((|| {
                 tls.client = Some(tls.acceptor(config, Side::Client, protocol()?)?);
                 Ok(())
@@ -95,6 +96,7 @@ impl Tls {
             describe("client", &config.listen_client, bound[0], &tls.client),
             describe("peer", &config.listen_peer, bound[1], &tls.peer),
             describe("metrics", &config.listen_metrics, bound[2], &tls.client),
+            describe("client", &config.listen_consul, bound[3], &tls.client),
         ]
         .concat();
         Ok(tls)

@@ -112,6 +112,7 @@ impl Config {
     pub(crate) fn settle_schemes(&mut self) {
         for (addresses, port) in [
             (&mut self.listen_client, &self.tls.client),
+            (&mut self.listen_consul, &self.tls.client),
             (&mut self.listen_peer, &self.tls.peer),
         ] {
             // For etcd, only a URL's scheme turns TLS on.

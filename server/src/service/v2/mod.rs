@@ -122,21 +122,7 @@ impl V2Service {
         caller: &Caller,
         login: Option<(String, String)>,
     ) -> Result<Caller, Status> {
-        let auth = self.service.auth();
-        let Some((name, password)) = login.filter(|_| auth.is_enabled()) else {
-            return Ok(caller.pinned(self.service.admit_user(caller).await?.1));
-        };
-        let check = || auth.check_password(caller.login_source, name.clone(), password.clone());
-        let epoch = auth.epoch();
-        let mut identity = check().await;
-        if identity.is_err() {
-            // The user may have been added through another member a moment ago.
-            self.service.catch_up().await;
-            if auth.epoch() != epoch {
-                identity = check().await;
-            }
-        }
-        Ok(caller.pinned(identity?))
+        self.service.identify(caller, login).await
     }
 
     /// Reads a node, and passes it to `encode` with the time in Unix ms. Both can take long, and run on another thread.

@@ -1,0 +1,100 @@
+//! An index of the Consul registrations in the catalog, and of those that wait for a quorum on this member.
+
+use std::collections::{BTreeMap, HashMap};
+use std::sync::Arc;
+
+use quorate_proto::v1;
+use quorate_store::Catalog;
+use quorate_types::ServiceKey;
+
+use super::Registration;
+use crate::member::catalog;
+use crate::service::User;
+
+/// The ID of a service instance or of a check. Consul's requests name no service beside it.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(crate) struct Name {
+    pub(super) namespace: String,
+    pub(super) id: String,
+}
+
+impl Name {
+    pub(crate) fn new(namespace: &str, id: &str) -> Self {
+        Self {
+            namespace: namespace.to_owned(),
+            id: id.to_owned(),
+        }
+    }
+}
+
+/// A service's registrations, by ID.
+pub(super) type Registrations = Arc<BTreeMap<String, Arc<Registration>>>;
+
+#[derive(Default)]
+pub(super) struct Directory {
+    /// The version that is indexed.
+    pub(super) catalog: Catalog,
+    pub(super) overrides: Arc<Vec<v1::Override>>,
+    pub(super) by_service: BTreeMap<ServiceKey, Registrations>,
+    pub(super) by_id: HashMap<Name, Arc<Registration>>,
+    pub(super) by_check: HashMap<Name, Arc<Registration>>,
+    /// The registrations that are not stored yet, with the users who made them.
+    pub(super) held: HashMap<Name, User>,
+}
+
+impl Directory {
+    /// Takes in the changes up to a newer version. A stored registration replaces a held one with its ID.
+    pub(super) fn follow(&mut self, now: Catalog) {
+        if now.version() == self.catalog.version() {
+            return;
+        }
+        let before = std::mem::replace(&mut self.catalog, now.clone());
+        if catalog::slots_or_overrides_changed(&before, &now) {
+            self.overrides = Arc::new(catalog::overrides(&now));
+        }
+        let mut added = Vec::new();
+        // Removals go first, because an ID can move to another service.
+        for [old, new] in catalog::changed_instances(&before, &now) {
+            if let Some(old) = old.and_then(Registration::of) {
+                self.remove(&old.name());
+            }
+            added.extend(new.and_then(Registration::of));
+        }
+        for new in added {
+            self.insert(Arc::new(new));
+        }
+    }
+
+    pub(super) fn insert(&mut self, new: Arc<Registration>) {
+        self.remove(&new.name());
+        let of_service = self.by_service.entry(new.service.clone()).or_default();
+        Arc::make_mut(of_service).insert(new.instance.id.clone(), Arc::clone(&new));
+        if let Some(check) = new.check_name() {
+            self.by_check.insert(check, Arc::clone(&new));
+        }
+        self.by_id.insert(new.name(), new);
+    }
+
+    pub(super) fn remove(&mut self, name: &Name) {
+        self.held.remove(name);
+        let Some(old) = self.by_id.remove(name) else {
+            return;
+        };
+        let is_own = |check: &Name| self.by_check.get(check) == Some(&old);
+        if let Some(check) = old.check_name().filter(is_own) {
+            self.by_check.remove(&check);
+        }
+        if let Some(of_service) = self.by_service.get_mut(&old.service) {
+            Arc::make_mut(of_service).remove(&name.id);
+            if of_service.is_empty() {
+                self.by_service.remove(&old.service);
+            }
+        }
+    }
+
+    /// The registration with this ID, if it is in the catalog.
+    pub(super) fn stored(&self, name: &Name) -> Option<&Arc<Registration>> {
+        let found = self.by_id.get(name);
+        found.filter(|_| !self.held.contains_key(name))
+    }
+}

@@ -1,0 +1,95 @@
+//! The operations of Consul's catalog, health and agent API. The whole cluster acts as one Consul agent.
+//!
+//! A registration is a persistent instance, because Consul's clients never register again by themselves. The status of
+//! its check is in the available plane: a probe's verdict, or a lease that each heartbeat renews.
+//!
+//! - `registration`: a definition, and the instance that it stands for; `directory`: finds one by its ID;
+//! - `agent`: registers, deregisters and takes heartbeats; `commit`: stores a change, or holds it without a quorum;
+//! - `probe_target`: which address a user may have probed; `upkeep`: the background loop;
+//! - `view`: one service as Consul's clients see it; `overview`: all of a namespace; `reader`: blocking queries.
+
+mod agent;
+mod commit;
+mod directory;
+mod overview;
+mod probe_target;
+mod reader;
+mod registration;
+mod upkeep;
+mod view;
+
+use std::sync::Arc;
+
+use parking_lot::{Mutex, MutexGuard};
+use quorate_types::{Error, ErrorCode};
+use tonic::Code;
+
+use self::directory::Directory;
+pub(crate) use self::directory::Name;
+use self::overview::Overviews;
+pub(crate) use self::reader::Subject;
+pub(crate) use self::registration::Registration;
+pub(crate) use self::view::{Entry, ServiceView};
+use super::admin::Admin;
+use super::{Caller, Service};
+use crate::member::Member;
+use crate::status::to_error;
+
+/// Consul's operations; cheap to clone.
+#[derive(Clone)]
+pub(crate) struct ConsulService {
+    service: Service,
+    state: Arc<State>,
+}
+
+#[derive(Default)]
+struct State {
+    directory: Mutex<Directory>,
+    overviews: Overviews,
+    /// Changes made here wait for each other, rather than conflict in the catalog.
+    turn: tokio::sync::Mutex<()>,
+}
+
+impl ConsulService {
+    /// Also returns the background task, which runs until it is dropped.
+    pub(crate) fn new(
+        service: Service,
+        member: Member,
+        registry: quorate_registry::Registry,
+    ) -> (Self, impl Future<Output = ()>) {
+        let state = Arc::<State>::default();
+        let task = upkeep::run(Arc::clone(&state), Admin::new(member, registry));
+        (Self { service, state }, task)
+    }
+
+    /// Returns a known caller. `login` is a user name and a password.
+    pub(crate) async fn identify(
+        &self,
+        caller: &Caller,
+        login: Option<(String, String)>,
+    ) -> Result<Caller, Error> {
+        let known = self.service.identify(caller, login).await;
+        known.map_err(|status| match status.code() {
+            Code::Unavailable | Code::ResourceExhausted => to_error(&status),
+            _ => Error::new(
+                ErrorCode::Unauthenticated,
+                "the credentials are missing or wrong; set the Consul token to USER:PASSWORD",
+            ),
+        })
+    }
+
+    /// Needs no user, as in Consul.
+    pub(crate) fn has_leader(&self) -> bool {
+        let member = self.service.admit_anyone(&Caller::default());
+        member.is_ok_and(Member::has_leader)
+    }
+}
+
+impl State {
+    /// The directory, up to date with this member's catalog.
+    fn directory(&self, member: &Member) -> MutexGuard<'_, Directory> {
+        let mut directory = self.directory.lock();
+        directory.follow(member.catalog());
+        directory
+    }
+}

@@ -1,0 +1,69 @@
+"""Stored Consul registrations open with their tags, weights, checks and maintenance mode.
+
+To write a release's fixture: QUORATE_BINARY=RELEASED_SERVER python test_consul_data.py consul/NAME.tar.xz
+"""
+
+import contextlib
+import json
+import os
+import socket
+import sys
+import tarfile
+import tempfile
+from pathlib import Path
+
+import consul
+import pytest
+from observe import serving
+
+ARCHIVES = sorted(Path(__file__).parent.glob("consul/*.tar.xz"))
+
+
+@contextlib.contextmanager
+def consul_client():
+    with socket.socket() as reserved:
+        reserved.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        reserved.bind(("127.0.0.1", 0))
+        host, port = reserved.getsockname()
+        with serving("data", "--listen-consul", f"{host}:{port}", "--registry-warm-up", "100ms"):
+            yield consul.Consul(host=host, port=port)
+
+
+def describe(client):
+    client.agent.check.ttl_warn("service:ttl")
+    # With an index, the query waits for the warm-up.
+    entries = client.health.service("web", index="1")[1]
+    for entry in entries:
+        for part in (entry["Service"], *entry["Checks"]):
+            part["CreateIndex"] = part["ModifyIndex"] = 0
+    return entries
+
+
+@pytest.mark.parametrize("archive", ARCHIVES, ids=lambda archive: archive.name)
+def test_registrations_open(archive, tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    with tarfile.open(archive) as files:
+        files.extraction_filter = getattr(tarfile, "data_filter", None)
+        files.extractall()
+    with consul_client() as client:
+        assert describe(client) == json.loads(Path("expected.json").read_text())
+
+
+def write_registrations():
+    with consul_client() as client, socket.socket() as closed:
+        closed.bind(("127.0.0.1", 0))
+        service = client.agent.service
+        service.register("web", "plain", port=1, tags=["b", "a,c"], meta={"zone": "eu-1"})
+        service.register("web", "ttl", port=2, check={"TTL": "10m"}, weights={"Passing": 5, "Warning": 2})
+        service.register("web", "probed", port=3, check=consul.Check.tcp(*closed.getsockname(), "1h", deregister="1h"))
+        # Nothing is probed in maintenance mode.
+        service.maintenance("probed", "true", "upgrade")
+        return describe(client)
+
+
+if __name__ == "__main__":
+    with tarfile.open(sys.argv[1], "w:xz") as output, tempfile.TemporaryDirectory() as scratch:
+        os.chdir(scratch)
+        Path("expected.json").write_text(json.dumps(write_registrations()))
+        for name in ("data", "expected.json"):
+            output.add(name)
