@@ -301,14 +301,14 @@ ETCD ?= $(ETCD_DIR)/etcd
 QUORATE ?= $(TARGET)/quorate
 # etcd's Go queue is measured only if Go builds etcd too.
 GO_RECIPES := $(if $(filter target/etcd-%,$(ETCD)),$(dir $(ETCD))go-recipes)
-bench: $(filter target/etcd-%,$(ETCD)) $(GO_RECIPES) server python node c jvm bench-go $(VENV)/etcdctl ## Benchmark the server against etcd 3.7.4 (needs Go), and compare the SDKs
+bench: $(filter target/etcd-%,$(ETCD)) $(GO_RECIPES) $(CONSUL) server python node c jvm bench-go $(VENV)/etcdctl ## Benchmark the server against etcd 3.7.4 (needs Go), and compare the SDKs
 	mkdir -p $(C_PREFIX)/bench
 	for figure in pick lock memory; do \
 		$(CC_QUORATE) -o $(C_PREFIX)/bench/$$figure tests/bench/$$figure.c -lquorate; done
 	echo -Dquorate.library=$(abspath $(TARGET))/libquorate_jvm.so \
 		-cp $(JVM)/sdk/target/classes:$$(cat $(JVM)/sdk/target/classpath) >$(TARGET)/bench-java
 	cargo run --locked --profile $(PROFILE) -q -p quorate-tests --bin quorate-bench -- --java $(TARGET)/bench-java --go $(TARGET)/bench-go \
-		--quorate $(QUORATE) --etcd $(ETCD) --python $(VENV_PYTHON) \
+		--quorate $(QUORATE) --etcd $(ETCD) --consul $(CONSUL) --python $(VENV_PYTHON) \
 		--node $$(command -v node) --c $(C_PREFIX)/bench $(addprefix --go-recipes ,$(GO_RECIPES)) $(BENCH)
 
 bench-console: chromium server $(VENV)/created ## Measure how soon the console's pages are usable on a large server

@@ -13,6 +13,7 @@
 //! - `auth`: passwords, tokens, and the checks that `service` makes with them;
 //! - `request_metrics`: the durations of requests, which `listener` and `api` record and `monitoring` exports;
 //! - `peers`: member-to-member traffic; `dial`: outgoing connections; `probe`: health checks of persistent instances;
+//! - `consul_record`: what an instance's metadata keeps of a Consul registration;
 //! - `receivers`: the webhooks and Alertmanagers that alerts go to; `http_client`: outgoing HTTP requests;
 //! - `tls`: certificates, handshakes and revocation, for `listener` and `dial`;
 //! - `cli`, `config`: the command line, and the server's settings (flag over environment over file over default);
@@ -35,6 +36,7 @@ mod bootstrap;
 mod bytes_json;
 mod cli;
 mod config;
+mod consul_record;
 mod data_dir;
 mod diagnosis;
 mod dial;

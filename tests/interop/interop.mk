@@ -144,3 +144,5 @@ interop-recipes: $(INTEROP_NEEDS) python $(ETCD_DIR)/go-recipes ## Mix etcd's Go
 $(ETCD_DIR)/go-recipes: tests/interop/recipes/main.go | $(ETCD_DIR)/go.sum
 	mkdir -p $(@D)/recipes && cp $< $(@D)/recipes
 	cd $(@D) && go build -mod=mod -o go-recipes ./recipes
+
+include tests/interop/consul.mk

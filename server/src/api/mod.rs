@@ -3,13 +3,14 @@
 //!
 //! - `etcd`: etcd v3's gRPC services; `gateway`: the same in JSON; `quorate`: our own; `http`: the registry in JSON;
 //! - `v2`: etcd's v2 HTTP API;
-//! - `dns`: services as DNS names;
+//! - `consul`: Consul's catalog, health and agent API; `dns`: services as DNS names;
 //! - `budget`: the bound on unsent responses;
 //! - `caller`, `grpc`, `grpc_size`, `grpc_stream`, `grpc_timeout`, `request_body`, `router`, `websocket`: what they share.
 
 mod budget;
 mod caller;
 pub(crate) mod dns;
+pub(crate) mod consul;
 mod etcd;
 mod gateway;
 mod grpc;

@@ -93,6 +93,17 @@ settings! {
           help_heading = "Addresses", hide_env_values = true)]
     listen_metrics_urls: Vec<ListenAddress>,
 
+    /// Comma-separated addresses that serve Consul's catalog, health and agent API, such as 127.0.0.1:8500. They use
+    /// TLS if the client port has a certificate, unless they begin with http:// [default: none]
+    #[arg(long, env = "QUORATE_LISTEN_CONSUL", value_name = "HOST:PORT", value_delimiter = ',',
+          help_heading = "Addresses", hide_env_values = true)]
+    listen_consul: Vec<ListenAddress>,
+
+    /// Name of the datacenter in Consul's API. Use the same value on every member [default: dc1]
+    #[arg(long, env = "QUORATE_CONSUL_DATACENTER", value_name = "NAME",
+          help_heading = "Addresses", hide_env_values = true)]
+    consul_datacenter: String,
+
     /// Comma-separated client URLs to publish in the member list. Set this when listening on 0.0.0.0 or behind NAT
     /// [default: derived from --listen-client]
     #[arg(long, env = "QUORATE_ADVERTISE_CLIENT", value_name = "URL", value_delimiter = ',',

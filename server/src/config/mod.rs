@@ -61,6 +61,8 @@ pub(crate) struct Config {
     pub(crate) listen_client: Vec<ListenAddress>,
     pub(crate) listen_peer: Vec<ListenAddress>,
     pub(crate) listen_metrics: Vec<ListenAddress>,
+    pub(crate) listen_consul: Vec<ListenAddress>,
+    pub(crate) consul_datacenter: String,
     pub(crate) tls: TlsSettings,
     pub(crate) dns: DnsArguments,
     /// Whether the settings came from `quorate etcd`.
@@ -172,6 +174,10 @@ impl Config {
                 .listen_peer
                 .unwrap_or_else(|| vec![fixed("127.0.0.1:2380")]),
             listen_metrics: settings.listen_metrics_urls.unwrap_or_default(),
+            listen_consul: settings.listen_consul.unwrap_or_default(),
+            consul_datacenter: settings
+                .consul_datacenter
+                .unwrap_or_else(|| "dc1".to_owned()),
             tls: TlsSettings::of(settings.tls),
             dns: settings.dns,
             from_etcd: settings.from_etcd,

@@ -205,6 +205,14 @@ const ROUTES: &[&str] = &[
     "DELETE /v2/members/{id}",
     "GET /v2/machines",
     "GET /v2/stats/{kind}",
+    "GET /v1/health/service/{*service}?index",
+    "GET /v1/health/service/{*service}",
+    "GET /v1/health/{*query}",
+    "GET /v1/catalog/{*query}",
+    "GET /v1/status/leader",
+    "GET /v1/agent/{*query}",
+    "PUT /v1/agent/service/{*change}",
+    "PUT /v1/agent/check/{*update}",
 ];
 
 /// How a request arrived.

@@ -26,6 +26,9 @@ pub(super) struct Ready<'a> {
     /// The addresses of `--listen-dns`, for both UDP and TCP.
     #[serde(skip_serializing_if = "<[_]>::is_empty")]
     pub(super) dns: &'a [SocketAddr],
+    /// The addresses of `--listen-consul`.
+    #[serde(skip_serializing_if = "<[_]>::is_empty")]
+    pub(super) consul: &'a [SocketAddr],
     #[serde(flatten)]
     pub(super) identity: &'a Identity,
 }

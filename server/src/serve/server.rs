@@ -31,6 +31,7 @@ use crate::member::Member;
 use crate::member::traffic::Traffic;
 use crate::monitoring;
 use crate::peers::{self, Admission, Party, PeerLinks};
+use crate::service::consul::ConsulService;
 use crate::service::{Service, V2Service};
 use crate::tasks::{
     alert_delivery, alert_rules, auth_copy, cluster_version, compaction, corruption_check,
@@ -67,7 +68,7 @@ impl Server {
     /// Recovers what is stored and starts every part.
     pub(super) async fn start(
         config: &Config,
-        listeners: Listeners,
+        mut listeners: Listeners,
         dns: DnsSockets,
         data_dir: &Arc<DataDir>,
         renewal: Option<credentials::Renewal>,
@@ -232,6 +233,14 @@ impl Server {
         if config.enable_grpc_gateway {
             client_routes = client_routes.with_gateway(&service);
         }
+        if !config.listen_consul.is_empty() {
+            let (consul, task) =
+                ConsulService::new(service.clone(), member.clone(), registry.clone());
+            keepers.spawn(task);
+            let routes =
+                api::consul::routes(consul, &config.consul_datacenter, &config.name, &browsers);
+            listeners.consul_routes = Some(client_routes.only(routes));
+        }
         let threads = ClientThreads::start(
             client_limits(config),
             connections,
@@ -308,6 +317,7 @@ impl Server {
             peer: &addresses.peers,
             metrics: &addresses.metrics,
             dns: &self.dns.addresses,
+            consul: &addresses.consul,
             identity,
         })?;
         service_manager::notify(service_manager::READY);

@@ -4,7 +4,7 @@
 //! registry from `admission` or `registry_admission`, where requests are checked.
 //!
 //! - `kv`, `range_stream`, `watch`, `lease`, `lock`, `election`, `cluster`, `maintenance`, `auth`: etcd's operations;
-//! - `v2`: those of etcd's v2 API;
+//! - `v2`: those of etcd's v2 API; `consul`: those of Consul's API; `identify`: the callers of both;
 //! - `registry`, `session`: registration and discovery; `admin`: operators' changes to the registry;
 //! - `complete`: reads that fail while the view is incomplete; `spellings`: services by name in any letter case;
 //! - `inventory`: services and instances with their health; `overrides`: those in force, and dry runs of changes;
@@ -28,8 +28,10 @@ mod caller;
 mod certificates;
 mod cluster;
 mod complete;
+pub(crate) mod consul;
 mod diagnosis;
 mod election;
+mod identify;
 mod inventory;
 mod key_events;
 mod kv;

@@ -4,6 +4,7 @@
 //! figures depend on the machine and on its other load; the ratios, and above all those of CPU, carry over.
 
 mod config;
+mod consul;
 mod consul_agent;
 mod dns;
 mod etcd;
@@ -57,7 +58,7 @@ struct Arguments {
     /// The r-nacos binary (cargo install rnacos --locked); without it, the r-nacos comparison is skipped.
     #[arg(long)]
     rnacos: Option<PathBuf>,
-    /// The consul binary; without it, the comparisons with Consul are skipped.
+    /// The Consul binary; without it, the comparisons with Consul are skipped.
     #[arg(long)]
     consul: Option<PathBuf>,
     #[command(flatten)]
@@ -134,6 +135,8 @@ enum Part {
     Recipes,
     /// DNS queries, beside Consul. Needs --consul.
     Dns,
+    /// Consul's health query, beside Consul.
+    Consul,
     /// Client memory use.
     Memory,
 }
@@ -205,6 +208,10 @@ async fn main() -> Result<()> {
     if let Some(consul) = arguments.consul.as_ref().filter(|_| wanted(Part::Dns)) {
         let binary = arguments.quorate.as_deref().context("--quorate")?;
         dns::queries(binary, consul, &arguments.plan()?).await?;
+    }
+    if let Some(theirs) = arguments.consul.as_deref().filter(|_| wanted(Part::Consul)) {
+        let binary = arguments.quorate.as_deref().context("--quorate")?;
+        consul::health_queries(binary, theirs, &arguments.plan()?).await?;
     }
     if wanted(Part::Governance) {
         let binary = arguments.quorate.as_deref().context("--quorate")?;
