@@ -51,6 +51,8 @@ pub(crate) struct Connection {
 pub(crate) struct Roles {
     pub(crate) calls: bool,
     pub(crate) provides: bool,
+    /// A front end's feed, which passes the policy and the ejections on, and is counted nowhere.
+    pub(crate) relays: bool,
 }
 
 /// Locked after a session's state, and before the policies and any mailbox.
@@ -134,7 +136,7 @@ impl Audiences {
             error: None,
         };
         audience.listeners.insert(connection.session, listener);
-        if connection.has_governance {
+        if connection.has_governance && !roles.relays {
             let event = policies::event(key, policies.get(key).as_deref());
             connection
                 .mailbox
@@ -204,7 +206,8 @@ impl Audiences {
     pub(crate) fn send_ejections(&self, key: &ServiceKey, event: Event) {
         if let Some((key, audience)) = self.shard(key).get_key_value(key) {
             let encoded = encode(event);
-            for listener in audience.listeners.values().filter(|one| one.roles.calls) {
+            let listeners = audience.listeners.values();
+            for listener in listeners.filter(|one| one.roles.calls || one.roles.relays) {
                 listener.notify(key, Notice::Ejections, &encoded);
             }
         }
@@ -261,10 +264,10 @@ impl Audiences {
         let (mut awaited, mut unsupported) = (Vec::new(), Vec::new());
         self.each(scope, |key, audience| {
             let current = policies.get(key).map_or(0, |policy| policy.changed_at_ms);
-            for listener in audience.listeners.values() {
+            for listener in audience.listeners.values().filter(|one| !one.roles.relays) {
                 let is_supported = listener.connection.has_governance;
                 let is_in_force = is_supported && !is_behind && listener.changed_at_ms == current;
-                let Roles { calls, provides } = listener.roles;
+                let Roles { calls, provides, .. } = listener.roles;
                 let counts = [(calls, &mut callers), (provides, &mut providers)];
                 for (_, count) in counts.into_iter().filter(|(has_role, _)| *has_role) {
                     count.total += 1;

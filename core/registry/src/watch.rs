@@ -112,6 +112,10 @@ impl ServiceWatch {
         }
     }
 
+    pub(crate) fn mailbox(&self) -> &Arc<Mailbox> {
+        &self.mailbox
+    }
+
     pub(crate) fn try_next(&self) -> Result<Option<v1::WatchServiceResponse>, Error> {
         if let Some(Taken::Ended(why)) = self.mailbox.take(0, 0) {
             return Err(why

@@ -23,6 +23,7 @@ impl Session {
         Roles {
             calls: self.subscriptions.lock().contains_key(key),
             provides: held.registers(key) || self.watched.lock().contains(key),
+            relays: false,
         }
     }
 

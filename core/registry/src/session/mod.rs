@@ -8,10 +8,12 @@
 //! - `open`: beginning, resuming, detaching, closing;
 //! - `loss`: how registrations go without its asking: by silence, or to others;
 //! - `governance`: its identity, and the policies that it receives; `traffic`: what it reports;
+//! - `front_end`: the same for clients that have no session;
 //! - `rights`: what its user may do;
 //! - `spread`: which node a client is best at.
 
 mod commands;
+mod front_end;
 mod governance;
 mod held;
 mod loss;
@@ -32,6 +34,7 @@ use quorate_types::{Error, ErrorCode, ServiceKey};
 use crate::audience::Connection;
 use crate::plane::Plane;
 use crate::subscription::{Mailbox, Notice, Subscription, Taken};
+pub use front_end::{Consumer, Feed, FeedEvent};
 use held::Held;
 pub(crate) use open::Sessions;
 pub use rights::Rights;

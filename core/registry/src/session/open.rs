@@ -72,6 +72,10 @@ impl Sessions {
         known.by_token.values().map(|state| state.id).collect()
     }
 
+    pub(super) fn next_id(&self) -> u64 {
+        self.last_id.fetch_add(1, Ordering::Relaxed) + 1
+    }
+
     pub(super) fn remove(&self, state: &SessionState) {
         self.known.lock().by_token.remove(&state.token);
     }
@@ -202,7 +206,7 @@ impl Session {
             ));
         }
         let state = Arc::new(SessionState {
-            id: plane.sessions.last_id.fetch_add(1, Ordering::Relaxed) + 1,
+            id: plane.sessions.next_id(),
             token: new_token()?,
             client_id: open.client_id.as_str().into(),
             last_sign: AtomicU64::new(now),
