@@ -1,0 +1,43 @@
+//! Compiles every `.proto` file in the directories of `proto/`, without `protoc`.
+
+use std::fs;
+
+/// prost encodes these wrappers as it does the Rust types.
+const WRAPPERS: [(&str, &str); 3] = [
+    ("BoolValue", "bool"),
+    ("UInt32Value", "u32"),
+    ("UInt64Value", "u64"),
+];
+
+fn main() -> Result<(), Box<dyn std::error::Error>> {
+    println!("cargo:rerun-if-changed=proto");
+    let mut files = Vec::new();
+    let mut paths = vec![std::path::PathBuf::from("proto")];
+    while let Some(path) = paths.pop() {
+        if path.is_dir() {
+            for entry in fs::read_dir(path)? {
+                paths.push(entry?.path());
+            }
+        } else if path.extension().is_some_and(|end| end == "proto") {
+            files.push(path);
+        }
+    }
+    files.sort();
+    let descriptors = protox::compile(files, ["proto"])?;
+
+    let mut config = tonic_prost_build::Config::new();
+    for (wrapper, rust_type) in WRAPPERS {
+        config.extern_path(format!(".google.protobuf.{wrapper}"), rust_type);
+    }
+    config
+        .compile_well_known_types()
+        // One encoded resource is shared by all streams that get it.
+        .bytes([".google.protobuf.Any.value"])
+        // Equal resources must have equal bytes, because their hash is their version.
+        .btree_map(["."])
+        .enable_type_names()
+        .type_name_domain(["."], "type.googleapis.com")
+        .include_file("packages.rs")
+        .compile_fds(descriptors)?;
+    Ok(())
+}

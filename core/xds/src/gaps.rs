@@ -1,0 +1,221 @@
+//! The parts of a policy that a kind of client ignores or only approximates.
+
+use quorate_balance::{Algorithm, BalancerConfig, Setting};
+use quorate_policy::{CallSettings, Policy, Route};
+
+use crate::Dialect;
+use crate::translate::matching::header_name;
+use crate::translate::retries::{is_declared_safe, retries};
+
+/// A field of a policy that does not work as it does in an SDK.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Gap {
+    /// Its path in the document, with routes by name: `routes.main.sticky`.
+    pub field: String,
+    /// What the client does instead.
+    pub reason: &'static str,
+}
+
+const IGNORED: &str = "ignored";
+const EJECTS: &str = "ignored; consecutive failures eject an instance for outlier.ejection";
+
+/// The balancer settings that a client lacks: the setting, its field, and the effect in Envoy and in gRPC.
+#[rustfmt::skip]
+const SETTINGS: [(&str, &str, Option<&str>, &str); 15] = [
+    ("panic_threshold", "balance.panic_threshold", None, IGNORED),
+    ("slow_start_window_ms", "balance.slow_start.window", None, IGNORED),
+    ("slow_start_aggression", "balance.slow_start.aggression", None, IGNORED),
+    ("slow_start_least", "balance.slow_start.least", None, IGNORED),
+    ("breaker_consecutive_failures", "breaker.consecutive_failures", Some("ejects the instance for outlier.ejection, within outlier.max_ejected"), IGNORED),
+    ("breaker_connect_failure_counts", "breaker.connect_failure_counts", Some("ignored; a connection failure counts once"), IGNORED),
+    ("breaker_failure_rate", "breaker.failure_rate", Some("ignored; use outlier.failure_rate"), "ignored; use outlier.failure_rate"),
+    ("breaker_min_requests", "breaker.min_requests", Some(IGNORED), IGNORED),
+    ("breaker_backoff_ms", "breaker.backoff", Some(EJECTS), IGNORED),
+    ("breaker_max_backoff_ms", "breaker.max_backoff", Some(EJECTS), IGNORED),
+    ("breaker_jitter", "breaker.jitter", Some(EJECTS), IGNORED),
+    ("breaker_probe_timeout_ms", "breaker.probe_timeout", Some("ignored; there are no probe requests"), IGNORED),
+    ("outlier_jitter", "outlier.jitter", None, IGNORED),
+    ("retry_budget_ratio", "retry_budget.ratio", Some("applies to the requests in flight, not to those of the last 10 s"), IGNORED),
+    ("retry_budget_per_second", "retry_budget.per_second", Some("is the number of retries in flight that is always allowed"), IGNORED),
+];
+
+/// The gaps of a policy for a kind of client, in the order of the document. Only fields that the policy sets count.
+#[must_use]
+pub fn gaps(policy: &Policy, dialect: Dialect) -> Vec<Gap> {
+    let mut list = List {
+        policy,
+        dialect,
+        gaps: Vec::new(),
+    };
+    list.balancer();
+    if policy.zones.is_some() && dialect == Dialect::Grpc {
+        let reason = "instances that fail move no calls to the next zone until none is connected";
+        list.add("zones", reason);
+    }
+    list.call("call", &policy.call, None);
+    for route in &policy.routes {
+        list.route(route);
+    }
+    list.provider_side();
+    list.gaps
+}
+
+struct List<'a> {
+    policy: &'a Policy,
+    dialect: Dialect,
+    gaps: Vec<Gap>,
+}
+
+impl List<'_> {
+    fn add(&mut self, field: impl Into<String>, reason: &'static str) {
+        let field = field.into();
+        self.gaps.push(Gap { field, reason });
+    }
+
+    fn balancer(&mut self) {
+        let reason = algorithm(self.policy).and_then(|it| match (it, self.dialect) {
+            (Algorithm::WeightedRoundRobin, _) => None,
+            (Algorithm::WeightedRandom, _) | (Algorithm::P2c, Dialect::Grpc) => {
+                Some("weighted round robin is used instead")
+            }
+            (Algorithm::P2c, Dialect::Envoy) => Some("compares requests in flight, not latency"),
+            (Algorithm::Maglev, _) => {
+                Some("hashes the header quorate-hash, to other instances than an SDK does")
+            }
+        });
+        if let Some(reason) = reason {
+            self.add("balance.algorithm", reason);
+        }
+        for (name, field, envoy, grpc) in SETTINGS {
+            let reason = match self.dialect {
+                Dialect::Envoy => envoy,
+                Dialect::Grpc => Some(grpc),
+            };
+            if let Some(reason) = reason.filter(|_| is_set(self.policy, name)) {
+                self.add(field, reason);
+            }
+        }
+    }
+
+    /// Of a route's settings, only those that differ from the top `call` count.
+    fn call(&mut self, field: &str, call: &CallSettings, route: Option<&Route>) {
+        let inherited = route.map(|_| self.policy.call).unwrap_or_default();
+        let has_retry_on = route.map_or(call.retry_on.is_some(), |it| it.has_own_retry_on);
+        let has_attempts = call.attempts != inherited.attempts;
+        let has_try_timeout = call.try_timeout != inherited.try_timeout;
+        let is_safe = route.is_some_and(is_declared_safe);
+        let [overloaded, timeout, fail] =
+            ["overloaded", "timeout", "fail"].map(|outcome| retries(call, outcome));
+        let repeats = overloaded || timeout || fail;
+        let cases: &[(bool, &str, &'static str)] = match self.dialect {
+            Dialect::Envoy => &[
+                (
+                    has_retry_on && overloaded != fail,
+                    "retry_on",
+                    "a 503 is retried with or without Retry-After",
+                ),
+                (
+                    has_retry_on && timeout != fail && call.try_timeout.is_some(),
+                    "retry_on",
+                    "both a broken connection and the end of try_timeout are retried",
+                ),
+            ],
+            Dialect::Grpc => &[
+                (has_try_timeout, "try_timeout", IGNORED),
+                (
+                    is_safe && repeats && call.attempts.is_none_or(|it| it > 5),
+                    "attempts",
+                    "at most 5",
+                ),
+                (
+                    is_safe && fail,
+                    "retry_on",
+                    "fail covers UNAVAILABLE and INTERNAL, but not UNKNOWN or DATA_LOSS",
+                ),
+                (
+                    !is_safe && repeats && (has_retry_on || has_attempts),
+                    if has_retry_on { "retry_on" } else { "attempts" },
+                    "a call that was sent is retried only on a route with match.method and its own retry_on",
+                ),
+            ],
+        };
+        for &(_, name, reason) in cases.iter().filter(|(is_gap, ..)| *is_gap) {
+            self.add(format!("{field}.{name}"), reason);
+        }
+    }
+
+    fn route(&mut self, route: &Route) {
+        let field = |name: &str| format!("routes.{}.{name}", route.name);
+        let dialect = self.dialect;
+        let is_header = |label: &str| header_name(label, dialect).is_some();
+        for (label, _) in &route.condition.labels {
+            let reason = if is_header(label) {
+                "is read from the request header of that name"
+            } else {
+                "cannot be read from a request header, so the route never matches"
+            };
+            self.add(field(&format!("match.labels.{label}")), reason);
+        }
+        if route.otherwise.is_some() {
+            let reason = "applies when no instance of the targets is up, not when their calls fail";
+            self.add(field("else"), reason);
+        }
+        if let Some(label) = &route.sticky {
+            let reason = if dialect == Dialect::Grpc || !is_header(label) {
+                "ignored; the split is random"
+            } else if algorithm(self.policy) == Some(Algorithm::Maglev) {
+                "hashes the request header of that name, which then also decides the instance"
+            } else {
+                "hashes the request header of that name, to other subsets than an SDK does"
+            };
+            self.add(field("sticky"), reason);
+        }
+        self.call(&field("call"), &route.call, Some(route));
+    }
+
+    fn provider_side(&mut self) {
+        let policy = self.policy;
+        let reason = match self.dialect {
+            Dialect::Envoy => "enforced only by a provider's SDK or sidecar",
+            Dialect::Grpc => {
+                "enforced only by a provider's SDK or sidecar; the caller must send quorate-caller itself"
+            }
+        };
+        if policy.callers.allow.is_some() || !policy.callers.deny.is_empty() {
+            self.add("callers", reason);
+        }
+        if !policy.limits.is_empty() {
+            self.add("limits", reason);
+        }
+        let reason = "does not see this client's calls, because its load reports have no latency";
+        if policy.rollout.as_ref().is_some_and(|it| it.slow.is_some()) {
+            self.add("rollout.slow", reason);
+        }
+        if policy.alerts.latency.is_some() {
+            self.add("alerts.latency", reason);
+        }
+    }
+}
+
+/// The algorithm that the policy sets: one that does not depend on the caller's own.
+fn algorithm(policy: &Policy) -> Option<Algorithm> {
+    let [first, second] = [Algorithm::P2c, Algorithm::Maglev].map(|algorithm| {
+        let own = BalancerConfig {
+            algorithm,
+            ..BalancerConfig::default()
+        };
+        policy.balancer.apply(&own).algorithm
+    });
+    (first == second).then_some(first)
+}
+
+/// Whether the policy gives a balancer setting, even at its default: the caller's own value then makes no difference.
+fn is_set(policy: &Policy, name: &str) -> bool {
+    let over = |number| {
+        let mut own = BalancerConfig::default();
+        own.set(name, number).ok()?;
+        Some(policy.balancer.apply(&own))
+    };
+    let mut settings = Setting::ALL.iter();
+    settings.any(|it| it.name == name && over(it.least) == over(it.most))
+}

@@ -1,0 +1,24 @@
+//! Envoy's xDS API: its messages, and the translation of services and policies into them.
+//!
+//! The crate is pure: it has no thread, socket or clock.
+//!
+//! | Module | Job |
+//! |---|---|
+//! | [`proto`], `resource` | the messages; an encoded resource and its type |
+//! | [`node`], [`name`] | a client's description of itself; the names of resources |
+//! | `translate` | a service's instances and policy as clusters, endpoints and routes |
+//! | `gaps` | the parts of a policy that a kind of client cannot express |
+
+mod gaps;
+pub mod name;
+pub mod node;
+pub mod proto;
+mod resource;
+mod translate;
+
+pub use gaps::{Gap, gaps};
+pub use node::{Dialect, Profile};
+pub use resource::{Kind, Resource};
+pub use translate::{
+    HASH_HEADER, MAX_LANES, Translation, api_listener, route_configuration, translate,
+};

@@ -1,0 +1,133 @@
+//! EDS: the endpoints of one cluster, with their weights and the priorities of their zones.
+//!
+//! Only instances that are up are sent, because Envoy calls unhealthy endpoints in panic mode. The clients therefore
+//! cannot see that a zone has lost instances, and its spill to the next zones is expressed in weights instead.
+
+use std::collections::BTreeMap;
+
+use quorate_balance::Algorithm;
+
+use super::Context;
+use super::groups::Member;
+use crate::Dialect;
+use crate::name::Group;
+use crate::proto::core::{self, Address, Locality, Metadata, SocketAddress, socket_address};
+use crate::proto::endpoint::lb_endpoint::HostIdentifier;
+use crate::proto::endpoint::{ClusterLoadAssignment, Endpoint, LbEndpoint, LocalityLbEndpoints};
+use crate::proto::{Struct, Value, value};
+
+/// All calls, as the sum of the weights of zones that share them.
+const ALL_CALLS: u64 = 10_000_000;
+/// The calls that a zone can take if all its instances are up: the SDK's and Envoy's overprovisioning factor of 1.4.
+const CAPACITY: u64 = ALL_CALLS * 14 / 10;
+/// The instance metadata that says `true` if a sidecar expects mutual TLS.
+const MTLS: &str = "mtls";
+
+/// The instances of the zones that have one rank.
+#[derive(Default)]
+struct Tier<'a> {
+    /// One for each address, with the sum of its weights. Clients reject an address that is listed twice.
+    up: Vec<(&'a Member<'a>, u64)>,
+    down: u64,
+    /// Its part of [`ALL_CALLS`].
+    share: u64,
+}
+
+pub(super) fn assignment(
+    context: &Context<'_>,
+    group: &Group,
+    members: &[Member<'_>],
+) -> ClusterLoadAssignment {
+    let is_grpc = context.profile.dialect == Dialect::Grpc;
+    // gRPC's round robin reads only the weights of localities, so each weight gets a locality of its own. Its ring
+    // hash multiplies both weights.
+    let by_weight = is_grpc && context.balancer.algorithm != Algorithm::Maglev;
+    let tiers = tiers(members);
+    let sharing = tiers.iter().filter(|tier| tier.share > 0).count();
+    let mut localities: BTreeMap<_, (u32, Vec<LbEndpoint>)> = BTreeMap::new();
+    for (rank, tier) in tiers.iter().enumerate() {
+        let priority = (rank + 1).saturating_sub(sharing) as u32;
+        let total: u64 = tier.up.iter().map(|(_, weight)| weight).sum();
+        for &(member, own) in &tier.up {
+            let is_scaled = sharing > 1 && priority == 0;
+            let weight = if is_scaled {
+                tier.share * own / total
+            } else {
+                own
+            };
+            let weight = u32::try_from(weight.max(1)).unwrap_or(u32::MAX);
+            let key = (priority, &member.instance.zone, by_weight.then_some(own));
+            let (sum, endpoints) = localities.entry(key).or_default();
+            *sum = sum.saturating_add(weight);
+            endpoints.push(endpoint(context, member, (!by_weight).then_some(weight)));
+        }
+    }
+    let localities = localities.into_iter().map(|(key, (sum, lb_endpoints))| {
+        let (priority, zone, weight) = key;
+        LocalityLbEndpoints {
+            locality: Some(Locality {
+                zone: zone.clone(),
+                sub_zone: weight.map(|it| format!("weight={it}")).unwrap_or_default(),
+            }),
+            lb_endpoints,
+            load_balancing_weight: is_grpc.then_some(if by_weight { sum } else { 1 }),
+            priority,
+        }
+    });
+    ClusterLoadAssignment {
+        cluster_name: context.cluster_name(group),
+        endpoints: localities.collect(),
+    }
+}
+
+/// The tiers that have an instance up, best first. Each takes the calls that those before it cannot.
+fn tiers<'a>(members: &'a [Member<'a>]) -> Vec<Tier<'a>> {
+    let mut tiers: BTreeMap<usize, Tier<'a>> = BTreeMap::new();
+    for same in members.chunk_by(|a, b| (&a.host, a.port) == (&b.host, b.port)) {
+        let up = same.iter().filter(|member| member.is_up());
+        let weight = up.clone().map(|it| u64::from(it.instance.weight)).sum();
+        match up.min_by_key(|member| member.priority) {
+            Some(best) => (tiers.entry(best.priority).or_default().up).push((best, weight)),
+            None => tiers.entry(same[0].priority).or_default().down += 1,
+        }
+    }
+    let mut tiers: Vec<_> = tiers.into_values().filter(|it| !it.up.is_empty()).collect();
+    let mut left = ALL_CALLS;
+    for tier in &mut tiers {
+        let up = tier.up.len() as u64;
+        tier.share = (CAPACITY * up / (up + tier.down)).max(1).min(left);
+        left -= tier.share;
+    }
+    tiers
+}
+
+fn endpoint(context: &Context<'_>, member: &Member<'_>, weight: Option<u32>) -> LbEndpoint {
+    let uses_mtls = context.profile.mtls && member.label(MTLS) == Some("true");
+    LbEndpoint {
+        host_identifier: Some(HostIdentifier::Endpoint(Endpoint {
+            address: Some(address(&member.host, member.port)),
+        })),
+        metadata: uses_mtls.then(|| Metadata {
+            filter_metadata: [("envoy.transport_socket_match".to_owned(), mtls_criteria())].into(),
+        }),
+        load_balancing_weight: weight,
+    }
+}
+
+/// The metadata by which a cluster's `transport_socket_matches` finds the endpoints that expect mutual TLS.
+pub(crate) fn mtls_criteria() -> Struct {
+    let kind = Some(value::Kind::BoolValue(true));
+    Struct {
+        fields: [(MTLS.to_owned(), Value { kind })].into(),
+    }
+}
+
+/// A TCP address. An IPv6 `host` has no brackets.
+pub(crate) fn address(host: &str, port: u16) -> Address {
+    Address {
+        address: Some(core::address::Address::SocketAddress(SocketAddress {
+            address: host.to_owned(),
+            port_specifier: Some(socket_address::PortSpecifier::PortValue(port.into())),
+        })),
+    }
+}

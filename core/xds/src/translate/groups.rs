@@ -1,0 +1,150 @@
+//! The instances of each subset and lane that a caller may use.
+
+use std::collections::BTreeMap;
+use std::net::IpAddr;
+
+use quorate_policy::Subset;
+use quorate_types::{Instance, InstanceStatus};
+
+use super::Context;
+use crate::Dialect;
+use crate::name::Group;
+
+/// The maximum number of lanes of one service. Each lane repeats all routes.
+pub const MAX_LANES: usize = 32;
+
+/// The members of each cluster, sorted by address.
+pub(super) type Groups<'a> = BTreeMap<Group, Vec<Member<'a>>>;
+
+/// An instance that is up, or one that is down and only lowers the health of its zone.
+#[derive(Clone)]
+pub(super) struct Member<'a> {
+    pub(super) instance: &'a Instance,
+    /// An IP address in its canonical form, or a host name in lower case.
+    pub(super) host: String,
+    pub(super) port: u16,
+    pub(super) has_host_name: bool,
+    /// The rank of its zone for this caller; 0 is the best.
+    pub(super) priority: usize,
+}
+
+impl<'a> Member<'a> {
+    /// `None` if the client would reject the address, and with it all endpoints of the cluster.
+    fn new(instance: &'a Instance, priority: usize, dialect: Dialect) -> Option<Self> {
+        let (host, port) = instance.address.rsplit_once(':')?;
+        let port = port.parse().ok().filter(|&port| port > 0)?;
+        let bare = host.trim_start_matches('[').trim_end_matches(']');
+        let ip = bare.parse::<IpAddr>().ok();
+        let is_name = |byte: u8| byte.is_ascii_alphanumeric() || b"._-".contains(&byte);
+        let host = match ip {
+            Some(ip) => ip.to_canonical().to_string(),
+            None if dialect == Dialect::Envoy && host.bytes().all(is_name) => {
+                host.to_ascii_lowercase()
+            }
+            None => return None,
+        };
+        Some(Self {
+            instance,
+            host,
+            port,
+            has_host_name: ip.is_none(),
+            priority,
+        })
+    }
+
+    pub(super) fn is_up(&self) -> bool {
+        self.instance.status == InstanceStatus::Up
+    }
+
+    fn is_in(&self, subset: &Subset) -> bool {
+        let Instance { zone, version, .. } = self.instance;
+        let has_label = |key: &str, value: &str| self.label(key) == Some(value);
+        (subset.selector).admits(zone.as_bytes(), version.as_bytes(), has_label)
+    }
+
+    pub(super) fn label(&self, key: &str) -> Option<&'a str> {
+        self.instance.metadata.get(key).map(String::as_str)
+    }
+}
+
+/// The base, all subsets, and the first `max_lanes` lanes that have an instance up.
+pub(super) fn groups<'a>(
+    context: &Context<'_>,
+    instances: &[&'a Instance],
+    max_lanes: usize,
+    omitted: &mut Vec<String>,
+) -> Groups<'a> {
+    let mut base = Vec::new();
+    let mut lanes: BTreeMap<&str, Vec<Member<'a>>> = BTreeMap::new();
+    for member in members(context, instances, omitted) {
+        let lane = (context.policy.lanes.as_ref()).and_then(|lanes| member.label(&lanes.label));
+        match lane.filter(|lane| !lane.is_empty()) {
+            Some(lane) => lanes.entry(lane).or_default().push(member),
+            None => base.push(member),
+        }
+    }
+    lanes.retain(|_, members| members.iter().any(Member::is_up));
+    if let Some(first) = lanes.keys().nth(max_lanes) {
+        omitted.push(format!(
+            "{} of {} lanes count as missing, from {first:?} on: this policy's routes leave room for {max_lanes}",
+            lanes.len() - max_lanes,
+            lanes.len()
+        ));
+    }
+    let lanes = lanes.into_iter().take(max_lanes);
+    let mut groups: Groups<'a> = lanes
+        .map(|(lane, members)| (Group::Lane(lane.to_owned()), members))
+        .collect();
+    for subset in &context.policy.subsets {
+        let members = base.iter().filter(|member| member.is_in(subset)).cloned();
+        groups.insert(Group::Subset(subset.name.to_string()), members.collect());
+    }
+    groups.insert(Group::Base, base);
+    groups
+}
+
+fn members<'a>(
+    context: &Context<'_>,
+    instances: &[&'a Instance],
+    omitted: &mut Vec<String>,
+) -> Vec<Member<'a>> {
+    let dialect = context.profile.dialect;
+    let (mut members, mut unusable) = (Vec::new(), Vec::new());
+    for &instance in instances {
+        let counts = matches!(instance.status, InstanceStatus::Up | InstanceStatus::Down);
+        let priority = priority(context, &instance.zone).filter(|_| counts && instance.weight > 0);
+        let Some(priority) = priority else { continue };
+        match Member::new(instance, priority, dialect) {
+            Some(member) => members.push(member),
+            None => unusable.push(instance.address.as_str()),
+        }
+    }
+    if let Some(first) = unusable.iter().min() {
+        let host = match dialect {
+            Dialect::Envoy => "Envoy needs an IP address or a DNS name",
+            Dialect::Grpc => "gRPC needs an IP address",
+        };
+        let count = unusable.len();
+        omitted.push(format!(
+            "instances left out: {count}, such as {first:?}; {host}, and a port above 0"
+        ));
+    }
+    members
+        .sort_by(|a, b| (&a.host, a.port, &a.instance.id).cmp(&(&b.host, b.port, &b.instance.id)));
+    members
+}
+
+/// The rank of a zone by the SDK's rules; `None` for a zone that gets no calls.
+fn priority(context: &Context<'_>, zone: &str) -> Option<usize> {
+    let Some(zones) = &context.policy.zones else {
+        return Some(0);
+    };
+    let own = (context.profile.zone.as_ref()).filter(|_| zones.prefer_local);
+    // A caller without a zone has no preference at all.
+    if own.is_none() && (zones.prefer_local || zones.then.is_empty()) {
+        return Some(0);
+    }
+    let mut listed = own.into_iter().chain(&zones.then);
+    let last = zones.others.then_some(zones.then.len() + 1);
+    listed.position(|listed| listed == zone).or(last)
+}

@@ -1,0 +1,109 @@
+//! Translates one service's instances and policy into xDS resources for one kind of client.
+//!
+//! An SDK decides at each pick. An xDS client cannot, so conditions on the caller, its zone and empty subsets are
+//! resolved here. Equal input gives equal bytes.
+//!
+//! | Module | Job |
+//! |---|---|
+//! | `groups` | the instances of each subset and lane |
+//! | `endpoints`, `cluster` | EDS: weights and zones; CDS: balancing and ejection |
+//! | `routes`, `matching`, `retries` | RDS: lanes and splits; conditions; retry policies |
+//! | `listener` | gRPC's LDS |
+
+pub(crate) mod cluster;
+pub(crate) mod endpoints;
+mod groups;
+pub(crate) mod listener;
+pub(crate) mod matching;
+pub(crate) mod retries;
+mod routes;
+
+use quorate_balance::BalancerConfig;
+use quorate_policy::Policy;
+use quorate_types::{Instance, ServiceKey};
+
+use crate::name::{ClusterName, Group};
+use crate::proto::cluster::Cluster;
+use crate::proto::endpoint::ClusterLoadAssignment;
+use crate::proto::route::Route;
+use crate::{Kind, Profile, Resource};
+
+pub use groups::MAX_LANES;
+pub use listener::api_listener;
+pub use routes::{HASH_HEADER, route_configuration};
+
+/// A service as one kind of client gets it.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Translation {
+    /// One for the instances outside all lanes, one for each subset, and one for each lane that has instances.
+    pub clusters: Vec<Cluster>,
+    /// The endpoints of the clusters. A cluster with a host name among its endpoints has them inline instead.
+    pub endpoints: Vec<ClusterLoadAssignment>,
+    /// In order. The last one matches every call.
+    pub routes: Vec<Route>,
+    /// Describes the instances and lanes that this client cannot be given, in at most two sentences.
+    pub omitted: Vec<String>,
+}
+
+impl Translation {
+    /// The clusters and their endpoints, encoded.
+    pub fn resources(&self) -> impl Iterator<Item = Resource> {
+        let clusters = (self.clusters.iter()).map(|it| Resource::new(Kind::Cluster, &it.name, it));
+        let endpoints =
+            (self.endpoints.iter()).map(|it| Resource::new(Kind::Endpoints, &it.cluster_name, it));
+        clusters.chain(endpoints)
+    }
+}
+
+/// The inputs that all parts of a translation read.
+struct Context<'a> {
+    service: &'a ServiceKey,
+    policy: &'a Policy,
+    profile: &'a Profile,
+    /// The SDK's defaults under the policy.
+    balancer: BalancerConfig,
+}
+
+impl Context<'_> {
+    fn cluster_name(&self, group: &Group) -> String {
+        let (service, group) = (self.service.clone(), group.clone());
+        ClusterName { service, group }.to_string()
+    }
+}
+
+/// Translates a service. `instances` may have any status and order.
+#[must_use]
+pub fn translate(
+    service: &ServiceKey,
+    policy: &Policy,
+    instances: &[&Instance],
+    profile: &Profile,
+) -> Translation {
+    let context = Context {
+        service,
+        policy,
+        profile,
+        balancer: policy.balancer.apply(&BalancerConfig::default()),
+    };
+    let rules = routes::Rules::new(&context);
+    let mut omitted = Vec::new();
+    let groups = groups::groups(&context, instances, rules.max_lanes(), &mut omitted);
+    let is_http2 = cluster::is_http2(instances);
+    let (mut clusters, mut endpoints) = (Vec::new(), Vec::new());
+    for (group, members) in &groups {
+        let assignment = endpoints::assignment(&context, group, members);
+        let mut cluster = cluster::cluster(&context, group, is_http2);
+        if members.iter().any(|it| it.is_up() && it.has_host_name) {
+            cluster::resolve_by_dns(&mut cluster, assignment);
+        } else {
+            endpoints.push(assignment);
+        }
+        clusters.push(cluster);
+    }
+    Translation {
+        clusters,
+        endpoints,
+        routes: rules.routes(&groups),
+        omitted,
+    }
+}

@@ -1,0 +1,251 @@
+//! RDS: a policy's routes, with their lanes, splits and fallbacks.
+//!
+//! Both clients fail the share of a cluster that has no endpoints, so a split lists only the subsets that have some.
+
+use quorate_balance::Algorithm;
+use quorate_policy::{self as policy, CALLER_HEADER, CallSettings, Condition, MissingLane};
+
+use super::groups::{Groups, MAX_LANES, Member};
+use super::{Context, matching, retries};
+use crate::name::Group;
+use crate::proto::core::header_value_option::HeaderAppendAction;
+use crate::proto::core::{HeaderValue, HeaderValueOption};
+use crate::proto::duration;
+use crate::proto::route::route::Action;
+use crate::proto::route::route_action::hash_policy::{Header, PolicySpecifier};
+use crate::proto::route::route_action::{ClusterSpecifier, HashPolicy, MaxStreamDuration};
+use crate::proto::route::weighted_cluster::{ClusterWeight, RandomValueSpecifier};
+use crate::proto::route::{
+    DirectResponseAction, HeaderMatcher, RetryPolicy, Route, RouteAction, RouteConfiguration,
+    RouteMatch, VirtualHost, WeightedCluster,
+};
+use crate::{Dialect, Kind, Resource};
+
+/// The request header whose value `maglev` hashes.
+pub const HASH_HEADER: &str = "quorate-hash";
+/// The maximum number of routes that lanes add.
+const MAX_LANE_ROUTES: usize = 4096;
+/// The sum of a split's weights. Envoy takes a hash modulo the sum, so with a constant one, raising the first
+/// target's share moves no key away from it.
+const BUCKETS: u64 = 10_000;
+
+/// A route configuration that applies `routes` to every host.
+#[must_use]
+pub fn route_configuration(name: &str, routes: Vec<Route>) -> Resource {
+    let configuration = RouteConfiguration {
+        name: name.to_owned(),
+        virtual_hosts: vec![VirtualHost {
+            name: name.to_owned(),
+            domains: vec!["*".to_owned()],
+            routes,
+            ..VirtualHost::default()
+        }],
+        ..RouteConfiguration::default()
+    };
+    Resource::new(Kind::Routes, name, &configuration)
+}
+
+/// The policy's routes that can match this client's calls. They do not depend on the instances.
+pub(super) struct Rules<'a> {
+    context: &'a Context<'a>,
+    rules: Vec<Rule<'a>>,
+}
+
+/// One path of a route, for the calls that have the same retry policy.
+struct Rule<'a> {
+    /// `None` for the calls that match no route.
+    route: Option<&'a policy::Route>,
+    matcher: RouteMatch,
+    retry_policy: Option<RetryPolicy>,
+}
+
+impl<'a> Rules<'a> {
+    pub(super) fn new(context: &'a Context<'a>) -> Self {
+        let mut rules = Self {
+            context,
+            rules: Vec::new(),
+        };
+        let caller = context.profile.caller.as_deref();
+        for route in &context.policy.routes {
+            let condition = &route.condition;
+            if condition.matches_caller(caller) {
+                rules.add(Some(route), condition);
+                if condition.methods.is_empty()
+                    && condition.paths.is_empty()
+                    && condition.labels.is_empty()
+                {
+                    return rules;
+                }
+            }
+        }
+        rules.add(None, &Condition::default());
+        rules
+    }
+
+    fn add(&mut self, route: Option<&'a policy::Route>, condition: &Condition) {
+        let dialect = self.context.profile.dialect;
+        let Some(headers) = matching::headers(condition, dialect) else {
+            return;
+        };
+        let call = self.call(route);
+        let any = retries::policy(call, route.is_some_and(retries::is_declared_safe), dialect);
+        let idempotent = retries::policy(call, true, dialect);
+        let mut variants = Vec::new();
+        if dialect == Dialect::Envoy && idempotent != any {
+            let method = matching::one_of(":method", &retries::IDEMPOTENT);
+            variants.push(([headers.as_slice(), &[method]].concat(), idempotent));
+        }
+        variants.push((headers, any));
+        for path in matching::paths(condition, dialect) {
+            let rules = variants.iter().map(|(headers, retry_policy)| Rule {
+                route,
+                matcher: RouteMatch {
+                    path_specifier: Some(path.clone()),
+                    headers: headers.clone(),
+                },
+                retry_policy: retry_policy.clone(),
+            });
+            self.rules.extend(rules);
+        }
+    }
+
+    fn call(&self, route: Option<&'a policy::Route>) -> &'a CallSettings {
+        route.map_or(&self.context.policy.call, |route| &route.call)
+    }
+
+    pub(super) fn max_lanes(&self) -> usize {
+        MAX_LANES.min(MAX_LANE_ROUTES / self.rules.len())
+    }
+
+    /// The routes of each lane, and then those of the calls without one.
+    pub(super) fn routes(&self, groups: &Groups<'_>) -> Vec<Route> {
+        let mut routes = Vec::new();
+        for group in groups.keys() {
+            if let Group::Lane(lane) = group {
+                let (lane, to) = (matching::lane(Some(lane)), [(group.clone(), 1)]);
+                routes.extend(self.rules.iter().map(|it| self.route(it, Some(&lane), &to)));
+            }
+        }
+        let lanes = self.context.policy.lanes.as_ref();
+        if lanes.is_some_and(|lanes| lanes.missing == MissingLane::Fail) {
+            routes.push(self.missing_lane());
+        }
+        let route = |rule| self.route(rule, None, &self.targets(rule.route, groups));
+        routes.extend(self.rules.iter().map(route));
+        routes
+    }
+
+    /// The targets that have instances, or else the route's `else`. If that has none either, the calls fail.
+    fn targets(&self, route: Option<&policy::Route>, groups: &Groups<'_>) -> Vec<(Group, u32)> {
+        let subset = |at: usize| Group::Subset(self.context.policy.subsets[at].name.to_string());
+        let to = route.iter().flat_map(|route| &route.to);
+        let to = to.filter(|target| target.weight > 0);
+        let mut targets: Vec<_> = to.map(|it| (subset(it.subset), it.weight)).collect();
+        if targets.is_empty() {
+            targets.push((Group::Base, 1));
+        }
+        let is_up = |(group, _): &(Group, u32)| groups[group].iter().any(Member::is_up);
+        if targets.iter().any(is_up) {
+            targets.retain(is_up);
+            return targets;
+        }
+        let otherwise = route.and_then(|route| Some((subset(route.otherwise?), 1)));
+        otherwise.filter(is_up).map_or(targets, |it| vec![it])
+    }
+
+    fn route(&self, rule: &Rule<'a>, lane: Option<&HeaderMatcher>, to: &[(Group, u32)]) -> Route {
+        let profile = self.context.profile;
+        let timeout = self.call(rule.route).timeout;
+        let hash_policy = self.hash_policy(rule.route);
+        let mut action = RouteAction {
+            cluster_specifier: Some(self.split(to, !hash_policy.is_empty())),
+            retry_policy: rule.retry_policy.clone(),
+            hash_policy,
+            ..RouteAction::default()
+        };
+        let mut request_headers_to_add = Vec::new();
+        if profile.dialect == Dialect::Envoy {
+            // 0 disables Envoy's default of 15 s.
+            action.timeout = Some(duration(timeout.unwrap_or_default()));
+            request_headers_to_add.extend(profile.caller.as_deref().map(caller_header));
+        } else {
+            action.max_stream_duration = timeout.map(|timeout| MaxStreamDuration {
+                max_stream_duration: Some(duration(timeout)),
+            });
+        }
+        let mut matcher = rule.matcher.clone();
+        matcher.headers.extend(lane.cloned());
+        Route {
+            name: rule.route.map(|it| it.name.to_string()).unwrap_or_default(),
+            r#match: Some(matcher),
+            action: Some(Action::Route(action)),
+            request_headers_to_add,
+            ..Route::default()
+        }
+    }
+
+    /// The first of these headers that a request has decides both its subset and, with `maglev`, its instance.
+    fn hash_policy(&self, route: Option<&policy::Route>) -> Vec<HashPolicy> {
+        let dialect = self.context.profile.dialect;
+        let sticky = route.and_then(|route| route.sticky.as_deref());
+        let sticky = sticky.filter(|_| dialect == Dialect::Envoy);
+        let sticky = sticky.and_then(|label| matching::header_name(label, dialect));
+        let is_maglev = self.context.balancer.algorithm == Algorithm::Maglev;
+        let hash = is_maglev.then(|| HASH_HEADER.to_owned());
+        let policy = |header_name| HashPolicy {
+            policy_specifier: Some(PolicySpecifier::Header(Header { header_name })),
+            terminal: true,
+        };
+        sticky.into_iter().chain(hash).map(policy).collect()
+    }
+
+    fn split(&self, to: &[(Group, u32)], by_hash: bool) -> ClusterSpecifier {
+        if let [(group, _)] = to {
+            return ClusterSpecifier::Cluster(self.context.cluster_name(group));
+        }
+        let total: u64 = to.iter().map(|&(_, weight)| u64::from(weight)).sum();
+        let (mut sum, mut end) = (0, 0);
+        // Each target gets at least one bucket, however small its weight.
+        let clusters = to.iter().zip((0..to.len() as u64).rev());
+        let clusters = clusters.map(|((group, weight), later)| {
+            let start = end;
+            sum += u64::from(*weight);
+            end = (sum * BUCKETS / total).max(start + 1).min(BUCKETS - later);
+            ClusterWeight {
+                name: self.context.cluster_name(group),
+                weight: Some((end - start) as u32),
+            }
+        });
+        ClusterSpecifier::WeightedClusters(WeightedCluster {
+            clusters: clusters.collect(),
+            random_value_specifier: by_hash.then_some(RandomValueSpecifier::UseHashPolicy(true)),
+        })
+    }
+
+    /// gRPC has no direct responses, and fails a call that matches one with `UNAVAILABLE`.
+    fn missing_lane(&self) -> Route {
+        let any_path = matching::paths(&Condition::default(), self.context.profile.dialect).pop();
+        Route {
+            r#match: Some(RouteMatch {
+                path_specifier: any_path,
+                headers: vec![matching::lane(None)],
+            }),
+            action: Some(Action::DirectResponse(DirectResponseAction {
+                status: 503,
+                ..DirectResponseAction::default()
+            })),
+            ..Route::default()
+        }
+    }
+}
+
+fn caller_header(caller: &str) -> HeaderValueOption {
+    HeaderValueOption {
+        header: Some(HeaderValue {
+            key: CALLER_HEADER.to_owned(),
+            // Envoy reads the value as a format string.
+            value: caller.replace('%', "%%"),
+        }),
+        append_action: HeaderAppendAction::OverwriteIfExistsOrAdd.into(),
+    }
+}
