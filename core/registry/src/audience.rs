@@ -267,7 +267,9 @@ impl Audiences {
             for listener in audience.listeners.values().filter(|one| !one.roles.relays) {
                 let is_supported = listener.connection.has_governance;
                 let is_in_force = is_supported && !is_behind && listener.changed_at_ms == current;
-                let Roles { calls, provides, .. } = listener.roles;
+                let Roles {
+                    calls, provides, ..
+                } = listener.roles;
                 let counts = [(calls, &mut callers), (provides, &mut providers)];
                 for (_, count) in counts.into_iter().filter(|(has_role, _)| *has_role) {
                     count.total += 1;

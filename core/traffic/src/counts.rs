@@ -5,6 +5,8 @@ use std::time::Duration;
 use quorate_proto::v1::TrafficCounts;
 use quorate_types::latency::{self, BUCKETS};
 
+use crate::timing::RETENTION;
+
 /// Sums and statistics of [`TrafficCounts`]. Sums saturate.
 pub trait Counts {
     /// Adds other counts. Buckets that do not exist are ignored.
@@ -90,9 +92,14 @@ impl Counts for TrafficCounts {
     }
 
     fn mean(&self) -> Option<Duration> {
-        let mean = self.latency_sum_us.checked_div(timed(self));
+        // The load reports of xDS clients count calls without their latency.
+        let measured = match sum(buckets(self).map(|(_, count)| count)) {
+            0 => timed(self),
+            measured => measured.min(timed(self)),
+        };
+        let mean = self.latency_sum_us.checked_div(measured);
         mean.filter(|_| self.latency_sum_us > 0)
-            .map(Duration::from_micros)
+            .map(|mean| Duration::from_micros(mean.min(RETENTION * 1_000)))
     }
 
     fn quantile(&self, quantile: f64) -> Option<Duration> {

@@ -72,7 +72,7 @@ impl Router {
     }
 
     /// Adds one that tonic has generated, and so is always ready.
-    pub(super) fn add_service<S>(mut self, service: S) -> Self
+    pub(super) fn add_service<S>(self, service: S) -> Self
     where
         S: Service<Request<RequestBody>, Future = Answer>
             + NamedService
@@ -81,10 +81,16 @@ impl Router {
             + Sync
             + 'static,
     {
-        self.services.push((
-            S::NAME,
-            Arc::new(move |request| service.clone().call(request)),
-        ));
+        self.add_handler(S::NAME, move |request| service.clone().call(request))
+    }
+
+    /// Adds the handler of all methods of one gRPC service.
+    pub(super) fn add_handler(
+        mut self,
+        name: &'static str,
+        handler: impl Fn(Request<RequestBody>) -> Answer + Send + Sync + 'static,
+    ) -> Self {
+        self.services.push((name, Arc::new(handler)));
         self
     }
 

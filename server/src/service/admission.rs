@@ -16,6 +16,7 @@ use tonic::Status;
 
 use super::admin::Admin;
 use super::maintenance::Maintenance;
+use super::xds::Xds;
 use super::{Caller, RegistryService, User};
 use crate::auth::{Auth, Identity};
 use crate::member::{MESSAGE_OVERHEAD, Member};
@@ -31,6 +32,7 @@ struct Parts {
     registry: RegistryService,
     admin: Admin,
     maintenance: Maintenance,
+    xds: Xds,
     compaction_requests: watch::Sender<()>,
 }
 
@@ -43,6 +45,7 @@ impl Service {
                 move || member.has_leader()
             }),
             maintenance: Maintenance::default(),
+            xds: Xds::default(),
             compaction_requests: watch::Sender::default(),
             member,
             auth,
@@ -162,6 +165,10 @@ impl Service {
 
     pub(super) fn maintenance(&self) -> &Maintenance {
         &self.0.maintenance
+    }
+
+    pub(super) fn xds(&self) -> &Xds {
+        &self.0.xds
     }
 }
 

@@ -66,7 +66,12 @@ impl Registry {
 
     /// A client without services. `name` and `source` tell operators which one it is.
     #[must_use]
-    pub fn consumer(&self, name: &str, source: Option<IpAddr>, caller: Option<ServiceKey>) -> Consumer {
+    pub fn consumer(
+        &self,
+        name: &str,
+        source: Option<IpAddr>,
+        caller: Option<ServiceKey>,
+    ) -> Consumer {
         // A mailbox that has ended takes nothing: the client is served from feeds.
         let mailbox = Arc::new(Mailbox::default());
         mailbox.end(SessionEnd::Detached);

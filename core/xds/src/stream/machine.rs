@@ -128,7 +128,8 @@ impl Machine {
     fn are_routes_settled(&self) -> bool {
         let [_, clusters, _, listeners, routes] = &self.subscriptions;
         let is_held = clusters.is_held && clusters.touched.is_empty();
-        let is_settled = |one: &Subscription| !one.acks.is_blocked && (one.touched.is_empty() || is_held);
+        let is_settled =
+            |one: &Subscription| !one.acks.is_blocked && (one.touched.is_empty() || is_held);
         is_settled(listeners) && is_settled(routes)
     }
 }

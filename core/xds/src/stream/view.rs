@@ -72,13 +72,17 @@ impl View {
 
     pub(super) fn subscribe(&mut self, kind: Kind, name: String, machine: &mut Machine) {
         if let Some(service) = self.service_of(kind, &name) {
-            self.update(service, machine, |used| drop(used.names.insert((kind, name))));
+            self.update(service, machine, |used| {
+                drop(used.names.insert((kind, name)))
+            });
         }
     }
 
     pub(super) fn unsubscribe(&mut self, kind: Kind, name: String, machine: &mut Machine) {
         if let Some(service) = self.service_of(kind, &name) {
-            self.update(service, machine, |used| drop(used.names.remove(&(kind, name))));
+            self.update(service, machine, |used| {
+                drop(used.names.remove(&(kind, name)))
+            });
         }
     }
 
@@ -93,7 +97,8 @@ impl View {
 
     pub(super) fn set_proxy(&mut self, proxy: Option<Arc<ProxyResources>>, machine: &mut Machine) {
         for kind in Kind::ALL {
-            if self.proxy.as_ref().map(|old| old.of(kind)) != proxy.as_ref().map(|new| new.of(kind)) {
+            if self.proxy.as_ref().map(|old| old.of(kind)) != proxy.as_ref().map(|new| new.of(kind))
+            {
                 machine.touch_all(kind);
             }
         }
@@ -101,7 +106,12 @@ impl View {
     }
 
     /// Costs as much as the service has names, however many services the stream uses.
-    pub(super) fn set_supply(&mut self, service: &ServiceKey, supply: Supply, machine: &mut Machine) -> bool {
+    pub(super) fn set_supply(
+        &mut self,
+        service: &ServiceKey,
+        supply: Supply,
+        machine: &mut Machine,
+    ) -> bool {
         let Some(used) = self.services.get_mut(service) else {
             return false;
         };
@@ -147,7 +157,12 @@ impl View {
         Err(Error::new(ErrorCode::ResourceExhausted, message))
     }
 
-    fn update(&mut self, service: ServiceKey, machine: &mut Machine, change: impl FnOnce(&mut Used)) {
+    fn update(
+        &mut self,
+        service: ServiceKey,
+        machine: &mut Machine,
+        change: impl FnOnce(&mut Used),
+    ) {
         let was_used = self.services.contains_key(&service);
         let used = self.services.entry(service.clone()).or_default();
         let was_in_wildcard = used.is_in_wildcard();
@@ -186,9 +201,11 @@ impl Source for View {
             (Some(Supply::Denied), _) | (_, Kind::Secret) => None,
             (_, Kind::Listener) => Some(Versioned::new(api_listener(name), false)),
             (Some(Supply::Pending), _) => return Lookup::Pending,
-            (Some(Supply::Ready(ready)), Kind::Cluster) => {
-                ready.clusters.iter().find(|one| one.name() == name).cloned()
-            }
+            (Some(Supply::Ready(ready)), Kind::Cluster) => ready
+                .clusters
+                .iter()
+                .find(|one| one.name() == name)
+                .cloned(),
             (Some(Supply::Ready(ready)), Kind::Endpoints) => {
                 let found = ready.endpoints.get(name).cloned();
                 Some(found.unwrap_or_else(|| no_endpoints(name)))

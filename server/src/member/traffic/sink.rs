@@ -8,7 +8,7 @@ use quorate_registry::{Registry, Reporter, TrafficSink};
 use quorate_traffic::{Demand, Report, Role, Source, service_key};
 use quorate_types::ServiceKey;
 
-use super::{Inner, now_ms};
+use super::{Inner, Traffic, now_ms};
 
 /// Weak, because the registry holds it.
 pub(super) struct Sink(pub(super) Weak<Inner>);
@@ -27,7 +27,10 @@ impl TrafficSink for Sink {
         let has_role = |service: &ServiceKey, role| match role {
             // A subscription needs the right to discover.
             Role::Caller => from.calls(service),
-            Role::Witness => is_witness(&inner.registry, from, caller.as_ref(), service),
+            Role::Witness => {
+                let may_register = |service: &ServiceKey| from.may_register(service);
+                is_witness(&inner.registry, may_register, caller.as_ref(), service)
+            }
             Role::Provider => is_provider(from, service),
         };
         let report = Report::check(report, caller.as_ref(), inner.timing, has_role);
@@ -64,12 +67,32 @@ impl TrafficSink for Sink {
     }
 }
 
+impl Traffic {
+    /// Takes the report of a client that has no session, as far as its user's rights go.
+    pub(crate) fn report_calls(
+        &self,
+        source: Source,
+        caller: Option<&ServiceKey>,
+        report: TrafficReport,
+        may_discover: impl Fn(&ServiceKey) -> bool,
+        may_register: impl Fn(&ServiceKey) -> bool,
+    ) {
+        let has_role = |service: &ServiceKey, role| match role {
+            Role::Caller => may_discover(service),
+            Role::Witness => is_witness(&self.0.registry, &may_register, caller, service),
+            Role::Provider => false,
+        };
+        let report = Report::check(report, caller, self.0.timing, has_role);
+        self.0.collector.report(now_ms(), source, report);
+    }
+}
+
 /// The right to discover a service must not be enough to steer its traffic. A user who may register the service can
 /// steer it anyway, as can anybody while authentication is off. Any other user must own the name that it calls under,
 /// and the service's caller lists must permit that name.
 fn is_witness(
     registry: &Registry,
-    from: &Reporter<'_>,
+    may_register: impl Fn(&ServiceKey) -> bool,
     caller: Option<&ServiceKey>,
     service: &ServiceKey,
 ) -> bool {
@@ -77,8 +100,8 @@ fn is_witness(
         let current = registry.policy(service);
         current.is_none_or(|one| one.policy.callers.permits(Some(&qualified_name(caller))))
     };
-    from.may_register(service)
-        || caller.is_some_and(|caller| from.may_register(caller) && is_permitted(caller))
+    may_register(service)
+        || caller.is_some_and(|caller| may_register(caller) && is_permitted(caller))
 }
 
 fn is_provider(from: &Reporter<'_>, service: &ServiceKey) -> bool {

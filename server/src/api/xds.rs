@@ -1,0 +1,101 @@
+//! Envoy's xDS API over gRPC: aggregated discovery in both protocols, and load reports.
+
+use std::convert::Infallible;
+
+use futures::{Stream, StreamExt as _, TryStreamExt as _, future};
+use prost::Message;
+use quorate_proto::codec::Protobuf;
+use quorate_xds::proto::discovery::{
+    DeltaDiscoveryRequest, DeltaDiscoveryResponse, DiscoveryRequest, DiscoveryResponse,
+};
+use quorate_xds::stream::{Protocol, Request, Response};
+use tonic::body::Body;
+use tonic::{Status, Streaming};
+
+use super::budget::StreamKind;
+use super::grpc_stream::respond;
+use super::http::basic;
+use super::request_body::RequestBody;
+use super::{Router, caller};
+use crate::service::{Caller, Password, Service};
+
+const DISCOVERY: &str = "envoy.service.discovery.v3.AggregatedDiscoveryService";
+const LOAD_REPORTS: &str = "envoy.service.load_stats.v3.LoadReportingService";
+
+pub(super) fn add(service: &Service, mut router: Router) -> Router {
+    for name in [DISCOVERY, LOAD_REPORTS] {
+        let service = service.clone();
+        router = router.add_handler(name, move |request| {
+            Box::pin(route(service.clone(), request))
+        });
+    }
+    router
+}
+
+async fn route(
+    service: Service,
+    request: http::Request<RequestBody>,
+) -> Result<http::Response<Body>, Infallible> {
+    let mut path = request.uri().path().split('/').skip(1);
+    Ok(match (path.next(), path.next()) {
+        (Some(DISCOVERY), Some("StreamAggregatedResources")) => {
+            discover::<DiscoveryRequest, DiscoveryResponse>(
+                service,
+                Protocol::StateOfTheWorld,
+                request,
+            )
+            .await
+        }
+        (Some(DISCOVERY), Some("DeltaAggregatedResources")) => {
+            discover::<DeltaDiscoveryRequest, DeltaDiscoveryResponse>(
+                service,
+                Protocol::Delta,
+                request,
+            )
+            .await
+        }
+        (Some(LOAD_REPORTS), Some("StreamLoadStats")) => {
+            stream(request, |sender, requests| {
+                service.load_reports(sender, requests)
+            })
+            .await
+        }
+        _ => Status::unimplemented("").into_http(),
+    })
+}
+
+async fn discover<In, Out>(
+    service: Service,
+    protocol: Protocol,
+    request: http::Request<RequestBody>,
+) -> http::Response<Body>
+where
+    In: Message + Default + Into<Request> + 'static,
+    Out: Message + From<Response> + 'static,
+{
+    let serve = |sender, requests: Streaming<In>| {
+        let responses = service.aggregated_discovery(sender, protocol, requests.map_ok(In::into));
+        responses.map_ok(Out::from).boxed()
+    };
+    stream(request, serve).await
+}
+
+/// Serves a bidirectional stream.
+async fn stream<In, Out, S>(
+    request: http::Request<RequestBody>,
+    serve: impl Fn((Caller, Password), Streaming<In>) -> S,
+) -> http::Response<Body>
+where
+    In: Message + Default + 'static,
+    Out: Message + 'static,
+    S: Stream<Item = Result<Out, Status>> + Unpin + Send + 'static,
+{
+    let handler = tower::service_fn(move |request: tonic::Request<Streaming<In>>| {
+        let password = basic(request.metadata().as_ref());
+        let (caller, requests) = caller::split(request);
+        let responses = serve((caller, password), requests);
+        future::ok::<_, Status>(respond(responses, Some(StreamKind::Subscription)))
+    });
+    let mut grpc = tonic::server::Grpc::new(Protobuf::<Out, In>::default());
+    grpc.streaming(handler, request).await
+}
