@@ -37,7 +37,9 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         .btree_map(["."])
         .enable_type_names()
         .type_name_domain(["."], "type.googleapis.com")
-        .include_file("packages.rs")
-        .compile_fds(descriptors)?;
+        .include_file("packages.rs");
+    tonic_prost_build::configure()
+        .codec_path("quorate_proto::codec::Protobuf")
+        .compile_fds_with_config(descriptors, config)?;
     Ok(())
 }

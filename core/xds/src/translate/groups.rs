@@ -86,7 +86,7 @@ pub(super) fn groups<'a>(
     lanes.retain(|_, members| members.iter().any(Member::is_up));
     if let Some(first) = lanes.keys().nth(max_lanes) {
         omitted.push(format!(
-            "{} of {} lanes count as missing, from {first:?} on: this policy's routes leave room for {max_lanes}",
+            "lanes: {} of {} count as missing, from {first:?} on: this policy's routes leave room for {max_lanes}",
             lanes.len() - max_lanes,
             lanes.len()
         ));
@@ -126,7 +126,7 @@ fn members<'a>(
         };
         let count = unusable.len();
         omitted.push(format!(
-            "instances left out: {count}, such as {first:?}; {host}, and a port above 0"
+            "instances: {count} left out, such as {first:?}; {host}, and a port above 0"
         ));
     }
     members
