@@ -34,6 +34,8 @@ pub use admission::{Admitter, Permit, Refusal, RefusalCount, RefusalReason};
 pub use call::{Call, Labels};
 pub use condition::{CallerPattern, Condition, PathMatch};
 pub use diff::{Change, diff};
+#[cfg(feature = "yaml")]
+pub use document::Text;
 pub use document::{
     Document, Effective, MAX_DOCUMENT_BYTES, MAX_LIMITS, MAX_ROUTES, MAX_SUBSETS, MAX_TARGETS,
     SCHEMA,
@@ -42,7 +44,10 @@ pub use model::{
     Alerts, CallSettings, Callers, Lanes, Limit, LimitKey, LimitKind, MissingLane, Policy, RetryOn,
     Rollout, Route, Subset, Target, Zones,
 };
-pub use name::{CALLER_HEADER, Scope, caller_of_certificate, parse_service, qualified_name};
+pub use name::{
+    CALLER_HEADER, Scope, caller_of_certificate, parse_service, qualified_name, spiffe_id,
+    spiffe_segment,
+};
 pub use overlay::BalancerOverlay;
 pub use problem::{Problem, Problems};
 

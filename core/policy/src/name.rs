@@ -117,6 +117,30 @@ pub fn caller_of_certificate<'a>(uris: impl IntoIterator<Item = &'a str>) -> Opt
     key.ok().as_ref().map(qualified_name)
 }
 
+/// The SPIFFE ID in the certificates that Quorate issues for a service.
+#[must_use]
+pub fn spiffe_id(key: &ServiceKey) -> String {
+    let (namespace, name) = (spiffe_segment(key.namespace()), spiffe_segment(key.name()));
+    format!("spiffe://quorate/ns/{namespace}/service/{name}")
+}
+
+/// A name as one segment of a SPIFFE path, which allows only letters, digits, `.`, `-` and `_`, and no
+/// percent-encoding. Any other byte becomes `..HH`, and so does a dot that could be taken for the start of that, so
+/// different names stay different.
+#[must_use]
+pub fn spiffe_segment(name: &str) -> String {
+    let bytes = name.as_bytes();
+    let is_plain = |byte: &u8| byte.is_ascii_alphanumeric() || b"-_".contains(byte);
+    let encode = |(at, byte): (usize, &u8)| {
+        if is_plain(byte) || (*byte == b'.' && bytes.get(at + 1).is_some_and(is_plain)) {
+            char::from(*byte).to_string()
+        } else {
+            format!("..{byte:02x}")
+        }
+    };
+    bytes.iter().enumerate().map(encode).collect()
+}
+
 /// Quorate's authority writes a byte that SPIFFE does not allow as `..HH`.
 fn decode_segment(segment: &str) -> Option<String> {
     let mut pieces = segment.split("..");

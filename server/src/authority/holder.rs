@@ -10,6 +10,7 @@
 
 use std::net::IpAddr;
 
+use quorate_policy::{spiffe_id, spiffe_segment};
 use quorate_types::ServiceKey;
 use rcgen::{
     CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa, KeyUsagePurpose,
@@ -59,11 +60,8 @@ impl Holder {
     fn uri(&self, serial: &[u8]) -> String {
         match self {
             Self::Member(_) => format!("{MEMBER_URI_PREFIX}{}", hex(serial)),
-            Self::Service(key, _) => {
-                let (namespace, name) = (segment(key.namespace()), segment(key.name()));
-                format!("spiffe://quorate/ns/{namespace}/service/{name}")
-            }
-            Self::User(user) => format!("spiffe://quorate/user/{}", segment(&user.name)),
+            Self::Service(key, _) => spiffe_id(key),
+            Self::User(user) => format!("spiffe://quorate/user/{}", spiffe_segment(&user.name)),
         }
     }
 
@@ -125,22 +123,6 @@ fn canonical_host(host: &str) -> Option<String> {
     let name = host.strip_prefix("*.").unwrap_or(&host);
     rustls::pki_types::DnsName::try_from(name).ok()?;
     Some(host)
-}
-
-/// A name as one segment of a SPIFFE path, which allows only letters, digits, `.`, `-` and `_`, and no
-/// percent-encoding. Any other byte becomes `..HH`, and so does a dot that could be taken for the start of that, so
-/// different names stay different.
-fn segment(name: &str) -> String {
-    let bytes = name.as_bytes();
-    let is_plain = |byte: &u8| byte.is_ascii_alphanumeric() || b"-_".contains(byte);
-    let encode = |(at, byte): (usize, &u8)| {
-        if is_plain(byte) || (*byte == b'.' && bytes.get(at + 1).is_some_and(is_plain)) {
-            char::from(*byte).to_string()
-        } else {
-            format!("..{byte:02x}")
-        }
-    };
-    bytes.iter().enumerate().map(encode).collect()
 }
 
 /// A name as one DNS label. DNS ignores case, so a name that is not a plain lower-case label is replaced by its hash.

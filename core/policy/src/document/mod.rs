@@ -14,6 +14,8 @@ mod scalar;
 mod shape;
 #[cfg(all(test, feature = "yaml"))]
 mod tests;
+#[cfg(feature = "yaml")]
+mod text;
 mod typed;
 #[cfg(feature = "yaml")]
 mod yaml;
@@ -24,6 +26,8 @@ use quorate_types::DEFAULT_NAMESPACE;
 use serde_json::{Value, json};
 
 use self::shape::{Checker, Findings, Mode};
+#[cfg(feature = "yaml")]
+pub use self::text::Text;
 use crate::model::Policy;
 use crate::name::Scope;
 use crate::problem::{Problem, Problems};
