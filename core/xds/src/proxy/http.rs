@@ -1,0 +1,123 @@
+//! HTTP listeners on sockets.
+//!
+//! Everything that a policy or a route can change is in the route configuration. Envoy applies that to open
+//! connections at once, while a changed listener leaves them on the old one until they are drained.
+
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use prost::Name;
+
+use crate::proto::core::data_source::Specifier;
+use crate::proto::core::{DataSource, Http1ProtocolOptions, TransportSocket};
+use crate::proto::envoy::extensions::filters::listener::tls_inspector::v3::TlsInspector;
+use crate::proto::hcm::http_connection_manager::{RouteSpecifier, UpgradeConfig};
+use crate::proto::hcm::{HttpConnectionManager, HttpFilter, Rds, http_filter};
+use crate::proto::listener::{
+    Filter, FilterChain, Listener, ListenerFilter, filter, listener_filter,
+};
+use crate::proto::route::route::Action;
+use crate::proto::route::route_match::PathSpecifier;
+use crate::proto::route::{
+    DirectResponseAction, Route, RouteConfiguration, RouteMatch, VirtualHost,
+};
+use crate::proto::{ads, duration, pack};
+use crate::translate::{endpoints, listener::router};
+use crate::{Kind, Resource};
+
+/// For a TLS handshake, and for the headers of a request.
+const CLIENT_TIMEOUT: Duration = Duration::from_secs(30);
+
+pub(crate) fn listener(name: &str, address: SocketAddr, chains: Vec<FilterChain>) -> Resource {
+    let reads_sni = chains.iter().any(|one| one.filter_chain_match.is_some());
+    let inspector = reads_sni.then(|| ListenerFilter {
+        name: "envoy.filters.listener.tls_inspector".to_owned(),
+        config_type: Some(listener_filter::ConfigType::TypedConfig(pack(
+            &TlsInspector {},
+        ))),
+    });
+    let listener = Listener {
+        name: name.to_owned(),
+        address: Some(endpoints::address(&address.ip().to_string(), address.port())),
+        filter_chains: chains,
+        listener_filters: inspector.into_iter().collect(),
+        // Otherwise a second proxy on the same port would silently get half of the connections.
+        enable_reuse_port: Some(false),
+        ..Listener::default()
+    };
+    Resource::new(Kind::Listener, name, &listener)
+}
+
+pub(crate) fn chain(manager: &HttpConnectionManager, tls: Option<TransportSocket>) -> FilterChain {
+    FilterChain {
+        filters: vec![Filter {
+            name: "envoy.filters.network.http_connection_manager".to_owned(),
+            config_type: Some(filter::ConfigType::TypedConfig(pack(manager))),
+        }],
+        transport_socket_connect_timeout: tls.as_ref().map(|_| duration(CLIENT_TIMEOUT)),
+        transport_socket: tls,
+        filter_chain_match: None,
+    }
+}
+
+/// A connection manager for the route configuration `name`, which leaves requests as they are.
+pub(crate) fn manager(name: &str, mut filters: Vec<HttpFilter>) -> HttpConnectionManager {
+    filters.push(router());
+    HttpConnectionManager {
+        stat_prefix: name.trim_start_matches('@').to_owned(),
+        route_specifier: Some(RouteSpecifier::Rds(Rds {
+            config_source: Some(ads()),
+            route_config_name: name.to_owned(),
+        })),
+        http_filters: filters,
+        http_protocol_options: Some(Http1ProtocolOptions {
+            accept_http_10: true,
+        }),
+        upgrade_configs: vec![UpgradeConfig {
+            upgrade_type: "websocket".to_owned(),
+        }],
+        request_headers_timeout: Some(duration(CLIENT_TIMEOUT)),
+        stream_idle_timeout: Some(duration(Duration::ZERO)),
+        ..HttpConnectionManager::default()
+    }
+}
+
+pub(crate) fn filter(name: &str, config: &impl Name) -> HttpFilter {
+    HttpFilter {
+        name: name.to_owned(),
+        config_type: Some(http_filter::ConfigType::TypedConfig(pack(config))),
+    }
+}
+
+pub(crate) fn routes(name: &str, virtual_hosts: Vec<VirtualHost>) -> Resource {
+    let configuration = RouteConfiguration {
+        name: name.to_owned(),
+        virtual_hosts,
+        ignore_port_in_host_matching: true,
+        ..RouteConfiguration::default()
+    };
+    Resource::new(Kind::Routes, name, &configuration)
+}
+
+pub(crate) fn catch_all(action: Action) -> Route {
+    Route {
+        r#match: Some(RouteMatch {
+            path_specifier: Some(PathSpecifier::Prefix("/".to_owned())),
+            ..RouteMatch::default()
+        }),
+        action: Some(action),
+        ..Route::default()
+    }
+}
+
+pub(super) fn unavailable(body: &str) -> Route {
+    catch_all(Action::DirectResponse(DirectResponseAction {
+        status: 503,
+        body: Some(inline(body)),
+    }))
+}
+
+pub(crate) fn inline(text: &str) -> DataSource {
+    let specifier = Some(Specifier::InlineString(text.to_owned()));
+    DataSource { specifier }
+}

@@ -1,0 +1,78 @@
+//! A policy's caller lists as Envoy's RBAC filter. The caller is in the header that `inbound.lua` has set.
+
+use quorate_policy::{CALLER_HEADER, CallerPattern, Callers};
+
+use crate::proto::envoy::config::rbac::v3::principal::{Identifier, Set};
+use crate::proto::envoy::config::rbac::v3::{Permission, Policy, Principal, Rbac, permission};
+use crate::proto::envoy::extensions::filters::http::rbac::v3 as config;
+use crate::proto::hcm::HttpFilter;
+use crate::proto::route::HeaderMatcher;
+use crate::proto::{Any, pack};
+use crate::proxy::http;
+use crate::translate::matching::{escape, matches};
+
+const FILTER: &str = "envoy.filters.http.rbac";
+
+/// The filter, without rules of its own.
+pub(super) fn filter() -> HttpFilter {
+    http::filter(FILTER, &config::Rbac::default())
+}
+
+/// The filter's name and its configuration for a route, unless everyone may call.
+pub(super) fn rules(callers: &Callers) -> Option<(String, Any)> {
+    let allowed = callers.allow.as_deref().map(any_of);
+    let not_denied = (!callers.deny.is_empty()).then(|| not(any_of(&callers.deny)));
+    let ids: Vec<Principal> = allowed.into_iter().chain(not_denied).collect();
+    if ids.is_empty() {
+        return None;
+    }
+    let policy = Policy {
+        permissions: vec![Permission {
+            rule: Some(permission::Rule::Any(true)),
+        }],
+        principals: vec![principal(Identifier::AndIds(Set { ids }))],
+    };
+    let lists = Some(Rbac {
+        policies: [("callers".to_owned(), policy)].into(),
+    });
+    let (rules, shadow_rules) = match callers.audit {
+        true => (None, lists),
+        false => (lists, None),
+    };
+    let rbac = Some(config::Rbac {
+        rules,
+        shadow_rules,
+    });
+    Some((FILTER.to_owned(), pack(&config::RbacPerRoute { rbac })))
+}
+
+/// Matches the callers of a list that is not empty. `None` if it covers everyone.
+pub(super) fn matcher(patterns: &[CallerPattern]) -> Option<HeaderMatcher> {
+    let regex = |pattern: &CallerPattern| match pattern {
+        CallerPattern::Everyone => None,
+        CallerPattern::Named => Some(".+".to_owned()),
+        CallerPattern::Namespace(namespace) => Some(format!("{}/.+", escape(namespace))),
+        CallerPattern::Service(namespace, name) => Some(escape(&format!("{namespace}/{name}"))),
+    };
+    let alternatives: Vec<String> = patterns.iter().map(regex).collect::<Option<_>>()?;
+    Some(matches(CALLER_HEADER, alternatives.join("|")))
+}
+
+fn any_of(patterns: &[CallerPattern]) -> Principal {
+    let everyone = principal(Identifier::Any(true));
+    match matcher(patterns) {
+        _ if patterns.is_empty() => not(everyone),
+        Some(header) => principal(Identifier::Header(header)),
+        None => everyone,
+    }
+}
+
+fn not(other: Principal) -> Principal {
+    principal(Identifier::NotId(Box::new(other)))
+}
+
+fn principal(identifier: Identifier) -> Principal {
+    Principal {
+        identifier: Some(identifier),
+    }
+}

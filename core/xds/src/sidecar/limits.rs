@@ -1,0 +1,204 @@
+//! A policy's limits: rates as Envoy's local rate limit filter, and concurrency as the circuit breaker of the program.
+
+use std::time::Duration;
+
+use quorate_policy::{CALLER_HEADER, Condition, Limit, LimitKey, LimitKind, PathMatch, Policy};
+
+use super::callers;
+use crate::proto::core::RuntimeFractionalPercent;
+use crate::proto::envoy::config::accesslog::v3::access_log_filter::FilterSpecifier;
+use crate::proto::envoy::config::accesslog::v3::{AccessLogFilter, ResponseFlagFilter};
+use crate::proto::envoy::extensions::common::ratelimit::v3::LocalRateLimitDescriptor;
+use crate::proto::envoy::extensions::common::ratelimit::v3::rate_limit_descriptor::Entry;
+use crate::proto::envoy::extensions::filters::http::local_ratelimit::v3::LocalRateLimit;
+use crate::proto::envoy::r#type::v3::{FractionalPercent, TokenBucket};
+use crate::proto::hcm::{HttpFilter, LocalReplyConfig, ResponseMapper};
+use crate::proto::route::rate_limit::Action;
+use crate::proto::route::rate_limit::action::{ActionSpecifier, HeaderValueMatch, RequestHeaders};
+use crate::proto::route::{HeaderMatcher, RateLimit};
+use crate::proto::{Any, duration, pack};
+use crate::proxy::http;
+use crate::translate::matching::{header_name, matches, one_of};
+
+const FILTER: &str = "envoy.filters.http.local_ratelimit";
+const METHOD: &str = "quorate-handler-method";
+const PATH: &str = "quorate-handler-path";
+/// The headers that `inbound.lua` sets for limits only.
+pub(super) const HEADERS: [&str; 2] = [METHOD, PATH];
+/// The keys of a descriptor's entries. Envoy names the first.
+const LIMIT_KEY: &str = "header_match";
+const PER_KEY: &str = "per";
+/// The slowest rate that Envoy's buckets have: one call a year.
+const MIN_RATE: f64 = 1.0 / (365.0 * 86_400.0);
+
+/// The field of each limit that a sidecar does not enforce as an SDK does, and how it differs.
+#[must_use]
+pub fn unenforced(policy: &Policy) -> Vec<(String, &'static str)> {
+    let gap = |limit: &Limit| {
+        let reason = match limit.kind {
+            LimitKind::Concurrency(_) if !covers_all_calls(limit) => {
+                "a sidecar does not enforce a concurrency limit with match or per"
+            }
+            LimitKind::Rate { .. } if actions(limit).is_none() => {
+                "a sidecar does not enforce it: it reads labels from headers, and no header can have this name"
+            }
+            LimitKind::Rate { fleet: true, .. } => {
+                "sidecars divide the rate equally among the healthy instances, not by demand"
+            }
+            _ => return None,
+        };
+        Some((format!("limits.{}", limit.name), reason))
+    };
+    policy.limits.iter().filter_map(gap).collect()
+}
+
+/// The maximum number of calls in flight.
+pub(super) fn concurrency(limits: &[Limit]) -> Option<u32> {
+    let max = |limit: &Limit| match limit.kind {
+        LimitKind::Concurrency(max) if covers_all_calls(limit) => Some(max),
+        _ => None,
+    };
+    limits.iter().filter_map(max).min()
+}
+
+fn covers_all_calls(limit: &Limit) -> bool {
+    limit.condition.is_empty() && limit.per.is_none()
+}
+
+/// Gives a call beyond the concurrency limit the status that SDKs send, instead of 503.
+pub(super) fn overflow_is_429() -> LocalReplyConfig {
+    let flags = vec!["UO".to_owned()];
+    let filter = FilterSpecifier::ResponseFlagFilter(ResponseFlagFilter { flags });
+    LocalReplyConfig {
+        mappers: vec![ResponseMapper {
+            filter: Some(AccessLogFilter {
+                filter_specifier: Some(filter),
+            }),
+            status_code: Some(429),
+        }],
+    }
+}
+
+/// The filter, without limits of its own.
+pub(super) fn filter() -> HttpFilter {
+    http::filter(FILTER, &unlimited())
+}
+
+fn unlimited() -> LocalRateLimit {
+    LocalRateLimit {
+        stat_prefix: "limits".to_owned(),
+        ..LocalRateLimit::default()
+    }
+}
+
+/// The filter's name and its configuration for a route, unless there is no rate limit.
+pub(super) fn rates(limits: &[Limit], instances: usize) -> Option<(String, Any)> {
+    let always = RuntimeFractionalPercent {
+        default_value: Some(FractionalPercent { numerator: 100 }),
+    };
+    let mut config = LocalRateLimit {
+        // Envoy requires a bucket for the calls that match no limit.
+        token_bucket: Some(bucket(u32::MAX.into(), u32::MAX)),
+        always_consume_default_token_bucket: Some(false),
+        filter_enabled: Some(always),
+        filter_enforced: Some(always),
+        rate_limited_as_resource_exhausted: true,
+        ..unlimited()
+    };
+    for limit in limits {
+        let (LimitKind::Rate { per_second, burst, fleet }, Some(actions)) = (limit.kind, actions(limit))
+        else {
+            continue;
+        };
+        let shares = if fleet { instances.max(1) as u32 } else { 1 };
+        let token_bucket = Some(bucket(per_second / f64::from(shares), burst.div_ceil(shares)));
+        let entries = [(LIMIT_KEY, &*limit.name), (PER_KEY, "")].map(|(key, value)| Entry {
+            key: key.to_owned(),
+            value: value.to_owned(),
+        });
+        // An entry without a value gives each value its own bucket. Calls without the header share the first.
+        for length in 1..=actions.len() {
+            config.descriptors.push(LocalRateLimitDescriptor {
+                entries: entries[..length].to_vec(),
+                token_bucket,
+            });
+        }
+        if limit.per.is_some() {
+            let keys = u32::try_from(limit.max_keys).ok();
+            config.max_dynamic_descriptors = config.max_dynamic_descriptors.max(keys);
+        }
+        config.rate_limits.push(RateLimit { actions });
+    }
+    (!config.rate_limits.is_empty()).then(|| (FILTER.to_owned(), pack(&config)))
+}
+
+/// Envoy refills continuously, but takes the rate as whole tokens for an interval of at least 50 ms.
+fn bucket(per_second: f64, burst: u32) -> TokenBucket {
+    let per_second = per_second.clamp(MIN_RATE, u32::MAX.into());
+    let tokens = per_second.ceil();
+    TokenBucket {
+        max_tokens: burst.max(1),
+        tokens_per_fill: Some(tokens as u32),
+        fill_interval: Some(duration(Duration::from_secs_f64(tokens / per_second))),
+    }
+}
+
+/// The steps that build the descriptor of a matching call. `None` if a label cannot be a header.
+fn actions(limit: &Limit) -> Option<Vec<Action>> {
+    let mut steps = vec![ActionSpecifier::HeaderValueMatch(HeaderValueMatch {
+        descriptor_value: limit.name.to_string(),
+        headers: headers(&limit.condition)?,
+    })];
+    if let Some(per) = &limit.per {
+        steps.push(ActionSpecifier::RequestHeaders(RequestHeaders {
+            header_name: match per {
+                LimitKey::Caller => CALLER_HEADER.to_owned(),
+                LimitKey::Method => METHOD.to_owned(),
+                LimitKey::Path => PATH.to_owned(),
+                LimitKey::Label(label) => header_name(label)?,
+            },
+            descriptor_key: PER_KEY.to_owned(),
+            skip_if_absent: true,
+        }));
+    }
+    let action = |step| Action {
+        action_specifier: Some(step),
+    };
+    Some(steps.into_iter().map(action).collect())
+}
+
+/// At least one matcher, as Envoy requires.
+fn headers(condition: &Condition) -> Option<Vec<HeaderMatcher>> {
+    let mut methods = condition.methods.clone();
+    if methods.iter().any(|method| method == "GET") {
+        methods.push("HEAD".to_owned());
+    }
+    let mut headers = vec![match methods.is_empty() {
+        true => matches(":method", ".+".to_owned()),
+        false => one_of(":method", &methods),
+    }];
+    if !condition.callers.is_empty() {
+        headers.extend(callers::matcher(&condition.callers));
+    }
+    if !condition.paths.is_empty() {
+        let paths: Vec<String> = condition.paths.iter().map(path_regex).collect();
+        headers.push(matches(PATH, paths.join("|")));
+    }
+    for (label, values) in &condition.labels {
+        headers.push(one_of(&header_name(label)?, values));
+    }
+    Some(headers)
+}
+
+/// Matches the form in which `handler_path` of `inbound.lua` writes these paths.
+fn path_regex(path: &PathMatch) -> String {
+    let (PathMatch::Exact(text) | PathMatch::Prefix(text)) = path;
+    let encode = |byte: u8| match byte.is_ascii_alphanumeric() {
+        true => char::from(byte.to_ascii_lowercase()).to_string(),
+        false => format!("%{byte:02x}"),
+    };
+    let segments = text.split(['/', '\\']).filter(|part| !part.is_empty());
+    let segments = segments.map(|part| part.bytes().map(encode).collect::<String>() + "/");
+    let rest = if matches!(path, PathMatch::Prefix(_)) { ".*" } else { "" };
+    format!("/{}{rest}", segments.collect::<String>())
+}
