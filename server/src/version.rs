@@ -26,6 +26,8 @@ pub(crate) const V2_API: u32 = 4;
 pub(crate) const ETCD_SNAPSHOTS: u32 = 4;
 /// The first version with traffic policies.
 pub(crate) const POLICIES: u32 = 4;
+/// The first version with gateway documents.
+pub(crate) const GATEWAYS: u32 = 4;
 /// The first version in which members respond to `RegistryInspect` and `RegistryPreview`.
 pub(crate) const INSPECTION: u32 = 4;
 /// The newest version that this binary supports.

@@ -5,6 +5,7 @@ mod auth;
 pub(crate) mod blocking;
 pub(crate) mod catalog;
 mod downgrade;
+pub(crate) mod gateways;
 pub(crate) mod hash_check;
 mod leases;
 pub(crate) mod limits;

@@ -90,7 +90,10 @@ impl Reader {
 
     fn host_name(&mut self, field: &str, value: &Value) -> Option<String> {
         let given = self.scalar(field, value)?;
-        let name = given.strip_suffix('.').unwrap_or(given).to_ascii_lowercase();
+        let name = given
+            .strip_suffix('.')
+            .unwrap_or(given)
+            .to_ascii_lowercase();
         let is_label = |label: &str| {
             let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"-_".contains(&byte);
             (1..=63).contains(&label.len()) && label.bytes().all(is_allowed)
@@ -98,7 +101,9 @@ impl Reader {
         let mut labels = name.strip_prefix("*.").unwrap_or(&name).split('.');
         if name != "*" && (name.len() > 253 || !labels.all(is_label)) {
             let fix = match name.is_ascii() {
-                true => "write example.com, \"*.example.com\" or \"*\", without a scheme, port or path",
+                true => {
+                    "write example.com, \"*.example.com\" or \"*\", without a scheme, port or path"
+                }
                 false => "write it in Punycode, which starts with xn--",
             };
             self.text.reject(field, given, "is not a host name", fix);
@@ -235,7 +240,8 @@ impl Reader {
         };
         if !(1..=max).contains(&items.len()) {
             let message = format!("has {} items", items.len());
-            self.text.report(field, message, format!("give it 1 to {max}"));
+            self.text
+                .report(field, message, format!("give it 1 to {max}"));
             return Vec::new();
         }
         let items = items.iter().enumerate();

@@ -3,6 +3,7 @@
 use std::path::Path;
 
 use super::{Gateway, Host, Route, Settings};
+use crate::Resource;
 use crate::proto::hcm::HttpConnectionManager;
 use crate::proto::hcm::http_connection_manager::PathWithEscapedSlashesAction;
 use crate::proto::listener::{FilterChain, FilterChainMatch};
@@ -11,10 +12,9 @@ use crate::proto::route::redirect_action::SchemeRewriteSpecifier;
 use crate::proto::route::route::Action;
 use crate::proto::route::route_match::PathSpecifier;
 use crate::proto::route::{self, RedirectAction, VirtualHost};
-use crate::proxy::http::{self, catch_all, escape};
+use crate::proxy::http::{self, catch_all};
 use crate::proxy::{Inputs, tls};
-use crate::translate::matching::regex;
-use crate::Resource;
+use crate::translate::matching::{literal, regex};
 
 const HTTP: &str = "@http";
 const HTTPS: &str = "@https";
@@ -33,8 +33,12 @@ pub(crate) fn resources(settings: &Settings, inputs: &Inputs<'_>) -> Vec<Resourc
             continue;
         };
         let secret = format!("@host/{}", served.name);
-        let [cert, key] = [&files.cert_file, &files.key_file]
-            .map(|file| Path::new(&settings.directory).join(file).display().to_string());
+        let [cert, key] = [&files.cert_file, &files.key_file].map(|file| {
+            Path::new(&settings.directory)
+                .join(file)
+                .display()
+                .to_string()
+        });
         resources.push(tls::certificate(&secret, &cert, &key));
         // The chain of `*` gets all other names, and clients that send none.
         let names = (!host.names.iter().any(|name| name == "*")).then(|| host.names.clone());
@@ -95,7 +99,7 @@ fn expand(outer: &Route, inputs: &Inputs<'_>) -> Vec<route::Route> {
     for mut route in inputs.routes_of(service.as_ref()) {
         if let Some(Action::Route(action)) = route.action.as_mut().filter(|_| outer.strip_prefix) {
             action.regex_rewrite = Some(RegexMatchAndSubstitute {
-                pattern: Some(regex(format!("^{}/?", escape(&outer.path)))),
+                pattern: Some(regex(format!("^{}/?", literal(&outer.path)))),
                 substitution: "/".to_owned(),
             });
         }

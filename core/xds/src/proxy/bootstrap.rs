@@ -10,6 +10,8 @@ use super::Role;
 use crate::Kind;
 
 const CLUSTER: &str = "quorate";
+/// Of clients, on all listeners together.
+const MAX_CONNECTIONS: u32 = 50_000;
 const TYPES: &str = "type.googleapis.com/envoy.extensions";
 
 /// The content of a bootstrap file.
@@ -104,6 +106,13 @@ impl Bootstrap {
                 "lds_config": ads,
             },
             "cluster_manager": {"load_stats_config": source("GRPC")},
+            "overload_manager": {"resource_monitors": [{
+                "name": "envoy.resource_monitors.global_downstream_max_connections",
+                "typed_config": {
+                    "@type": format!("{TYPES}.resource_monitors.downstream_connections.v3.DownstreamConnectionsConfig"),
+                    "max_active_downstream_connections": MAX_CONNECTIONS,
+                },
+            }]},
             "static_resources": {"clusters": [self.cluster()]},
         });
         if let Some(admin) = &self.admin {
@@ -149,11 +158,14 @@ impl Bootstrap {
             json!({"san_type": kind, "matcher": {"exact": host}})
         };
         let secret = |name: &str, path: &String| {
-            let source = json!({"path_config_source": {"path": path}, "resource_api_version": "V3"});
+            let source =
+                json!({"path_config_source": {"path": path}, "resource_api_version": "V3"});
             json!({"name": name, "sds_config": source})
         };
         let certificates = tls.certificate_secret.iter();
-        let certificates: Vec<_> = certificates.map(|path| secret("certificate", path)).collect();
+        let certificates: Vec<_> = certificates
+            .map(|path| secret("certificate", path))
+            .collect();
         let names: Vec<Value> = hosts.iter().map(san).collect();
         let mut context = json!({
             "@type": format!("{TYPES}.transport_sockets.tls.v3.UpstreamTlsContext"),

@@ -38,7 +38,10 @@ pub(crate) fn listener(name: &str, address: SocketAddr, chains: Vec<FilterChain>
     });
     let listener = Listener {
         name: name.to_owned(),
-        address: Some(endpoints::address(&address.ip().to_string(), address.port())),
+        address: Some(endpoints::address(
+            &address.ip().to_string(),
+            address.port(),
+        )),
         filter_chains: chains,
         listener_filters: inspector.into_iter().collect(),
         // Otherwise a second proxy on the same port would silently get half of the connections.

@@ -102,7 +102,11 @@ fn upstreams(node: &Node) -> Option<sidecar::Upstreams> {
         let (name, address) = text.split_once('=')?;
         (index < sidecar::MAX_UPSTREAMS).then_some((service(name)?, address.parse().ok()?))
     };
-    entries.split_terminator(',').enumerate().map(entry).collect()
+    entries
+        .split_terminator(',')
+        .enumerate()
+        .map(entry)
+        .collect()
 }
 
 fn service(name: &str) -> Option<ServiceKey> {

@@ -18,8 +18,9 @@ use crate::proto::envoy::extensions::transport_sockets::tls::v3::{
 };
 use crate::proto::matcher::StringMatcher;
 use crate::proto::matcher::string_matcher::MatchPattern;
-use crate::proto::{Any, Struct, Value, ads, pack, value};
+use crate::proto::{Any, ads, pack};
 use crate::sidecar::MTLS_METADATA;
+use crate::translate::endpoints::mtls_criteria;
 use crate::{Kind, Resource};
 
 /// The secret with the proxy's own certificate.
@@ -51,14 +52,9 @@ pub fn mtls_match(service: &ServiceKey) -> TransportSocketMatch {
         validation_context_type: Some(ValidationContextType::CombinedValidationContext(validation)),
         alpn_protocols: Vec::new(),
     };
-    let yes = Value {
-        kind: Some(value::Kind::BoolValue(true)),
-    };
     TransportSocketMatch {
         name: MTLS_METADATA.to_owned(),
-        r#match: Some(Struct {
-            fields: [(MTLS_METADATA.to_owned(), yes)].into(),
-        }),
+        r#match: Some(mtls_criteria()),
         transport_socket: Some(socket(pack(&UpstreamTlsContext {
             common_tls_context: Some(common),
         }))),

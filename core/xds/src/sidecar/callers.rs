@@ -9,7 +9,7 @@ use crate::proto::hcm::HttpFilter;
 use crate::proto::route::HeaderMatcher;
 use crate::proto::{Any, pack};
 use crate::proxy::http;
-use crate::translate::matching::{escape, matches};
+use crate::translate::matching::{literal, matches};
 
 const FILTER: &str = "envoy.filters.http.rbac";
 
@@ -50,9 +50,9 @@ pub(super) fn rules(callers: &Callers) -> Option<(String, Any)> {
 pub(super) fn matcher(patterns: &[CallerPattern]) -> Option<HeaderMatcher> {
     let regex = |pattern: &CallerPattern| match pattern {
         CallerPattern::Everyone => None,
-        CallerPattern::Named => Some(".+".to_owned()),
-        CallerPattern::Namespace(namespace) => Some(format!("{}/.+", escape(namespace))),
-        CallerPattern::Service(namespace, name) => Some(escape(&format!("{namespace}/{name}"))),
+        CallerPattern::Named => Some(".*".to_owned()),
+        CallerPattern::Namespace(namespace) => Some(format!("{}/.*", literal(namespace))),
+        CallerPattern::Service(namespace, name) => Some(literal(&format!("{namespace}/{name}"))),
     };
     let alternatives: Vec<String> = patterns.iter().map(regex).collect::<Option<_>>()?;
     Some(matches(CALLER_HEADER, alternatives.join("|")))

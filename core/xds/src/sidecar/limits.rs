@@ -5,6 +5,7 @@ use std::time::Duration;
 use quorate_policy::{CALLER_HEADER, Condition, Limit, LimitKey, LimitKind, PathMatch, Policy};
 
 use super::callers;
+use crate::Dialect;
 use crate::proto::core::RuntimeFractionalPercent;
 use crate::proto::envoy::config::accesslog::v3::access_log_filter::FilterSpecifier;
 use crate::proto::envoy::config::accesslog::v3::{AccessLogFilter, ResponseFlagFilter};
@@ -106,12 +107,22 @@ pub(super) fn rates(limits: &[Limit], instances: usize) -> Option<(String, Any)>
         ..unlimited()
     };
     for limit in limits {
-        let (LimitKind::Rate { per_second, burst, fleet }, Some(actions)) = (limit.kind, actions(limit))
+        let (
+            LimitKind::Rate {
+                per_second,
+                burst,
+                fleet,
+            },
+            Some(actions),
+        ) = (limit.kind, actions(limit))
         else {
             continue;
         };
         let shares = if fleet { instances.max(1) as u32 } else { 1 };
-        let token_bucket = Some(bucket(per_second / f64::from(shares), burst.div_ceil(shares)));
+        let token_bucket = Some(bucket(
+            per_second / f64::from(shares),
+            burst.div_ceil(shares),
+        ));
         let entries = [(LIMIT_KEY, &*limit.name), (PER_KEY, "")].map(|(key, value)| Entry {
             key: key.to_owned(),
             value: value.to_owned(),
@@ -155,7 +166,7 @@ fn actions(limit: &Limit) -> Option<Vec<Action>> {
                 LimitKey::Caller => CALLER_HEADER.to_owned(),
                 LimitKey::Method => METHOD.to_owned(),
                 LimitKey::Path => PATH.to_owned(),
-                LimitKey::Label(label) => header_name(label)?,
+                LimitKey::Label(label) => header_name(label, Dialect::Envoy)?,
             },
             descriptor_key: PER_KEY.to_owned(),
             skip_if_absent: true,
@@ -174,7 +185,7 @@ fn headers(condition: &Condition) -> Option<Vec<HeaderMatcher>> {
         methods.push("HEAD".to_owned());
     }
     let mut headers = vec![match methods.is_empty() {
-        true => matches(":method", ".+".to_owned()),
+        true => matches(":method", ".*".to_owned()),
         false => one_of(":method", &methods),
     }];
     if !condition.callers.is_empty() {
@@ -185,7 +196,7 @@ fn headers(condition: &Condition) -> Option<Vec<HeaderMatcher>> {
         headers.push(matches(PATH, paths.join("|")));
     }
     for (label, values) in &condition.labels {
-        headers.push(one_of(&header_name(label)?, values));
+        headers.push(one_of(&header_name(label, Dialect::Envoy)?, values));
     }
     Some(headers)
 }
@@ -199,6 +210,10 @@ fn path_regex(path: &PathMatch) -> String {
     };
     let segments = text.split(['/', '\\']).filter(|part| !part.is_empty());
     let segments = segments.map(|part| part.bytes().map(encode).collect::<String>() + "/");
-    let rest = if matches!(path, PathMatch::Prefix(_)) { ".*" } else { "" };
+    let rest = if matches!(path, PathMatch::Prefix(_)) {
+        ".*"
+    } else {
+        ""
+    };
     format!("/{}{rest}", segments.collect::<String>())
 }

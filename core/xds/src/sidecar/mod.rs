@@ -18,6 +18,7 @@ use quorate_types::ServiceKey;
 pub use self::limits::unenforced;
 use crate::proto::cluster::circuit_breakers::Thresholds;
 use crate::proto::cluster::{CircuitBreakers, Cluster};
+use crate::proto::duration;
 use crate::proto::endpoint::lb_endpoint::HostIdentifier;
 use crate::proto::endpoint::{ClusterLoadAssignment, Endpoint, LbEndpoint, LocalityLbEndpoints};
 use crate::proto::envoy::extensions::filters::http::lua::v3::Lua;
@@ -25,13 +26,14 @@ use crate::proto::hcm::HttpConnectionManager;
 use crate::proto::route::route::Action;
 use crate::proto::route::route_action::ClusterSpecifier;
 use crate::proto::route::{Route, RouteAction, VirtualHost};
-use crate::proto::duration;
 use crate::proxy::{Inputs, http, tls};
 use crate::translate::{cluster, endpoints};
 use crate::{Kind, Resource};
 
 /// The metadata key that is `true` on an instance whose sidecar requires mutual TLS.
 pub const MTLS_METADATA: &str = "mtls";
+/// The metadata key of the protocol that an instance speaks.
+pub const PROTOCOL_METADATA: &str = "protocol";
 /// The maximum number of a sidecar's upstreams.
 pub const MAX_UPSTREAMS: usize = 256;
 

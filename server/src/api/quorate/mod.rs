@@ -4,6 +4,7 @@ pub(super) mod access;
 pub(super) mod admin;
 pub(super) mod calls;
 pub(super) mod certificates;
+pub(super) mod gateways;
 pub(super) mod policies;
 pub(super) mod registry;
 pub(super) mod rollouts;

@@ -7,6 +7,7 @@ use std::path::PathBuf;
 use clap::Args;
 use clap::builder::{OsStringValueParser, TypedValueParser};
 use quorate::{Builder, Error, ErrorCode};
+use quorate_tls::ClientOptions;
 use quorate_types::input;
 
 /// The settings that only a variable can hold.
@@ -85,6 +86,30 @@ pub(super) struct Security {
 }
 
 impl Security {
+    /// The TLS options with the SDK's precedence, for a program that connects in this one's place.
+    pub(super) fn tls(&self) -> ClientOptions {
+        let file = |own: &Option<PathBuf>, variable| {
+            let from_flag = flag(own, variable).or(flag(&self.credentials, "QUORATE_CREDENTIALS"));
+            let is_set = |file: &&PathBuf| !file.as_os_str().is_empty();
+            let from_variable = own.as_ref().filter(is_set).or(self.credentials.as_ref());
+            from_flag.or(from_variable).filter(is_set).cloned()
+        };
+        let server_name = self.tls_server_name.as_deref().map(input::trim);
+        ClientOptions {
+            ca: file(&self.tls_ca, "QUORATE_TLS_CA"),
+            cert: file(&self.tls_cert, "QUORATE_TLS_CERT"),
+            key: file(&self.tls_key, "QUORATE_TLS_KEY"),
+            server_name: server_name
+                .filter(|name| !name.is_empty())
+                .map(str::to_owned),
+            insecure_skip_verify: false,
+        }
+    }
+
+    pub(super) fn has_user(&self) -> bool {
+        self.user.as_ref().is_some_and(|user| !user.is_empty())
+    }
+
     /// Sets the options of the flags; may prompt for the password.
     pub(super) fn apply(&self, mut builder: Builder) -> Result<Builder, Error> {
         if let Some(file) = flag(&self.credentials, "QUORATE_CREDENTIALS") {

@@ -4,9 +4,11 @@ pub(super) mod instance;
 
 use std::convert::Infallible;
 use std::future::pending;
+use std::net::SocketAddr;
 use std::pin::pin;
 use std::time::Duration;
 
+use anyhow::Context as _;
 use clap::Args;
 use futures::FutureExt;
 use futures::future::maybe_done;
@@ -14,6 +16,7 @@ use quorate::{ErrorCode, InstanceStatus, InstanceUpdate, Registered, Registratio
 use quorate_proto::v1::Probe;
 use quorate_tls::Connector;
 use serde_json::json;
+use tokio::net::TcpStream;
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
@@ -47,7 +50,7 @@ const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 #[derive(Args, Debug)]
 pub(crate) struct RegisterArguments {
     #[command(flatten)]
-    instance: InstanceArguments,
+    pub(super) instance: InstanceArguments,
     /// How long the instance stays registered if this process dies, from 1s to 1h
     #[arg(long, value_name = "DURATION", default_value = "10", value_parser = seconds)]
     ttl: Duration,
@@ -57,14 +60,31 @@ pub(crate) struct RegisterArguments {
     probe_certificate: ProbeCertificate,
     /// Start the command at once, and keep trying to register until a server is reachable
     #[arg(long)]
-    no_wait: bool,
+    pub(super) no_wait: bool,
     /// Command to run, with its arguments
     #[arg(last = true, value_name = "COMMAND")]
-    command: Vec<String>,
+    pub(super) command: Vec<String>,
+}
+
+/// An instance whose address leads to a proxy in front of the program.
+#[derive(Clone, Copy)]
+pub(super) struct Proxied {
+    /// It must accept connections for the probe to pass.
+    pub(super) proxy: SocketAddr,
+    /// The target of the probe.
+    pub(super) program: SocketAddr,
 }
 
 pub(super) async fn run(context: &Context, arguments: RegisterArguments) -> Ending {
-    let mut signals = Signals::catch()?;
+    run_with(context, arguments, &mut Signals::catch()?, None).await
+}
+
+pub(super) async fn run_with(
+    context: &Context,
+    arguments: RegisterArguments,
+    signals: &mut Signals,
+    proxied: Option<Proxied>,
+) -> Ending {
     let probe = arguments.probe.for_here(&arguments.probe_certificate);
     let probe = probe.map_err(|error| failure(&error))?;
     arguments.instance.warn_of_joined_labels();
@@ -103,7 +123,7 @@ pub(super) async fn run(context: &Context, arguments: RegisterArguments) -> Endi
                 .step(&[&text], &json!({ "id": id, "service": service }))?;
         }
         leave
-            .run_until_cancelled(maintain(&registered, probe.as_ref()))
+            .run_until_cancelled(maintain(&registered, probe.as_ref(), proxied))
             .await;
         if registered.deregister().await.is_err() {
             warn("cannot deregister the instance, which will expire after its TTL");
@@ -125,14 +145,7 @@ pub(super) async fn run(context: &Context, arguments: RegisterArguments) -> Endi
             left.cancelled().await;
         };
         // No lease: an instance that expires is registered again, and one that is removed keeps its command.
-        run_command(
-            &arguments.command,
-            &environment,
-            &mut signals,
-            None,
-            withdraw,
-        )
-        .await
+        run_command(&arguments.command, &environment, signals, None, withdraw).await
     };
     let presence = presence.map(|outcome| outcome.unwrap_or_else(warn));
     match tokio::join!(presence, job).1? {
@@ -191,10 +204,14 @@ async fn register(
 }
 
 /// Keeps the instance's status current, and reports if somebody else removes it.
-async fn maintain(registered: &Registered, probe: Option<&(Probe, Connector)>) -> Infallible {
+async fn maintain(
+    registered: &Registered,
+    probe: Option<&(Probe, Connector)>,
+    proxied: Option<Proxied>,
+) -> Infallible {
     let probing = async {
         match probe {
-            Some((probe, tls)) => follow_probe(registered, probe, tls).await,
+            Some((probe, tls)) => follow_probe(registered, probe, tls, proxied).await,
             None => pending().await,
         }
     };
@@ -214,11 +231,24 @@ pub(super) async fn report_eviction(registered: &Registered) -> Infallible {
     pending().await
 }
 
-async fn follow_probe(registered: &Registered, probe: &Probe, tls: &Connector) -> Infallible {
+async fn follow_probe(
+    registered: &Registered,
+    probe: &Probe,
+    tls: &Connector,
+    proxied: Option<Proxied>,
+) -> Infallible {
+    let program = proxied.map(|proxied| proxied.program.to_string());
     let (address, interval) = (
-        registered.address(),
+        program.as_deref().unwrap_or(registered.address()),
         Duration::from_millis(probe.interval_ms.into()),
     );
+    let check = async || {
+        if let Some(Proxied { proxy, .. }) = proxied {
+            let connected = TcpStream::connect(proxy).await;
+            connected.context("its proxy is not listening")?;
+        }
+        probe::run(probe, address, tls).await
+    };
     let set = async |status| {
         let update = InstanceUpdate {
             status: Some(status),
@@ -229,7 +259,7 @@ async fn follow_probe(registered: &Registered, probe: &Probe, tls: &Connector) -
     };
     let started = tokio::time::Instant::now();
     let mut has_warned = false;
-    while let Err(error) = probe::run(probe, address, tls).await {
+    while let Err(error) = check().await {
         if !has_warned && started.elapsed() >= interval * probe.fall {
             has_warned = true;
             warn(format!(
@@ -243,7 +273,7 @@ async fn follow_probe(registered: &Registered, probe: &Probe, tls: &Connector) -
     let mut verdict = Verdict::new(Some(true));
     loop {
         sleep(interval).await;
-        let outcome = probe::run(probe, address, tls).await;
+        let outcome = check().await;
         if !verdict.turns(outcome.is_ok(), probe) {
             continue;
         }

@@ -1,0 +1,209 @@
+//! `quorate gateway`: the documents that map hosts and paths to services.
+
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use clap::{Args, Subcommand};
+use quorate_policy::MAX_DOCUMENT_BYTES;
+use quorate_proto::v1::Signature;
+use quorate_xds::gateway::gateways_client::GatewaysClient;
+use quorate_xds::gateway::{
+    self, ApplyGatewayRequest, Author, DeleteGatewayRequest, Gateway, GetGatewayRequest,
+    ListGatewaysRequest, ListGatewaysResponse,
+};
+use serde_json::{Value, json};
+
+use super::admin::{Signing, once, query, service_key};
+use super::auth::warn_if_filtered;
+use super::input_file::{file_name, read_text};
+use super::output::{Format, Printer};
+use super::{Connection, Ending};
+use crate::failure::{Exit, Failure};
+
+pub(super) const EXAMPLES: &str = "\
+Examples:
+  quorate gateway apply edge.yaml --why 'add the API'
+      Store the document; the Envoys of that gateway follow it at once
+  quorate gateway apply edge.yaml --dry-run
+      Only validate it, without a server
+  quorate gateway get edge > edge.yaml
+      Print the stored document
+
+A document:
+  gateway: edge
+  hosts:
+    - names: [shop.example.com]
+      tls: {cert_file: shop.crt, key_file: shop.key}
+      routes:
+        - {prefix: /api, service: orders, strip_prefix: true}
+        - {service: web}
+
+'quorate envoy gateway' prints the bootstrap of an Envoy that serves it.";
+
+#[derive(Args, Debug)]
+pub(crate) struct GatewayArguments {
+    #[command(subcommand)]
+    action: Option<Action>,
+    #[command(flatten)]
+    connection: Connection,
+}
+
+#[derive(Debug, Subcommand)]
+enum Action {
+    /// List the gateways of all namespaces (the default)
+    List,
+    /// Create or replace a gateway
+    Apply {
+        /// YAML or JSON file, or - for stdin
+        file: PathBuf,
+        /// Only validate the file; no server is contacted
+        #[arg(long)]
+        dry_run: bool,
+        #[command(flatten)]
+        signing: Signing,
+    },
+    /// Print a gateway's document
+    Get {
+        /// Name of the gateway, or NAMESPACE/NAME
+        name: String,
+    },
+    /// Delete a gateway; its Envoys close their listeners
+    Delete {
+        /// Name of the gateway, or NAMESPACE/NAME
+        name: String,
+        #[command(flatten)]
+        signing: Signing,
+    },
+}
+
+pub(super) async fn run(GatewayArguments { action, connection }: GatewayArguments) -> Ending {
+    match action.unwrap_or(Action::List) {
+        Action::List => list(&connection).await?,
+        Action::Apply {
+            file,
+            dry_run,
+            signing,
+        } => apply(&connection, &file, dry_run, signing).await?,
+        Action::Get { name } => get(&connection, &name).await?,
+        Action::Delete { name, signing } => delete(&connection, &name, signing).await?,
+    }
+    Ok(0.into())
+}
+
+/// The gateways that the user may see.
+pub(super) async fn listed(connection: &Connection) -> Result<ListGatewaysResponse, Failure> {
+    let listing = query(connection, |channel| async {
+        let mut server = GatewaysClient::new(channel).max_decoding_message_size(64 << 20);
+        server.list_gateways(ListGatewaysRequest {}).await
+    });
+    listing.await
+}
+
+async fn list(connection: &Connection) -> Result<(), Failure> {
+    let listed = listed(connection).await?;
+    warn_if_filtered(listed.filtered);
+    let printer = Printer::new(connection.output);
+    let cell = |names: Vec<String>| match printer.format() {
+        Format::Json => Value::from(names),
+        Format::Table => names.join(",").into(),
+    };
+    let row = |gateway: &Gateway| {
+        let hosts = gateway.hosts.iter().flat_map(|host| host.names.clone());
+        let services = gateway.services();
+        vec![
+            json!(gateway.namespace),
+            json!(gateway.name),
+            json!(gateway.revision),
+            cell(hosts.collect()),
+            cell(services.iter().map(ToString::to_string).collect()),
+        ]
+    };
+    let columns = ["namespace", "gateway", "revision", "hosts", "services"];
+    printer.rows(&columns, listed.gateways.iter().map(row).collect())
+}
+
+async fn apply(
+    connection: &Connection,
+    file: &Path,
+    is_dry_run: bool,
+    signing: Signing,
+) -> Result<(), Failure> {
+    let text = read_text(file, "gateway", MAX_DOCUMENT_BYTES)?;
+    let valid = gateway::parse(&text, &connection.namespace).map_err(|problems| {
+        let message = format!(
+            "{} is invalid (invalid_argument):\n{problems}",
+            file_name(file)
+        );
+        Failure::new(Exit::Usage, message)
+    })?;
+    if is_dry_run {
+        return report(connection, &valid, "valid");
+    }
+    let request = ApplyGatewayRequest {
+        text,
+        namespace: connection.namespace.clone(),
+        author: author(signing),
+    };
+    let applying = once(connection, Duration::ZERO, |channel| async {
+        GatewaysClient::new(channel).apply_gateway(request).await
+    });
+    let applied = applying.await?;
+    let outcome = if applied.changed {
+        "applied"
+    } else {
+        "unchanged"
+    };
+    report(connection, &applied.gateway.unwrap_or_default(), outcome)
+}
+
+async fn get(connection: &Connection, name: &str) -> Result<(), Failure> {
+    let key = service_key(connection, name)?;
+    let reading = query(connection, |channel| async {
+        let (namespace, name) = (key.namespace.clone(), key.name.clone());
+        let request = GetGatewayRequest { namespace, name };
+        GatewaysClient::new(channel).get_gateway(request).await
+    });
+    let (gateway, printer) = (reading.await?, Printer::new(connection.output));
+    match printer.format() {
+        Format::Table => {
+            let text = gateway.text.strip_suffix('\n').unwrap_or(&gateway.text);
+            printer.raw(text.as_bytes())
+        }
+        Format::Json => printer.json(&json!({
+            "namespace": gateway.namespace,
+            "gateway": gateway.name,
+            "revision": gateway.revision,
+            "text": gateway.text,
+        })),
+    }
+}
+
+async fn delete(connection: &Connection, name: &str, signing: Signing) -> Result<(), Failure> {
+    let key = service_key(connection, name)?;
+    let request = DeleteGatewayRequest {
+        namespace: key.namespace,
+        name: key.name,
+        author: author(signing),
+    };
+    let deleting = once(connection, Duration::ZERO, |channel| async {
+        GatewaysClient::new(channel).delete_gateway(request).await
+    });
+    report(connection, &deleting.await?, "deleted")
+}
+
+fn author(signing: Signing) -> Option<Author> {
+    let Signature { by, why, .. } = signing.into();
+    Some(Author { by, why })
+}
+
+fn report(connection: &Connection, gateway: &Gateway, outcome: &str) -> Result<(), Failure> {
+    let Gateway {
+        namespace, name, ..
+    } = gateway;
+    let revision = Some(gateway.revision).filter(|revision| *revision > 0);
+    let suffix = revision.map_or_else(String::new, |number| format!(" (revision {number})"));
+    let line = format!("gateway {namespace}/{name}: {outcome}{suffix}");
+    let value =
+        json!({"namespace": namespace, "gateway": name, "revision": revision, "outcome": outcome});
+    Printer::new(connection.output).step(&[&line], &value)
+}
