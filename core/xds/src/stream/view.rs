@@ -73,7 +73,7 @@ impl View {
     pub(super) fn subscribe(&mut self, kind: Kind, name: String, machine: &mut Machine) {
         if let Some(service) = self.service_of(kind, &name) {
             self.update(service, machine, |used| {
-                drop(used.names.insert((kind, name)))
+                used.names.insert((kind, name));
             });
         }
     }
@@ -81,7 +81,7 @@ impl View {
     pub(super) fn unsubscribe(&mut self, kind: Kind, name: String, machine: &mut Machine) {
         if let Some(service) = self.service_of(kind, &name) {
             self.update(service, machine, |used| {
-                drop(used.names.remove(&(kind, name)))
+                used.names.remove(&(kind, name));
             });
         }
     }
