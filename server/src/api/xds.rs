@@ -83,7 +83,7 @@ where
 /// Serves a bidirectional stream.
 async fn stream<In, Out, S>(
     request: http::Request<RequestBody>,
-    serve: impl Fn((Caller, Password), Streaming<In>) -> S,
+    serve: impl Fn((Caller, Password), Streaming<In>) -> S + Send,
 ) -> http::Response<Body>
 where
     In: Message + Default + 'static,
