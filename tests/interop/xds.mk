@@ -1,0 +1,16 @@
+# gRPC's xDS client and a plain Envoy under traffic policies.
+
+# An environment of its own: xds-protos needs a newer protobuf than the other tests can use.
+GRPC_XDS := $(INTEROP_DIR)/grpc-xds
+$(GRPC_XDS)/created:
+	$(PYTHON) -m venv $(@D)
+	$(@D)/bin/pip install -q grpcio==1.86.1 grpcio-tools==1.86.0 xds-protos==1.85.0 pytest==9.2.0
+	touch $@
+
+.PHONY: interop-xds-protos interop-xds-policies
+interop: interop-xds-protos interop-xds-policies
+interop-xds-protos: $(GRPC_XDS)/created ## Compare our xDS messages with Envoy's descriptors
+	$(GRPC_XDS)/bin/python -m pytest -q $(INTEROP) tests/interop/test_xds_protos.py
+
+interop-xds-policies: debug $(GRPC_XDS)/created $(INTEROP_DIR)/envoy/bin/envoy ## Send calls under traffic policies through gRPC's xDS client and Envoy
+	$(GRPC_XDS)/bin/python -m pytest -q $(INTEROP) tests/interop/test_xds_policies.py
