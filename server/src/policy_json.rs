@@ -195,9 +195,19 @@ pub(crate) struct PolicyExplanation {
     admitted: bool,
 }
 
+/// The stage of a part of the policy that Envoy ignores or approximates.
+pub(crate) const ENVOY_STAGE: &str = "xds-envoy";
+/// The same for gRPC's xDS client.
+pub(crate) const GRPC_STAGE: &str = "xds-grpc";
+/// The same for a provider's sidecar.
+pub(crate) const SIDECAR_STAGE: &str = "sidecar";
+/// The stages that describe the whole policy, not the way of the call.
+pub(crate) const XDS_STAGES: [&str; 3] = [ENVOY_STAGE, GRPC_STAGE, SIDECAR_STAGE];
+
 #[derive(Serialize, ToSchema)]
 struct PolicyStep {
-    /// `route`, `lane`, `split`, `zone`, `call`, `callers` or `limits`.
+    /// `route`, `lane`, `split`, `zone`, `balancer`, `call`, `callers` or `limits` for the way of the call. Then
+    /// `xds-envoy`, `xds-grpc` or `sidecar` for each part of the policy that such a client ignores or approximates.
     stage: String,
     text: String,
 }

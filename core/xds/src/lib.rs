@@ -8,12 +8,16 @@
 //! | [`node`], [`name`] | a client's description of itself; the names of resources |
 //! | `translate` | a service's instances and policy as clusters, endpoints and routes |
 //! | `gaps` | the parts of a policy that a kind of client cannot express |
+//! | [`gateway`], [`sidecar`], [`proxy`] | the listeners of Envoy in these roles; what both share |
 
 mod gaps;
+pub mod gateway;
 pub mod name;
 pub mod node;
 pub mod proto;
+pub mod proxy;
 mod resource;
+pub mod sidecar;
 mod translate;
 
 pub use gaps::{Gap, gaps};

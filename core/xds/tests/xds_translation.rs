@@ -342,13 +342,12 @@ fn a_node_describes_its_caller() {
 fn every_balancer_and_call_setting_is_translated_or_listed() {
     let schema: serde_json::Value = serde_json::from_str(quorate_policy::SCHEMA).unwrap();
     let fields = |at: &str| {
-        let pointer = format!("/properties/{}/properties", at.replace('.', "/properties/"));
-        let names = schema
-            .pointer(&pointer)
-            .unwrap()
-            .as_object()
-            .unwrap()
-            .keys();
+        let section = at.split('.').fold(&schema, |parent, key| {
+            let own = &parent["properties"][key];
+            let shared = own["$ref"].as_str().and_then(|it| schema.pointer(&it[1..]));
+            shared.unwrap_or(own)
+        });
+        let names = section["properties"].as_object().unwrap().keys();
         names.map(|name| format!("{at}.{name}")).collect::<Vec<_>>()
     };
     let sections = [

@@ -25,6 +25,8 @@ use crate::proto::envoy::extensions::upstreams::http::v3::http_protocol_options:
 };
 use crate::proto::envoy::r#type::v3::Percent;
 use crate::proto::{Any, ads, duration, pack};
+use crate::proxy::mtls_match;
+use crate::sidecar::PROTOCOL_METADATA;
 
 /// Both clients otherwise fail the calls beyond 1,024 in flight, a limit that no policy asked for. grpc-java reads the
 /// value as a signed number.
@@ -55,6 +57,9 @@ pub(super) fn cluster(context: &Context<'_>, group: &Group, is_http2: bool) -> C
         cluster.common_lb_config = Some(CommonLbConfig {
             healthy_panic_threshold: Some(percent(config.panic_threshold)),
         });
+        if context.profile.mtls {
+            cluster.transport_socket_matches = vec![mtls_match(context.service)];
+        }
         if is_http2 {
             cluster.typed_extension_protocol_options = http2_options();
         }
@@ -75,7 +80,7 @@ pub(super) fn resolve_by_dns(cluster: &mut Cluster, endpoints: ClusterLoadAssign
 pub(super) fn is_http2(instances: &[&Instance]) -> bool {
     let declares = |instance: &&Instance| {
         let is = |name| {
-            let protocol = instance.metadata.get("protocol");
+            let protocol = instance.metadata.get(PROTOCOL_METADATA);
             protocol.is_some_and(|protocol| protocol.eq_ignore_ascii_case(name))
         };
         is("grpc") || is("http2")

@@ -15,13 +15,12 @@ use crate::proto::core::{self, Address, Locality, Metadata, SocketAddress, socke
 use crate::proto::endpoint::lb_endpoint::HostIdentifier;
 use crate::proto::endpoint::{ClusterLoadAssignment, Endpoint, LbEndpoint, LocalityLbEndpoints};
 use crate::proto::{Struct, Value, value};
+use crate::sidecar::MTLS_METADATA;
 
 /// All calls, as the sum of the weights of zones that share them.
 const ALL_CALLS: u64 = 10_000_000;
 /// The calls that a zone can take if all its instances are up: the SDK's and Envoy's overprovisioning factor of 1.4.
 const CAPACITY: u64 = ALL_CALLS * 14 / 10;
-/// The instance metadata that says `true` if a sidecar expects mutual TLS.
-const MTLS: &str = "mtls";
 
 /// The instances of the zones that have one rank.
 #[derive(Default)]
@@ -102,7 +101,7 @@ fn tiers<'a>(members: &'a [Member<'a>]) -> Vec<Tier<'a>> {
 }
 
 fn endpoint(context: &Context<'_>, member: &Member<'_>, weight: Option<u32>) -> LbEndpoint {
-    let uses_mtls = context.profile.mtls && member.label(MTLS) == Some("true");
+    let uses_mtls = context.profile.mtls && member.label(MTLS_METADATA) == Some("true");
     LbEndpoint {
         host_identifier: Some(HostIdentifier::Endpoint(Endpoint {
             address: Some(address(&member.host, member.port)),
@@ -118,7 +117,7 @@ fn endpoint(context: &Context<'_>, member: &Member<'_>, weight: Option<u32>) -> 
 pub(crate) fn mtls_criteria() -> Struct {
     let kind = Some(value::Kind::BoolValue(true));
     Struct {
-        fields: [(MTLS.to_owned(), Value { kind })].into(),
+        fields: [(MTLS_METADATA.to_owned(), Value { kind })].into(),
     }
 }
 

@@ -71,9 +71,18 @@ pub(crate) fn one_of(header: &str, values: &[impl AsRef<str>]) -> HeaderMatcher 
     if let [value] = values {
         return matcher(header, MatchPattern::Exact(value.as_ref().to_owned()));
     }
-    let literal = |value: &str| value.chars().map(escaped).collect::<String>();
     let values: Vec<_> = values.iter().map(|it| literal(it.as_ref())).collect();
-    matcher(header, MatchPattern::SafeRegex(regex(values.join("|"))))
+    matches(header, values.join("|"))
+}
+
+/// Matches a header whose whole value matches a pattern for [`regex`].
+pub(crate) fn matches(header: &str, pattern: String) -> HeaderMatcher {
+    matcher(header, MatchPattern::SafeRegex(regex(pattern)))
+}
+
+/// The pattern that matches only this text.
+pub(crate) fn literal(text: &str) -> String {
+    text.chars().map(escaped).collect()
 }
 
 /// Matches baggage that has this lane, or any lane.

@@ -8,7 +8,7 @@ use quorate_proto::v1;
 use quorate_types::{Error, ErrorCode, Instance, ServiceKey};
 use tonic::Status;
 
-use super::{instances, preview, read_file};
+use super::{gaps, instances, preview, read_file};
 use crate::member::blocking::away;
 use crate::member::policies::{self, Draft, Edit};
 use crate::service::{Caller, Service};
@@ -130,6 +130,7 @@ fn explain(
             format!("limit {} applies: {bound}{each}", limit.name),
         ));
     }
+    steps.extend(gaps::steps(service, policy, instances));
     let addresses: HashMap<_, _> = instances
         .iter()
         .map(|one| (&one.id, &one.address))

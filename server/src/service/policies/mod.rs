@@ -4,6 +4,7 @@
 //! change would do to recent traffic.
 
 mod explain;
+mod gaps;
 mod preview;
 mod read;
 

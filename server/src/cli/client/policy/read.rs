@@ -232,14 +232,30 @@ pub(super) async fn explain(connection: &Connection, arguments: ExplainArguments
         printer.json(&json!(policy_json::explanation(way)))?;
         return Ok(0.into());
     }
-    for step in &way.steps {
-        print(connection, &format!("{:<9} {}", step.stage, step.text))?;
+    let is_gap = |step: &&v1::PolicyStep| policy_json::XDS_STAGES.contains(&step.stage.as_str());
+    let (gaps, steps): (Vec<_>, Vec<_>) = way.steps.iter().partition(is_gap);
+    let print_step =
+        |step: &v1::PolicyStep| print(connection, &format!("{:<9} {}", step.stage, step.text));
+    steps.into_iter().try_for_each(print_step)?;
+    print_destinations(connection, &way.destinations)?;
+    if !gaps.is_empty() {
+        print(
+            connection,
+            "\nClients that use xDS instead of an SDK differ:",
+        )?;
+        gaps.into_iter().try_for_each(print_step)?;
     }
-    if way.destinations.is_empty() {
-        print(connection, "\nThe call would fail with no_endpoints.")?;
-        return Ok(0.into());
+    Ok(0.into())
+}
+
+fn print_destinations(
+    connection: &Connection,
+    destinations: &[v1::PolicyDestination],
+) -> Result<(), Failure> {
+    if destinations.is_empty() {
+        return print(connection, "\nThe call would fail with no_endpoints.");
     }
-    let rows = way.destinations.iter().map(|one| {
+    let rows = destinations.iter().map(|one| {
         let subset = Some(&*one.subset).filter(|name| !name.is_empty());
         vec![
             subset.into(),
@@ -249,11 +265,10 @@ pub(super) async fn explain(connection: &Connection, arguments: ExplainArguments
         ]
     });
     print(connection, "")?;
-    printer.rows(
+    Printer::new(connection.output).rows(
         &["subset", "share", "instances", "addresses"],
         rows.collect(),
-    )?;
-    Ok(0.into())
+    )
 }
 
 pub(super) fn validate(connection: &Connection, paths: &[PathBuf]) -> Ending {
