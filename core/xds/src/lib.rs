@@ -8,6 +8,7 @@
 //! | [`node`], [`name`] | a client's description of itself; the names of resources |
 //! | `translate` | a service's instances and policy as clusters, endpoints and routes |
 //! | `gaps` | the parts of a policy that a kind of client cannot express |
+//! | [`stream`] | the state of one ADS stream |
 //! | [`gateway`], [`sidecar`], [`proxy`] | the listeners of Envoy in these roles; what both share |
 
 mod gaps;
@@ -18,6 +19,7 @@ pub mod proto;
 pub mod proxy;
 mod resource;
 pub mod sidecar;
+pub mod stream;
 mod translate;
 
 pub use gaps::{Gap, gaps};
