@@ -55,8 +55,12 @@ def node(name, **metadata):
 class Stream:
     """A bidirectional stream on a connection of its own, which `stack` closes."""
 
-    def __init__(self, stack, server, method, headers=()):
-        channel = stack.enter_context(grpc.insecure_channel(server.client, [("grpc.use_local_subchannel_pool", 1)]))
+    def __init__(self, stack, server, method, headers=(), tls=None):
+        options = [("grpc.use_local_subchannel_pool", 1)]
+        channel = (
+            grpc.secure_channel(server.client, tls, options) if tls else grpc.insecure_channel(server.client, options)
+        )
+        stack.enter_context(channel)
         self.requests, self.responses = queue.Queue(), queue.Queue()
         stack.callback(self.requests.put, None)
         self.call = channel.stream_stream(method)(iter(self.requests.get, None), metadata=headers, wait_for_ready=True)
@@ -82,9 +86,9 @@ class Stream:
 class Ads(Stream):
     """Subscribes to one type of resource, in either protocol."""
 
-    def __init__(self, stack, server, node, type_url, names=(), delta=False, headers=()):
+    def __init__(self, stack, server, node, type_url, names=(), delta=False, **options):
         method = ADS + ("Delta" if delta else "Stream") + "AggregatedResources"
-        super().__init__(stack, server, method, headers)
+        super().__init__(stack, server, method, **options)
         self.type_url, self.names, self.delta, self.resources = type_url, list(names), delta, {}
         self.send({1: node, 2: type_url, 3: self.names} if delta else {2: node, 3: self.names, 4: type_url})
 

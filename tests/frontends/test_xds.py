@@ -261,6 +261,22 @@ def test_a_stream_has_only_what_its_user_may_discover(servers):
     assert failure(clusters)[0] == failure(endpoints)[0] == "UNAUTHENTICATED"
 
 
+def test_a_client_certificate_names_the_user_until_it_is_revoked(servers):
+    server = servers.member("serve", "--secure", scheme="https").start()
+
+    def as_root(*command, **options):
+        return server.quorate(*command, "--credentials", server.data / "root.pem", **options)
+
+    server.until("it is ready", lambda: "ready to serve" in server.output())
+    pem = as_root("cert", "issue", "--service", "web", "--out", "-").stdout.encode()
+    tls = grpc.ssl_channel_credentials((server.data / "tls/ca.pem").read_bytes(), pem, pem)
+    stream = Ads(servers, server, node("a", services="orders"), CDS, tls=tls)
+    assert list(stream.next()) == ["default/orders"]
+    (user,) = [it["user"] for it in json.loads(as_root("xds", "status", "-o", "json").stdout)]
+    as_root("cert", "revoke", "--for-user", user)
+    assert failure(stream)[0] == "UNAUTHENTICATED"
+
+
 def test_nothing_is_sent_until_a_restarted_member_has_a_complete_view(servers):
     server = servers.start("serve", "--registry-warm-up", "1h")
     register(server, "orders", 1)

@@ -33,8 +33,10 @@ pub(super) struct Key {
 
 pub(super) struct Proxy {
     pub(super) role: Role,
-    /// The catalog that `document` was read from.
+    /// The catalog that was looked at last.
     catalog: Option<Catalog>,
+    /// Of the catalog that `document` was read from.
+    catalog_version: u64,
     document: Option<Gateway>,
     upstreams: Vec<ServiceKey>,
     /// Keeps the resources in the cache.
@@ -47,6 +49,7 @@ impl Proxy {
             upstreams: role.upstreams(None),
             role,
             catalog: None,
+            catalog_version: 0,
             document: None,
             shared: None,
         }
@@ -69,8 +72,10 @@ impl Proxy {
         if let (Some(before), Some(now)) = (&self.catalog, &catalog)
             && !gateways::changed(before, now)
         {
+            self.catalog = catalog;
             return false;
         }
+        self.catalog_version = catalog.as_ref().map_or(0, Catalog::version);
         self.document = catalog.as_ref().and_then(|now| gateways::get(now, name));
         self.upstreams = self.role.upstreams(self.document.as_ref());
         self.catalog = catalog;
@@ -110,7 +115,7 @@ impl Proxy {
         let shared = cache.get_or_default(Key {
             role: self.role.clone(),
             profile: services.profile.clone(),
-            catalog_version: self.catalog.as_ref().map_or(0, Catalog::version),
+            catalog_version: self.catalog_version,
             policy_changed_at_ms: policy.changed_at_ms,
             instances,
             routes: self.upstreams.iter().map(version).collect(),
