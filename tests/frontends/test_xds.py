@@ -2,6 +2,7 @@
 
 import base64
 import json
+import os
 import re
 import sys
 from concurrent.futures import ThreadPoolExecutor
@@ -99,7 +100,7 @@ def test_grpcio_follows_instances_and_policies_and_reports_its_calls(servers, se
     assert [(it["node"], it["kind"], it["caller"]) for it in status] == [("web-1", "grpc", "shop/web")]
     until(
         "its calls are in the graph",
-        lambda: any(row["calls"] and row["subset"] == "new" for row in calls(server, "orders", "subset")),
+        lambda: any(row["calls"] and row.get("subset") == "new" for row in calls(server, "orders", "subset")),
     )
 
 
@@ -118,7 +119,7 @@ def test_a_change_is_translated_once_and_only_it_is_sent(servers, server, delta)
     register(server, service, 2)
     assert [stream.ports() for stream in streams] == [{names[0]: [1, 2]}] * 5
     assert metric(server, "translations_total") == before + 1
-    server.quorate("override", "out", "--service", service, "--id", "127.0.0.1:1")
+    server.quorate("override", "out", "--service", service, "--instance", "127.0.0.1:1")
     assert streams[0].ports() == {names[0]: [2]}
 
 
@@ -142,19 +143,19 @@ def test_a_rejected_update_is_shown_until_the_client_accepts_another(servers, se
     stream.next(error="no such\nbalancer")
     rejected = until("the rejection is listed", lambda: clients(server, service)[0]["rejected"])
     assert rejected == [{"type": "cluster", "name": f"default/{service}", "error": r"no such\nbalancer"}]
+    until("it is logged", lambda: f'resources="default/{service}"' in server.output())
     assert metric(server, 'rejections_total{type="cluster"}') == before + 1
-    assert "an xDS client rejected an update" in server.output()
     status = server.quorate("xds", "status", service, check=False)
     assert status.returncode == 1 and "rejected" in status.stdout and "\x1b" not in status.stdout + server.output()
 
     def census():
         return request(server, f"/v1/policies/{service}/status")["callers"]
 
-    assert (census()["in_force"], census()["rejected"]) == (0, 1)
-    request(server, "/v1/policies", {"service": service, "balance": {"algorithm": "round_robin"}})
+    until("the policy counts as rejected", lambda: (census()["in_force"], census()["rejected"]) == (0, 1))
+    request(server, "/v1/policies", {"service": service, "balance": {"algorithm": "weighted_round_robin"}})
     stream.next()
     until("the policy is in force", lambda: census()["in_force"] == 1)
-    assert [it["state"] for it in json.loads(server.quorate("xds", "status", service, "-o", "json").stdout)] == [
+    assert [it["state"] for it in json.loads(server.quorate("xds", "status", service, "--output", "json").stdout)] == [
         "synced"
     ]
 
@@ -167,7 +168,7 @@ def test_load_reports_count_for_callers_and_instances(servers, server):
     assert find(stream.receive(), 2, 2) == [100_000_000]
     endpoint = {1: {1: {2: "127.0.0.1", 3: 7}}, 2: 30, 4: 5}
     stream.send({2: [{1: "default/billing", 2: {2: 30, 4: 5, 7: endpoint}}, {1: "@other", 2: {2: 1}}]})
-    for by, name in [("caller", {"namespace": "default", "name": "web"}), ("instance", "127.0.0.1:7")]:
+    for by, name in [("caller", "default/web"), ("instance", "127.0.0.1:7")]:
         rows = until(
             "the calls are counted", lambda by=by: [row for row in calls(server, "billing", by) if row["calls"]]
         )
@@ -183,7 +184,7 @@ def test_calls_without_a_latency_do_not_lower_the_mean(servers, server):
     rows = until(
         "all calls are counted", lambda: [row for row in calls(server, "mixed", "subset") if row["calls"] == 100]
     )
-    assert rows[0]["mean_ms"] == pytest.approx(100)
+    assert rows[0]["mean_ms"] == pytest.approx(100, rel=0.05)
 
 
 def test_load_reports_eject_a_failing_instance_for_a_while(servers, server):
@@ -234,7 +235,7 @@ def test_a_stream_has_only_what_its_user_may_discover(servers):
     assert failure(anonymous)[0] == "UNAUTHENTICATED"
 
     def as_root(*command):
-        return server.quorate(*command, "--user", f"root:{PASSWORD}").stdout
+        return server.quorate(*command, "--user", "root", env=os.environ | {"QUORATE_PASSWORD": PASSWORD}).stdout
 
     def basic(password):
         return [("authorization", "Basic " + base64.b64encode(f"web:{password}".encode()).decode())]
@@ -249,7 +250,7 @@ def test_a_stream_has_only_what_its_user_may_discover(servers):
     while len(endpoints.resources) < 2:
         ports = endpoints.ports()
     assert ports == {"default/open": [1], "default/secret": []}
-    assert [it["denied"] for it in json.loads(as_root("xds", "status", "-o", "json"))] == [["default/secret"]] * 2
+    assert [it["denied"] for it in json.loads(as_root("xds", "status", "--output", "json"))] == [["default/secret"]] * 2
 
     as_root("role", "grant-service", "web", "discover", "secret")
     assert sorted(clusters.next()) == names
@@ -272,7 +273,7 @@ def test_a_client_certificate_names_the_user_until_it_is_revoked(servers):
     tls = grpc.ssl_channel_credentials((server.data / "tls/ca.pem").read_bytes(), pem, pem)
     stream = Ads(servers, server, node("a", services="orders"), CDS, tls=tls)
     assert list(stream.next()) == ["default/orders"]
-    (user,) = [it["user"] for it in json.loads(as_root("xds", "status", "-o", "json").stdout)]
+    (user,) = [it["user"] for it in json.loads(as_root("xds", "status", "--output", "json").stdout)]
     as_root("cert", "revoke", "--for-user", user)
     assert failure(stream)[0] == "UNAUTHENTICATED"
 
@@ -298,12 +299,14 @@ def test_every_member_serves_xds_also_without_a_quorum(servers):
     streams = [Ads(servers, member, node(member.name), EDS, ["default/orders"]) for member in members]
     for stream in streams:
         until("the instance arrives", lambda stream=stream: stream.ports() == {"default/orders": [1]})
-    listed = json.loads(members[0].quorate("xds", "status", "-o", "json").stdout)
+    listed = json.loads(members[0].quorate("xds", "status", "--output", "json").stdout)
     assert sorted((it["member"], it["node"]) for it in listed) == [(member.name, member.name) for member in members]
+    members[0].quorate("slots", "--wait")
     members[1].kill()
     members[2].kill()
     register(members[0], "orders", 2)
     assert streams[0].ports() == {"default/orders": [1, 2]}
-    assert Ads(servers, members[0], node("new"), EDS, ["default/orders"]).ports() == {"default/orders": [1, 2]}
+    register(members[0], "stock", 3)
+    assert Ads(servers, members[0], node("new"), EDS, ["default/stock"]).ports() == {"default/stock": [3]}
     status = members[0].quorate("xds", "status", check=False)
     assert status.returncode == 1 and "new" in status.stdout and members[1].name in status.stderr

@@ -23,7 +23,7 @@ pub(super) const EXAMPLES: &str = "\
 Examples:
   quorate xds status
       List the Envoys and gRPC clients of all members; those that rejected an update come first on each
-  quorate xds status shop/orders -o json
+  quorate xds status shop/orders --output json
       Only the clients that use that service, with every detail
 
 Exits with 1 if a client has rejected an update, or a member's clients could not be listed.";
