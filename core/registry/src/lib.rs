@@ -88,5 +88,5 @@ pub use placement::{DEFAULT_CAPACITY, MAX_CAPACITY, Planner, change_slots};
 pub use policies::ServicePolicy;
 pub use registry::Registry;
 pub use replication::Replicator;
-pub use session::{Reporter, Rights, Session, SessionEnd, TrafficSink};
+pub use session::{Consumer, Feed, FeedEvent, Reporter, Rights, Session, SessionEnd, TrafficSink};
 pub use watch::ServiceWatch;

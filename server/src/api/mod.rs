@@ -3,7 +3,7 @@
 //!
 //! - `etcd`: etcd v3's gRPC services; `gateway`: the same in JSON; `quorate`: our own; `http`: the registry in JSON;
 //! - `v2`: etcd's v2 HTTP API;
-//! - `consul`: Consul's catalog, health and agent API; `dns`: services as DNS names;
+//! - `consul`: Consul's catalog, health and agent API; `dns`: services as DNS names; `xds`: Envoy's discovery API;
 //! - `budget`: the bound on unsent responses;
 //! - `caller`, `grpc`, `grpc_size`, `grpc_stream`, `grpc_timeout`, `request_body`, `router`, `websocket`: what they share.
 
@@ -24,6 +24,7 @@ mod request_body;
 mod router;
 pub(crate) mod v2;
 mod websocket;
+mod xds;
 
 use std::sync::Arc;
 
@@ -45,6 +46,7 @@ pub(crate) fn router(service: &Service, browsers: &Arc<BrowserPolicy>, others: R
         .add_service(registry::server(service.registry().clone()))
         .add_service(access::server(service.clone()))
         .add_service(certificates::server(service.clone()))
+        .add_service(quorate::gateways::server(service.clone()))
         .add_service(policies::server(service.clone()))
         .add_service(rollouts::server(service.clone()))
         .add_service(rollouts::alerts(service.clone()))
@@ -57,5 +59,6 @@ pub(crate) fn router(service: &Service, browsers: &Arc<BrowserPolicy>, others: R
         Budget::new(service.max_response_bytes()),
         Arc::clone(browsers),
     );
-    etcd::add(service, router).add_service(calls::server(service.clone()))
+    let router = etcd::add(service, router).add_service(calls::server(service.clone()));
+    xds::add(service, router)
 }

@@ -6,6 +6,7 @@ mod connection;
 pub(crate) mod connection_limit;
 mod deadline;
 pub(crate) mod descriptors;
+pub(crate) mod dns;
 mod flood_limits;
 mod handshake;
 mod http;

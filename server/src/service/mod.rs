@@ -14,6 +14,7 @@
 //! - `traffic`, `top`: queries of traffic statistics; the busiest and the failing services;
 //! - `diagnosis`: the cluster's state and findings; `recent`: shares a costly result among requests;
 //! - `rollouts`, `alerts`: canary rollouts; the list of alerts, and a test of their delivery;
+//! - `xds`: the control plane of Envoy and proxyless gRPC;
 //! - `wait_queue`, `key_events`: the queue behind locks and elections.
 
 mod access;
@@ -32,6 +33,7 @@ pub(crate) mod consul;
 mod diagnosis;
 mod election;
 mod identify;
+mod gateways;
 mod inventory;
 mod key_events;
 mod kv;
@@ -53,6 +55,7 @@ mod traffic;
 mod v2;
 mod wait_queue;
 mod watch;
+pub(crate) mod xds;
 
 use futures::Stream;
 use futures::stream::BoxStream;
@@ -73,6 +76,7 @@ pub(crate) use self::registry_admission::{RegistryService, User};
 pub(crate) use self::spellings::Spellings;
 pub(crate) use self::top::Top;
 pub(crate) use self::v2::{V2Cluster, V2Failure, V2Position, V2Service};
+pub(crate) use self::xds::{ClientFilter, Password, XdsClient, XdsClients};
 
 /// The decoded requests of a stream, from any protocol.
 pub(crate) trait Requests<T>:

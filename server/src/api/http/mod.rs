@@ -41,6 +41,7 @@ mod tests;
 mod traffic;
 mod users;
 mod websocket;
+mod xds;
 
 use std::sync::Arc;
 
@@ -92,6 +93,7 @@ fn groups() -> Vec<Group<Service>> {
         Group::with_host_check_for_pages("Rollouts", rollouts::routes()),
         Group::with_host_check_for_pages("Alerts", alerts::routes()),
         Group::without_host_check("Services", prometheus::routes()),
+        Group::with_host_check_for_pages("Traffic", xds::routes()),
         Group::without_host_check("Login", login::routes()),
         Group::new("Login", me::routes()),
         Group::new("Keys", keys::routes()),

@@ -16,6 +16,8 @@ mod defrag;
 mod deregister;
 mod doctor;
 mod elect;
+mod envoy;
+mod gateway;
 mod held;
 mod input_file;
 mod kv;
@@ -53,6 +55,7 @@ mod user;
 mod variables;
 mod wait;
 mod why;
+mod xds;
 
 use std::future::Future;
 use std::process::ExitCode;
@@ -194,6 +197,15 @@ pub(crate) enum ClientCommand {
     /// List the alerts that are firing, or send a test alert
     #[command(after_help = alerts::EXAMPLES)]
     Alerts(alerts::AlertsArguments),
+    /// Apply, inspect or delete the documents that map a gateway's hosts and paths to services
+    #[command(after_help = gateway::EXAMPLES)]
+    Gateway(Box<gateway::GatewayArguments>),
+    /// Configure Envoy as a gateway, or run it as a program's sidecar
+    #[command(after_help = envoy::EXAMPLES)]
+    Envoy(Box<envoy::EnvoyArguments>),
+    /// Show the Envoys and gRPC clients that are connected over xDS
+    #[command(after_help = xds::EXAMPLES)]
+    Xds(xds::XdsArguments),
     /// Show the last 1000 administrative changes, and who made them
     Audit(Connection),
     /// Manage users, their passwords and their roles
@@ -322,6 +334,9 @@ async fn answer(command: ClientCommand) -> Ending {
         ClientCommand::Policy(arguments) => Box::pin(policy::run(*arguments)).await,
         ClientCommand::Rollout(arguments) => Box::pin(rollout::run(arguments)).await,
         ClientCommand::Alerts(arguments) => Box::pin(alerts::run(arguments)).await,
+        ClientCommand::Gateway(arguments) => Box::pin(gateway::run(*arguments)).await,
+        ClientCommand::Envoy(arguments) => Box::pin(envoy::run(*arguments)).await,
+        ClientCommand::Xds(arguments) => Box::pin(xds::run(arguments)).await,
         ClientCommand::Audit(connection) => admin::audit(connection).await,
         ClientCommand::User(arguments) => user::run(arguments).await,
         ClientCommand::Role(arguments) => role::run(arguments).await,

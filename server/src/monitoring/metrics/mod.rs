@@ -14,6 +14,7 @@ mod standby;
 mod store;
 mod tls;
 mod traffic;
+mod xds;
 
 use std::fmt;
 
@@ -68,6 +69,7 @@ impl Collector for Scrape {
         watched.slots(&mut sheet)?;
         watched.services(self.user.as_ref(), &mut sheet)?;
         watched.traffic(&self.replica, self.user.as_ref(), &mut sheet)?;
+        xds::write(&mut sheet)?;
         watched.consensus(&mut sheet)?;
         watched.peers(&mut sheet)?;
         watched.store(&mut sheet)?;

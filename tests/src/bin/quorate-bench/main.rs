@@ -30,6 +30,7 @@ mod rows;
 mod side;
 mod state;
 mod watches;
+mod xds;
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -127,6 +128,8 @@ enum Part {
     Fleet,
     /// Policy changes and traffic reports with 10,000 clients, and a fleet limit. Needs 11,000 open files.
     Governance,
+    /// One instance change and 1,000 xDS streams. Needs 2,000 open files.
+    Xds,
     /// Picking an endpoint, in every language.
     Picks,
     /// Locks, in every language.
@@ -217,6 +220,9 @@ async fn main() -> Result<()> {
         let binary = arguments.quorate.as_deref().context("--quorate")?;
         governance::of_a_fleet(binary).await?;
         governance::fleet_limit(binary).await?;
+    }
+    if wanted(Part::Xds) {
+        xds::propagation(arguments.quorate.as_deref().context("--quorate")?).await?;
     }
     if wanted(Part::Fleet) {
         let binary = arguments.quorate.as_deref().context("--quorate")?;
