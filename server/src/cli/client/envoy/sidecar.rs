@@ -170,7 +170,7 @@ async fn ready(listen: SocketAddr) {
     while TcpStream::connect(listen).await.is_err() {
         if slow.take_if(|slow| *slow <= Instant::now()).is_some() {
             warn(
-                "still waiting for Envoy to get its configuration; see its log, and 'quorate xds'",
+                "still waiting for Envoy to get its configuration; see its log, and 'quorate xds status'",
             );
         }
         sleep(POLL_INTERVAL).await;
