@@ -141,6 +141,9 @@ def test_a_renewed_certificate_is_served(gateway):
     for suffix in ("key", "crt"):
         (gateway.directory / f"new.{suffix}").rename(gateway.directory / f"shop.{suffix}")
     gateway.secure().expect("web")
+    gateway.run(*command(GUIDE, "openssl req"))
+    gateway.run("sh", "-c", block(GUIDE, "touch"))
+    gateway.secure().expect("web")
 
 
 def test_a_policy_with_every_feature_is_accepted(gateway):
