@@ -2,10 +2,13 @@
 
 import itertools
 import json
+import os
+import ssl
+import sys
 import time
 
 import pytest
-from servers import ROOT, until
+from servers import QUORATE, ROOT, run, until
 from xds_clients import Service, block
 
 GUIDE = "guides/proxyless-grpc.md"
@@ -195,6 +198,24 @@ def test_an_instance_with_a_host_name(service):
     steps = json.loads(service.server.quorate("policy", "explain", f"shop/{service.name}", "--output", "json").stdout)
     [step] = [step for step in steps["steps"] if step["stage"].startswith("xds-")]
     assert step["stage"] == "xds-grpc" and step["text"].startswith('instances: 1 left out, such as "localhost:')
+
+
+def test_the_guides_program_with_a_client_certificate(servers, tmp_path):
+    server = servers.member("serve", "--secure", scheme="https").start()
+    root = server.data / "root.pem"
+    issue = block(GUIDE, "sh", -1).replace("data/root.pem", str(root)).split()[1:]
+    server.until(
+        "a certificate is issued",
+        lambda: run(QUORATE, *issue, "--endpoints", server.url, cwd=tmp_path, check=False).returncode == 0,
+    )
+    server.context = ssl.create_default_context(cafile=root)
+    server.context.load_cert_chain(root)
+    Service(servers, server, "orders", "grpc").add("stable")
+    bootstrap = json.loads(block(GUIDE, "json").replace("127.0.0.1:2379", server.client))
+    bootstrap["xds_servers"][0]["channel_creds"] = json.loads(block(GUIDE, "json", 1))
+    (tmp_path / "xds.json").write_text(json.dumps(bootstrap))
+    env = os.environ | {"GRPC_XDS_BOOTSTRAP": "xds.json"}
+    assert run(sys.executable, "-c", block(GUIDE, "python"), cwd=tmp_path, env=env).stdout == "b'stable'\n"
 
 
 @http

@@ -54,7 +54,7 @@ def test_every_field_has_the_original_name_number_and_type(files):
 
 
 def test_a_wrong_number_is_found(files):
-    [file] = [file for file in files if file.package == "envoy.type.v3"]
+    file = next(file for file in files if file.package == "envoy.type.v3")
     changed = descriptor_pb2.DescriptorProto.FromString(file.message_type[0].SerializeToString())
     changed.field[0].number += 100
     assert any(wrong for _, wrong in differences(file.package, [changed], []))

@@ -14,9 +14,9 @@ from servers import ROOT, TIMEOUT, TOOLS, fetch, until
 ENVOY = TOOLS / "envoy/bin/envoy"
 
 
-def block(page, language):
-    """The first code block in that language on a page of the documentation."""
-    return re.search(f"```{language}\n(.*?)```", (ROOT / "docs" / page).read_text(), re.DOTALL)[1]
+def block(page, language, index=0):
+    """A code block in that language on a page of the documentation."""
+    return re.findall(f"```{language}\n(.*?)```", (ROOT / "docs" / page).read_text(), re.DOTALL)[index]
 
 
 class Provider:
@@ -111,7 +111,15 @@ class Service:
         bootstrap = block("reference/xds.md", "yaml").replace("shop/orders", f"shop/{self.name}")
         ports = {"10000": self.address.split(":")[1], "2379": self.server.client.split(":")[1]}
         bootstrap = re.sub("10000|2379", lambda port: ports[port[0]], bootstrap)
-        flags = ["--concurrency", "1", "--disable-hot-restart", "--log-level", "warn", "--file-flush-interval-msec", "50"]
+        flags = [
+            "--concurrency",
+            "1",
+            "--disable-hot-restart",
+            "--log-level",
+            "warn",
+            "--file-flush-interval-msec",
+            "50",
+        ]
         self.envoy = self.servers.spawn("envoy", ENVOY, "--config-yaml", bootstrap, *flags)
         self.envoy.until("Envoy listens", lambda: fetch(f"http://{self.address}/")[0])
         if self.client == "envoy":
