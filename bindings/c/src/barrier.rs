@@ -7,7 +7,7 @@ use crate::cancel::quorate_cancel_t;
 use crate::client::{client, quorate_client_t};
 use crate::error::{entry, quorate_code_t, quorate_error_t};
 use crate::lock::{self, Kind, quorate_hold_options_t, quorate_lock_t};
-use crate::operation::complete;
+use crate::operation::{begin_and_complete, complete};
 
 /// Sets a barrier until the hold is unlocked, freed or lost, so the barrier does not outlive this
 /// program. `options` may be NULL. Free the hold with quorate_lock_free().
@@ -154,7 +154,7 @@ pub unsafe extern "C" fn quorate_double_barrier_leave(
     unsafe {
         entry(error, || {
             let guard = lock::guard(participant, Kind::Participant)?;
-            complete(guard.finish(timeout(timeout_ms))?, -1, cancel, drop)
+            begin_and_complete(|| guard.finish(timeout(timeout_ms)), -1, cancel)
         })
     }
 }

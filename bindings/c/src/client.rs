@@ -13,7 +13,7 @@ use crate::cancel::quorate_cancel_t;
 use crate::error::{self, entry, plain, quorate_code_t, quorate_error_t};
 use crate::handle::{borrow, give, opaque, take};
 use crate::memory::{self, list, one, text};
-use crate::operation::complete;
+use crate::operation::{begin_and_complete, complete};
 use crate::options::{self, quorate_client_options_t};
 use crate::runtime;
 
@@ -106,13 +106,15 @@ pub unsafe extern "C" fn quorate_client_close(
     unsafe {
         entry(error, || {
             let client = Arc::clone(self::client(client)?);
-            // A task of its own, so that a timeout or a cancellation ends only the wait.
-            let closing = runtime::handle()?.spawn(async move { client.close().await });
-            let close = async move {
-                let _ = closing.await;
-                Ok(())
+            let close = || {
+                // A task of its own, so that a timeout or a cancellation ends only the wait.
+                let closing = runtime::handle()?.spawn(async move { client.close().await });
+                Ok(async move {
+                    let _ = closing.await;
+                    Ok(())
+                })
             };
-            complete(close, timeout_ms, cancel, drop)
+            begin_and_complete(close, timeout_ms, cancel)
         })
     }
 }

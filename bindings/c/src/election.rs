@@ -17,7 +17,7 @@ use crate::error::{entry, plain, quorate_code_t, quorate_error_t};
 use crate::handle::{borrow, give, opaque, take};
 use crate::lock::{self, quorate_hold_options_t};
 use crate::memory;
-use crate::operation::complete;
+use crate::operation::{begin_and_complete, complete};
 use crate::queue::quorate_queue_t;
 use crate::registration::c_text;
 use crate::watch::quorate_watch_t;
@@ -215,8 +215,8 @@ pub unsafe extern "C" fn quorate_leadership_resign(
     // SAFETY: as the crate's page asks of every caller.
     unsafe {
         entry(error, || {
-            let end = borrow(leadership)?.holding.give_up(Leadership::resign)?;
-            complete(end, timeout_ms, cancel, drop)
+            let holding = &borrow(leadership)?.holding;
+            begin_and_complete(|| holding.give_up(Leadership::resign), timeout_ms, cancel)
         })
     }
 }

@@ -14,7 +14,7 @@ use crate::handle::{borrow, give, opaque, take};
 use crate::kv::{quorate_bytes_t, read_bytes};
 use crate::lock;
 use crate::memory;
-use crate::operation::complete;
+use crate::operation::{begin_and_complete, complete};
 use crate::queue::quorate_queue_t;
 use crate::watch::quorate_watch_t;
 
@@ -146,8 +146,8 @@ pub unsafe extern "C" fn quorate_lease_revoke(
     // SAFETY: as the crate's page asks of every caller.
     unsafe {
         entry(error, || {
-            let end = borrow(lease)?.holding.give_up(Lease::revoke)?;
-            complete(end, timeout_ms, cancel, drop)
+            let holding = &borrow(lease)?.holding;
+            begin_and_complete(|| holding.give_up(Lease::revoke), timeout_ms, cancel)
         })
     }
 }

@@ -15,7 +15,7 @@ use crate::client::{client, quorate_client_t};
 use crate::error::{Progress, entry, plain, quorate_code_t, quorate_error_t};
 use crate::event::Event;
 use crate::handle::{borrow, give, opaque, take};
-use crate::operation::complete;
+use crate::operation::{begin_and_complete, complete};
 use crate::queue::{self, quorate_queue_t};
 use crate::registration::c_text;
 use crate::runtime;
@@ -95,9 +95,13 @@ pub(crate) unsafe fn record_done(
 ) -> Result<Progress, Error> {
     // SAFETY: as the caller promises.
     let guard = unsafe { guard(lock, kind) }?;
-    runtime::handle()?.spawn(guard.finish(None)?);
-    // SAFETY: as the caller promises. The repeated call waits for the result of the first.
-    unsafe { complete(guard.finish(None)?, timeout_ms, cancel, drop) }
+    let record = || {
+        runtime::handle()?.spawn(guard.finish(None)?);
+        // The repeated call waits for the result of the first.
+        guard.finish(None)
+    };
+    // SAFETY: as the caller promises.
+    unsafe { begin_and_complete(record, timeout_ms, cancel) }
 }
 
 /// How to hold a lock of any kind, or leadership. Initialise it with quorate_hold_options_init().
@@ -515,8 +519,8 @@ pub unsafe extern "C" fn quorate_lock_unlock(
     // SAFETY: as the crate's page asks of every caller.
     unsafe {
         entry(error, || {
-            let end = borrow(lock)?.holding.give_up(LockGuard::unlock)?;
-            complete(end, timeout_ms, cancel, drop)
+            let holding = &borrow(lock)?.holding;
+            begin_and_complete(|| holding.give_up(LockGuard::unlock), timeout_ms, cancel)
         })
     }
 }

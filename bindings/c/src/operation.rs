@@ -24,6 +24,8 @@ use crate::queue::{self, Queue, quorate_queue_t};
 use crate::runtime;
 use crate::watch::{Source, UserData};
 
+type Work<T> = BoxFuture<'static, Result<T, Error>>;
+
 /// A cancel handle that makes calls non-blocking, one at a time.
 pub(crate) struct Operation {
     queue: Arc<Queue>,
@@ -66,7 +68,7 @@ impl Operation {
 
     fn start<T: Send + 'static>(
         &self,
-        work: BoxFuture<'static, Result<T, Error>>,
+        begin: impl FnOnce() -> Result<Work<T>, Error>,
         at_most: Option<Duration>,
         deliver: impl FnOnce(T) -> Result<(), Error> + 'static,
     ) -> Result<Progress, Error> {
@@ -78,7 +80,7 @@ impl Operation {
             ));
         }
         let (fired, queue) = (self.fired.lock().clone(), Arc::clone(&self.queue));
-        let mut work = ending(limited(work, at_most, fired, queue)).boxed();
+        let mut work = ending(limited(begin()?, at_most, fired, queue)).boxed();
         let runtime = runtime::hold()?;
         let _inside = runtime.enter();
         // As in a blocking call, the work has begun when the function returns.
@@ -126,7 +128,7 @@ impl Operation {
 
 /// Ends the work when the time is up, the operation is fired or its queue is closed.
 async fn limited<T>(
-    work: BoxFuture<'static, Result<T, Error>>,
+    work: Work<T>,
     at_most: Option<Duration>,
     fired: CancellationToken,
     queue: Arc<Queue>,
@@ -177,15 +179,43 @@ pub(crate) unsafe fn try_complete<T: Send + 'static>(
     cancel: *const quorate_cancel_t,
     deliver: impl FnOnce(T) -> Result<(), Error> + 'static,
 ) -> Result<Progress, Error> {
-    let work = work.boxed();
+    // SAFETY: as the caller promises.
+    unsafe { run(|| Ok(work.boxed()), timeout_ms, cancel, deliver) }
+}
+
+/// [`complete`], for a call that takes effect as soon as `begin` has returned its work, such as a
+/// release. `begin` does not run if `cancel` is invalid, or is an operation with a pending call.
+///
+/// # Safety
+/// As [`complete`].
+pub(crate) unsafe fn begin_and_complete<F>(
+    begin: impl FnOnce() -> Result<F, Error>,
+    timeout_ms: i64,
+    cancel: *const quorate_cancel_t,
+) -> Result<Progress, Error>
+where
+    F: Future<Output = Result<(), Error>> + Send + 'static,
+{
+    // SAFETY: as the caller promises.
+    unsafe { run(|| Ok(begin()?.boxed()), timeout_ms, cancel, Ok) }
+}
+
+/// # Safety
+/// As [`complete`].
+unsafe fn run<T: Send + 'static>(
+    begin: impl FnOnce() -> Result<Work<T>, Error>,
+    timeout_ms: i64,
+    cancel: *const quorate_cancel_t,
+    deliver: impl FnOnce(T) -> Result<(), Error> + 'static,
+) -> Result<Progress, Error> {
     if !cancel.is_null()
         // SAFETY: as the caller promises.
         && let Cancel::Operation(operation) = unsafe { borrow(cancel) }?.get()?
     {
-        return operation.start(work, timeout(timeout_ms), deliver);
+        return operation.start(begin, timeout(timeout_ms), deliver);
     }
     // SAFETY: as the caller promises.
-    deliver(unsafe { block(work, timeout_ms, cancel) }?).map(|()| Progress::Done)
+    deliver(unsafe { block(begin()?, timeout_ms, cancel) }?).map(|()| Progress::Done)
 }
 
 /// Makes an operation: a cancel handle with which a function does not block. It needs no descriptor

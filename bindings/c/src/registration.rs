@@ -17,7 +17,7 @@ use crate::client::{client, quorate_client_t};
 use crate::error::{entry, plain, quorate_code_t, quorate_error_t};
 use crate::event::Event;
 use crate::handle::{borrow, give, opaque, take};
-use crate::operation::complete;
+use crate::operation::{begin_and_complete, complete};
 use crate::options::{quorate_instance_options_t, status};
 use crate::queue::{self, quorate_queue_t};
 use crate::view::quorate_reason_t;
@@ -294,10 +294,9 @@ pub unsafe extern "C" fn quorate_registration_deregister(
     // SAFETY: as the crate's page asks of every caller.
     unsafe {
         entry(error, || {
-            let end = borrow(registration)?
-                .holding
-                .give_up(Registered::deregister)?;
-            complete(end, timeout_ms, cancel, drop)
+            let holding = &borrow(registration)?.holding;
+            let deregister = || holding.give_up(Registered::deregister);
+            begin_and_complete(deregister, timeout_ms, cancel)
         })
     }
 }

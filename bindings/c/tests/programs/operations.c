@@ -144,6 +144,57 @@ static void cancellation_and_timeouts(void) {
   quorate_lock_free(&held);
 }
 
+/* A wait for the loss ends at once if the release has begun. */
+#define STILL_HELD(wait_lost, handle)                                                              \
+  do {                                                                                             \
+    bool lost;                                                                                     \
+    quorate_cancel_t *probe = open_operation(NULL);                                                \
+    PENDING(wait_lost(handle, QUORATE_NO_LIMIT, probe, &lost, &error));                            \
+    quorate_cancel_free(&probe);                                                                   \
+  } while (0)
+
+static void a_rejected_release_has_no_effect(quorate_cancel_t *rejected, quorate_code_t code) {
+  quorate_lock_t *guards[3] = {NULL};
+  quorate_lease_t *lease = NULL;
+  quorate_leadership_t *leads = NULL;
+  quorate_registration_t *instance = NULL;
+  OK(quorate_lock(client, "kept", NULL, SOON, NULL, &guards[0], &error));
+  OK(quorate_once_acquire(client, "kept-run", 1, NULL, SOON, NULL, &guards[1], &error));
+  OK(quorate_double_barrier_enter(client, "kept-round", 1, NULL, SOON, NULL, &guards[2], &error));
+  OK(quorate_lease(client, SOON, SOON, NULL, &lease, &error));
+  OK(quorate_campaign(client, "kept-office", TEXT("ada"), NULL, SOON, NULL, &leads, &error));
+  OK(quorate_register(client, "kept", "10.0.0.1:80", NULL, SOON, NULL, &instance, &error));
+
+  FAILS(code, quorate_lock_unlock(guards[0], SOON, rejected, &error));
+  FAILS(code, quorate_once_done(guards[1], SOON, rejected, &error));
+  FAILS(code, quorate_double_barrier_leave(guards[2], SOON, rejected, &error));
+  FAILS(code, quorate_lease_revoke(lease, SOON, rejected, &error));
+  FAILS(code, quorate_leadership_resign(leads, SOON, rejected, &error));
+  FAILS(code, quorate_registration_deregister(instance, SOON, rejected, &error));
+  FAILS(code, quorate_client_close(client, SOON, rejected, &error));
+
+  for (size_t i = 0; i < 3; i++) {
+    STILL_HELD(quorate_lock_wait_lost, guards[i]);
+    OK(quorate_lock_unlock(guards[i], SOON, NULL, &error));
+    quorate_lock_free(&guards[i]);
+  }
+  STILL_HELD(quorate_lease_wait_lost, lease);
+  STILL_HELD(quorate_leadership_wait_lost, leads);
+  CHECK(quorate_registration_revision(instance) != 0);
+  quorate_lease_free(&lease);
+  quorate_leadership_free(&leads);
+  quorate_registration_free(&instance);
+}
+
+static void releases_with_a_busy_operation_or_an_invalid_handle(void) {
+  quorate_cancel_t *busy = open_operation(NULL);
+  OK(quorate_barrier_set(client, "occupied", SOON, NULL, &error));
+  PENDING(quorate_barrier_wait(client, "occupied", QUORATE_NO_LIMIT, busy, &error));
+  a_rejected_release_has_no_effect(busy, QUORATE_FAILED_PRECONDITION);
+  quorate_cancel_free(&busy);
+  a_rejected_release_has_no_effect((quorate_cancel_t *)client, QUORATE_INVALID_ARGUMENT);
+}
+
 static void an_untaken_result_is_released(void) {
   quorate_lock_t *held = NULL, *lock = NULL;
   quorate_cancel_t *granted = open_operation(&lock);
@@ -319,6 +370,7 @@ int main(int argc, char **argv) {
   elections_and_discovery();
   a_result_is_written_only_by_finish(argv[1]);
   cancellation_and_timeouts();
+  releases_with_a_busy_operation_or_an_invalid_handle();
   an_untaken_result_is_released();
   ten_thousand_calls_wait_without_threads_or_descriptors();
   a_configuration_is_validated_without_a_callback();
