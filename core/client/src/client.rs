@@ -16,6 +16,7 @@ use tokio::runtime::Handle;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
+use crate::barrier::Waiters;
 use crate::builder::{Builder, Options};
 use crate::driver::call::{Calls, Repeat, timed};
 use crate::driver::connection::Connection;
@@ -50,6 +51,7 @@ pub(crate) struct Inner {
     pub(crate) leases: LeaseKeeper,
     pub(crate) watches: WatchHub,
     pub(crate) markers: Markers,
+    pub(crate) barrier_waiters: Waiters,
     /// Seeded so that a forked process, which starts with a copy of everything, draws otherwise.
     rng: Mutex<fastrand::Rng>,
     next_lease_id: AtomicI64,
@@ -115,6 +117,7 @@ impl Client {
                 leases,
                 watches,
                 markers: Markers::default(),
+                barrier_waiters: Waiters::default(),
                 next_lease_id: AtomicI64::new(rng.i64(1..1 << 62)),
                 rng: Mutex::new(rng),
                 closing,

@@ -14,6 +14,7 @@
 //! The keys are those of etcd's `experimental/recipes`, so Go programs can use the same barriers.
 
 mod double;
+mod waiters;
 
 use std::fmt;
 use std::time::Duration;
@@ -21,9 +22,10 @@ use std::time::Duration;
 use quorate_types::{Error, ErrorCode};
 
 pub use self::double::{DoubleBarrier, MAX_PARTICIPANTS, Participant};
+pub(crate) use self::waiters::Waiters;
 use crate::Client;
-use crate::driver::protocol::{Mode, run};
-use crate::engine::barrier::{Removal, conflict};
+use crate::driver::protocol::Mode;
+use crate::engine::barrier::conflict;
 use crate::engine::layout::check_name;
 use crate::engine::protocol::first;
 use crate::holding::Holding;
@@ -119,7 +121,7 @@ impl Barrier {
     pub async fn wait(&self, timeout: Option<Duration>) -> Result<(), Error> {
         let (inner, name) = (&self.client.inner, self.key()?);
         let failure = format!("{KIND} {name:?}: not removed");
-        let removal = run(inner, Removal::new(name), Mode::Wait.within(timeout));
+        let removal = waiters::wait(inner, name, Mode::Wait.within(timeout));
         let removed = within(inner, timeout, &failure, removal).await?;
         removed.ok_or_else(|| Error::new(ErrorCode::Timeout, failure))
     }

@@ -246,7 +246,7 @@ impl WatchSet {
             }
         }
         if response.created || response.canceled {
-            self.unconfirmed.retain(|&(asked, _)| asked != id);
+            self.stop_awaiting(id);
         }
         let Some(&watch) = self.active.get(&id) else {
             return Vec::new();
@@ -345,8 +345,15 @@ impl WatchSet {
     }
 
     fn forget(&mut self, id: i64) -> Option<Command> {
-        self.unconfirmed.retain(|&(asked, _)| asked != id);
+        self.stop_awaiting(id);
         self.active.remove(&id).map(|_| Command::Cancel(id))
+    }
+
+    /// The ids ascend. A scan for each confirmation would make a burst of watches quadratic.
+    fn stop_awaiting(&mut self, id: i64) {
+        if let Ok(at) = self.unconfirmed.binary_search_by_key(&id, |entry| entry.0) {
+            self.unconfirmed.remove(at);
+        }
     }
 }
 
