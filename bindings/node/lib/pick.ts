@@ -123,8 +123,6 @@ export class Pick implements Disposable {
 
   /** Says how the call went; only the first report counts. */
   report(outcome: Outcome, options?: ReportOptions): void {
-    const latency = options?.latencyMs;
-    const retryAfter = options?.retryAfterMs;
     const number = outcomes.indexOf(outcome);
     if (number < 0) {
       throw new InvalidArgumentError(
@@ -132,7 +130,8 @@ export class Pick implements Disposable {
       );
     }
     try {
-      this.#report(this.#ticket, number, latency, retryAfter);
+      if (options) this.#report(this.#ticket, number, options.latencyMs, options.retryAfterMs);
+      else this.#report(this.#ticket, number);
     } catch (error) {
       throw fromNative(error);
     }

@@ -236,7 +236,7 @@ export declare class Picker {
    * A function that says how a call went, and does nothing the second time. Without `latencyMs`, the
    * time since the pick counts.
    */
-  reportFunction(): (ticket: number, outcome: number, latencyMs: number | undefined, retryAfterMs: number | undefined) => void
+  reportFunction(): (ticket: number, outcome: number, latencyMs?: number, retryAfterMs?: number) => void
 }
 
 /** A work queue. */

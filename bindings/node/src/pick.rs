@@ -9,7 +9,6 @@
 //! `this`, checks its type and records the borrow, which costs several times as much as the pick.
 
 use std::cell::RefCell;
-use std::collections::HashMap;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,6 +18,7 @@ use napi::{Env, sys};
 use napi_derive::napi;
 use quorate::{CacheState, Error, Outcome, Pick, PickOptions, RouteFacts, ServiceHandle, Why};
 use quorate_bridge::Tickets;
+use rustc_hash::FxHashMap;
 
 use crate::arguments::{Hash, Text, milliseconds};
 use crate::delivery::{Cancel, Deliveries, IntoJs, Pending, give};
@@ -116,10 +116,10 @@ pub(crate) struct Picks {
     tickets: Tickets<Pick>,
     instances: Vec<Arc<quorate::Instance>>,
     /// Where in `instances` each is, by its address in memory, which it keeps while it is there.
-    places: HashMap<*const quorate::Instance, usize>,
+    places: FxHashMap<*const quorate::Instance, usize>,
     /// The routing decisions that JavaScript knows, by the address of their facts and their fallback:
     /// the place in its array, and the facts, so that their address is not reused.
-    routings: HashMap<(*const RouteFacts, u8), (i32, Arc<RouteFacts>)>,
+    routings: FxHashMap<(*const RouteFacts, u8), (i32, Arc<RouteFacts>)>,
 }
 
 impl Picks {
@@ -283,13 +283,17 @@ impl Picker {
     /// A function that says how a call went, and does nothing the second time. Without `latencyMs`, the
     /// time since the pick counts.
     #[napi(
-        ts_return_type = "(ticket: number, outcome: number, latencyMs: number | undefined, retryAfterMs: number | undefined) => void"
+        ts_return_type = "(ticket: number, outcome: number, latencyMs?: number, retryAfterMs?: number) => void"
     )]
     pub fn report_function<'env>(&self, env: &'env Env) -> Result<Function<'env, (), Option<()>>> {
         let picks = Rc::clone(&self.picks);
         closure(env, "report", move |call| {
             let (ticket, outcome) = (call.get(0)?, call.get(1)?);
-            let (latency_ms, retry_after_ms) = (call.get(2)?, call.get(3)?);
+            // Reading an argument calls into the engine, even if it is undefined.
+            let (latency_ms, retry_after_ms) = match call.length() {
+                2 => (None, None),
+                _ => (call.get(2)?, call.get(3)?),
+            };
             Ok(picks
                 .borrow_mut()
                 .report(ticket, outcome, latency_ms, retry_after_ms))
