@@ -1,3 +1,3 @@
 module quorate.io/quorate
 
-go 1.24
+go 1.26.0

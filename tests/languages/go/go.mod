@@ -1,6 +1,6 @@
 module quorate.io/consumer
 
-go 1.24
+go 1.26.0
 
 require quorate.io/quorate v0.1.0
 
