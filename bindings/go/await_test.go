@@ -3,13 +3,19 @@ package quorate_test
 import (
 	"context"
 	"errors"
+	"io"
+	"net/http"
 	"os"
+	"regexp"
 	"runtime"
 	"runtime/pprof"
+	"strconv"
+	"sync"
 	"testing"
 	"time"
 
 	"quorate.io/quorate"
+	kit "quorate.io/quorate/internal/testkit"
 )
 
 func TestTenThousandWaitersShareFewThreads(t *testing.T) {
@@ -17,7 +23,7 @@ func TestTenThousandWaitersShareFewThreads(t *testing.T) {
 	client := open(t)
 	check(t, client.Connected(t.Context()))
 	// These calls share one subscription, so they cost the server almost nothing.
-	resume := server.Pause()
+	resume := kit.Server.Pause()
 	defer resume()
 
 	before := pprof.Lookup("threadcreate").Count()
@@ -28,7 +34,7 @@ func TestTenThousandWaitersShareFewThreads(t *testing.T) {
 			results <- err
 		}()
 	}
-	eventually(t, "all are waiting", func() bool { return quorate.Routes(client)+len(results) == waiters })
+	kit.Eventually(t, "all are waiting", func() bool { return quorate.Routes(client)+len(results) == waiters })
 	if len(results) > 0 {
 		t.Fatalf("a waiter returned early: %v", <-results)
 	}
@@ -43,35 +49,99 @@ func TestTenThousandWaitersShareFewThreads(t *testing.T) {
 	}
 }
 
+// transactions returns the number of transactions that the server has received.
+func transactions(t *testing.T) int {
+	response := kit.Must(http.Get("http://" + kit.Server.Address + "/metrics"))
+	defer response.Body.Close()
+	counter := regexp.MustCompile(`grpc_server_started_total\{.*"Txn".*\} (\d+)`).FindSubmatch(kit.Must(io.ReadAll(response.Body)))
+	if counter == nil {
+		t.Fatal("the server has no counter of transactions")
+	}
+	return kit.Must(strconv.Atoi(string(counter[1])))
+}
+
+func TestBarrierWaitersShareTheirRequests(t *testing.T) {
+	const waiters = 10_000
+	client := open(t)
+	barrier := client.Barrier(t.Name())
+	check(t, barrier.Set(t.Context()))
+	before := transactions(t)
+
+	// The waiters outlive the one that started the shared requests.
+	ctx, cancel := context.WithCancel(t.Context())
+	first := inBackground(func() error { return barrier.Wait(ctx) })
+	kit.Eventually(t, "the first has read", func() bool { return transactions(t) > before })
+	results := make(chan error, waiters)
+	for range waiters {
+		go func() { results <- barrier.Wait(t.Context()) }()
+	}
+	kit.Eventually(t, "all are waiting", func() bool { return quorate.Routes(client)+len(results) == waiters+1 })
+	cancel()
+	matches(t, <-first, quorate.ErrCancelled)
+	kit.Equal(t, "waiters that have passed", len(results), 0)
+
+	began := time.Now()
+	kit.Equal(t, "removed", kit.Must(barrier.Remove(t.Context())), true)
+	t.Logf("Remove took %v", time.Since(began))
+	for range waiters {
+		check(t, <-results)
+	}
+	// A read is sent when the previous one has ended, so their number depends on how fast the waiters start.
+	if sent := transactions(t) - before; sent >= waiters {
+		t.Errorf("%d waiters sent %d transactions", waiters, sent)
+	}
+}
+
+func TestAWaiterDoesNotJoinAReadThatPrecedesTheBarrier(t *testing.T) {
+	var others sync.WaitGroup
+	barrier := open(t).Barrier(t.Name())
+	ctx, cancel := context.WithCancel(t.Context())
+	for range 2 {
+		others.Go(func() {
+			for ctx.Err() == nil {
+				barrier.TryWait(ctx)
+			}
+		})
+	}
+	defer others.Wait()
+	defer cancel()
+	for range 20 {
+		check(t, barrier.Set(ctx))
+		matches(t, barrier.TryWait(ctx), quorate.ErrTimeout)
+		kit.Must(barrier.Remove(ctx))
+		check(t, barrier.TryWait(ctx))
+	}
+}
+
 func TestCancellingAtTheGrantReleasesTheLock(t *testing.T) {
 	holder, waiter := open(t), open(t)
-	held := must(holder.Lock(t.Context(), t.Name(), nil))
+	held := kit.Must(holder.Lock(t.Context(), t.Name(), nil))
 	ctx, cancel := context.WithCancel(t.Context())
 	result := inBackground(func() error {
 		_, err := waiter.Lock(ctx, t.Name(), nil)
 		return err
 	})
-	eventually(t, "the waiter is queued", func() bool { return countKeys(t, holder, t.Name()+"/") == 2 })
+	kit.Eventually(t, "the waiter is queued", func() bool { return countKeys(t, holder, t.Name()+"/") == 2 })
 	quorate.ReplaceCompletions(waiter, cancel)
 	check(t, held.Unlock(t.Context()))
 
 	matches(t, <-result, quorate.ErrCancelled, context.Canceled)
-	eventually(t, "the lock is free", func() bool { return countKeys(t, holder, t.Name()+"/") == 0 })
+	kit.Eventually(t, "the lock is free", func() bool { return countKeys(t, holder, t.Name()+"/") == 0 })
 }
 
 func TestCancellingAtTheGrantDoesNotCountADelivery(t *testing.T) {
-	producer, consumer := must(open(t).Queue(t.Name(), nil)), open(t)
+	producer, consumer := kit.Must(open(t).Queue(t.Name(), nil)), open(t)
 	ctx, cancel := context.WithCancel(t.Context())
 	result := inBackground(func() error {
-		_, err := must(consumer.Queue(t.Name(), nil)).Claim(ctx)
+		_, err := kit.Must(consumer.Queue(t.Name(), nil)).Claim(ctx)
 		return err
 	})
-	eventually(t, "the consumer waits", func() bool { return must(producer.Status(t.Context())).Waiting == 1 })
+	kit.Eventually(t, "the consumer waits", func() bool { return kit.Must(producer.Status(t.Context())).Waiting == 1 })
 	quorate.ReplaceCompletions(consumer, cancel)
-	must(producer.Put(t.Context(), []byte("job"), nil))
+	kit.Must(producer.Put(t.Context(), []byte("job"), nil))
 
 	matches(t, <-result, quorate.ErrCancelled)
-	if item := must(producer.Claim(t.Context())).Item; item.Deliveries != 1 {
+	if item := kit.Must(producer.Claim(t.Context())).Item; item.Deliveries != 1 {
 		t.Errorf("got %+v, want the first delivery", item)
 	}
 }
@@ -79,7 +149,7 @@ func TestCancellingAtTheGrantDoesNotCountADelivery(t *testing.T) {
 func TestCancellingAtAnyMomentLeaksNoLock(t *testing.T) {
 	client := open(t)
 	started := time.Now()
-	check(t, must(client.Lock(t.Context(), t.Name(), nil)).Unlock(t.Context()))
+	check(t, kit.Must(client.Lock(t.Context(), t.Name(), nil)).Unlock(t.Context()))
 	span := time.Since(started)
 
 	const steps = 30
@@ -92,7 +162,7 @@ func TestCancellingAtAnyMomentLeaksNoLock(t *testing.T) {
 			matches(t, err, quorate.ErrCancelled)
 		}
 	}
-	eventually(t, "the lock is free", func() bool { return countKeys(t, client, t.Name()+"/") == 0 })
+	kit.Eventually(t, "the lock is free", func() bool { return countKeys(t, client, t.Name()+"/") == 0 })
 	if routes := quorate.Routes(client); routes != 0 {
 		t.Errorf("%d routes remain", routes)
 	}
@@ -100,7 +170,7 @@ func TestCancellingAtAnyMomentLeaksNoLock(t *testing.T) {
 
 func TestContextErrors(t *testing.T) {
 	client := open(t)
-	must(client.Lock(t.Context(), t.Name(), nil))
+	kit.Must(client.Lock(t.Context(), t.Name(), nil))
 
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Millisecond)
 	defer cancel()
@@ -115,7 +185,7 @@ func TestContextErrors(t *testing.T) {
 	cancelWith(cause)
 	_, err = client.Put(ctx, t.Name(), nil, nil)
 	matches(t, err, quorate.ErrCancelled, context.Canceled, cause)
-	if kv := must(client.Get(t.Context(), t.Name(), nil)); kv != nil {
+	if kv := kit.Must(client.Get(t.Context(), t.Name(), nil)); kv != nil {
 		t.Errorf("a call with a cancelled context wrote %+v", kv)
 	}
 }
@@ -125,17 +195,17 @@ func TestReleasingStartsWithACancelledContext(t *testing.T) {
 	cancelled, cancel := context.WithCancel(t.Context())
 	cancel()
 
-	lock := must(client.Lock(t.Context(), t.Name()+"/lock", nil))
+	lock := kit.Must(client.Lock(t.Context(), t.Name()+"/lock", nil))
 	lock.Unlock(cancelled)
-	eventually(t, "the lock is free", func() bool { return countKeys(t, client, lock.Key()) == 0 })
+	kit.Eventually(t, "the lock is free", func() bool { return countKeys(t, client, lock.Key()) == 0 })
 	runtime.KeepAlive(lock)
 
-	queue := must(client.Queue(t.Name()+"/queue", nil))
-	must(queue.Put(t.Context(), nil, nil))
-	claim := must(queue.Claim(t.Context()))
+	queue := kit.Must(client.Queue(t.Name()+"/queue", nil))
+	kit.Must(queue.Put(t.Context(), nil, nil))
+	claim := kit.Must(queue.Claim(t.Context()))
 	claim.Ack(cancelled)
-	eventually(t, "the item is gone", func() bool {
-		return *must(queue.Status(t.Context())) == quorate.QueueStatus{Open: true}
+	kit.Eventually(t, "the item is gone", func() bool {
+		return *kit.Must(queue.Status(t.Context())) == quorate.QueueStatus{Open: true}
 	})
 	check(t, claim.Ack(t.Context()))
 }

@@ -12,9 +12,6 @@ import (
 	"time"
 )
 
-// maxChoices bounds the cache of a service, which starts again when it is full.
-const maxChoices = 16384
-
 // Why says how an instance came to be picked.
 type Why string
 
@@ -54,6 +51,8 @@ var fallbacks = []Fallback{
 }
 
 type choice struct {
+	// number is the library's name for these facts.
+	number C.uint64_t
 	// description has the retry rules.
 	description *handle[*C.quorate_pick_t]
 
@@ -68,28 +67,8 @@ type choice struct {
 	retryOn C.int32_t
 }
 
-// choice returns the facts with this number. If they are new, it reads them from the pick with this ticket.
-func (s *Service) choice(number, ticket C.uint64_t) (*choice, error) {
-	s.mutex.RLock()
-	known := s.choices[number]
-	s.mutex.RUnlock()
-	if known != nil {
-		return known, nil
-	}
-	described, err := s.describe(ticket)
-	if err != nil {
-		return nil, err
-	}
-	s.mutex.Lock()
-	defer s.mutex.Unlock()
-	if len(s.choices) >= maxChoices {
-		clear(s.choices)
-	}
-	s.choices[number] = described
-	return described, nil
-}
-
-func (s *Service) describe(ticket C.uint64_t) (*choice, error) {
+// describe reads the facts with this number from the pick with this ticket.
+func (s *Service) describe(number, ticket C.uint64_t) (*choice, error) {
 	var pick *C.quorate_pick_t
 	var instance *C.quorate_instance_t
 	err := invoke(func(k *call) C.quorate_code_t {
@@ -103,6 +82,7 @@ func (s *Service) describe(ticket C.uint64_t) (*choice, error) {
 	}
 	defer C.quorate_instance_free(&instance)
 	described := &choice{
+		number:     number,
 		instance:   convertInstance(instance),
 		state:      nameOf(cacheStates, C.quorate_pick_state(pick)),
 		why:        nameOf(whys, C.quorate_pick_why(pick)),

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
+	"path/filepath"
 	"runtime"
 	"strings"
 	"sync"
@@ -15,12 +16,13 @@ import (
 	"time"
 
 	"quorate.io/quorate"
+	kit "quorate.io/quorate/internal/testkit"
 )
 
 func TestClosingEndsEverythingInUse(t *testing.T) {
 	client, observer, ctx := open(t), open(t), t.Context()
-	lock := must(client.Lock(ctx, t.Name(), nil))
-	stream := must(client.Watch(t.Name()+"-idle", nil))
+	lock := kit.Must(client.Lock(ctx, t.Name(), nil))
+	stream := kit.Must(client.Watch(t.Name()+"-idle", nil))
 	results := []<-chan error{
 		inBackground(func() error { _, err := client.Lock(ctx, t.Name(), nil); return err }),
 		inBackground(func() error { _, err := stream.Next(ctx); return err }),
@@ -39,7 +41,7 @@ func TestClosingEndsEverythingInUse(t *testing.T) {
 			}
 		}))
 	}
-	eventually(t, "the waiter is queued", func() bool { return countKeys(t, observer, t.Name()+"/") == 2 })
+	kit.Eventually(t, "the waiter is queued", func() bool { return countKeys(t, observer, t.Name()+"/") == 2 })
 
 	other := inBackground(client.Close)
 	check(t, client.Close())
@@ -58,18 +60,18 @@ func TestClosingEndsEverythingInUse(t *testing.T) {
 func TestClosingLeavesNoGoroutineOrDescriptor(t *testing.T) {
 	use := func() {
 		client := open(t) // Stays reachable, so the garbage collector closes nothing.
-		must(client.Lock(t.Context(), t.Name(), nil))
-		must(client.Watch(t.Name(), nil))
+		kit.Must(client.Lock(t.Context(), t.Name(), nil))
+		kit.Must(client.Watch(t.Name(), nil))
 		check(t, client.Close())
 	}
-	descriptors := func() int { return len(must(os.ReadDir("/dev/fd"))) }
+	descriptors := func() int { return len(kit.Must(os.ReadDir("/dev/fd"))) }
 	use() // Starts the library's threads.
 	goroutinesBefore, descriptorsBefore := runtime.NumGoroutine(), descriptors()
 	for range 3 {
 		use()
 	}
-	eventually(t, "the goroutines have ended", func() bool { return runtime.NumGoroutine() <= goroutinesBefore })
-	eventually(t, "the descriptors are closed", func() bool { return descriptors() <= descriptorsBefore })
+	kit.Eventually(t, "the goroutines have ended", func() bool { return runtime.NumGoroutine() <= goroutinesBefore })
+	kit.Eventually(t, "the descriptors are closed", func() bool { return descriptors() <= descriptorsBefore })
 }
 
 func TestBytesSurviveAndTextIsChecked(t *testing.T) {
@@ -80,8 +82,8 @@ func TestBytesSurviveAndTextIsChecked(t *testing.T) {
 		value [3]byte
 		other *int
 	}{[3]byte{0, 0xff, 0}, new(int)}
-	must(client.Put(ctx, key, holder.value[:], nil))
-	if kv := must(client.Get(ctx, key, nil)); kv.Key != key || !bytes.Equal(kv.Value, holder.value[:]) {
+	kit.Must(client.Put(ctx, key, holder.value[:], nil))
+	if kv := kit.Must(client.Get(ctx, key, nil)); kv.Key != key || !bytes.Equal(kv.Value, holder.value[:]) {
 		t.Errorf("got %+v", kv)
 	}
 
@@ -106,10 +108,36 @@ func TestBytesSurviveAndTextIsChecked(t *testing.T) {
 func TestOptionsPrintNoSecret(t *testing.T) {
 	options := quorate.Options{User: "alice", Password: "hunter2", Token: "hunter2"}
 	var printed bytes.Buffer
-	fmt.Fprintf(&printed, "%v %+v %#v %s", options, &options, options, must(json.Marshal(options)))
+	fmt.Fprintf(&printed, "%v %+v %#v %s", options, &options, options, kit.Must(json.Marshal(options)))
 	slog.New(slog.NewJSONHandler(&printed, nil)).Info("", "options", options, "password", options.Password)
 	if text := printed.String(); strings.Contains(text, "hunter2") || !strings.Contains(text, "alice") {
 		t.Error(text)
+	}
+}
+
+func TestNoneOverridesTheEnvironment(t *testing.T) {
+	missing := filepath.Join(t.TempDir(), "missing")
+	for variable, options := range map[string]quorate.Options{
+		"QUORATE_TLS_CA":             {TLSCA: quorate.None},
+		"QUORATE_TLS_CERT":           {TLSCert: quorate.None},
+		"QUORATE_TLS_KEY":            {TLSKey: quorate.None},
+		"QUORATE_TLS_SERVER_NAME":    {TLSServerName: quorate.None},
+		"QUORATE_CREDENTIALS":        {Credentials: quorate.None},
+		"QUORATE_USER":               {User: quorate.None},
+		"QUORATE_PASSWORD":           {Password: quorate.None},
+		"QUORATE_PASSWORD_FILE":      {PasswordFile: quorate.None},
+		"QUORATE_BACKUP_CREDENTIALS": {BackupCredentials: quorate.None, BackupEndpoints: []string{kit.RefusingAddress(t)}},
+	} {
+		t.Run(variable, func(t *testing.T) {
+			t.Setenv(variable, missing)
+			options.Endpoints, options.RequestTimeout = []string{kit.Server.Address}, time.Minute
+			_, err := quorate.Open(&quorate.Options{Endpoints: options.Endpoints, BackupEndpoints: options.BackupEndpoints})
+			matches(t, err, quorate.ErrInvalidArgument)
+			client, err := quorate.Open(&options)
+			check(t, err)
+			defer client.Close()
+			check(t, client.Connected(t.Context()))
+		})
 	}
 }
 
@@ -138,9 +166,12 @@ func TestABlockedLoggerDelaysNoCall(t *testing.T) {
 	defer close(handler.released)
 
 	client := open(t)
-	registration := must(client.Register(t.Context(), "logged", "127.0.0.1:0", nil))
+	registration := kit.Must(client.Register(t.Context(), "logged", "127.0.0.1:0", nil))
 	if record := <-handler.first; record.Level != slog.LevelWarn || !strings.Contains(record.Message, "port") {
 		t.Errorf("got the record %+v", record)
 	}
 	check(t, registration.Deregister(t.Context()))
+	limited, cancel := context.WithTimeout(t.Context(), 20*time.Second)
+	defer cancel()
+	check(t, client.Shutdown(limited))
 }

@@ -43,14 +43,17 @@ func (s *ConfigSnapshot) Get(key string) ([]byte, bool) {
 	return []byte(s.values[at].value), true
 }
 
-// Decode unmarshals a key's JSON value into target. It fails with [ErrNotFound] if there is no such key.
+// Decode unmarshals a key's JSON value into target. It fails with [ErrNotFound] if there is no such key, and
+// with [ErrInvalidArgument], wrapping the error of [json.Unmarshal], if the value does not fit.
 func (s *ConfigSnapshot) Decode(key string, target any) error {
 	value, ok := s.Get(key)
 	if !ok {
 		return newError(ErrNotFound, fmt.Sprintf("the configuration has no key %q", key), "put the key, or use a default")
 	}
 	if err := json.Unmarshal(value, target); err != nil {
-		return fmt.Errorf("configuration key %q: %w", key, err)
+		failure := newError(ErrInvalidArgument, fmt.Sprintf("configuration key %q: %v", key, err), "correct the value, or the target's type")
+		failure.causes = []error{err}
+		return failure
 	}
 	return nil
 }

@@ -1,3 +1,5 @@
+//go:build cgo
+
 // The lane, baggage and labels that the HTTP and gRPC adapters read from a call's context.
 
 package quorate

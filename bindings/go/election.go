@@ -7,7 +7,6 @@ import "C"
 
 import (
 	"context"
-	"runtime"
 	"unsafe"
 )
 
@@ -49,17 +48,15 @@ func (e *Election) campaign(ctx context.Context, value []byte, wait waitMode) (*
 	}
 	var keySize C.size_t
 	key := C.quorate_leadership_key(leadership, &keySize)
-	l := &Leadership{grant: grant{e.name, goString(key, keySize), int64(C.quorate_leadership_token(leadership))}}
-	h := newHandle(leadership, func(p *C.quorate_leadership_t) { C.quorate_leadership_free(&p) })
-	l.handle = h
-	isLost := func() bool {
-		defer runtime.KeepAlive(h)
-		return bool(C.quorate_leadership_is_lost(h.ptr))
+	l := new(Leadership)
+	l.name, l.key, l.token = e.name, goString(key, keySize), int64(C.quorate_leadership_token(leadership))
+	l.put = func(k *call, p putArguments, result **C.quorate_put_result_t) C.quorate_code_t {
+		return C.quorate_leadership_put(l.handle.in(k), p.key, p.keySize, p.value, p.valueSize, p.options, k.timeout, k.cancel, result, k.err)
 	}
-	notify := func(k *call, queue *C.quorate_queue_t, userData unsafe.Pointer, watch **C.quorate_watch_t) C.quorate_code_t {
-		return C.quorate_leadership_notify(h.in(k), queue, userData, watch, k.err)
+	l.commit = func(k *call, txn *C.quorate_txn_t, result **C.quorate_txn_result_t) C.quorate_code_t {
+		return C.quorate_leadership_txn(l.handle.in(k), txn, k.timeout, k.cancel, result, k.err)
 	}
-	if l.holding, err = c.hold(l.loss(), isLost, notify); err != nil {
+	if l.holding, l.handle, err = leadershipType.hold(c, leadership, l.loss()); err != nil {
 		return nil, err
 	}
 	return l, nil
@@ -100,9 +97,16 @@ func (e *Election) Observe() (*Stream[Leader], error) {
 // Leadership is a won election. It is renewed in the background until it is resigned or lost, or its
 // client is closed.
 type Leadership struct {
-	*holding
 	grant
 	handle *handle[*C.quorate_leadership_t]
+}
+
+var leadershipType = holdingType[*C.quorate_leadership_t]{
+	free:   func(p *C.quorate_leadership_t) { C.quorate_leadership_free(&p) },
+	isLost: func(p *C.quorate_leadership_t) C.bool { return C.quorate_leadership_is_lost(p) },
+	notify: func(k *call, p *C.quorate_leadership_t, queue *C.quorate_queue_t, userData unsafe.Pointer, watch **C.quorate_watch_t) C.quorate_code_t {
+		return C.quorate_leadership_notify(p, queue, userData, watch, k.err)
+	},
 }
 
 // Proclaim changes the value that observers see. It fails with [ErrLockLost] after leadership has
@@ -110,22 +114,6 @@ type Leadership struct {
 func (l *Leadership) Proclaim(ctx context.Context, value []byte) error {
 	return l.client.await(ctx, func(k *call) C.quorate_code_t {
 		return C.quorate_leadership_proclaim(l.handle.in(k), k.bytes(value), size(value), k.timeout, k.cancel, k.err)
-	})
-}
-
-// Put is [Client.Put], but fails with [ErrLockLost] and writes nothing after leadership has ended.
-// The server checks that in the same transaction.
-func (l *Leadership) Put(ctx context.Context, key string, value []byte, options *PutOptions) (*PutResult, error) {
-	return l.client.put(ctx, func(k *call, result **C.quorate_put_result_t) C.quorate_code_t {
-		return C.quorate_leadership_put(l.handle.in(k), k.key(key), size(key), k.bytes(value), size(value),
-			options.native(), k.timeout, k.cancel, result, k.err)
-	})
-}
-
-// Txn is [Client.Txn], fenced like [Leadership.Put].
-func (l *Leadership) Txn(ctx context.Context, txn Txn) (*TxnResult, error) {
-	return l.client.commit(ctx, txn, func(k *call, built *C.quorate_txn_t, result **C.quorate_txn_result_t) C.quorate_code_t {
-		return C.quorate_leadership_txn(l.handle.in(k), built, k.timeout, k.cancel, result, k.err)
 	})
 }
 

@@ -62,7 +62,7 @@ func (e *Error) Error() string {
 	return "quorate: " + string(e.Code) + ": " + e.Message + "; " + e.NextStep
 }
 
-// Unwrap returns the code, and the errors of the context that ended the call.
+// Unwrap returns the code, and the causes, such as the errors of the context that ended the call.
 func (e *Error) Unwrap() []error { return append([]error{e.Code}, e.causes...) }
 
 // Timeout reports whether a deadline passed, for [os.IsTimeout] and [net/url.Error].

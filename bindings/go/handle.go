@@ -1,3 +1,5 @@
+//go:build cgo
+
 // Ownership of C handles.
 
 package quorate

@@ -7,8 +7,10 @@ import "C"
 
 import (
 	"context"
+	"runtime"
 	"sync"
 	"time"
+	"unsafe"
 )
 
 // HoldOptions are the options for holding a permit, a barrier, a run or leadership.
@@ -37,18 +39,32 @@ type holding struct {
 	end         context.CancelCauseFunc
 }
 
-// hold starts to track a handle, which checkLost must refer to. loss is the cause that a loss gives
-// to contexts.
-func (c *Client) hold(loss *Error, checkLost func() bool, notify subscribe) (*holding, error) {
-	h := &holding{client: c, lost: make(chan struct{}), checkLost: checkLost}
+// holdingType has the C functions of a kind of handle, which cgo cannot pass as values.
+type holdingType[P any] struct {
+	free   func(P)
+	isLost func(P) C.bool
+	notify func(k *call, held P, queue *C.quorate_queue_t, userData unsafe.Pointer, watch **C.quorate_watch_t) C.quorate_code_t
+}
+
+// hold takes ownership of a handle, and starts to track it. loss is the cause that a loss gives to contexts.
+func (t holdingType[P]) hold(c *Client, held P, loss *Error) (*holding, *handle[P], error) {
+	owned := newHandle(held, t.free)
+	h := &holding{client: c, lost: make(chan struct{})}
 	h.ended, h.end = context.WithCancelCause(context.Background())
+	h.checkLost = func() bool {
+		defer runtime.KeepAlive(owned)
+		return bool(t.isLost(owned.ptr))
+	}
 	h.markLost = sync.OnceFunc(func() {
 		h.end(loss)
 		close(h.lost)
 	})
+	notify := func(k *call, queue *C.quorate_queue_t, userData unsafe.Pointer, watch **C.quorate_watch_t) C.quorate_code_t {
+		return t.notify(k, owned.in(k), queue, userData, watch)
+	}
 	var err error
 	h.unsubscribe, err = c.notify(notify, func(*C.quorate_event_t) { h.markLost() })
-	return h, err
+	return h, owned, err
 }
 
 // IsLost reports whether it was lost: it could not be renewed in time, another client ended it, or

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"quorate.io/quorate"
+	kit "quorate.io/quorate/internal/testkit"
 )
 
 // collectGarbage returns when the cleanups of an earlier collection have had their turn.
@@ -22,14 +23,14 @@ func collectGarbage() {
 
 func TestTheGarbageCollectorReleasesNothing(t *testing.T) {
 	client, ctx := open(t), t.Context()
-	must(client.Lock(ctx, t.Name()+"/lock", nil))
-	must(client.Election(t.Name()+"/election", nil).Campaign(ctx, nil))
-	lease := must(client.Lease(ctx, time.Minute)).ID()
-	must(client.Put(ctx, t.Name()+"/key", nil, &quorate.PutOptions{Lease: lease}))
+	kit.Must(client.Lock(ctx, t.Name()+"/lock", nil))
+	kit.Must(client.Election(t.Name()+"/election", nil).Campaign(ctx, nil))
+	lease := kit.Must(client.Lease(ctx, time.Minute)).ID()
+	kit.Must(client.Put(ctx, t.Name()+"/key", nil, &quorate.PutOptions{Lease: lease}))
 
 	collectGarbage()
 	// A release in the background would have started before this one.
-	check(t, must(client.Lock(ctx, t.Name()+"-later", nil)).Unlock(ctx))
+	check(t, kit.Must(client.Lock(ctx, t.Name()+"-later", nil)).Unlock(ctx))
 	if count := countKeys(t, client, t.Name()+"/"); count != 3 {
 		t.Errorf("%d of 3 keys remain", count)
 	}
@@ -37,11 +38,11 @@ func TestTheGarbageCollectorReleasesNothing(t *testing.T) {
 
 func TestALossEndsTheContext(t *testing.T) {
 	client := open(t)
-	lock := must(client.Lock(t.Context(), t.Name(), nil))
+	lock := kit.Must(client.Lock(t.Context(), t.Name(), nil))
 	ctx, cancel := lock.Context(t.Context())
 	defer cancel()
 
-	must(client.Delete(t.Context(), lock.Key()))
+	kit.Must(client.Delete(t.Context(), lock.Key()))
 	<-lock.Lost()
 	<-ctx.Done()
 	matches(t, context.Cause(ctx), quorate.ErrLockLost)
@@ -56,7 +57,7 @@ func TestALossEndsTheContext(t *testing.T) {
 
 func TestAReleaseEndsTheContextButIsNoLoss(t *testing.T) {
 	client := open(t)
-	lock := must(client.Lock(t.Context(), t.Name(), nil))
+	lock := kit.Must(client.Lock(t.Context(), t.Name(), nil))
 	ctx, cancel := lock.Context(t.Context())
 	defer cancel()
 
@@ -84,7 +85,7 @@ func TestAJobThatFailsOrPanicsIsRunAgain(t *testing.T) {
 	// A job that succeeds is recorded although its context has ended.
 	ctx, cancel := context.WithCancel(t.Context())
 	succeed := func(context.Context, *quorate.Run) error { cancel(); return nil }
-	if !must(once.Run(ctx, scheduled, succeed)) || must(once.Run(t.Context(), scheduled, succeed)) {
+	if !kit.Must(once.Run(ctx, scheduled, succeed)) || kit.Must(once.Run(t.Context(), scheduled, succeed)) {
 		t.Error("the job did not run exactly once more")
 	}
 }

@@ -5,7 +5,10 @@ package quorate
 // #include <quorate.h>
 import "C"
 
-import "context"
+import (
+	"context"
+	"unsafe"
+)
 
 // KeyValue is one version of a key. Keys and values are arbitrary bytes.
 type KeyValue struct {
@@ -66,17 +69,26 @@ func convertPutResult(result *C.quorate_put_result_t) PutResult {
 // Put writes a key. After [ErrUnavailable], [ErrTimeout] or [ErrCancelled], the write may have taken
 // effect.
 func (c *Client) Put(ctx context.Context, key string, value []byte, options *PutOptions) (*PutResult, error) {
-	return c.put(ctx, func(k *call, result **C.quorate_put_result_t) C.quorate_code_t {
-		return C.quorate_put(c.handle.in(k), k.key(key), size(key), k.bytes(value), size(value),
-			options.native(), k.timeout, k.cancel, result, k.err)
+	return c.put(ctx, key, value, options, func(k *call, p putArguments, result **C.quorate_put_result_t) C.quorate_code_t {
+		return C.quorate_put(c.handle.in(k), p.key, p.keySize, p.value, p.valueSize, p.options, k.timeout, k.cancel, result, k.err)
 	})
 }
 
-// put awaits a plain or a fenced write.
-func (c *Client) put(ctx context.Context, write func(*call, **C.quorate_put_result_t) C.quorate_code_t) (*PutResult, error) {
+// putCall starts a plain or a fenced write.
+type putCall func(*call, putArguments, **C.quorate_put_result_t) C.quorate_code_t
+
+type putArguments struct {
+	key, value         unsafe.Pointer
+	keySize, valueSize C.size_t
+	options            *C.quorate_put_options_t
+}
+
+func (c *Client) put(ctx context.Context, key string, value []byte, options *PutOptions, write putCall) (*PutResult, error) {
 	var result *C.quorate_put_result_t
 	defer C.quorate_put_result_free(&result)
-	err := c.await(ctx, func(k *call) C.quorate_code_t { return write(k, pin(k, &result)) })
+	err := c.await(ctx, func(k *call) C.quorate_code_t {
+		return write(k, putArguments{k.key(key), k.bytes(value), size(key), size(value), options.native()}, pin(k, &result))
+	})
 	return convertOptional(result, convertPutResult), err
 }
 

@@ -7,7 +7,6 @@ import "C"
 
 import (
 	"context"
-	"runtime"
 	"time"
 	"unsafe"
 )
@@ -21,6 +20,14 @@ type Lease struct {
 	ttl    time.Duration
 }
 
+var leaseType = holdingType[*C.quorate_lease_t]{
+	free:   func(p *C.quorate_lease_t) { C.quorate_lease_free(&p) },
+	isLost: func(p *C.quorate_lease_t) C.bool { return C.quorate_lease_is_lost(p) },
+	notify: func(k *call, p *C.quorate_lease_t, queue *C.quorate_queue_t, userData unsafe.Pointer, watch **C.quorate_watch_t) C.quorate_code_t {
+		return C.quorate_lease_notify(p, queue, userData, watch, k.err)
+	},
+}
+
 // Lease grants a lease. The TTL is rounded up to whole seconds, and the server may raise it.
 func (c *Client) Lease(ctx context.Context, ttl time.Duration) (*Lease, error) {
 	var lease *C.quorate_lease_t
@@ -31,17 +38,8 @@ func (c *Client) Lease(ctx context.Context, ttl time.Duration) (*Lease, error) {
 		return nil, err
 	}
 	l := &Lease{id: int64(C.quorate_lease_id(lease)), ttl: duration(C.quorate_lease_ttl_ms(lease))}
-	h := newHandle(lease, func(p *C.quorate_lease_t) { C.quorate_lease_free(&p) })
-	l.handle = h
-	isLost := func() bool {
-		defer runtime.KeepAlive(h)
-		return bool(C.quorate_lease_is_lost(h.ptr))
-	}
-	notify := func(k *call, queue *C.quorate_queue_t, userData unsafe.Pointer, watch **C.quorate_watch_t) C.quorate_code_t {
-		return C.quorate_lease_notify(h.in(k), queue, userData, watch, k.err)
-	}
 	loss := newError(ErrSessionExpired, "the lease has ended", "grant a new lease")
-	if l.holding, err = c.hold(loss, isLost, notify); err != nil {
+	if l.holding, l.handle, err = leaseType.hold(c, lease, loss); err != nil {
 		return nil, err
 	}
 	return l, nil

@@ -7,36 +7,22 @@ import "C"
 
 import (
 	"context"
-	"runtime"
-	"strconv"
 	"time"
 	"unsafe"
 )
 
-// grant identifies a holder of a lock of any kind, or a leader.
-type grant struct {
-	name, key string
-	token     int64
-}
-
-// Name returns the name of the lock, election or recipe.
-func (g *grant) Name() string { return g.name }
-
-// Key returns the key that represents this holder.
-func (g *grant) Key() string { return g.key }
-
-// Token returns the fencing token, which is greater than that of every earlier holder.
-func (g *grant) Token() int64 { return g.token }
-
-func (g *grant) loss() *Error {
-	return newError(ErrLockLost, strconv.Quote(g.name)+" is no longer held", "stop the protected work, then acquire again")
-}
-
 // guard is a quorate_lock_t: a lock, a permit, a claim, a barrier's hold, a participant or a run.
 type guard struct {
-	*holding
 	grant
 	handle *handle[*C.quorate_lock_t]
+}
+
+var guardType = holdingType[*C.quorate_lock_t]{
+	free:   func(p *C.quorate_lock_t) { C.quorate_lock_free(&p) },
+	isLost: func(p *C.quorate_lock_t) C.bool { return C.quorate_lock_is_lost(p) },
+	notify: func(k *call, p *C.quorate_lock_t, queue *C.quorate_queue_t, userData unsafe.Pointer, watch **C.quorate_watch_t) C.quorate_code_t {
+		return C.quorate_lock_notify(p, queue, userData, watch, k.err)
+	},
 }
 
 // acquire awaits a call that grants a guard. The guard is nil if the call succeeds without one.
@@ -48,40 +34,18 @@ func (c *Client) acquire(ctx context.Context, request func(*call, **C.quorate_lo
 	}
 	var keySize C.size_t
 	key := C.quorate_lock_key(lock, &keySize)
-	g := &guard{grant: grant{
-		name:  C.GoString(C.quorate_lock_name(lock)),
-		key:   goString(key, keySize),
-		token: int64(C.quorate_lock_token(lock)),
-	}}
-	h := newHandle(lock, func(p *C.quorate_lock_t) { C.quorate_lock_free(&p) })
-	g.handle = h
-	isLost := func() bool {
-		defer runtime.KeepAlive(h)
-		return bool(C.quorate_lock_is_lost(h.ptr))
+	g := new(guard)
+	g.name, g.key, g.token = C.GoString(C.quorate_lock_name(lock)), goString(key, keySize), int64(C.quorate_lock_token(lock))
+	g.put = func(k *call, p putArguments, result **C.quorate_put_result_t) C.quorate_code_t {
+		return C.quorate_lock_put(g.handle.in(k), p.key, p.keySize, p.value, p.valueSize, p.options, k.timeout, k.cancel, result, k.err)
 	}
-	notify := func(k *call, queue *C.quorate_queue_t, userData unsafe.Pointer, watch **C.quorate_watch_t) C.quorate_code_t {
-		return C.quorate_lock_notify(h.in(k), queue, userData, watch, k.err)
+	g.commit = func(k *call, txn *C.quorate_txn_t, result **C.quorate_txn_result_t) C.quorate_code_t {
+		return C.quorate_lock_txn(g.handle.in(k), txn, k.timeout, k.cancel, result, k.err)
 	}
-	if g.holding, err = c.hold(g.loss(), isLost, notify); err != nil {
+	if g.holding, g.handle, err = guardType.hold(c, lock, g.loss()); err != nil {
 		return nil, err
 	}
 	return g, nil
-}
-
-// Put is [Client.Put], but fails with [ErrLockLost] and writes nothing after a loss or a release.
-// The server checks that in the same transaction.
-func (g *guard) Put(ctx context.Context, key string, value []byte, options *PutOptions) (*PutResult, error) {
-	return g.client.put(ctx, func(k *call, result **C.quorate_put_result_t) C.quorate_code_t {
-		return C.quorate_lock_put(g.handle.in(k), k.key(key), size(key), k.bytes(value), size(value),
-			options.native(), k.timeout, k.cancel, result, k.err)
-	})
-}
-
-// Txn is [Client.Txn], fenced like Put.
-func (g *guard) Txn(ctx context.Context, txn Txn) (*TxnResult, error) {
-	return g.client.commit(ctx, txn, func(k *call, built *C.quorate_txn_t, result **C.quorate_txn_result_t) C.quorate_code_t {
-		return C.quorate_lock_txn(g.handle.in(k), built, k.timeout, k.cancel, result, k.err)
-	})
 }
 
 func (g *guard) unlock(ctx context.Context) error {

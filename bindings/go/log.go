@@ -13,6 +13,9 @@ import (
 	"time"
 )
 
+// logFlushTimeout bounds how long closing the last client waits for the logger, which may be blocked, or be the caller.
+const logFlushTimeout = time.Second
+
 // SetLogger sends the records of all clients to a logger, at the levels that it has enabled now. Call
 // it again after lowering that level. By default and with nil, warnings and errors go to
 // [slog.Default]. Trace records have the level [slog.LevelDebug] - 4.
@@ -63,8 +66,17 @@ func (f *logForwarder) release() {
 		unused, f.poller = f.poller, nil
 	}
 	f.mu.Unlock()
-	if unused != nil {
+	if unused == nil {
+		return
+	}
+	flushed := make(chan struct{})
+	go func() {
 		unused.stop()
+		close(flushed)
+	}()
+	select {
+	case <-flushed:
+	case <-time.After(logFlushTimeout):
 	}
 }
 

@@ -6,26 +6,18 @@ package quorate_test
 import (
 	"context"
 	"errors"
-	"log/slog"
 	"testing"
 	"time"
 
 	"quorate.io/quorate"
-	"quorate.io/quorate/internal/testserver"
+	kit "quorate.io/quorate/internal/testkit"
 )
 
-var server *testserver.Server
-
-func TestMain(m *testing.M) {
-	server = must(testserver.Start())
-	defer server.Stop()
-	quorate.SetLogger(slog.New(slog.DiscardHandler))
-	m.Run()
-}
+func TestMain(m *testing.M) { kit.Main(m) }
 
 // open returns a client that deletes the test's keys and is closed when the test ends.
 func open(t testing.TB) *quorate.Client {
-	client := must(quorate.Open(&quorate.Options{Endpoints: []string{server.Address}, RequestTimeout: time.Minute}))
+	client := kit.Must(quorate.Open(&quorate.Options{Endpoints: []string{kit.Server.Address}, RequestTimeout: time.Minute}))
 	t.Cleanup(func() {
 		// For -count. This fails if the test has closed the client.
 		client.Txn(context.Background(), quorate.Txn{
@@ -34,13 +26,6 @@ func open(t testing.TB) *quorate.Client {
 		check(t, client.Close())
 	})
 	return client
-}
-
-func must[T any](value T, err error) T {
-	if err != nil {
-		panic(err)
-	}
-	return value
 }
 
 func check(t testing.TB, err error) {
@@ -60,15 +45,6 @@ func matches(t testing.TB, err error, targets ...error) {
 	}
 }
 
-func eventually(t testing.TB, what string, holds func() bool) {
-	t.Helper()
-	for deadline := time.Now().Add(time.Minute); !holds(); time.Sleep(2 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatalf("timed out waiting until %s", what)
-		}
-	}
-}
-
 // inBackground runs f on a goroutine, and returns a channel for its error.
 func inBackground(f func() error) <-chan error {
 	result := make(chan error, 1)
@@ -77,5 +53,5 @@ func inBackground(f func() error) <-chan error {
 }
 
 func countKeys(t testing.TB, client *quorate.Client, prefix string) int64 {
-	return must(client.Range(t.Context(), quorate.RangeOptions{Prefix: prefix, CountOnly: true})).Count
+	return kit.Must(client.Range(t.Context(), quorate.RangeOptions{Prefix: prefix, CountOnly: true})).Count
 }

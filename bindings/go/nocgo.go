@@ -1,6 +1,7 @@
 //go:build !cgo
 
-// Makes a build without cgo fail with the reason.
+// Makes a build without cgo fail with the reason. The other files that do not import "C" have the
+// opposite constraint, so that this is the only error.
 
 package quorate
 

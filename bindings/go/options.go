@@ -11,8 +11,12 @@ import (
 	"time"
 )
 
+// None is the value of an option that is to stay unset, whatever its environment variable says. It is
+// for the TLS and authentication options, BackupCredentials and Zone.
+const None = "\x00none"
+
 // Options configure a [Client]. An empty TLS or authentication option defaults to its environment
-// variable, such as QUORATE_TLS_CA. Files are read again when they change.
+// variable, such as QUORATE_TLS_CA; [None] overrides that. Files are read again when they change.
 type Options struct {
 	// Endpoints are the servers of one cluster, as host:port or an http:// or https:// URL. The
 	// default is QUORATE_ENDPOINTS, or else 127.0.0.1:2379.
@@ -142,20 +146,28 @@ func (o *Options) native(k *call) *C.quorate_client_options_t {
 	to.selectors, to.selector_count = k.labels(o.Selectors)
 	to.majority = flag(o.Majority)
 
-	to.tls_ca = k.optionalText(o.TLSCA)
-	to.tls_cert = k.optionalText(o.TLSCert)
-	to.tls_key = k.optionalText(o.TLSKey)
-	to.tls_server_name = k.optionalText(o.TLSServerName)
-	to.credentials = k.optionalText(o.Credentials)
-	to.user = k.optionalText(o.User)
-	to.password = k.optionalText(string(o.Password))
-	to.password_file = k.optionalText(o.PasswordFile)
-	to.token = k.optionalText(string(o.Token))
+	to.tls_ca = k.override(o.TLSCA)
+	to.tls_cert = k.override(o.TLSCert)
+	to.tls_key = k.override(o.TLSKey)
+	to.tls_server_name = k.override(o.TLSServerName)
+	to.credentials = k.override(o.Credentials)
+	to.user = k.override(o.User)
+	to.password = k.override(string(o.Password))
+	to.password_file = k.override(o.PasswordFile)
+	to.token = k.override(string(o.Token))
 
 	to.backup_endpoints, to.backup_endpoint_count = k.texts(o.BackupEndpoints)
-	to.backup_credentials = k.optionalText(o.BackupCredentials)
+	to.backup_credentials = k.override(o.BackupCredentials)
 	to.caller = k.optionalText(o.Caller)
-	to.zone = k.optionalText(o.Zone)
+	to.zone = k.override(o.Zone)
 	to.ignore_policies = flag(o.IgnorePolicies)
 	return to
+}
+
+// override passes an option that has an environment variable: NULL leaves that in force, and "" does not.
+func (k *call) override(option string) *C.char {
+	if option == None {
+		return k.text("")
+	}
+	return k.optionalText(option)
 }

@@ -5,7 +5,8 @@ package quorate
 /*
 #include <quorate.h>
 
-// These return by value, because Go moves a variable to the heap if C is given its address.
+// These return by value, because Go moves a variable to the heap if C is given its address. The service is an
+// integer, because cgo checks each pointer argument at run time.
 
 typedef struct {
 	uint64_t ticket;
@@ -13,15 +14,15 @@ typedef struct {
 	quorate_error_t *error;
 } picked_t;
 
-static picked_t pick(const quorate_service_t *service, const quorate_pick_options_t *options, const quorate_call_t *call) {
+static picked_t pick(uintptr_t service, const quorate_pick_options_t *options, const quorate_call_t *call) {
 	picked_t picked = {0};
-	quorate_ticket_pick(service, options, call, &picked.ticket, &picked.choice, &picked.error);
+	quorate_ticket_pick((quorate_service_t *)service, options, call, &picked.ticket, &picked.choice, &picked.error);
 	return picked;
 }
 
-static quorate_error_t *report(const quorate_service_t *service, uint64_t ticket, int32_t outcome, int64_t latency_us, int64_t retry_after_ms) {
+static quorate_error_t *report(uintptr_t service, uint64_t ticket, int32_t outcome, int64_t latency_us, int64_t retry_after_ms) {
 	quorate_error_t *error = NULL;
-	quorate_ticket_report(service, ticket, outcome, latency_us, retry_after_ms, &error);
+	quorate_ticket_report((quorate_service_t *)service, ticket, outcome, latency_us, retry_after_ms, &error);
 	return error;
 }
 */
@@ -30,6 +31,7 @@ import "C"
 import (
 	"runtime"
 	"time"
+	"unsafe"
 )
 
 // PickOptions describe the call that an instance is picked for.
@@ -62,34 +64,47 @@ type Pick struct {
 // client, and fails with [ErrNoEndpoints] until that is known: call [Client.Discover] first to wait for it. The
 // options may be nil.
 func (c *Client) Pick(service string, options *PickOptions) (*Pick, error) {
-	s, err := c.Service(service)
-	if err != nil {
-		return nil, err
-	}
-	return s.Pick(options)
+	return c.pick(new(Pick), service, options)
 }
 
 // Pick is like [Client.Pick].
 func (s *Service) Pick(options *PickOptions) (*Pick, error) {
+	return s.pick(new(Pick), options)
+}
+
+func (c *Client) pick(into *Pick, service string, options *PickOptions) (*Pick, error) {
+	s, err := c.Service(service)
+	if err != nil {
+		return nil, err
+	}
+	return s.pick(into, options)
+}
+
+// pick fills a Pick of its caller. That caller is inlined, so the Pick can stay on the program's stack.
+func (s *Service) pick(into *Pick, options *PickOptions) (_ *Pick, err error) {
 	var picked C.picked_t
 	if options == nil {
-		picked = C.pick(s.handle.ptr, nil, nil)
-	} else {
-		var err error
-		if picked, err = s.pickWith(options); err != nil {
-			return nil, err
-		}
+		picked = C.pick(s.address(), nil, nil)
+	} else if picked, err = s.pickWith(options); err != nil {
+		return nil, err
 	}
 	runtime.KeepAlive(s.handle)
 	if picked.error != nil {
 		return nil, takeError(picked.error)
 	}
-	choice, err := s.choice(picked.choice, picked.ticket)
-	if err != nil {
-		return nil, err
+	choice := s.choices.get(picked.choice)
+	if choice == nil {
+		if choice, err = s.describe(picked.choice, picked.ticket); err != nil {
+			return nil, err
+		}
+		s.choices.add(choice)
 	}
-	return &Pick{s, picked.ticket, choice}, nil
+	*into = Pick{s, picked.ticket, choice}
+	return into, nil
 }
+
+// address is valid while s.handle is alive.
+func (s *Service) address() C.uintptr_t { return C.uintptr_t(uintptr(unsafe.Pointer(s.handle.ptr))) }
 
 func (s *Service) pickWith(o *PickOptions) (picked C.picked_t, err error) {
 	err = invoke(func(k *call) C.quorate_code_t {
@@ -103,7 +118,7 @@ func (s *Service) pickWith(o *PickOptions) (picked C.picked_t, err error) {
 		to.exclude, to.exclude_count = k.texts(o.Exclude)
 		described := nativeCall(k, o.Method, o.Path, o.Labels)
 		described.baggage = k.optionalText(requestText(o.Baggage))
-		picked = C.pick(s.handle.ptr, to, described)
+		picked = C.pick(s.address(), to, described)
 		return C.QUORATE_OK
 	})
 	return picked, err
@@ -139,7 +154,7 @@ func (p *Pick) ReportWith(outcome Outcome, options ReportOptions) error {
 	if options.RetryAfter > 0 {
 		retryAfter = milliseconds(options.RetryAfter)
 	}
-	failure := C.report(p.service.handle.ptr, p.ticket, number, latency, retryAfter)
+	failure := C.report(p.service.address(), p.ticket, number, latency, retryAfter)
 	runtime.KeepAlive(p.service.handle)
 	if failure != nil {
 		return takeError(failure)

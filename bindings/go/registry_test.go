@@ -4,6 +4,7 @@ package quorate_test
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"runtime"
@@ -13,15 +14,16 @@ import (
 	"time"
 
 	"quorate.io/quorate"
+	kit "quorate.io/quorate/internal/testkit"
 )
 
 func instances(t *testing.T, client *quorate.Client) []quorate.Instance {
-	return must(client.Discover(t.Context(), t.Name())).Instances
+	return kit.Must(client.Discover(t.Context(), t.Name())).Instances
 }
 
 func awaitStatus(t *testing.T, client *quorate.Client, status quorate.Status) {
 	t.Helper()
-	eventually(t, "the instance is "+string(status), func() bool {
+	kit.Eventually(t, "the instance is "+string(status), func() bool {
 		all := instances(t, client)
 		return len(all) == 1 && all[0].Status == status
 	})
@@ -29,7 +31,7 @@ func awaitStatus(t *testing.T, client *quorate.Client, status quorate.Status) {
 
 func TestRegistrationOutlivesItsVariable(t *testing.T) {
 	client := open(t)
-	must(client.Register(t.Context(), t.Name(), "h:1", nil))
+	kit.Must(client.Register(t.Context(), t.Name(), "h:1", nil))
 	collectGarbage()
 	if count := client.Metrics().Registrations; count != 1 {
 		t.Fatalf("%d registrations, want 1", count)
@@ -38,33 +40,33 @@ func TestRegistrationOutlivesItsVariable(t *testing.T) {
 
 func TestDeregisterWithAnEndedContext(t *testing.T) {
 	client := open(t)
-	registration := must(client.Register(t.Context(), t.Name(), "h:1", nil))
+	registration := kit.Must(client.Register(t.Context(), t.Name(), "h:1", nil))
 	awaitStatus(t, client, quorate.StatusUp)
 	ended, cancel := context.WithCancel(t.Context())
 	cancel()
 	registration.Deregister(ended)
-	eventually(t, "the instance is gone", func() bool { return len(instances(t, client)) == 0 })
+	kit.Eventually(t, "the instance is gone", func() bool { return len(instances(t, client)) == 0 })
 	runtime.KeepAlive(registration)
 }
 
 func TestWaitEvicted(t *testing.T) {
 	client, other := open(t), open(t)
-	first := must(client.Register(t.Context(), t.Name(), "h:1", nil))
+	first := kit.Must(client.Register(t.Context(), t.Name(), "h:1", nil))
 	short, cancel := context.WithTimeout(t.Context(), time.Millisecond)
 	defer cancel()
 	_, err := first.WaitEvicted(short)
 	matches(t, err, quorate.ErrTimeout, context.DeadlineExceeded)
 
-	second := must(other.Register(t.Context(), t.Name(), "h:1", nil))
-	if reason := must(first.WaitEvicted(t.Context())); reason != quorate.ReasonReplaced {
+	second := kit.Must(other.Register(t.Context(), t.Name(), "h:1", nil))
+	if reason := kit.Must(first.WaitEvicted(t.Context())); reason != quorate.ReasonReplaced {
 		t.Fatalf("evicted for %q", reason)
 	}
-	leadership := must(client.Election(t.Name(), nil).Campaign(t.Context(), nil))
-	leading := must(leadership.Register(t.Context(), t.Name(), "h:2", nil))
+	leadership := kit.Must(client.Election(t.Name(), nil).Campaign(t.Context(), nil))
+	leading := kit.Must(leadership.Register(t.Context(), t.Name(), "h:2", nil))
 	check(t, leadership.Resign(t.Context()))
 	check(t, other.Close())
 	for _, ended := range []*quorate.Registration{leading, second} {
-		if reason := must(ended.WaitEvicted(t.Context())); reason != "" {
+		if reason := kit.Must(ended.WaitEvicted(t.Context())); reason != "" {
 			t.Fatalf("%s was evicted for %q", ended.ID(), reason)
 		}
 	}
@@ -72,7 +74,7 @@ func TestWaitEvicted(t *testing.T) {
 
 func TestHealthCheck(t *testing.T) {
 	client := open(t)
-	registration := must(client.Register(t.Context(), t.Name(), "h:1", &quorate.InstanceOptions{Status: quorate.StatusStarting}))
+	registration := kit.Must(client.Register(t.Context(), t.Name(), "h:1", &quorate.InstanceOptions{Status: quorate.StatusStarting}))
 	var sick atomic.Bool
 	healthy := func(context.Context) error {
 		if sick.Load() {
@@ -104,16 +106,14 @@ func TestHealthCheck(t *testing.T) {
 func TestPicksDuringChangesAndClose(t *testing.T) {
 	client := open(t)
 	for port := range 4 {
-		must(client.Register(t.Context(), t.Name(), fmt.Sprint("h:", port+1), &quorate.InstanceOptions{ID: fmt.Sprint(port + 1)}))
+		kit.Must(client.Register(t.Context(), t.Name(), fmt.Sprint("h:", port+1), &quorate.InstanceOptions{ID: fmt.Sprint(port + 1)}))
 	}
-	changing := must(client.Register(t.Context(), t.Name(), "h:9", &quorate.InstanceOptions{ID: "9"}))
-	eventually(t, "all are discovered", func() bool { return len(instances(t, client)) == 5 })
+	changing := kit.Must(client.Register(t.Context(), t.Name(), "h:9", &quorate.InstanceOptions{ID: "9"}))
+	kit.Eventually(t, "all are discovered", func() bool { return len(instances(t, client)) == 5 })
 	var pickers sync.WaitGroup
 	var newest atomic.Int64
 	for range 4 {
-		pickers.Add(1)
-		go func() {
-			defer pickers.Done()
+		pickers.Go(func() {
 			for ; ; runtime.Gosched() {
 				pick, err := client.Pick(t.Name(), nil)
 				if err != nil {
@@ -130,11 +130,11 @@ func TestPicksDuringChangesAndClose(t *testing.T) {
 					newest.Store(int64(pick.Instance().Weight))
 				}
 			}
-		}()
+		})
 	}
 	for weight := 101; weight <= 103; weight++ {
 		check(t, changing.Update(t.Context(), quorate.InstanceUpdate{Weight: &weight}))
-		eventually(t, "a pick has the new weight", func() bool { runtime.GC(); return newest.Load() == int64(weight) })
+		kit.Eventually(t, "a pick has the new weight", func() bool { runtime.GC(); return newest.Load() == int64(weight) })
 	}
 	check(t, client.Close())
 	pickers.Wait()
@@ -143,14 +143,14 @@ func TestPicksDuringChangesAndClose(t *testing.T) {
 func TestPickOptionsAndReports(t *testing.T) {
 	client := open(t)
 	for port := range 4 {
-		must(client.Register(t.Context(), t.Name(), fmt.Sprint("h:", port+1), &quorate.InstanceOptions{Metadata: map[string]string{"k": "v"}}))
+		kit.Must(client.Register(t.Context(), t.Name(), fmt.Sprint("h:", port+1), &quorate.InstanceOptions{Metadata: map[string]string{"k": "v"}}))
 	}
-	eventually(t, "all are discovered", func() bool { return len(instances(t, client)) == 4 })
-	service, hash := must(client.Service(t.Name())), uint64(0)
-	first := must(service.Pick(&quorate.PickOptions{Hash: &hash}))
+	kit.Eventually(t, "all are discovered", func() bool { return len(instances(t, client)) == 4 })
+	service, hash := kit.Must(client.Service(t.Name())), uint64(0)
+	first := kit.Must(service.Pick(&quorate.PickOptions{Hash: &hash}))
 	first.Instance().Metadata["k"] = "changed"
 	for range 20 {
-		if again := must(service.Pick(&quorate.PickOptions{Hash: &hash})).Instance(); again.ID != first.ID() || again.Metadata["k"] != "v" {
+		if again := kit.Must(service.Pick(&quorate.PickOptions{Hash: &hash})).Instance(); again.ID != first.ID() || again.Metadata["k"] != "v" {
 			t.Fatalf("got %v after %s", again, first.ID())
 		}
 	}
@@ -160,23 +160,43 @@ func TestPickOptionsAndReports(t *testing.T) {
 	matches(t, first.ReportWith(quorate.OutcomeOK, quorate.ReportOptions{Latency: -1}), quorate.ErrInvalidArgument)
 }
 
+func TestAPickAndItsReportAllocateNothing(t *testing.T) {
+	client := open(t)
+	kit.Must(client.Register(t.Context(), t.Name(), "h:1", nil))
+	awaitStatus(t, client, quorate.StatusUp)
+	service := kit.Must(client.Service(t.Name()))
+	allocations := testing.AllocsPerRun(100, func() {
+		pick, err := service.Pick(nil)
+		if err != nil || pick.Address() != "h:1" {
+			t.Fatal("no address: ", err)
+		}
+		pick.Report(quorate.OutcomeOK)
+	})
+	kit.Equal(t, "allocations", allocations, 0)
+}
+
 func TestConfigChangesOutliveTheirConfig(t *testing.T) {
 	client := open(t)
-	changes := must(must(client.Config(t.Context(), t.Name(), &quorate.ConfigOptions{JSON: true})).Changes())
+	changes := kit.Must(kit.Must(client.Config(t.Context(), t.Name(), &quorate.ConfigOptions{JSON: true})).Changes())
 	var limit int
-	matches(t, must(changes.Next(t.Context())).Decode("limit", &limit), quorate.ErrNotFound)
+	matches(t, kit.Must(changes.Next(t.Context())).Decode("limit", &limit), quorate.ErrNotFound)
 	collectGarbage()
-	must(client.Put(t.Context(), t.Name()+"/limit", []byte("7"), nil))
-	check(t, must(changes.Next(t.Context())).Decode("limit", &limit))
+	kit.Must(client.Put(t.Context(), t.Name()+"/limit", []byte("7"), nil))
+	check(t, kit.Must(changes.Next(t.Context())).Decode("limit", &limit))
 	if limit != 7 {
 		t.Fatalf("the limit is %d", limit)
+	}
+	err := kit.Must(client.Config(t.Context(), t.Name(), nil)).Snapshot().Decode("limit", new(string))
+	matches(t, err, quorate.ErrInvalidArgument)
+	if _, ok := errors.AsType[*json.UnmarshalTypeError](err); !ok {
+		t.Errorf("%v hides the error of encoding/json", err)
 	}
 }
 
 func TestValidatorMayUseItsConfig(t *testing.T) {
 	client := open(t)
 	var config atomic.Pointer[quorate.Config]
-	config.Store(must(client.Config(t.Context(), t.Name(), &quorate.ConfigOptions{Validator: func(s *quorate.ConfigSnapshot) error {
+	config.Store(kit.Must(client.Config(t.Context(), t.Name(), &quorate.ConfigOptions{Validator: func(s *quorate.ConfigSnapshot) error {
 		if _, ok := s.Get("close"); ok {
 			config.Load().Close()
 		}
@@ -185,13 +205,13 @@ func TestValidatorMayUseItsConfig(t *testing.T) {
 		}
 		return nil
 	}})))
-	must(client.Put(t.Context(), t.Name()+"/bad", []byte("a\x00b\xff"), nil))
-	eventually(t, "the value is rejected", func() bool { return config.Load().Rejection() != nil })
+	kit.Must(client.Put(t.Context(), t.Name()+"/bad", []byte("a\x00b\xff"), nil))
+	kit.Eventually(t, "the value is rejected", func() bool { return config.Load().Rejection() != nil })
 	if message := config.Load().Rejection().Message; message != "a\uFFFDb\uFFFD" {
 		t.Fatalf("the message is %q", message)
 	}
-	changes := must(config.Load().Changes())
-	must(client.Put(t.Context(), t.Name()+"/close", nil, nil))
+	changes := kit.Must(config.Load().Changes())
+	kit.Must(client.Put(t.Context(), t.Name()+"/close", nil, nil))
 	for _, err := range changes.All(t.Context()) {
 		check(t, err)
 	}

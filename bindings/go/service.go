@@ -8,7 +8,6 @@ import "C"
 import (
 	"context"
 	"runtime"
-	"sync"
 	"time"
 )
 
@@ -19,12 +18,9 @@ const serviceCacheTime = time.Minute
 // Service is a service that the client stays subscribed to while the handle is reachable. On a hot path, it saves
 // the look-up by name.
 type Service struct {
-	handle *handle[*C.quorate_service_t]
-	name   string
-
-	mutex sync.RWMutex
-	// By the library's number for each.
-	choices map[C.uint64_t]*choice
+	handle  *handle[*C.quorate_service_t]
+	name    string
+	choices choiceCache
 }
 
 // Service subscribes to a service, without waiting for a server.
@@ -40,7 +36,7 @@ func (c *Client) Service(name string) (*Service, error) {
 		return nil, err
 	}
 	handle := newHandle(opened, func(p *C.quorate_service_t) { C.quorate_service_free(&p) })
-	cached, raced := c.services.LoadOrStore(name, &Service{handle: handle, name: name, choices: map[C.uint64_t]*choice{}})
+	cached, raced := c.services.LoadOrStore(name, &Service{handle: handle, name: name})
 	if !raced {
 		time.AfterFunc(serviceCacheTime, func() { c.services.Delete(name) })
 	}

@@ -8,12 +8,13 @@ import (
 	"time"
 
 	"quorate.io/quorate"
+	kit "quorate.io/quorate/internal/testkit"
 )
 
 // watch streams the changes of the test's key from now on.
 func watch(t *testing.T, client *quorate.Client) *quorate.Stream[quorate.KeyEvents] {
-	revision := must(client.Range(t.Context(), quorate.RangeOptions{Prefix: t.Name()})).Revision
-	return must(client.Watch(t.Name(), &quorate.WatchOptions{StartRevision: revision + 1}))
+	revision := kit.Must(client.Range(t.Context(), quorate.RangeOptions{Prefix: t.Name()})).Revision
+	return kit.Must(client.Watch(t.Name(), &quorate.WatchOptions{StartRevision: revision + 1}))
 }
 
 func TestAnUnreadStreamIsBoundedAndLosesNothing(t *testing.T) {
@@ -21,8 +22,8 @@ func TestAnUnreadStreamIsBoundedAndLosesNothing(t *testing.T) {
 	client := open(t)
 	unread, read := watch(t, client), watch(t, client)
 	for i := range writes {
-		must(client.Put(t.Context(), t.Name(), []byte(strconv.Itoa(i)), nil))
-		must(read.Next(t.Context()))
+		kit.Must(client.Put(t.Context(), t.Name(), []byte(strconv.Itoa(i)), nil))
+		kit.Must(read.Next(t.Context()))
 	}
 	if buffered := quorate.Buffered(unread); buffered > limit {
 		t.Errorf("%d events are buffered, want at most %d", buffered, limit)
@@ -48,7 +49,7 @@ func TestAnUnreadStreamIsBoundedAndLosesNothing(t *testing.T) {
 func TestIterationClosesItsStream(t *testing.T) {
 	client := open(t)
 	stream := watch(t, client)
-	must(client.Put(t.Context(), t.Name(), nil, nil))
+	kit.Must(client.Put(t.Context(), t.Name(), nil, nil))
 	for _, err := range stream.All(t.Context()) {
 		check(t, err)
 		break
@@ -74,7 +75,7 @@ func TestIterationClosesItsStream(t *testing.T) {
 func TestAnAbandonedStreamIsCollected(t *testing.T) {
 	client := open(t)
 	watch(t, client)
-	eventually(t, "the watch has ended", func() bool {
+	kit.Eventually(t, "the watch has ended", func() bool {
 		runtime.GC()
 		return quorate.Routes(client) == 0
 	})

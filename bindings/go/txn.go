@@ -211,10 +211,10 @@ func (c *Client) Txn(ctx context.Context, txn Txn) (*TxnResult, error) {
 	})
 }
 
-// commit awaits a plain or a fenced transaction.
-func (c *Client) commit(
-	ctx context.Context, txn Txn, send func(*call, *C.quorate_txn_t, **C.quorate_txn_result_t) C.quorate_code_t,
-) (*TxnResult, error) {
+// commitCall starts a plain or a fenced transaction.
+type commitCall func(*call, *C.quorate_txn_t, **C.quorate_txn_result_t) C.quorate_code_t
+
+func (c *Client) commit(ctx context.Context, txn Txn, send commitCall) (*TxnResult, error) {
 	var result *C.quorate_txn_result_t
 	defer C.quorate_txn_result_free(&result)
 	err := c.await(ctx, func(k *call) C.quorate_code_t {

@@ -8,8 +8,6 @@ import (
 	"io"
 	"net"
 	"net/http"
-	"net/http/httptrace"
-	"sync/atomic"
 	"time"
 
 	"quorate.io/quorate"
@@ -28,13 +26,10 @@ func PickFromContext(ctx context.Context) *quorate.Pick {
 // send makes one attempt. It returns the pick of a retry, or else the result of the request.
 func send(base http.RoundTripper, request *http.Request, attempts *adapter.Attempts, pick *quorate.Pick) (*http.Response, *quorate.Pick, error) {
 	timeouts := attempts.Start(request.Context())
-	var connecting atomic.Bool
-	ctx := httptrace.WithClientTrace(context.WithValue(timeouts.Context, pickKey{}, pick), &httptrace.ClientTrace{
-		GetConn: func(string) { connecting.Store(true) },
-		GotConn: func(httptrace.GotConnInfo) { connecting.Store(false) },
-	})
+	var progress progress
+	ctx := context.WithValue(timeouts.Context, pickKey{}, pick)
 	began := time.Now()
-	response, err := base.RoundTrip(directed(ctx, base, request, pick.Address()))
+	response, err := base.RoundTrip(progress.follow(directed(ctx, base, request, pick.Address())))
 	if err == nil {
 		if err = timeouts.Responded(); err != nil && response.Body != nil {
 			response.Body.Close()
@@ -42,7 +37,11 @@ func send(base http.RoundTripper, request *http.Request, attempts *adapter.Attem
 	}
 	if err != nil {
 		defer timeouts.Stop()
-		outcome, err := failure(timeouts, err, connecting.Load())
+		outcome, err := failure(timeouts, err, progress.connecting.Load())
+		if outcome == quorate.OutcomeFail && progress.blamesCaller(base) {
+			pick.Report(quorate.OutcomeCancelled)
+			return nil, nil, err
+		}
 		pick.Report(outcome)
 		if !timeouts.AllowRetry(outcome) {
 			return nil, nil, err

@@ -13,6 +13,7 @@ import (
 	"os"
 	"strings"
 	"testing"
+	"testing/iotest"
 	"time"
 
 	"quorate.io/quorate"
@@ -102,6 +103,23 @@ func TestRetries(t *testing.T) {
 				}
 			}
 			kit.Equal(t, "failures", failures, c.failures)
+		})
+	}
+}
+
+func TestTheCallersMistakeIsNoFailure(t *testing.T) {
+	for name, spoil := range map[string]func(*http.Request){
+		"invalid-header": func(r *http.Request) { r.Header.Set("Name", "a\nb") },
+		"failing-body":   func(r *http.Request) { r.Body = io.NopCloser(iotest.ErrReader(os.ErrPermission)) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := kit.NewService(t)
+			s.Add(serve(t, func(_ http.ResponseWriter, r *http.Request) { io.Copy(io.Discard, r.Body) }), nil)
+			spoiled := request(t.Context(), s, "PUT", nil)
+			spoil(spoiled)
+			_, err := web(s, nil).Do(spoiled)
+			kit.Equal(t, "failed", err != nil, true)
+			kit.Equal(t, "reported as a failure", s.Failed(), false)
 		})
 	}
 }

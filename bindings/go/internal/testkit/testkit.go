@@ -1,4 +1,4 @@
-// Package testkit sets up services, policies and certificates for the tests of picks and adapters.
+// Package testkit has what the tests of the Go packages share: a server, checks, services, policies and certificates.
 package testkit
 
 import (
