@@ -5,6 +5,7 @@ import tempfile
 from collections.abc import Mapping
 from pathlib import Path
 
+from . import notices
 from .build import REPOSITORY, Build
 from .tarball import write_tarball
 
@@ -24,7 +25,8 @@ package quorate
 /*
 #cgo CFLAGS: -I${{SRCDIR}}
 {directives}
-#ifndef QUORATE_BUNDLED
+#include <stdint.h> // Defines __GLIBC__ with glibc.
+#if !defined(QUORATE_BUNDLED) || {other_libc}
 #error "this archive has Quorate's library only for {platforms}; use bindings/go of the source tree with the C SDK"
 #endif
 */
@@ -35,16 +37,18 @@ import "C"
 def assemble(build: Build) -> None:
     if build.quick:
         return
-    write_archive(build, f"quorate-go-{build.version}", "linux", {each.arch: each.c_static for each in build.binaries})
+    libraries = {each.arch: each.c_static for each in build.binaries}
+    write_archive(build, f"quorate-go-{build.version}", "linux", libraries, libc="glibc")
 
 
-def write_archive(build: Build, name: str, goos: str, static_libraries: Mapping[str, Path]) -> None:
-    """Writes NAME.tar.gz, with a library for each architecture."""
+def write_archive(build: Build, name: str, goos: str, static_libraries: Mapping[str, Path], libc: str | None) -> None:
+    """Writes NAME.tar.gz, with a library for each architecture. `libc` is `glibc` or `musl` on Linux."""
     with tempfile.TemporaryDirectory() as scratch:
         top = Path(scratch, name)
         shutil.copytree(SOURCE, top, ignore=shutil.ignore_patterns("*_test.go", "test*", "*.mk"))
         shutil.copy(REPOSITORY / "bindings/c/include/quorate.h", top)
         shutil.copy(REPOSITORY / "LICENSE", top)
+        (top / notices.FILE_NAME).write_bytes(notices.notices("quorate-c"))
         directives = ""
         for arch, library in static_libraries.items():
             file, condition = f"libquorate_{goos}_{GOARCH[arch]}.a", f"{goos},{GOARCH[arch]}"
@@ -52,5 +56,7 @@ def write_archive(build: Build, name: str, goos: str, static_libraries: Mapping[
             directives += f"#cgo {condition} CFLAGS: -DQUORATE_BUNDLED\n"
             directives += f"#cgo {condition} LDFLAGS: ${{SRCDIR}}/{file} {SYSTEM_LIBRARIES[goos]}\n"
         platforms = " and ".join(f"{goos}/{GOARCH[arch]}" for arch in static_libraries)
-        (top / "link.go").write_text(LINK.format(directives=directives, platforms=platforms))
+        platforms += f" with {libc}" if libc else ""
+        other_libc = "!defined(__GLIBC__)" if libc == "glibc" else "defined(__GLIBC__)"
+        (top / "link.go").write_text(LINK.format(directives=directives, platforms=platforms, other_libc=other_libc))
         write_tarball(build, top)

@@ -39,7 +39,8 @@ def main() -> None:
     wheels.sdk_wheel(build, wheel_tag, directory / f"lib_quorate.{extension}")
     wheels.server_wheel(build, wheel_tag, server)
     c_archive.write_archive(build, name, directory / "libquorate_c.a")
-    go_archive.write_archive(build, f"quorate-go-{build.version}-{name}", node.os, {arch: directory / "libquorate_c.a"})
+    go_name = f"quorate-go-{build.version}-{name}"
+    go_archive.write_archive(build, go_name, node.os, {arch: directory / "libquorate_c.a"}, node.libc)
     maven.write_native_jar(build, name, directory / f"libquorate_jvm.{extension}")
     server_archive.write_archive(build, name, server, [str(server)])
 
