@@ -238,7 +238,6 @@ include bindings/jvm/jvm.mk
 include bindings/go/go.mk
 include tests/conformance/performers/jvm/performer.mk
 include tests/interop/interop.mk
-include tests/interop/dns.mk
 
 # The last release, built from this repository's history.
 RELEASE := 6ea089f

@@ -57,8 +57,6 @@ interop-kubernetes: $(INTEROP_NEEDS) $(INTEROP_DIR)/kubernetes/bin/kube-apiserve
 $(INTEROP_DIR)/kubernetes/bin/kube-apiserver:
 	$(call conda,$(INTEROP_DIR)/kubernetes,kubernetes-server=1.34.3)
 
-include tests/interop/kubernetes_sync.mk
-
 .PHONY: interop-jetcd
 interop: interop-jetcd
 interop-jetcd: $(INTEROP_NEEDS) $(INTEROP_DIR)/jetcd/fetched ## Run the Java client jetcd against the server and against etcd
@@ -145,4 +143,4 @@ $(ETCD_DIR)/go-recipes: tests/interop/recipes/main.go | $(ETCD_DIR)/go.sum
 	mkdir -p $(@D)/recipes && cp $< $(@D)/recipes
 	cd $(@D) && go build -mod=mod -o go-recipes ./recipes
 
-include tests/interop/consul.mk
+include $(addprefix tests/interop/,consul.mk dns.mk envoy.mk kubernetes_sync.mk xds.mk)

@@ -9,8 +9,8 @@
 
 mod budget;
 mod caller;
-pub(crate) mod dns;
 pub(crate) mod consul;
+pub(crate) mod dns;
 mod etcd;
 mod gateway;
 mod grpc;

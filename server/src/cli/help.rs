@@ -12,7 +12,10 @@ const GROUPS: [(&str, &str); 8] = [
         "Service discovery",
         "services instances why register deregister persistent sync override audit",
     ),
-    ("Traffic", "policy rollout top graph alerts gateway envoy xds"),
+    (
+        "Traffic",
+        "policy rollout top graph alerts gateway envoy xds",
+    ),
     ("Keys and leases", "get put del watch lease config"),
     ("Coordination", "lock elect locks queue barrier once"),
     (

@@ -130,6 +130,9 @@ fn rpcs() -> BTreeMap<String, (Rule, Vec<u8>)> {
     rule!(Right, "quorate.v1.Policies", "ApplyPolicy", v1::ApplyPolicyRequest { text: "service: web" });
     rule!(Right, "quorate.v1.Policies", "DeletePolicy RollbackPolicy GetPolicy PolicyHistory PolicyStatus ExplainPolicy", v1::PolicyHistoryRequest { service: service("web") });
     rule!(Right, "quorate.v1.Policies", "ListPolicies");
+    // These requests have the field numbers of the gateways' own.
+    rule!(Right, "quorate.gateway.v1.Gateways", "ApplyGateway", v1::ApplyPolicyRequest { text: "{gateway: web, hosts: {names: a, routes: {service: web}}}" });
+    rule!(Right, "quorate.gateway.v1.Gateways", "DeleteGateway GetGateway ListGateways", v1::ServiceKey { namespace: "default", name: "web" });
     let permission = message!(v1::ServicePermission { scope: message!(v1::ServiceScope { name: "web" }), discover: true });
     rule!(User, "quorate.v1.Access", "WhoAmI");
     rule!(Root, "quorate.v1.Access", "GrantService", v1::GrantServiceRequest { role: "nobody", permission: permission.clone() });
@@ -282,7 +285,8 @@ fn defined_rpcs() -> BTreeMap<String, bool> {
     // These come from a crate.
     let health = ["Check", "Watch"].map(|name| (format!("grpc.health.v1.Health/{name}"), false));
     let mut rpcs = BTreeMap::from(health);
-    for text in sources("../core/proto/proto") {
+    let folders = ["../core/proto/proto", "../core/xds/proto/quorate"];
+    for text in folders.into_iter().flat_map(sources) {
         let (mut package, mut service) = ("", "");
         for line in text.lines() {
             let words = line.split([' ', '(', ';']).filter(|word| !word.is_empty());
