@@ -1,5 +1,6 @@
 """A small Kubernetes API server that lists and watches EndpointSlices and Pods, and fails on request."""
 
+import contextlib
 import json
 import ssl
 import threading
@@ -30,11 +31,8 @@ class MockApi(ThreadingHTTPServer):
         threading.Thread(target=self.serve_forever, args=[0.02], daemon=True).start()
 
     def finish_request(self, request, address):
-        try:
-            with self.context.wrap_socket(request, server_side=True) as secure:
-                Handler(secure, address, self)
-        except OSError:
-            pass
+        with contextlib.suppress(OSError), self.context.wrap_socket(request, server_side=True) as secure:
+            Handler(secure, address, self)
 
     def close(self):
         self.disconnect()

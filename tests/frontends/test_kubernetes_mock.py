@@ -98,6 +98,19 @@ def test_ports_conditions_zones_and_labels(server, api, sync, name):
     expect(server, name, "rpc.http")
 
 
+def test_all_namespaces_and_then_fewer(servers, server, api, config, name):
+    for namespace in ("one", "two", "three"):
+        api.put(endpoint_slice(namespace, "web-4", endpoint(1)))
+    api.put(endpoint_slice("one", "web-6", endpoint("2001:db8::1"), family="IPv6"))
+    everything = Sync(servers, server, config, "--cluster", name, "-A", "--prefer-ipv6").until_synced()
+    until("the IPv6 instance appears", lambda: list(instances(server, "one", "web")) == ["[2001:db8::1]:80"])
+    expect(server, "three", "web", 1)
+    everything.program.stop()
+    Sync(servers, server, config, "--cluster", name, "--namespace", "one, two").until_synced()
+    for namespace, numbers in (("one", [1]), ("two", [1]), ("three", [])):
+        expect(server, namespace, "web", *numbers)
+
+
 def test_a_successor_removes_only_its_clusters_instances_after_a_whole_list(server, api, sync, name):
     for number, mark in ((8, []), (9, ["--metadata", "kubernetes.cluster=west"])):
         server.quorate("persistent", "add", "web", f"192.0.2.{number}:80", *mark, "--namespace", name)
@@ -227,6 +240,7 @@ def test_kubeconfigs_as_tools_write_them(server, api, sync, name, pki, tmp_path,
         (["--namespace", "a,B"], {}, 'invalid Kubernetes namespace "B"'),
         (["--namespace", "a", "--all-namespaces"], {}, "use one"),
         (["--namespace", "a,b", "--into", "c"], {}, "would merge"),
+        (["--namespace", "a", "--remove"], {}, "covers all namespaces"),
         (["--context", "absent"], {}, 'no context named "absent"'),
         (["--selector", "("], {"token": "first"}, "unable to parse"),
         ([], {"token": "first", "as": "admin"}, "as is not supported"),

@@ -96,6 +96,11 @@ pub(super) async fn run(mut with: With<SyncArguments>) -> Ending {
         let name = format!("{ELECTIONS}{}", arguments.cluster);
         let election = context.client.election(name).ttl(arguments.ttl);
         if arguments.remove {
+            if namespaces != DEFAULT_NAMESPACE {
+                let why =
+                    "--remove covers all namespaces; leave out --namespace and QUORATE_NAMESPACE";
+                return Err(Failure::new(Exit::Usage, why));
+            }
             return Box::pin(remove(context, &arguments, election)).await;
         }
         let syncer = Syncer {
