@@ -133,6 +133,8 @@ impl Bootstrap {
             "load_assignment": {"cluster_name": CLUSTER, "endpoints": [{"lb_endpoints": endpoints}]},
             "typed_extension_protocol_options": {"envoy.extensions.upstreams.http.v3.HttpProtocolOptions": {
                 "@type": format!("{TYPES}.upstreams.http.v3.HttpProtocolOptions"),
+                // A new stream must not reuse a connection with a certificate that has since been replaced.
+                "common_http_protocol_options": {"max_requests_per_connection": 1},
                 // A server that has stopped responding must not hold the stream.
                 "explicit_http_config": {"http2_protocol_options": {
                     "connection_keepalive": {"interval": "10s", "timeout": "5s"},

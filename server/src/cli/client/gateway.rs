@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
-use quorate_policy::MAX_DOCUMENT_BYTES;
+use quorate_policy::{MAX_DOCUMENT_BYTES, qualified_name};
 use quorate_proto::v1::Signature;
 use quorate_xds::gateway::gateways_client::GatewaysClient;
 use quorate_xds::gateway::{
@@ -115,7 +115,7 @@ async fn list(connection: &Connection) -> Result<(), Failure> {
             json!(gateway.name),
             json!(gateway.revision),
             cell(hosts.collect()),
-            cell(services.iter().map(ToString::to_string).collect()),
+            cell(services.iter().map(qualified_name).collect()),
         ]
     };
     let columns = ["namespace", "gateway", "revision", "hosts", "services"];
