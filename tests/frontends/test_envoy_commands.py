@@ -174,7 +174,7 @@ SIDECAR = "envoy sidecar --service edge --port 8080 --listen 127.0.0.1:0 --crede
 @pytest.mark.parametrize(
     ("line", "code", "advice"),
     [
-        ("envoy gateway edge --user ann", 2, "cannot log in with a password"),
+        ("envoy gateway edge --user ann", 2, "needs the password in QUORATE_PASSWORD"),
         ("envoy gateway edge --credentials missing.pem", 2, "missing.pem"),
         ("envoy gateway edge --endpoints unix:socket", 2, "give --endpoints as HOST:PORT"),
         ("envoy gateway edge --listen-http 8443", 2, "two different addresses"),

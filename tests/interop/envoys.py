@@ -160,7 +160,8 @@ class Mesh:
         return sidecar
 
     def statuses(self, service):
-        return [instance["status"] for instance in self.json("instances", service)]
+        done = self.quorate("instances", service, "--output", "json", check=False)
+        return [] if "has no instances" in done.stderr else [one["status"] for one in json.loads(done.stdout)]
 
     def expect_up(self, service, count=1):
         until(f"{service} is up", lambda: self.statuses(service) == ["up"] * count)

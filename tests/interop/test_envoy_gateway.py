@@ -166,6 +166,9 @@ def test_a_missing_certificate_is_reported_and_spares_the_other_hosts(gateway):
     gateway.apply("gateway", DOCUMENT + host)
     until("the rejection shows", lambda: "late.crt" in gateway.quorate("xds", "status", check=False).stdout)
     gateway.secure().expect("web")
+    gateway.envoy.kill()
+    gateway.start()
+    gateway.secure().expect("web")
     gateway.apply("gateway", DOCUMENT)
 
 
@@ -174,6 +177,26 @@ def test_renewed_credentials_replace_revoked_ones(gateway):
     gateway.issue("edge")
     gateway.quorate("cert", "revoke", "--file", "old.pem")
     gateway.add_host("renewed.test", "{service: web}").expect("web")
+
+
+def test_a_gateway_with_a_password_forwards_only_to_what_it_may_discover(gateway):
+    (gateway.directory / "password").write_text("a long: pässword\n")
+    gateway.quorate("user", "add", "ann", "--new-password-file", "password")
+    gateway.quorate("role", "add", "web")
+    gateway.quorate("user", "grant-role", "ann", "web")
+    for name in ("edge", "web"):
+        gateway.quorate("role", "grant-service", "web", "discover", name)
+    gateway.add_host("ann.test", "{service: web}", "{prefix: /api, service: orders}")
+    http, https = (gateway.servers.address() for _ in range(2))
+    login = ["--credentials=", "--tls-ca", "edge.pem", "--user", "ann", "--password-file", "password"]
+    printed = gateway.quorate(
+        "envoy", "gateway", *login, "--listen-http", http, "--listen-https", https, *gateway.flags
+    )
+    (gateway.directory / "ann.json").write_text(printed.stdout)
+    gateway.spawn(*command(GUIDE, "envoy -c", {"envoy.json": "ann.json"}), "--concurrency", 1)
+    client = Client(http, "ann.test")
+    client.expect("web")
+    assert client.status("/api") == 503
 
 
 def test_traffic_continues_without_a_server_and_ends_with_the_document(gateway):

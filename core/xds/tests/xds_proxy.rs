@@ -100,7 +100,7 @@ fn node_of(role: &Role, caller: ServiceKey) -> Node {
         role: role.clone(),
         servers: Vec::new(),
         tls: None,
-        token: None,
+        authorization: None,
         delta: false,
         admin: None,
     };

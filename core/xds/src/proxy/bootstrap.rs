@@ -29,8 +29,8 @@ pub struct Bootstrap {
     pub servers: Vec<(String, u16)>,
     /// TLS toward the servers.
     pub tls: Option<ServerTls>,
-    /// A JWT for the servers.
-    pub token: Option<String>,
+    /// The `authorization` header for the servers.
+    pub authorization: Option<String>,
     /// Whether to use incremental xDS.
     pub delta: bool,
     /// The host and port of Envoy's admin interface.
@@ -79,8 +79,8 @@ impl Bootstrap {
         let mut grpc = json!({"envoy_grpc": {"cluster_name": CLUSTER, "retry_policy": {
             "retry_back_off": {"base_interval": "0.25s", "max_interval": "5s"},
         }}});
-        if let Some(token) = &self.token {
-            let header = json!({"key": "authorization", "value": format!("Bearer {token}")});
+        if let Some(authorization) = &self.authorization {
+            let header = json!({"key": "authorization", "value": authorization});
             grpc["initial_metadata"] = json!([header]);
         }
         let source = |api_type: &str| {

@@ -4,6 +4,8 @@ use std::ffi::OsStr;
 use std::io::{IsTerminal, Read, stdin};
 use std::path::PathBuf;
 
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
 use clap::Args;
 use clap::builder::{OsStringValueParser, TypedValueParser};
 use quorate::{Builder, Error, ErrorCode};
@@ -106,8 +108,28 @@ impl Security {
         }
     }
 
-    pub(super) fn has_user(&self) -> bool {
-        self.user.as_ref().is_some_and(|user| !user.is_empty())
+    /// The `authorization` header with the user's password or the token, for such a program.
+    pub(super) fn authorization(&self) -> Result<Option<String>, Error> {
+        let variable = |name: &str| std::env::var(name).ok().filter(|value| !value.is_empty());
+        let Some(user) = self.user.as_deref().filter(|user| !user.is_empty()) else {
+            let token = variable("QUORATE_TOKEN");
+            return Ok(token.map(|token| format!("Bearer {}", input::trim(&token))));
+        };
+        let file = self.password_file.as_ref();
+        // Stdin and the prompt may have been used for this command's own login.
+        let password = match file.filter(|file| !matches!(file.to_str(), Some("" | "-"))) {
+            Some(file) => std::fs::read_to_string(file)
+                .map_err(|error| invalid(format!("cannot read {}: {error}", file.display())))?,
+            None => variable("QUORATE_PASSWORD").ok_or_else(|| {
+                invalid("Envoy needs the password in QUORATE_PASSWORD or in a --password-file")
+            })?,
+        };
+        let pair = format!(
+            "{}:{}",
+            input::trim(user),
+            password.trim_end_matches(['\r', '\n'])
+        );
+        Ok(Some(format!("Basic {}", STANDARD.encode(pair))))
     }
 
     /// Sets the options of the flags; may prompt for the password.

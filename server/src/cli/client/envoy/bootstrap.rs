@@ -37,18 +37,13 @@ pub(super) struct Access {
     pub(super) identity: Option<Identity>,
     /// The URIs that the certificate is for.
     pub(super) uris: Vec<String>,
-    pub(super) token: Option<String>,
+    pub(super) authorization: Option<String>,
 }
 
 impl Access {
     /// # Errors
     /// If Envoy cannot connect in this way, or a file is unusable.
     pub(super) fn of(connection: &Connection) -> Result<Self, Failure> {
-        if connection.security.has_user() {
-            return Err(usage(
-                "Envoy cannot log in with a password; use a client certificate (--credentials, from 'quorate cert issue') or QUORATE_TOKEN",
-            ));
-        }
         let tls = connection.security.tls();
         let endpoints = connection.endpoints.iter().map(|one| input::address(one));
         let endpoints: Vec<&str> = endpoints.filter(|one| !one.is_empty()).collect();
@@ -73,14 +68,14 @@ impl Access {
         if endpoints.is_empty() {
             return Err(usage("no endpoint given; set --endpoints"));
         }
-        let token = std::env::var("QUORATE_TOKEN").unwrap_or_default();
+        let authorization = connection.security.authorization();
         Ok(Self {
             servers: endpoints
                 .into_iter()
                 .map(server)
                 .collect::<Result<_, _>>()?,
             uris: tls.cert.as_deref().and_then(uris).unwrap_or_default(),
-            token: Some(input::trim(&token).to_owned()).filter(|token| !token.is_empty()),
+            authorization: authorization.map_err(|error| failure(&error))?,
             server_name: tls.server_name,
             ca_file,
             identity,
@@ -124,7 +119,7 @@ impl Access {
             },
             servers: self.servers,
             tls,
-            token: self.token,
+            authorization: self.authorization,
             delta: node.delta,
             admin: node.admin.map(|at| (at.ip().to_string(), at.port())),
         };

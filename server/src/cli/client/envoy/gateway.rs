@@ -70,10 +70,8 @@ pub(super) async fn run(connection: &Connection, arguments: GatewayArguments) ->
         https,
         directory: absolute(&arguments.cert_dir)?,
     });
-    if access.token.is_some() {
-        warn(
-            "the bootstrap contains QUORATE_TOKEN; keep it private, and replace it before the token expires",
-        );
+    if access.authorization.is_some() {
+        warn("the bootstrap contains the password or token; keep it private");
     }
     let beside = access
         .tls_file()

@@ -76,7 +76,7 @@ pub(super) struct Proxied {
 }
 
 pub(super) async fn run(context: &Context, arguments: RegisterArguments) -> Ending {
-    run_with(context, arguments, &mut Signals::catch()?, None).await
+    Box::pin(run_with(context, arguments, &mut Signals::catch()?, None)).await
 }
 
 pub(super) async fn run_with(
