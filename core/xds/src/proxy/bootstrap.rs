@@ -29,8 +29,8 @@ pub struct Bootstrap {
     pub servers: Vec<(String, u16)>,
     /// TLS toward the servers.
     pub tls: Option<ServerTls>,
-    /// A JWT for the servers.
-    pub token: Option<String>,
+    /// The `authorization` header for the servers.
+    pub authorization: Option<String>,
     /// Whether to use incremental xDS.
     pub delta: bool,
     /// The host and port of Envoy's admin interface.
@@ -79,8 +79,8 @@ impl Bootstrap {
         let mut grpc = json!({"envoy_grpc": {"cluster_name": CLUSTER, "retry_policy": {
             "retry_back_off": {"base_interval": "0.25s", "max_interval": "5s"},
         }}});
-        if let Some(token) = &self.token {
-            let header = json!({"key": "authorization", "value": format!("Bearer {token}")});
+        if let Some(authorization) = &self.authorization {
+            let header = json!({"key": "authorization", "value": authorization});
             grpc["initial_metadata"] = json!([header]);
         }
         let source = |api_type: &str| {
@@ -133,6 +133,8 @@ impl Bootstrap {
             "load_assignment": {"cluster_name": CLUSTER, "endpoints": [{"lb_endpoints": endpoints}]},
             "typed_extension_protocol_options": {"envoy.extensions.upstreams.http.v3.HttpProtocolOptions": {
                 "@type": format!("{TYPES}.upstreams.http.v3.HttpProtocolOptions"),
+                // A new stream must not reuse a connection with a certificate that has since been replaced.
+                "common_http_protocol_options": {"max_requests_per_connection": 1},
                 // A server that has stopped responding must not hold the stream.
                 "explicit_http_config": {"http2_protocol_options": {
                     "connection_keepalive": {"interval": "10s", "timeout": "5s"},
