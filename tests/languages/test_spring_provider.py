@@ -13,7 +13,7 @@ from servers import ROOT, TIMEOUT, fetch, run, until
 HERE = Path(__file__).parent
 SPRING = ROOT / "bindings/jvm/spring/target"
 #: The starter must work without its optional dependencies.
-OPTIONAL = re.compile("webflux|feign|opentelemetry|context-propagation|health|actuator")
+OPTIONAL = re.compile("webflux|feign|opentelemetry|context-propagation|health|actuator|valid|http-client|restclient")
 USERS = [f"user-{number}" for number in range(60)]
 POLICY = {
     "service": "shop",

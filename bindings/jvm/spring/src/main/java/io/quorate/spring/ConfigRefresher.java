@@ -6,6 +6,7 @@ import io.quorate.QuorateClient;
 import java.util.HashSet;
 import java.util.Map;
 import java.util.Objects;
+import java.util.Optional;
 import java.util.Set;
 import java.util.TreeMap;
 import java.util.concurrent.ConcurrentHashMap;
@@ -25,7 +26,7 @@ import org.springframework.core.env.MutablePropertySources;
 
 /**
  * Keeps the imported prefixes current: each change replaces its property source as a whole, and
- * rebinds the beans. It is undone if a bean rejects it.
+ * rebinds the beans. It is skipped if it does not bind, and undone if a listener rejects it.
  */
 final class ConfigRefresher implements SmartLifecycle {
   private static final Logger LOG = LoggerFactory.getLogger(ConfigRefresher.class);
@@ -33,6 +34,7 @@ final class ConfigRefresher implements SmartLifecycle {
   private final QuorateClient client;
   private final ConfigurableApplicationContext context;
   private final ObjectProvider<RefreshScope> scope;
+  private final LastGoodConfig lastGood;
   private final MutablePropertySources sources;
   private final Map<String, Supplier<String>> states = new ConcurrentHashMap<>();
   private volatile @Nullable ExecutorService watchers;
@@ -40,10 +42,12 @@ final class ConfigRefresher implements SmartLifecycle {
   ConfigRefresher(
       QuorateClient client,
       ConfigurableApplicationContext context,
-      ObjectProvider<RefreshScope> scope) {
+      ObjectProvider<RefreshScope> scope,
+      LastGoodConfig lastGood) {
     this.client = client;
     this.context = context;
     this.scope = scope;
+    this.lastGood = lastGood;
     sources = context.getEnvironment().getPropertySources();
   }
 
@@ -88,6 +92,9 @@ final class ConfigRefresher implements SmartLifecycle {
               var changes = config.changes()) {
             for (ConfigSnapshot snapshot : changes) {
               boolean accepted = apply(new ConfigSource(prefix, snapshot), snapshot.revision());
+              if (accepted) {
+                lastGood.save(client, prefix);
+              }
               states.put(
                   prefix, () -> accepted ? config.freshness().state().toString() : "rejected");
             }
@@ -108,24 +115,38 @@ final class ConfigRefresher implements SmartLifecycle {
     if (changed.isEmpty()) {
       return true;
     }
+    // If the trial rejects the values in force too, only the real binding can decide.
+    Optional<String> unbound =
+        lastGood
+            .unbound(next)
+            .filter(name -> !lastGood.unbound(previous).equals(Optional.of(name)));
+    if (unbound.isPresent()) {
+      logRejection(next, revision, "the property " + unbound.get());
+      return false;
+    }
     RuntimeException failure = install(next, changed);
     if (failure == null) {
       scope.ifAvailable(RefreshScope::refreshAll);
       LOG.info("applied revision {} of {}: {} changed", revision, next, changed);
       return true;
     }
-    // Only names: the messages may quote a secret.
-    String culprit =
-        failure.getCause() instanceof BindException unbound
-            ? "the property " + unbound.getName()
-            : failure.getClass().getName();
+    logRejection(
+        next,
+        revision,
+        failure.getCause() instanceof BindException cause
+            ? "the property " + cause.getName()
+            : failure.getClass().getName());
+    install(previous, changed);
+    return false;
+  }
+
+  /** The culprit is only a name: an exception's message may quote a secret. */
+  private static void logRejection(ConfigSource source, long revision, String culprit) {
     LOG.warn(
         "rejected revision {} of {} because of {}; the last good values stay",
         revision,
-        next,
+        source,
         culprit);
-    install(previous, changed);
-    return false;
   }
 
   private @Nullable RuntimeException install(ConfigSource source, Set<String> changed) {

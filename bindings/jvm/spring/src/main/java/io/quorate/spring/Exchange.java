@@ -1,10 +1,8 @@
 package io.quorate.spring;
 
 import io.quorate.CallContext;
-import io.quorate.ErrorCode;
 import io.quorate.Outcome;
 import io.quorate.Pick;
-import io.quorate.QuorateException;
 import io.quorate.Service;
 import io.quorate.adapter.Attempts;
 import io.quorate.adapter.Caller;
@@ -32,21 +30,9 @@ final class Exchange {
   private final Attempts attempts;
   private String service = "";
 
-  /** {@code host} names the service, in any letter case. */
   Exchange(
-      Caller caller,
-      @Nullable String host,
-      String method,
-      URI url,
-      Headers headers,
-      CallContext context) {
-    if (host == null) {
-      throw QuorateException.of(
-          ErrorCode.INVALID_ARGUMENT,
-          "the URL of a load-balanced request needs a service's name as its host, as in"
-              + " http://shop/items; java.net.URI allows no underscore in a host");
-    }
-    this.host = caller.client().service(host);
+      Caller caller, Service host, String method, URI url, Headers headers, CallContext context) {
+    this.host = host;
     this.method = method;
     this.url = url;
     path = url.getRawPath() == null || url.getRawPath().isEmpty() ? "/" : url.getRawPath();
@@ -72,9 +58,23 @@ final class Exchange {
         .map(this::begin);
   }
 
+  /**
+   * The outcome of an attempt that got no response. It may block for a second.
+   *
+   * <p>An HTTP library that follows a redirect to an unreachable target fails as if it had sent
+   * nothing. So a request that must not run twice is unsent only if its instance is unreachable.
+   */
+  Outcome outcomeOf(PickedInstance last, Throwable failure) {
+    Outcome outcome = PickedInstance.outcomeOf(failure);
+    return outcome == Outcome.CONNECT_FAIL && !IDEMPOTENT.contains(method) && last.isReachable()
+        ? Outcome.FAIL
+        : outcome;
+  }
+
   /** Reports an attempt that got no response, and returns the retry, if there is one. */
-  Optional<PickedInstance> failed(PickedInstance last, Throwable failure, boolean repeatable) {
-    Outcome outcome = last.failed(failure);
+  Optional<PickedInstance> failed(
+      PickedInstance last, Throwable failure, Outcome outcome, boolean repeatable) {
+    last.failed(failure, outcome);
     // A timeout that is not the policy's is final.
     boolean isFinal = outcome == Outcome.TIMEOUT && !(failure instanceof PolicyTimeoutException);
     return repeatable && !isFinal ? retry(last, outcome) : Optional.empty();

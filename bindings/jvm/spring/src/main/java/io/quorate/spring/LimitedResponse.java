@@ -37,6 +37,10 @@ final class LimitedResponse implements ClientHttpResponse {
         TimeLimit.POOL);
   }
 
+  ClientHttpResponse unlimited() {
+    return response;
+  }
+
   @Override
   public HttpStatusCode getStatusCode() throws IOException {
     return response.getStatusCode();

@@ -2,7 +2,6 @@ package io.quorate.spring;
 
 import io.quorate.CallContext;
 import io.quorate.NoEndpointsException;
-import io.quorate.adapter.Caller;
 import java.lang.ref.Cleaner;
 import java.net.URI;
 import org.jspecify.annotations.Nullable;
@@ -18,18 +17,18 @@ import org.springframework.cloud.loadbalancer.core.ReactorServiceInstanceLoadBal
 import reactor.core.publisher.Mono;
 
 /**
- * The balancer of one service for Spring Cloud's other clients, such as OpenFeign. They send the
+ * The balancer of one service for Spring Cloud's other clients, such as its gateway. They send the
  * request themselves, and {@link PickReporter} learns how it ended.
  */
 final class PickLoadBalancer implements ReactorServiceInstanceLoadBalancer {
   /** Spring Cloud reports neither a cancelled request nor a bare {@code choose}. */
   private static final Cleaner UNREPORTED = Cleaner.create(new DaemonThreads("quorate-cleaner"));
 
-  private final Caller caller;
+  private final Exchanges exchanges;
   private final String service;
 
-  PickLoadBalancer(Caller caller, String service) {
-    this.caller = caller;
+  PickLoadBalancer(Exchanges exchanges, String service) {
+    this.exchanges = exchanges;
     this.service = service;
   }
 
@@ -61,11 +60,10 @@ final class PickLoadBalancer implements ReactorServiceInstanceLoadBalancer {
 
   private Exchange exchange(@Nullable RequestData data, CallContext context) {
     if (data == null) {
-      return new Exchange(caller, service, "GET", URI.create("http:/"), name -> null, context);
+      return exchanges.begin(service, "GET", URI.create("http:/"), name -> null, context);
     }
     var headers = data.getHeaders();
-    return new Exchange(
-        caller,
+    return exchanges.begin(
         service,
         data.getHttpMethod().name(),
         data.getUrl(),

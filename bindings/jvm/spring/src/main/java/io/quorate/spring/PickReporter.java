@@ -25,8 +25,9 @@ final class PickReporter implements LoadBalancerLifecycle<Object, Object, Servic
     if (chosen == null || !(chosen.getServer() instanceof PickedInstance instance)) {
       return;
     }
-    if (completion.getThrowable() != null) {
-      instance.failed(completion.getThrowable());
+    Throwable failure = completion.getThrowable();
+    if (failure != null) {
+      instance.failed(failure, PickedInstance.outcomeOf(failure));
     } else if (completion.getClientResponse() instanceof ResponseData response
         && response.getHttpStatus() != null) {
       instance.responded(response.getHttpStatus(), response.getHeaders());

@@ -3,6 +3,10 @@ package io.quorate.spring;
 import io.quorate.Outcome;
 import io.quorate.Report;
 import io.quorate.adapter.Attempt;
+import java.io.IOException;
+import java.net.InetSocketAddress;
+import java.net.Proxy;
+import java.net.Socket;
 import java.net.URI;
 import java.util.Map;
 import java.util.Optional;
@@ -15,6 +19,8 @@ import org.springframework.http.HttpStatusCode;
  * The instance of one HTTP attempt, which carries the attempt through Spring Cloud to its report.
  */
 final class PickedInstance extends QuorateServiceInstance {
+  private static final int PROBE_TIMEOUT_MS = 1000;
+
   private final Attempt attempt;
 
   PickedInstance(String service, Attempt attempt) {
@@ -47,13 +53,29 @@ final class PickedInstance extends QuorateServiceInstance {
   }
 
   /** Reports that no response came. */
-  Outcome failed(Throwable failure) {
-    String type = NestedExceptionUtils.getMostSpecificCause(failure).getClass().getName();
+  void failed(Throwable failure, Outcome outcome) {
+    attempt.end(new Report(outcome, Optional.empty()), typeOf(failure), Map.of());
+  }
+
+  /** Whether the instance accepts a connection now. */
+  boolean isReachable() {
+    try (Socket probe = new Socket(Proxy.NO_PROXY)) {
+      probe.connect(new InetSocketAddress(instance().host(), getPort()), PROBE_TIMEOUT_MS);
+      return true;
+    } catch (IOException unreachable) {
+      return false;
+    }
+  }
+
+  static Outcome outcomeOf(Throwable failure) {
     Outcome known = Outcome.of(failure);
     // Netty's timeouts extend none of the JDK's.
-    Outcome outcome =
-        known == Outcome.FAIL && type.endsWith("TimeoutException") ? Outcome.TIMEOUT : known;
-    attempt.end(new Report(outcome, Optional.empty()), type, Map.of());
-    return outcome;
+    return known == Outcome.FAIL && typeOf(failure).endsWith("TimeoutException")
+        ? Outcome.TIMEOUT
+        : known;
+  }
+
+  private static String typeOf(Throwable failure) {
+    return NestedExceptionUtils.getMostSpecificCause(failure).getClass().getName();
   }
 }

@@ -3,6 +3,7 @@ package io.quorate.spring;
 import io.quorate.ClientBuilder;
 import io.quorate.QuorateClient;
 import org.springframework.beans.factory.ObjectProvider;
+import org.springframework.beans.factory.config.ConfigurableListableBeanFactory;
 import org.springframework.boot.autoconfigure.AutoConfiguration;
 import org.springframework.boot.autoconfigure.condition.ConditionalOnBooleanProperty;
 import org.springframework.boot.autoconfigure.condition.ConditionalOnClass;
@@ -23,6 +24,7 @@ import org.springframework.cloud.context.scope.refresh.RefreshScope;
 import org.springframework.context.ConfigurableApplicationContext;
 import org.springframework.context.annotation.Bean;
 import org.springframework.context.annotation.Configuration;
+import org.springframework.core.env.ConfigurableEnvironment;
 import org.springframework.core.env.Environment;
 
 /** The client, and the beans of discovery, registration, live configuration and health. */
@@ -97,11 +99,18 @@ public final class QuorateAutoConfiguration {
   }
 
   @Bean
+  static LastGoodConfig quorateLastGoodConfig(
+      ConfigurableListableBeanFactory beans, ConfigurableEnvironment environment) {
+    return new LastGoodConfig(beans, environment);
+  }
+
+  @Bean
   ConfigRefresher quorateConfigRefresher(
       QuorateClient client,
       ConfigurableApplicationContext context,
-      ObjectProvider<RefreshScope> scope) {
-    return new ConfigRefresher(client, context, scope);
+      ObjectProvider<RefreshScope> scope,
+      LastGoodConfig lastGood) {
+    return new ConfigRefresher(client, context, scope, lastGood);
   }
 
   @Configuration(proxyBeanMethods = false)

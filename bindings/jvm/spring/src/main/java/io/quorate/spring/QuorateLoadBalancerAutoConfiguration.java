@@ -5,11 +5,14 @@ import io.quorate.QuorateClient;
 import io.quorate.adapter.Caller;
 import io.quorate.adapter.OpenTelemetryTracing;
 import io.quorate.adapter.Tracing;
+import org.springframework.beans.factory.BeanFactory;
 import org.springframework.beans.factory.ObjectProvider;
+import org.springframework.beans.factory.config.ConfigurableListableBeanFactory;
 import org.springframework.boot.autoconfigure.AutoConfiguration;
 import org.springframework.boot.autoconfigure.condition.ConditionalOnBooleanProperty;
 import org.springframework.boot.autoconfigure.condition.ConditionalOnClass;
 import org.springframework.boot.autoconfigure.condition.ConditionalOnMissingBean;
+import org.springframework.boot.http.client.ClientHttpRequestFactoryBuilder;
 import org.springframework.cloud.client.ConditionalOnDiscoveryEnabled;
 import org.springframework.cloud.client.loadbalancer.LoadBalancerAutoConfiguration;
 import org.springframework.cloud.client.loadbalancer.LoadBalancerRequestTransformer;
@@ -25,8 +28,8 @@ import org.springframework.web.reactive.function.client.WebClient;
 
 /**
  * Puts picks and reports behind {@code @LoadBalanced} and Spring Cloud LoadBalancer. The clients of
- * Spring Framework get interceptors of their own, because Spring Cloud's cannot apply a policy's
- * retries and timeouts.
+ * Spring Framework and OpenFeign get interceptors of their own, because Spring Cloud's cannot apply
+ * a policy's retries and timeouts.
  */
 @AutoConfiguration(
     after = QuorateAutoConfiguration.class,
@@ -52,6 +55,11 @@ public final class QuorateLoadBalancerAutoConfiguration {
   }
 
   @Bean
+  Exchanges quorateExchanges(Caller caller) {
+    return new Exchanges(caller);
+  }
+
+  @Bean
   PickReporter quoratePickReporter() {
     return new PickReporter();
   }
@@ -59,14 +67,26 @@ public final class QuorateLoadBalancerAutoConfiguration {
   @Bean
   @Primary
   BlockingInterceptor quorateBlockingInterceptor(
-      Caller caller, ObjectProvider<LoadBalancerRequestTransformer> transformers) {
-    return new BlockingInterceptor(caller, transformers.orderedStream().toList());
+      Exchanges exchanges, ObjectProvider<LoadBalancerRequestTransformer> transformers) {
+    return new BlockingInterceptor(exchanges, transformers.orderedStream().toList());
   }
 
   @Bean
   @SuppressWarnings("removal") // Applications still use RestTemplate.
   RestTemplateCustomizer quorateRestTemplateCustomizer(BlockingInterceptor interceptor) {
-    return template -> template.getInterceptors().add(interceptor);
+    return template -> {
+      NoRedirects.apply(template);
+      template.getInterceptors().add(interceptor);
+    };
+  }
+
+  @Configuration(proxyBeanMethods = false)
+  @ConditionalOnClass(ClientHttpRequestFactoryBuilder.class)
+  static class Transports {
+    @Bean
+    static NoRedirects.InBoot quorateNoRedirects(ConfigurableListableBeanFactory beans) {
+      return new NoRedirects.InBoot(beans);
+    }
   }
 
   @Configuration(proxyBeanMethods = false)
@@ -75,8 +95,8 @@ public final class QuorateLoadBalancerAutoConfiguration {
     @Bean
     @Primary
     ReactiveInterceptor quorateReactiveInterceptor(
-        Caller caller, ObjectProvider<LoadBalancerClientRequestTransformer> transformers) {
-      return new ReactiveInterceptor(caller, transformers.orderedStream().toList());
+        Exchanges exchanges, ObjectProvider<LoadBalancerClientRequestTransformer> transformers) {
+      return new ReactiveInterceptor(exchanges, transformers.orderedStream().toList());
     }
   }
 
@@ -84,8 +104,8 @@ public final class QuorateLoadBalancerAutoConfiguration {
   @ConditionalOnClass(LoadBalancerFeignRequestTransformer.class)
   static class Feign {
     @Bean
-    FeignHeaders quorateFeignHeaders() {
-      return new FeignHeaders();
+    static FeignSender.Installer quorateFeignInstaller(BeanFactory beans) {
+      return new FeignSender.Installer(beans);
     }
   }
 

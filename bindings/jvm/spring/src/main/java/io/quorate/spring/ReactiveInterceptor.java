@@ -2,7 +2,6 @@ package io.quorate.spring;
 
 import io.quorate.CallContext;
 import io.quorate.Outcome;
-import io.quorate.adapter.Caller;
 import java.time.Duration;
 import java.util.List;
 import java.util.Optional;
@@ -19,17 +18,19 @@ import org.springframework.web.reactive.function.client.ExchangeFunction;
 import org.springframework.web.reactive.function.client.WebClientRequestException;
 import reactor.core.publisher.Flux;
 import reactor.core.publisher.Mono;
+import reactor.core.scheduler.Schedulers;
 
 /** Sends the requests of a {@code @LoadBalanced} {@code WebClient}. */
 final class ReactiveInterceptor implements LoadBalancedExchangeFilterFunction {
   /** How long the body of a response that is retried may take, before its connection is closed. */
   private static final Duration DRAIN_TIMEOUT = Duration.ofSeconds(1);
 
-  private final Caller caller;
+  private final Exchanges exchanges;
   private final List<LoadBalancerClientRequestTransformer> transformers;
 
-  ReactiveInterceptor(Caller caller, List<LoadBalancerClientRequestTransformer> transformers) {
-    this.caller = caller;
+  ReactiveInterceptor(
+      Exchanges exchanges, List<LoadBalancerClientRequestTransformer> transformers) {
+    this.exchanges = exchanges;
     this.transformers = transformers;
   }
 
@@ -38,9 +39,7 @@ final class ReactiveInterceptor implements LoadBalancedExchangeFilterFunction {
     return Mono.deferContextual(
         context -> {
           Exchange exchange =
-              new Exchange(
-                  caller,
-                  request.url().getHost(),
+              exchanges.begin(
                   request.method().name(),
                   request.url(),
                   request.headers()::get,
@@ -97,10 +96,14 @@ final class ReactiveInterceptor implements LoadBalancedExchangeFilterFunction {
           || failure instanceof PolicyTimeoutException)) {
         return Mono.error(failure);
       }
-      return exchange
-          .failed(instance, failure, repeatable)
-          .map(this::send)
-          .orElseGet(() -> Mono.error(failure));
+      return Mono.fromCallable(() -> exchange.outcomeOf(instance, failure))
+          .subscribeOn(Schedulers.boundedElastic())
+          .flatMap(
+              outcome ->
+                  exchange
+                      .failed(instance, failure, outcome, repeatable)
+                      .map(this::send)
+                      .orElseGet(() -> Mono.error(failure)));
     }
 
     private ClientResponse limit(ClientResponse response) {

@@ -16,9 +16,10 @@ import org.springframework.core.env.Environment;
 final class ServiceBalancerConfiguration {
   @Bean
   @ConditionalOnMissingBean
-  ReactorLoadBalancer<ServiceInstance> quorateLoadBalancer(Caller caller, Environment environment) {
+  ReactorLoadBalancer<ServiceInstance> quorateLoadBalancer(
+      Exchanges exchanges, Environment environment) {
     String service = requireNonNull(LoadBalancerClientFactory.getName(environment));
-    return new PickLoadBalancer(caller, service);
+    return new PickLoadBalancer(exchanges, service);
   }
 
   /** For a balancer of the application's own; Spring Cloud's supplier would look for a cache. */

@@ -9,14 +9,18 @@ import io.quorate.Op;
 import io.quorate.QuorateClient;
 import io.quorate.QuorateException;
 import io.quorate.testing.TestServer;
+import jakarta.validation.constraints.Max;
 import java.io.IOException;
+import java.nio.file.Path;
 import java.util.Map;
 import java.util.function.Supplier;
 import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.io.TempDir;
 import org.springframework.beans.factory.annotation.Value;
 import org.springframework.boot.WebApplicationType;
 import org.springframework.boot.autoconfigure.EnableAutoConfiguration;
 import org.springframework.boot.context.properties.ConfigurationProperties;
+import org.springframework.boot.context.properties.ConfigurationPropertiesBinding;
 import org.springframework.boot.context.properties.EnableConfigurationProperties;
 import org.springframework.boot.health.contributor.Health;
 import org.springframework.boot.health.contributor.HealthIndicator;
@@ -25,6 +29,8 @@ import org.springframework.cloud.context.config.annotation.RefreshScope;
 import org.springframework.cloud.context.refresh.ContextRefresher;
 import org.springframework.context.ConfigurableApplicationContext;
 import org.springframework.context.annotation.Bean;
+import org.springframework.core.convert.converter.Converter;
+import org.springframework.validation.annotation.Validated;
 
 /** Imported configuration, health, and a start during an outage. */
 class ConfigTest {
@@ -43,9 +49,29 @@ class ConfigTest {
     }
   }
 
+  /** Spring binds a record only at the start. */
+  @Validated
+  @ConfigurationProperties("limits")
+  record Limits(@Max(10) int retries, Level level) {}
+
+  record Level(int number) {}
+
+  static final class LevelConverter implements Converter<String, Level> {
+    @Override
+    public Level convert(String stars) {
+      return new Level(stars.length());
+    }
+  }
+
   @EnableAutoConfiguration
-  @EnableConfigurationProperties(Pool.class)
+  @EnableConfigurationProperties({Pool.class, Limits.class})
   static class Configured {
+    @Bean
+    @ConfigurationPropertiesBinding
+    static LevelConverter levels() {
+      return new LevelConverter();
+    }
+
     @Bean
     @RefreshScope
     Supplier<String> greeting(@Value("${greeting:none}") String greeting) {
@@ -83,6 +109,35 @@ class ConfigTest {
         write(client, "16", "again");
         eventually(() -> pool.getSize() == 16);
         eventually(() -> health(application).getStatus().equals(Status.UP));
+      }
+    }
+  }
+
+  @Test
+  void startsWithTheLastValuesThatBound(@TempDir Path cache) {
+    Supplier<ConfigurableApplicationContext> start =
+        () ->
+            Applications.builder(Configured.class, WebApplicationType.NONE, name)
+                .run("--spring.config.import=quorate:" + name, "--quorate.cache-dir=" + cache);
+    try (QuorateClient client = TestServer.shared().client()) {
+      write(client, "4", "hello");
+      client.put(name + "/limits/level", "***");
+      try (var application = start.get()) {
+        eventually(() -> configuration(application).equals("live"));
+        client.put(name + "/limits/retries", "11");
+        eventually(() -> configuration(application).equals("rejected"));
+      }
+
+      client.put(name + "/limits/retries", "2");
+      write(client, "many", "hi");
+      try (var application = start.get()) {
+        Pool pool = application.getBean(Pool.class);
+        assertEquals(4, pool.getSize());
+        assertEquals(new Limits(0, new Level(3)), application.getBean(Limits.class));
+        assertEquals("hello", application.getEnvironment().getProperty("greeting"));
+        eventually(() -> configuration(application).equals("rejected"));
+        write(client, "8", "hi");
+        eventually(() -> pool.getSize() == 8);
       }
     }
   }

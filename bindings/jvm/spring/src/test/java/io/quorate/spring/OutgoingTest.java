@@ -8,11 +8,15 @@ import static org.junit.jupiter.api.Assertions.assertInstanceOf;
 import static org.junit.jupiter.api.Assertions.assertNull;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
+import static org.junit.jupiter.params.provider.EnumSource.Mode.EXCLUDE;
 
 import com.sun.net.httpserver.HttpExchange;
 import com.sun.net.httpserver.HttpHandler;
 import com.sun.net.httpserver.HttpServer;
+import feign.Feign;
+import feign.FeignException;
 import feign.RequestLine;
+import feign.Retryer;
 import io.quorate.CallContext;
 import io.quorate.InstanceStatus;
 import io.quorate.NoEndpointsException;
@@ -23,6 +27,8 @@ import io.quorate.testing.TestServer;
 import java.io.IOException;
 import java.net.InetSocketAddress;
 import java.net.Socket;
+import java.net.http.HttpClient;
+import java.net.http.HttpClient.Redirect;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Locale;
@@ -36,20 +42,26 @@ import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.EnumSource;
 import org.springframework.boot.WebApplicationType;
 import org.springframework.boot.autoconfigure.EnableAutoConfiguration;
+import org.springframework.boot.restclient.autoconfigure.RestClientBuilderConfigurer;
 import org.springframework.cloud.client.ServiceInstance;
 import org.springframework.cloud.client.discovery.DiscoveryClient;
 import org.springframework.cloud.client.discovery.ReactiveDiscoveryClient;
 import org.springframework.cloud.client.loadbalancer.LoadBalanced;
 import org.springframework.cloud.client.loadbalancer.LoadBalancerClient;
+import org.springframework.cloud.client.loadbalancer.LoadBalancerRequest;
 import org.springframework.context.ConfigurableApplicationContext;
 import org.springframework.context.annotation.Bean;
 import org.springframework.core.NestedExceptionUtils;
 import org.springframework.core.task.support.ContextPropagatingTaskDecorator;
 import org.springframework.http.HttpEntity;
 import org.springframework.http.HttpMethod;
+import org.springframework.http.client.JdkClientHttpRequestFactory;
+import org.springframework.http.client.reactive.JdkClientHttpConnector;
+import org.springframework.web.client.ResourceAccessException;
 import org.springframework.web.client.RestClient;
 import org.springframework.web.client.RestTemplate;
 import org.springframework.web.reactive.function.client.WebClient;
+import org.springframework.web.reactive.function.client.WebClientRequestException;
 import reactor.core.publisher.Flux;
 
 /** The load-balanced clients of one application, against plain HTTP servers. */
@@ -70,6 +82,18 @@ class OutgoingTest {
       return RestClient.builder();
     }
 
+    /** With Boot's settings, which follow redirects. */
+    @Bean
+    @LoadBalanced
+    RestClient.Builder configured(RestClientBuilderConfigurer configurer) {
+      return configurer.configure(RestClient.builder());
+    }
+
+    @Bean
+    RestClient plain(RestClientBuilderConfigurer configurer) {
+      return configurer.configure(RestClient.builder()).build();
+    }
+
     /** On HttpURLConnection, which ignores interrupts. */
     @Bean
     @LoadBalanced
@@ -85,20 +109,24 @@ class OutgoingTest {
   }
 
   interface Shop {
-    @RequestLine("GET /items")
-    String items();
+    @RequestLine("GET")
+    String get();
+
+    @RequestLine("POST")
+    String post();
   }
 
   enum Client {
     REST_CLIENT,
     REST_TEMPLATE,
-    WEB_CLIENT;
+    BOOTS_REST_CLIENT,
+    WEB_CLIENT,
+    FEIGN;
 
     String send(HttpMethod method, String url) {
       return switch (this) {
-        case REST_CLIENT ->
-            application
-                .getBean(RestClient.Builder.class)
+        case REST_CLIENT, BOOTS_REST_CLIENT ->
+            rest(this == REST_CLIENT ? "restClient" : "configured")
                 .build()
                 .method(method)
                 .uri(url)
@@ -111,6 +139,14 @@ class OutgoingTest {
                 .getBody();
         case WEB_CLIENT ->
             web().method(method).uri(url).retrieve().bodyToMono(String.class).block();
+        case FEIGN -> {
+          Shop shop =
+              Feign.builder()
+                  .client(application.getBean(feign.Client.class))
+                  .retryer(Retryer.NEVER_RETRY)
+                  .target(Shop.class, url);
+          yield method == HttpMethod.GET ? shop.get() : shop.post();
+        }
       };
     }
 
@@ -138,7 +174,7 @@ class OutgoingTest {
   }
 
   @ParameterizedTest
-  @EnumSource
+  @EnumSource(mode = EXCLUDE, names = "BOOTS_REST_CLIENT")
   void routesByThePolicyAndPassesTheContextOn(Client http) throws Exception {
     serve("1", request -> respond(request, 200, "stable"));
     serve("2", request -> respond(request, 200, context(request)));
@@ -159,13 +195,12 @@ class OutgoingTest {
   }
 
   @ParameterizedTest
-  @EnumSource
+  @EnumSource(mode = EXCLUDE, names = "BOOTS_REST_CLIENT")
   void retriesAPostOnlyIfItWasNotSent(Client http) throws Exception {
-    assertThrows(NoEndpointsException.class, () -> http.get(service));
-    Socket refusing = new Socket();
-    servers.add(refusing);
-    refusing.bind(new InetSocketAddress("127.0.0.1", 0));
-    register(refusing.getLocalPort(), "0");
+    Class<? extends Exception> none =
+        http == Client.FEIGN ? FeignException.ServiceUnavailable.class : NoEndpointsException.class;
+    assertThrows(none, () -> http.get(service));
+    register(refusingPort(), "0");
     for (int i = 0; i < 2; i++) {
       serve("1", request -> respond(request, requests.incrementAndGet() <= 2 ? 500 : 200, "ok"));
     }
@@ -182,7 +217,7 @@ class OutgoingTest {
   }
 
   @ParameterizedTest
-  @EnumSource
+  @EnumSource(mode = EXCLUDE, names = "BOOTS_REST_CLIENT")
   void enforcesTheTimeoutOfEachAttempt(Client http) throws Exception {
     for (int i = 0; i < 2; i++) {
       serve("1", request -> requests.incrementAndGet());
@@ -194,7 +229,7 @@ class OutgoingTest {
   }
 
   @ParameterizedTest
-  @EnumSource
+  @EnumSource(mode = EXCLUDE, names = "BOOTS_REST_CLIENT")
   void enforcesTheTimeoutOnTheBody(Client http) throws Exception {
     String large = "x".repeat(200_000);
     serve(
@@ -220,9 +255,7 @@ class OutgoingTest {
     Policies.apply(client, service, "call: {timeout: 100ms}");
     List<Thread> threads = new ArrayList<>();
     RestClient http =
-        application
-            .getBean(RestClient.Builder.class)
-            .clone()
+        rest("restClient")
             .requestInterceptor(
                 (request, body, next) -> {
                   threads.add(Thread.currentThread());
@@ -266,32 +299,82 @@ class OutgoingTest {
     assertEquals(3, requests.get());
   }
 
+  @ParameterizedTest
+  @EnumSource
+  void returnsARedirectInsteadOfFollowingIt(Client http) throws Exception {
+    int elsewhere = listen(request -> respond(request, 200, "" + requests.incrementAndGet()));
+    serve("1", request -> redirect(request, elsewhere));
+    try {
+      assertEquals("moved", http.get(service));
+    } catch (FeignException notSuccessful) {
+      assertEquals(302, notSuccessful.status());
+    }
+    assertEquals(0, requests.get());
+  }
+
   @Test
-  void feignIsPickedReportedAndNamed() throws Exception {
-    serve("1", request -> respond(request, 200, context(request)));
-    serve("1", request -> respond(request, 500, "" + requests.incrementAndGet()));
+  void otherClientsStillFollowRedirects() throws Exception {
+    int elsewhere = listen(request -> respond(request, 200, "arrived"));
+    String url = "http://127.0.0.1:" + listen(request -> redirect(request, elsewhere));
+    RestClient http = application.getBean("plain", RestClient.class);
+    assertEquals("arrived", http.get().uri(url).retrieve().body(String.class));
+  }
+
+  @Test
+  void aPostIsNotRepeatedIfTheApplicationsOwnTransportFollowsItsRedirect() throws Exception {
+    int unreachable = refusingPort();
+    for (int i = 0; i < 2; i++) {
+      serve(
+          "1",
+          request -> {
+            requests.incrementAndGet();
+            redirect(request, unreachable);
+          });
+    }
+    HttpClient following = HttpClient.newBuilder().followRedirects(Redirect.ALWAYS).build();
+    String url = "http://" + service;
+
+    var blocking = rest("restClient").requestFactory(new JdkClientHttpRequestFactory(following));
+    assertThrows(
+        ResourceAccessException.class,
+        () -> blocking.build().post().uri(url).retrieve().toBodilessEntity());
+    assertEquals(1, requests.get());
+
+    var reactive = web().mutate().clientConnector(new JdkClientHttpConnector(following));
+    assertThrows(
+        WebClientRequestException.class,
+        () -> reactive.build().post().uri(url).retrieve().toBodilessEntity().block());
+    assertEquals(2, requests.get());
+  }
+
+  /** As Spring Cloud Gateway uses the balancer. */
+  @Test
+  void springCloudsOwnClientIsPickedAndReported() throws Exception {
+    serve("good", request -> {});
+    serve("bad", request -> {});
     Policies.apply(
         client,
         service,
         "balance: {algorithm: weighted_round_robin}\nbreaker: {consecutive_failures: 1}");
-    Shop shop =
-        feign.Feign.builder()
-            .client(application.getBean(feign.Client.class))
-            .target(Shop.class, "http://" + service);
+    LoadBalancerRequest<String> call =
+        chosen -> {
+          if (((QuorateServiceInstance) chosen).instance().version().equals("bad")) {
+            requests.incrementAndGet();
+            throw new IOException();
+          }
+          return "ok";
+        };
     // In turn, every second request would fail if the failures were not reported.
     List<String> last = new ArrayList<>();
-    try (var scope = CallContext.EMPTY.withLane("blue").attach()) {
-      eventually(
-          () -> {
-            try {
-              last.add(shop.items());
-            } catch (feign.FeignException failed) {
-              last.clear();
-            }
-            return requests.get() > 0 && last.size() >= 8;
-          });
-    }
-    assertEquals("default/web lane=blue null", last.get(0));
+    eventually(
+        () -> {
+          try {
+            last.add(application.getBean(LoadBalancerClient.class).execute(service, call));
+          } catch (IOException failed) {
+            last.clear();
+          }
+          return requests.get() > 0 && last.size() >= 8;
+        });
   }
 
   @Test
@@ -314,6 +397,10 @@ class OutgoingTest {
     assertEquals(instances.get(0), application.getBean(LoadBalancerClient.class).choose(service));
   }
 
+  private static RestClient.Builder rest(String bean) {
+    return application.getBean(bean, RestClient.Builder.class).clone();
+  }
+
   private static WebClient web() {
     return application.getBean(WebClient.Builder.class).build();
   }
@@ -326,16 +413,28 @@ class OutgoingTest {
   }
 
   private void serve(String version, HttpHandler handler) throws IOException {
+    register(listen(handler), version);
+  }
+
+  private int refusingPort() throws IOException {
+    Socket refusing = new Socket();
+    servers.add(refusing);
+    refusing.bind(new InetSocketAddress("127.0.0.1", 0));
+    return refusing.getLocalPort();
+  }
+
+  private int listen(HttpHandler handler) throws IOException {
     HttpServer server = HttpServer.create(new InetSocketAddress("127.0.0.1", 0), 0);
     server.createContext("/", handler);
     server.start();
     servers.add(() -> server.stop(0));
-    register(server.getAddress().getPort(), version);
+    return server.getAddress().getPort();
   }
 
   private void register(int port, String version) {
     client.register(service, "127.0.0.1:" + port, new RegisterOptions().version(version));
-    eventually(() -> client.discover(service).instances().size() == servers.size());
+    eventually(
+        () -> client.discover(service).instances().stream().anyMatch(one -> one.port() == port));
   }
 
   private static String context(HttpExchange request) {
@@ -344,6 +443,11 @@ class OutgoingTest {
         Stream.of("quorate-caller", "baggage", "traceparent")
             .map(request.getRequestHeaders()::getFirst)
             .toList());
+  }
+
+  private static void redirect(HttpExchange request, int port) throws IOException {
+    request.getResponseHeaders().set("location", "http://127.0.0.1:" + port + "/");
+    respond(request, 302, "moved");
   }
 
   private static void respond(HttpExchange request, int status, String text) throws IOException {

@@ -1,0 +1,90 @@
+package io.quorate.spring;
+
+import io.quorate.Config;
+import io.quorate.QuorateClient;
+import io.quorate.QuorateException;
+import java.util.Optional;
+import java.util.concurrent.atomic.AtomicBoolean;
+import org.jspecify.annotations.Nullable;
+import org.slf4j.Logger;
+import org.slf4j.LoggerFactory;
+import org.springframework.beans.factory.config.ConfigurableListableBeanFactory;
+import org.springframework.beans.factory.config.InstantiationAwareBeanPostProcessor;
+import org.springframework.boot.context.properties.bind.Binder;
+import org.springframework.core.env.ConfigurableEnvironment;
+
+/**
+ * Lets an application start with the last imported values that could be bound, if the newest
+ * cannot.
+ *
+ * <p>{@link ConfigImport} runs before any bean is defined, so it cannot check the values. The SDK
+ * has a separate cache file for a configuration with a validator, and that file has the good ones.
+ */
+final class LastGoodConfig implements InstantiationAwareBeanPostProcessor {
+  private static final Logger LOG = LoggerFactory.getLogger(LastGoodConfig.class);
+
+  private final ConfigurableEnvironment environment;
+  private final TrialBinding trial;
+  private final AtomicBoolean checked = new AtomicBoolean();
+
+  LastGoodConfig(ConfigurableListableBeanFactory beans, ConfigurableEnvironment environment) {
+    this.environment = environment;
+    trial = new TrialBinding(beans, environment);
+  }
+
+  /** The name of a property that keeps this source from being bound. */
+  Optional<String> unbound(ConfigSource source) {
+    return trial.unbound(source);
+  }
+
+  /** Writes the prefix's newest values to the cache directory, if there is one and they bind. */
+  void save(QuorateClient client, String prefix) {
+    if (properties().cacheDir() != null) {
+      newestThatBinds(client, prefix);
+    }
+  }
+
+  /** Checks the imports before the first ordinary bean is created, when converters can be. */
+  @Override
+  public @Nullable Object postProcessBeforeInstantiation(Class<?> type, String name) {
+    if (!checked.getAndSet(true)) {
+      for (var source : environment.getPropertySources()) {
+        if (source instanceof ConfigSource imported) {
+          unbound(imported).ifPresent(property -> restore(imported, property));
+        }
+      }
+    }
+    return null;
+  }
+
+  /** Without good values, the start goes on to Spring's own report of the property. */
+  private void restore(ConfigSource rejected, String property) {
+    try (QuorateClient client = properties().clientBuilder().build()) {
+      newestThatBinds(client, rejected.prefix())
+          .ifPresent(
+              good -> {
+                LOG.warn(
+                    "the property {} of {} does not bind; starting with the last good values",
+                    property,
+                    rejected);
+                environment.getPropertySources().replace(good.getName(), good);
+              });
+    }
+  }
+
+  private Optional<ConfigSource> newestThatBinds(QuorateClient client, String prefix) {
+    try (Config config =
+        client
+            .config(prefix)
+            .validator(values -> unbound(new ConfigSource(prefix, values)).isEmpty())
+            .open()) {
+      return Optional.of(new ConfigSource(prefix, config.snapshot()));
+    } catch (QuorateException none) {
+      return Optional.empty();
+    }
+  }
+
+  private QuorateProperties properties() {
+    return Binder.get(environment).bindOrCreate(QuorateProperties.PREFIX, QuorateProperties.class);
+  }
+}
