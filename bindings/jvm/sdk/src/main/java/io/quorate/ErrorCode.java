@@ -1,7 +1,5 @@
 package io.quorate;
 
-import java.util.Locale;
-
 /** The stable error codes, which are the same in every SDK. Later releases may add codes. */
 public enum ErrorCode {
   /** See {@link InvalidArgumentException}. */
@@ -48,6 +46,6 @@ public enum ErrorCode {
   /** The stable name, such as {@code lock_lost}. */
   @Override
   public String toString() {
-    return name().toLowerCase(Locale.ROOT);
+    return Names.of(this);
   }
 }

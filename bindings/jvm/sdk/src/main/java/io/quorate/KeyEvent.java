@@ -1,7 +1,6 @@
 package io.quorate;
 
 import io.quorate.internal.RawKeyEvent;
-import java.util.Locale;
 import java.util.Optional;
 
 /**
@@ -22,7 +21,7 @@ public record KeyEvent(Kind kind, KeyValue kv, Optional<KeyValue> previous) {
     /** The stable name: {@code put} or {@code delete}. */
     @Override
     public String toString() {
-      return name().toLowerCase(Locale.ROOT);
+      return Names.of(this);
     }
   }
 

@@ -4,7 +4,6 @@ import io.quorate.internal.NativeException;
 import io.quorate.internal.NativeLibrary;
 import io.quorate.internal.QuorateKt;
 import io.quorate.internal.RawFailure;
-import java.util.Locale;
 
 /** Any failure of Quorate. Each {@link ErrorCode} has a subclass. */
 public class QuorateException extends RuntimeException {
@@ -55,7 +54,7 @@ public class QuorateException extends RuntimeException {
   }
 
   private static ErrorCode codeOf(RawFailure failure) {
-    return ErrorCode.valueOf(failure.getCode().toUpperCase(Locale.ROOT));
+    return Names.parse(ErrorCode.class, failure.getCode());
   }
 
   /** The stable code. */

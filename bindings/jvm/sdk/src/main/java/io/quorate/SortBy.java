@@ -1,7 +1,5 @@
 package io.quorate;
 
-import java.util.Locale;
-
 /** The field by which a range is sorted. */
 public enum SortBy {
   /** {@link KeyValue#key()}. */
@@ -18,6 +16,6 @@ public enum SortBy {
   /** The stable name, such as {@code mod_revision}. */
   @Override
   public String toString() {
-    return name().toLowerCase(Locale.ROOT);
+    return Names.of(this);
   }
 }
