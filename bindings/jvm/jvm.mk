@@ -3,8 +3,10 @@
 .PHONY: jvm jvm-library test-jvm test-languages lint-jvm format-jvm
 
 JVM := bindings/jvm
-# Maven's runs are too short to profit from the optimizing compiler.
-MVN := MAVEN_OPTS="$${MAVEN_OPTS:--XX:TieredStopAtLevel=1 -XX:+UseSerialGC}" mvn -B -q
+# For a JVM that runs for seconds: the quick compiler only, few collections, and no verification of the tools' classes.
+JVM_SHORT_LIVED := -XX:TieredStopAtLevel=1 -XX:ReservedCodeCacheSize=256m -XX:+UseSerialGC -Xmn512m -XX:MetaspaceSize=512m
+JVM_TOOL := $(JVM_SHORT_LIVED) -XX:-PrintWarnings -Xverify:none
+MVN := MAVEN_OPTS="$${MAVEN_OPTS:-$(JVM_TOOL)}" mvn -B -q
 JVM_MVN := $(MVN) -f $(JVM)/pom.xml
 NEED_MAVEN = $(call need,command -v mvn,install JDK 17 or newer and Maven)
 JVM_SOURCES := $(shell find $(JVM) -name target -prune -o \( -name pom.xml -o -path '$(JVM)/*/src/*' -o -path '$(JVM)/testing/*' \) -print)
@@ -25,20 +27,18 @@ $(JVM_GENERATED): target/debug/libquorate_jvm.so
 	@target/debug/quorate-jvm-bindgen $< $@.new
 	@if diff -rq $@ $@.new >/dev/null 2>&1; then rm -r $@.new; else rm -rf $@ && mv $@.new $@; fi
 
-$(JVM)/native/target/built: $(JVM_GENERATED) $(JVM)/native/pom.xml
+# One run, so that the Kotlin compiler starts once. It leaves out the generated sources unless they have changed.
+JVM_INTERFACE := $(JVM_GENERATED) $(JVM)/native/pom.xml
+$(JVM)/target/built: $(JVM_INTERFACE) $(JVM_SOURCES)
 	$(NEED_MAVEN)
-	$(STEP) "Compiling the JVM SDK's generated interface"
-	@rm -rf $(JVM)/{native,sdk}/target/classes
-	@$(JVM_MVN) -pl native compile
-	@touch $@
-
-$(JVM)/target/built: $(JVM)/native/target/built $(JVM_SOURCES)
 	$(STEP) "Building the JVM modules in $(JVM)"
-	@$(JVM_MVN) -pl '!native' -DskipTests package
+	@$(if $(filter $(JVM_INTERFACE),$?),rm -rf $(JVM)/native/target/classes $(JVM)/sdk/target/classes)
+	@$(JVM_MVN) $(if $(filter $(JVM_INTERFACE),$?),,-pl '!native') -DskipTests package
 	@mkdir -p $(@D) && touch $@
 
+# `compile` does nothing here but let the modules find each other's classes.
 test-jvm: jvm ## Test the JVM SDK, the Spring starter and the gRPC module against a real server
-	$(JVM_MVN) -pl '!native' -Dmaven.main.skip -Dkotlin.phase=none test
+	$(JVM_MVN) -pl '!native' -Dmaven.main.skip -Dmaven.resources.skip -Dmdep.skip compile surefire:test
 
 test-languages: debug jvm c node python ## Call a Spring Boot provider from Go, Python and Node under one canary policy
 	$(VENV_PYTHON) -m pytest -q tests/languages

@@ -31,11 +31,13 @@
     <project.build.outputTimestamp>1980-02-01T00:00:00Z</project.build.outputTimestamp>
     <maven.compiler.release>17</maven.compiler.release>
     <kotlin.version>2.4.21</kotlin.version>
+    <!-- Of the oldest supported Kotlin, whose compiler cannot read a much newer library. -->
+    <kotlin-stdlib.version>2.2.21</kotlin-stdlib.version>
     <coroutines.version>1.11.0</coroutines.version>
     <jna.version>5.19.1</jna.version>
     <slf4j.version>2.0.17</slf4j.version>
     <opentelemetry.version>1.68.0</opentelemetry.version>
-    <junit.version>6.0.3</junit.version>
+    <junit.version>6.1.3</junit.version>
     <!-- The programs that the tests use. -->
     <quorate.server>${project.basedir}/../../../target/debug/quorate</quorate.server>
     <quorate.library>${project.basedir}/../../../target/debug/libquorate_jvm.so</quorate.library>
@@ -88,8 +90,8 @@
         <artifactId>maven-surefire-plugin</artifactId>
         <version>3.5.4</version>
         <configuration>
-          <!-- The tests are too short to profit from the optimizing compiler. -->
-          <argLine>-XX:TieredStopAtLevel=1 -XX:+UseSerialGC</argLine>
+          <!-- As JVM_SHORT_LIVED in jvm.mk. -->
+          <argLine>-XX:TieredStopAtLevel=1 -XX:+UseSerialGC -Xmn256m -XX:MetaspaceSize=256m</argLine>
           <systemPropertyVariables>
             <quorate.server>${quorate.server}</quorate.server>
             <quorate.library>${quorate.library}</quorate.library>

@@ -25,7 +25,7 @@
     <dependency>
       <groupId>org.jetbrains.kotlin</groupId>
       <artifactId>kotlin-stdlib</artifactId>
-      <version>${kotlin.version}</version>
+      <version>${kotlin-stdlib.version}</version>
     </dependency>
     <dependency>
       <groupId>net.java.dev.jna</groupId>

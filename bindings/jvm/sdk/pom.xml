@@ -15,16 +15,11 @@
   <name>Quorate SDK</name>
   <description>Service discovery, load balancing, locks, elections, queues and keys for Java and Kotlin</description>
 
-  <properties>
-    <!-- -Dkotlin.phase=none skips the Kotlin compiler if its output is current. -->
-    <kotlin.phase>process-test-classes</kotlin.phase>
-  </properties>
-
   <dependencies>
     <dependency>
       <groupId>org.jetbrains.kotlin</groupId>
       <artifactId>kotlin-stdlib</artifactId>
-      <version>${kotlin.version}</version>
+      <version>${kotlin-stdlib.version}</version>
     </dependency>
     <dependency>
       <groupId>org.jetbrains.kotlinx</groupId>
@@ -72,7 +67,7 @@
         <executions>
           <execution>
             <id>compile</id>
-            <phase>${kotlin.phase}</phase>
+            <phase>process-test-classes</phase>
             <goals>
               <goal>compile</goal>
             </goals>
@@ -84,7 +79,7 @@
           </execution>
           <execution>
             <id>test-compile</id>
-            <phase>${kotlin.phase}</phase>
+            <phase>process-test-classes</phase>
             <goals>
               <goal>test-compile</goal>
             </goals>
