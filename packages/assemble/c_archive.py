@@ -6,6 +6,7 @@ import subprocess
 import tempfile
 from pathlib import Path
 
+from . import notices
 from .build import REPOSITORY, Build
 from .tarball import write_tarball
 
@@ -31,5 +32,6 @@ def write_archive(build: Build, platform: str, static_library: Path) -> None:
         pkg_config.write_text(pkg_config.read_text().replace("prefix=\n", "prefix=${pcfiledir}/../..\n", 1))
         for path in (SOURCE / "Makefile", SOURCE / "install.sh", SOURCE / "README.md", REPOSITORY / "LICENSE"):
             shutil.copy(path, top)
+        notices.write(top, "quorate-c")
         shutil.copytree(SOURCE / "examples", top / "examples")
         write_tarball(build, top)

@@ -11,6 +11,7 @@ import tarfile
 import tempfile
 from pathlib import Path
 
+from . import notices
 from .build import REPOSITORY, Binaries, Build
 from .server_files import copy
 from .tarball import TIMESTAMP
@@ -30,6 +31,7 @@ def build_image(build: Build, binaries: Binaries, scratch: Path) -> Path:
     for path in [REPOSITORY / "LICENSE", *CONTAINERFILE.parent.rglob("*")]:
         if path.is_file():
             copy(path, context / path.relative_to(REPOSITORY))
+    notices.write(context, "quorate-server")
     # No step uses the network, but buildah does not start without its network helper.
     buildah = ["env", f"CONTAINERS_HELPER_BINARY_DIR={installed('lib/podman/netavark').parent}", "buildah"]
     buildah += [f"--root={scratch}/storage", f"--runroot={scratch}/run", "--storage-driver=vfs"]

@@ -9,6 +9,7 @@ from collections.abc import Mapping
 from pathlib import Path
 from xml.etree import ElementTree
 
+from . import notices
 from .build import REPOSITORY, Build
 from .tarball import TIMESTAMP, write_tarball
 
@@ -22,10 +23,11 @@ def assemble(build: Build) -> None:
     libraries = {_resource(f"linux-{each.arch}", each.jvm_library): each.jvm_library for each in build.binaries}
     with tempfile.TemporaryDirectory() as scratch:
         top = Path(scratch, f"quorate-maven-{build.version}")
+        native = libraries | _notices(Path(scratch))
         modules = {each.text or "" for each in ElementTree.parse(SOURCE / "pom.xml").iterfind("{*}modules/{*}module")}
         # The classes of `native` are part of the SDK's jar.
         for module in {".", *modules} - {"native"}:
-            _add_module(build, SOURCE / module, top, libraries if module == "sdk" else {})
+            _add_module(build, SOURCE / module, top, native if module == "sdk" else {})
         for path in [path for path in top.rglob("*") if path.is_file()]:
             Path(f"{path}.sha1").write_text(hashlib.sha1(path.read_bytes()).hexdigest())
         shutil.copy(SOURCE / "README.md", top)
@@ -36,7 +38,13 @@ def assemble(build: Build) -> None:
 def write_native_jar(build: Build, platform: str, library: Path) -> None:
     """Writes a jar with one more platform's library, which the SDK finds on the class path."""
     jar = build.out / f"quorate-native-{build.version}-{platform}.jar"
-    _add_to_jar(jar, LICENCE | {_resource(platform, library): library})
+    with tempfile.TemporaryDirectory() as scratch:
+        _add_to_jar(jar, LICENCE | _notices(Path(scratch)) | {_resource(platform, library): library})
+
+
+def _notices(scratch: Path) -> dict[str, Path]:
+    """UniFFI's entry also covers the classes that it generates, which are in the same jar."""
+    return {f"META-INF/{notices.FILE_NAME}": notices.write(scratch, "quorate-jvm")}
 
 
 def _resource(platform: str, library: Path) -> str:
@@ -44,7 +52,7 @@ def _resource(platform: str, library: Path) -> str:
     return f"io/quorate/native/{platform}/{library.name}"
 
 
-def _add_module(build: Build, module: Path, top: Path, libraries: Mapping[str, Path]) -> None:
+def _add_module(build: Build, module: Path, top: Path, more_files: Mapping[str, Path]) -> None:
     pom = ElementTree.parse(module / "pom.xml")
     artifact = pom.findtext("{*}artifactId", "")
     if (pom.findtext("{*}version") or pom.findtext("{*}parent/{*}version")) != build.version:
@@ -58,7 +66,7 @@ def _add_module(build: Build, module: Path, top: Path, libraries: Mapping[str, P
     if not jar.exists():
         raise SystemExit(f"{jar} is missing; `make jvm` builds it")
     shutil.copy(jar, directory)
-    _add_to_jar(directory / jar.name, {**LICENCE, **libraries})
+    _add_to_jar(directory / jar.name, {**LICENCE, **more_files})
     roots = [module / "src/main/java", module / "src/main/kotlin"]
     sources = {str(path.relative_to(root)): path for root in roots for path in root.rglob("*") if path.is_file()}
     _add_to_jar(directory / f"{name}-sources.jar", LICENCE | sources)

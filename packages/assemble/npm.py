@@ -13,6 +13,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
+from . import notices
 from .build import REPOSITORY, Build
 from .tarball import write_tarball
 
@@ -89,6 +90,7 @@ def _write(
         }
         _add_manifest_and_licence(root / "node_modules" / name, platform_manifest)
     _add_manifest_and_licence(root, manifest)
+    notices.write(root, "quorate-node" if project == SDK else "quorate-server")
     # Not `npm pack`: it always compresses at the highest level, which is slow for debug binaries.
     write_tarball(build, root)
     (build.out / "package.tar.gz").rename(build.out / f"{manifest['name']}-{build.version}.tgz")

@@ -4,6 +4,7 @@ import platform
 import subprocess
 from pathlib import Path
 
+from . import notices
 from .build import REPOSITORY, Build
 from .tools import sysroot
 
@@ -38,6 +39,7 @@ def runnable_server(build: Build) -> list[str]:
 def write_prefix(prefix: Path, server: Path, generator: list[str]) -> None:
     """Writes `bin` and `share`. The `generator` command prints the completions and writes the man pages."""
     copy(server, prefix / "bin/quorate", 0o755)
+    notices.write(prefix / "share/quorate", "quorate-server")
     for shell, name in COMPLETIONS.items():
         write(prefix / name, subprocess.check_output([*generator, "completion", shell]))
     pages = prefix / "share/man/man1"

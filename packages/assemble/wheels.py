@@ -10,6 +10,7 @@ import sys
 import tempfile
 from pathlib import Path
 
+from . import notices
 from .build import REPOSITORY, Build
 from .tarball import TIMESTAMP
 
@@ -49,6 +50,7 @@ def _wheel(build: Build, project: Path, package: Path, tag: str, binary: Path, b
         # `pip install --platform manylinux2014_ARCH` matches only the older name of that platform.
         tags = "".join(f"Tag: {each}\n" for each in sorted({tag, tag.replace("manylinux_2_17", "manylinux2014")}))
         (info / "WHEEL").write_text(f"Wheel-Version: 1.0\nGenerator: quorate\nRoot-Is-Purelib: false\n{tags}")
+        notices.write(info / "licenses", "quorate-python" if project == SDK else "quorate-server")
         shutil.copytree(package, root / package.name, ignore=shutil.ignore_patterns("__pycache__", "*.so"))
         (root / binary_name).parent.mkdir(parents=True, exist_ok=True)
         shutil.copyfile(binary, root / binary_name)

@@ -42,6 +42,7 @@ def test_the_unpacked_archive_links_in_place(unpacked, example, shell):
     version = shell('PKG_CONFIG_PATH="$1/lib/pkgconfig" pkg-config --modversion quorate', unpacked).strip()
     assert unpacked.name == f"libquorate-{version}-linux-{HOST}"
     assert "Apache License" in (unpacked / "LICENSE").read_text()
+    assert "\ntokio " in (unpacked / "THIRD-PARTY-NOTICES").read_text()
 
 
 def test_a_fully_static_program_links_and_runs(unpacked, example, shell):

@@ -123,6 +123,7 @@ def test_the_entry_point_serves_as_an_unprivileged_user(arch, architecture, imag
     assert image.config["User"] == "65532:65532"
     assert set(image.config["ExposedPorts"]) == {"2379/tcp", "2380/tcp"}
     assert (image.root / "usr/share/licenses/quorate/LICENSE").exists()
+    assert (image.root / "usr/share/licenses/quorate/THIRD-PARTY-NOTICES").exists()
     assert (image.root / "usr/share/licenses/glibc/COPYING.LIB").exists()
 
     with Host(tmp_path) as host, Container(image, tmp_path / "volume") as container:

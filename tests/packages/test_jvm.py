@@ -82,6 +82,9 @@ def test_the_jar_loads_its_own_library(user, jar, packaged_server):
 def test_the_jar_has_its_licence_and_sources(jar):
     with zipfile.ZipFile(jar) as classes, zipfile.ZipFile(jar.with_stem(f"{jar.stem}-sources")) as sources:
         assert b"Apache License" in classes.read("META-INF/LICENSE")
+        notices = classes.read("META-INF/THIRD-PARTY-NOTICES").decode()
+        assert re.search(r"^uniffi_core \S+ \(MPL-2\.0\) https://", notices, re.MULTILINE)
+        assert "Copyright (c) Tokio Contributors" in notices
         assert "io/quorate/QuorateClient.java" in sources.namelist()
 
 

@@ -39,6 +39,7 @@ def test_a_package_has_no_script_and_bundles_all_its_dependencies(user, name):
     assert manifest["optionalDependencies"] == dict.fromkeys(manifest["bundleDependencies"], manifest["version"])
     assert user.run(QUORATE, "--version").split()[1] == manifest["version"]
     assert (package / "LICENSE").read_bytes() == (REPOSITORY / "LICENSE").read_bytes()
+    assert "\ntokio " in (package / "THIRD-PARTY-NOTICES").read_text()
 
 
 def test_the_launcher_passes_on_signals_and_the_exit_status(user):

@@ -108,6 +108,7 @@ def test_a_wheel_has_the_licence_and_claims_only_the_glibc_it_was_linked_for(use
     with zipfile.ZipFile(path) as wheel:
         (licence,) = (each for each in wheel.namelist() if each.endswith(".dist-info/licenses/LICENSE"))
         assert wheel.read(licence) == (REPOSITORY / "LICENSE").read_bytes()
+        assert b"\ntokio " in wheel.read(licence.replace("LICENSE", "THIRD-PARTY-NOTICES"))
     binary = "venv/bin/quorate" if name == "quorate_server" else user.site_packages / "quorate/_quorate.abi3.so"
     needs_newer_glibc = "GLIBC_2.28" in user.run("readelf", "--version-info", binary)
     assert ("manylinux" in path.name) != needs_newer_glibc
