@@ -4,7 +4,7 @@
 
 JVM := bindings/jvm
 # For a JVM that runs for seconds: the quick compiler only, few collections, and no verification of the tools' classes.
-JVM_SHORT_LIVED := -XX:TieredStopAtLevel=1 -XX:ReservedCodeCacheSize=256m -XX:+UseSerialGC -Xmn512m -XX:MetaspaceSize=512m
+JVM_SHORT_LIVED := -XX:TieredStopAtLevel=1 -XX:ReservedCodeCacheSize=256m -XX:+UseSerialGC -Xms1g -XX:MetaspaceSize=512m
 JVM_TOOL := $(JVM_SHORT_LIVED) -XX:-PrintWarnings -Xverify:none
 MVN := MAVEN_OPTS="$${MAVEN_OPTS:-$(JVM_TOOL)}" mvn -B -q
 JVM_MVN := $(MVN) -f $(JVM)/pom.xml

@@ -91,7 +91,7 @@
         <version>3.5.4</version>
         <configuration>
           <!-- As JVM_SHORT_LIVED in jvm.mk. -->
-          <argLine>-XX:TieredStopAtLevel=1 -XX:+UseSerialGC -Xmn256m -XX:MetaspaceSize=256m</argLine>
+          <argLine>-XX:TieredStopAtLevel=1 -XX:+UseSerialGC -Xms512m -XX:MetaspaceSize=256m</argLine>
           <systemPropertyVariables>
             <quorate.server>${quorate.server}</quorate.server>
             <quorate.library>${quorate.library}</quorate.library>

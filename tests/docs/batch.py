@@ -11,10 +11,11 @@ from pages import BATCHED, ROOT, Example
 from sandbox import Addresses
 
 JVM = ROOT / "bindings/jvm"
-#: A JVM that runs for seconds gains nothing from the optimizing compiler or a parallel collector.
-SHORT_LIVED = ["-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC"]
-#: Without a provider, SLF4J writes a notice to stderr.
-NO_LOGS = ["-Dslf4j.provider=org.slf4j.helpers.NOP_FallbackServiceProvider", "-Dslf4j.internal.verbosity=WARN"]
+#: For the compilers; as JVM_TOOL in bindings/jvm/jvm.mk.
+SHORT_LIVED = ["-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-Xms1g", "-XX:MetaspaceSize=512m"]
+SHORT_LIVED += ["-XX:-PrintWarnings", "-Xverify:none"]
+#: The options of the conformance driver, which load the SDK's classes from an archive.
+QUICK_START = ROOT / "target/debug/performer-jvm/options"
 
 GO_MAIN = """package main
 
@@ -44,8 +45,10 @@ class Batch:
         if language == "go":
             return shlex.join([str(out / "examples"), package])
         main = _class_name(program) + ("Kt" if language == "kotlin" else "")
-        options = [*SHORT_LIVED, *NO_LOGS, f"-Dquorate.library={ROOT}/target/debug/libquorate_jvm.so"]
-        return shlex.join(["java", *options, "-cp", f"{out}:{_class_path()}", f"{package}.{main}"])
+        options = QUICK_START.read_text().split()
+        # The archive applies only if its class path comes first.
+        options[options.index("-cp") + 1] += f":{out}:{_class_path()}"
+        return shlex.join(["java", *options, f"{package}.{main}"])
 
     def close(self) -> None:
         for addresses in self.addresses.values():

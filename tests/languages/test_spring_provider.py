@@ -33,7 +33,7 @@ def start_provider(servers, server):
     """Both versions of Shop.java, configured only through the environment."""
     jars = (SPRING / "test-classpath").read_text().split(":")
     class_path = ":".join([".", str(SPRING / "classes"), *(jar for jar in jars if not OPTIONAL.search(Path(jar).name))])
-    short_lived = ["-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC"]
+    short_lived = ["-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-Xms512m", "-XX:MetaspaceSize=256m"]
     options = [f"-J{flag}" for flag in short_lived]
     run("javac", *options, "-proc:none", "-cp", class_path, "-d", servers.directory, HERE / "Shop.java", timeout=300)
     library = f"-Dquorate.library={ROOT}/target/debug/libquorate_jvm.so"
