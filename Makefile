@@ -50,7 +50,7 @@ CC_QUORATE = $(CC) -std=c11 -O2 -g -Wall -Wextra -Werror -pedantic -I$(C_PREFIX)
 need = @$(1) >/dev/null 2>&1 || { echo "'$(1)' failed: $(2)" >&2; exit 1; }
 STEP := @printf '==> %s\n'
 
-.PHONY: help demo check test test-jvm-go docs clean
+.PHONY: help demo check test docs clean
 
 # These need Node.js anyway, and fail without the web console. Elsewhere, a missing console is only a warning.
 demo test test-console bench-console release package test-packages-quick: \
@@ -71,22 +71,22 @@ demo: ## Run discovery, a lock and an election in four languages, kill processes
 check: lint ## Run the lints and the fast tests, before each commit
 	$(CARGO_TEST) -q $(RUST) --lib --test arrows --test layers
 
-# Tests mostly wait, so two sequences of them run side by side, and compilers run beside them at the lowest priority.
+# The suites beside Rust's. The first ones need no cargo, which is busy with Rust's tests.
+SUITES := conformance python node go jvm languages parity stored console governance recipes frontends etcd packages-quick \
+	c docs foreign
+# What the suites share. They are told not to make it again, so that none waits for cargo's lock or replaces a file in use.
+BUILT := debug c jvm-native performer performer-go
+
+# Tests mostly wait, so two suites run at a time, and compilers run beside them at the lowest priority.
 test: chromium ## Run everything that CI runs
-	$(MAKE) -j2 PROFILE=$(PROFILE) debug lint-sources python node performer $(VENV)/etcdctl
+	$(MAKE) -j2 PROFILE=$(PROFILE) $(BUILT) lint-sources python node performer-jvm target/kotlinc.classpath $(VENV)/etcdctl
 	$(MAKE) demo PROFILE=$(PROFILE)
-	$(MAKE) -j3 PROFILE=$(PROFILE) suites rust-suites idle-clippy
+	$(MAKE) -j2 PROFILE=$(PROFILE) rust-suites $(SUITES:%=suite-%)
 	@echo "make test: all passed"
 
-# Apart from `make test`, which has no time left for them.
-test-jvm-go: test-go test-jvm test-conformance-jvm-go test-docs-jvm-go test-languages ## Test the Java, Kotlin and Go SDKs
-
-# The first suites need no cargo; -o keeps them from waiting for its lock only to learn that nothing has changed.
-.PHONY: suites test-programs rust-suites idle-clippy
-suites:
-	MAKEFLAGS= $(MAKE) PROFILE=$(PROFILE) -o workspace -o debug \
-		test-python test-node test-parity test-conformance test-stored test-console test-governance test-recipes \
-		test-frontends test-etcd test-packages-quick test-c test-docs test-foreign
+.PHONY: test-programs rust-suites idle-clippy
+suite-%:
+	@MAKEFLAGS= $(MAKE) PROFILE=$(PROFILE) $(addprefix -o ,workspace $(BUILT)) test-$* && echo "test-$* passed in $$SECONDS s"
 
 test-programs:
 	MAKEFLAGS= nice -n 19 $(CARGO_TEST) -q $(RUST) --no-run
@@ -94,9 +94,9 @@ test-programs:
 	MAKEFLAGS= nice -n 19 env $(FOREIGN_TESTS) -q --no-run
 
 rust-suites: test-programs
-	MAKEFLAGS= $(MAKE) PROFILE=$(PROFILE) test-rust
+	@MAKEFLAGS= $(MAKE) -j2 PROFILE=$(PROFILE) test-rust idle-clippy && echo "test-rust passed in $$SECONDS s"
 
-idle-clippy: test-programs
+idle-clippy:
 	MAKEFLAGS= nice -n 19 $(MAKE) lint-clippy
 
 docs: python node ## Rewrite the generated pages in docs/reference
@@ -193,14 +193,10 @@ test-foreign: debug $(VENV)/etcdctl ## Test unmodified etcd clients, and compare
 		$(CARGO_TEST) $(RUST) --test differential -- --nocapture
 
 # The languages that must pass: directories of tests/conformance/performers.
-LANGUAGES ?= rust,python,python-asyncio,node,c
-test-conformance: debug performer node python ## Run the same scenarios in every language and print a table
+LANGUAGES ?= rust,python,python-asyncio,node,c,jvm,go
+test-conformance: debug performer performer-jvm performer-go node python ## Run the same scenarios in every language and print a table
 	$(VENV_PYTHON) -m pytest -q tests/conformance
 	target/debug/quorate-conformance --keep-going --languages $(LANGUAGES)
-
-.PHONY: test-conformance-jvm-go test-docs-jvm-go
-test-conformance-jvm-go: debug performer performer-jvm performer-go
-	target/debug/quorate-conformance --keep-going --languages jvm,go
 
 test-parity: python node ## Check that every SDK has the same operations, options and error codes
 	$(VENV_PYTHON) -m pytest -q tests/parity
@@ -209,11 +205,8 @@ test-parity: python node ## Check that every SDK has the same operations, option
 test-stored: debug python $(VENV)/etcdctl ## Open the data that released versions have stored
 	$(VENV_PYTHON) -m pytest -q tests/stored
 
-test-docs: debug python node c $(VENV)/etcdctl ## Run the examples in the documentation, except those in Java, Kotlin and Go
-	$(VENV_PYTHON) -m pytest -q tests/docs -m 'not jvm_go'
-
-test-docs-jvm-go: debug c jvm target/kotlinc.classpath $(VENV)/created
-	$(VENV_PYTHON) -m pytest -q tests/docs -m jvm_go
+test-docs: debug python node c performer-jvm target/kotlinc.classpath $(VENV)/etcdctl ## Run the examples in the documentation
+	$(VENV_PYTHON) -m pytest -q tests/docs
 
 target/kotlinc.classpath: tests/docs/pom.xml bindings/jvm/pom.xml
 	$(MVN) -f $< dependency:build-classpath -DincludeScope=runtime -Dmdep.outputFile=$(CURDIR)/$@

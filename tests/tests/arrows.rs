@@ -73,6 +73,7 @@ fn the_client_side_does_not_reach_the_server_side() {
                 "quorate-server",
                 "quorate-console",
                 "quorate-traffic",
+                "quorate-xds",
                 "yaml-rust2",
             ],
         );
@@ -120,6 +121,8 @@ fn the_pure_rooms_have_no_runtime() {
         "quorate-wal",
         "quorate-balance",
         "quorate-policy",
+        "quorate-dns",
+        "quorate-kubernetes",
     ] {
         assert_not_reached(package, &["tokio", "tonic"]);
     }

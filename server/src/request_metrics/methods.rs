@@ -367,7 +367,8 @@ mod tests {
                 }
             }
         }
-        let listed = RPCS.iter().filter(|rpc| !rpc.starts_with("grpc.health"));
+        let is_foreign = |rpc: &str| rpc.starts_with("grpc.health") || rpc.starts_with("envoy.");
+        let listed = RPCS.iter().filter(|rpc| !is_foreign(rpc));
         let listed: BTreeSet<_> = listed.map(|rpc| (*rpc).to_owned()).collect();
         let differing: Vec<_> = listed.symmetric_difference(&defined).collect();
         assert!(differing.is_empty(), "{differing:?}");
