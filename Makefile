@@ -208,7 +208,8 @@ test-stored: debug python $(VENV)/etcdctl ## Open the data that released version
 test-docs: debug python node c performer-jvm target/kotlinc.classpath $(VENV)/etcdctl ## Run the examples in the documentation
 	$(VENV_PYTHON) -m pytest -q tests/docs
 
-target/kotlinc.classpath: tests/docs/pom.xml bindings/jvm/pom.xml
+# After the other Maven run: two at once can damage the local repository.
+target/kotlinc.classpath: tests/docs/pom.xml bindings/jvm/pom.xml | bindings/jvm/target/built
 	$(MVN) -f $< dependency:build-classpath -DincludeScope=runtime -Dmdep.outputFile=$(CURDIR)/$@
 	@touch $@
 
@@ -293,7 +294,7 @@ ETCD ?= $(ETCD_DIR)/etcd
 QUORATE ?= $(TARGET)/quorate
 # etcd's Go queue is measured only if Go builds etcd too.
 GO_RECIPES := $(if $(filter target/etcd-%,$(ETCD)),$(dir $(ETCD))go-recipes)
-bench: $(filter target/etcd-%,$(ETCD)) $(GO_RECIPES) $(CONSUL) server python node c jvm bench-go $(VENV)/etcdctl ## Benchmark the server against etcd 3.7.4 (needs Go), and compare the SDKs
+bench: $(filter target/etcd-%,$(ETCD)) $(GO_RECIPES) $(CONSUL) server python node c jvm bench-go $(VENV)/etcdctl ## Benchmark the server against etcd 3.7.4 and Consul (needs Go and micromamba), and compare the SDKs
 	mkdir -p $(C_PREFIX)/bench
 	for figure in pick lock memory; do \
 		$(CC_QUORATE) -o $(C_PREFIX)/bench/$$figure tests/bench/$$figure.c -lquorate; done

@@ -101,7 +101,7 @@ def _compile_java(sources: list[Path], out: Path) -> str:
 
 def _compile_kotlin(sources: list[Path], out: Path) -> str:
     jars = ROOT / "target/kotlinc.classpath"
-    assert jars.exists(), "the Kotlin compiler is missing: run `make test-docs-jvm-go`"
+    assert jars.exists(), "the Kotlin compiler is missing: run `make test-docs`"
     compiler = ["java", *SHORT_LIVED, "-cp", jars.read_text(), "org.jetbrains.kotlin.cli.jvm.K2JVMCompiler"]
     options = ["-Werror", "-no-stdlib", "-no-reflect", "-jvm-target", "17"]
     return _errors_of([*compiler, *options, "-cp", _class_path(), "-d", out, *sources], out)

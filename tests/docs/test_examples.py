@@ -4,7 +4,7 @@ from contextlib import closing
 
 import pytest
 from batch import Batch
-from pages import BATCHED, ROOT, examples, manual
+from pages import ROOT, examples, manual
 from runner import run_program, run_shell
 
 
@@ -16,8 +16,7 @@ def programs():
             continue  # test_shell reports it, and the other pages still run.
         for each in found:
             if each.is_program:
-                marks = [pytest.mark.jvm_go] if each.language in BATCHED else []
-                yield pytest.param(each, id=f"{page.relative_to(ROOT)}:{each.line}-{each.language}", marks=marks)
+                yield pytest.param(each, id=f"{page.relative_to(ROOT)}:{each.line}-{each.language}")
 
 
 @pytest.fixture(scope="module")

@@ -63,7 +63,6 @@ def test_a_broken_example_fails(text, message, tmp_path):
         run(text, tmp_path)
 
 
-@pytest.mark.jvm_go
 @pytest.mark.parametrize(
     ("language", "code", "message"),
     [

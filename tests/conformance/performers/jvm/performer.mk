@@ -6,7 +6,6 @@ JVM_DRIVER_CLASSPATH = $$(echo $(CURDIR)/bindings/jvm/sdk/target/quorate-*[0-9].
 
 .PHONY: performer-jvm
 performer-jvm: jvm $(JVM_DRIVER)/classes.jsa
-test-docs-jvm-go: performer-jvm
 
 # Every scenario starts a JVM, and so does every example of the docs. An archive of the classes that warm-up.txt loads
 # makes that cheaper. So does compiling only the hottest methods, and giving JNA a path, for which it would run ldconfig.
