@@ -252,10 +252,12 @@ def test_an_incomplete_view_is_a_failure_not_a_shorter_list(servers):
 
 def test_a_node_without_replicas_responds_without_a_quorum(servers):
     voter, doomed = servers.cluster("serve", 2)
-    node = listed.start(servers, "--join", voter.peer, "--roles", "session")
+    node = listed.start(servers, "--join", voter.peer, "--roles", "session", "--max-services-per-namespace", 5)
     register(voter, "web", "10.0.0.1:80")
     register(voter, "Orders", "10.0.0.2:80")
     until("the service resolves", lambda: answers(node, "orders.service.quorate") == ["10.0.0.2"])
+    # Unknown names take no room from real ones.
+    assert {code(ask(node, f"typo{number}.service.quorate")) for number in range(10)} == {"NXDOMAIN"}
     doomed.kill()
     register(voter, "web", "10.0.0.3:80")
     until("the change arrives", lambda: answers(node, "web.service.quorate") == ["10.0.0.1", "10.0.0.3"])

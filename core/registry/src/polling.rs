@@ -19,6 +19,13 @@ impl Registry {
         Ok(slot.freshness(key, now).complete.then_some(revision))
     }
 
+    /// Whether a read of this service would make this node mirror it, which counts toward the node's limits.
+    #[must_use]
+    pub fn needs_mirror(&self, key: &ServiceKey) -> bool {
+        let slot = self.plane.slots.lock(key);
+        !slot.is_whole() && slot.get(key).is_none()
+    }
+
     /// Whether [`list_services`](Self::list_services) has every service: each slot is complete here, or on a node that
     /// responds.
     #[must_use]

@@ -66,6 +66,13 @@ impl RegistryService {
         instances.map(|one| convert::instance(Some(one))).collect()
     }
 
+    /// Whether the caller may read a service that this node would first have to mirror.
+    pub(crate) fn needs_mirror(&self, caller: &Caller, service: &ServiceKey) -> bool {
+        self.admit_user(caller).is_ok_and(|(registry, user)| {
+            registry.needs_mirror(service) && user.require(service, Discover).is_ok()
+        })
+    }
+
     /// Takes constant time. To cache a result under it, read the version first.
     pub(crate) async fn version(
         &self,

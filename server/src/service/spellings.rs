@@ -1,4 +1,4 @@
-//! Finds the services whose names have capital letters, for a protocol that ignores letter case.
+//! Finds a service by its name in lower case, for a protocol that ignores letter case.
 
 use std::collections::HashMap;
 use std::time::Duration;
@@ -28,7 +28,7 @@ impl Spellings {
         }
     }
 
-    /// The first service in byte order that differs from `lower_case` only by capital letters.
+    /// The service of this name, or else the first in byte order that differs from it only by capital letters.
     pub(crate) async fn find(&self, lower_case: &ServiceKey) -> Result<Option<ServiceKey>, Error> {
         let build = Box::pin(build(self.registry.clone(), self.caller.clone()));
         let index = self.index.get(MAX_AGE, build).await;
@@ -47,7 +47,9 @@ async fn build(
     for service in registry.complete_services(&caller, ALL_NAMESPACES).await? {
         let [namespace, name] = [service.namespace(), service.name()].map(str::to_ascii_lowercase);
         let lower_case = ServiceKey::new(&namespace, &name)?;
-        if lower_case != service {
+        if lower_case == service {
+            index.insert(lower_case, service);
+        } else {
             index.entry(lower_case).or_insert(service);
         }
     }

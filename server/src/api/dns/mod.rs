@@ -63,6 +63,15 @@ impl Responder {
 
     /// The query's letter case never matters, because resolvers randomize it. A name in lower case takes precedence.
     async fn in_any_case(&self, lower_case: &ServiceKey) -> Result<Arc<Records>, Error> {
+        // Anybody can query any name, so only those that exist are mirrored.
+        if self.registry.needs_mirror(&self.caller, lower_case) {
+            match self.spellings.find(lower_case).await {
+                Ok(Some(service)) => return self.records(&service).await,
+                Ok(None) => return Ok(Arc::new(Records::new(&self.zone.domain, []))),
+                // Another slot may be the one that is missing from the list.
+                Err(_) => {}
+            }
+        }
         let found = self.records(lower_case).await;
         let may_differ = match &found {
             Ok(records) => records.is_empty(),
