@@ -31,6 +31,8 @@ const SECTIONS: &[(&str, &str)] = &[
     ("quorate_tls_", "TLS"),
     ("quorate_registry_", "Service registry"),
     ("quorate_traffic_", "Traffic"),
+    ("quorate_xds_", "xDS"),
+    ("quorate_dns_", "DNS"),
     ("quorate_cluster_", "Raft"),
     ("quorate_raft_", "Raft"),
     ("quorate_wal_", "Raft"),
