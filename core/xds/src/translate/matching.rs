@@ -131,6 +131,5 @@ fn matcher(header: &str, pattern: MatchPattern) -> HeaderMatcher {
         header_match_specifier: Some(HeaderMatchSpecifier::StringMatch(StringMatcher {
             match_pattern: Some(pattern),
         })),
-        ..HeaderMatcher::default()
     }
 }
