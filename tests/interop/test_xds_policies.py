@@ -98,12 +98,13 @@ def test_a_deregistered_instance_gets_no_call_after_a_second(service):
 
 def test_a_timeout_ends_the_call(service):
     service.add("a")
-    service.apply(routes=[{"name": "brief", "match": {"path": {"exact": "/a.B/C"}}, "call": {"timeout": "200ms"}}])
+    service.apply(routes=[{"name": "brief", "match": {"path": {"exact": "/a.B/C"}}, "call": {"timeout": "4s"}}])
     service.connect("a")
+    assert service.call("/a.B/C") == "a"
     began = time.monotonic()
     assert service.call("/a.B/C", hang="all") in ("DEADLINE_EXCEEDED", "UNAVAILABLE")
-    # The caller's own deadline is 30 s.
-    assert 0.19 < time.monotonic() - began < 20
+    # The caller's own deadline is 30 s. grpcio ends a call about a second early, also without xDS.
+    assert 2 < time.monotonic() - began < 20
 
 
 def test_conditions(service):

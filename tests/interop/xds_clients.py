@@ -2,6 +2,7 @@
 
 import json
 import re
+import socket
 import threading
 from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
@@ -17,6 +18,11 @@ ENVOY = TOOLS / "envoy/bin/envoy"
 def block(page, language, index=0):
     """A code block in that language on a page of the documentation."""
     return re.findall(f"```{language}\n(.*?)```", (ROOT / "docs" / page).read_text(), re.DOTALL)[index]
+
+
+def is_listening(port):
+    with socket.socket() as probe:
+        return probe.connect_ex(("127.0.0.1", port)) == 0
 
 
 class Provider:
@@ -121,7 +127,8 @@ class Service:
             "50",
         ]
         self.envoy = self.servers.spawn("envoy", ENVOY, "--config-yaml", bootstrap, *flags)
-        self.envoy.until("Envoy listens", lambda: fetch(f"http://{self.address}/")[0])
+        # Not with a request: providers that speak gRPC would fail it, and be ejected.
+        self.envoy.until("Envoy listens", lambda: is_listening(int(ports["10000"])))
         if self.client == "envoy":
             self.channel = self.servers.enter_context(grpc.insecure_channel(self.address))
 
