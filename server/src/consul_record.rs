@@ -15,6 +15,10 @@ pub(crate) const TAGS: &str = "consul.tags";
 pub(crate) const RECORD: &str = "consul.registration";
 /// The [`CheckStatus`] of the last heartbeat, in an instance with a TTL check.
 pub(crate) const STATUS: &str = "consul.status";
+/// In the place of that status: the instance is deregistered, but its definition cannot be removed without a quorum.
+pub(crate) const DEREGISTERED: &str = "deregistered";
+/// In a live instance that was changed without a quorum: the revision of the definition that no longer applies.
+pub(crate) const REPLACES: &str = "consul.replaces";
 
 /// A registration's check and maintenance mode. On disk.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -68,6 +72,17 @@ impl Record {
     pub(crate) fn has_ttl(&self) -> bool {
         let kind = self.check.as_ref().map(|check| check.kind);
         kind == Some(CheckKind::Ttl)
+    }
+}
+
+impl CheckKind {
+    pub(crate) fn name(self) -> &'static str {
+        match self {
+            Self::Ttl => "ttl",
+            Self::Http => "http",
+            Self::Tcp => "tcp",
+            Self::Grpc => "grpc",
+        }
     }
 }
 

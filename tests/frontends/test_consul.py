@@ -80,7 +80,7 @@ def test_a_probe_goes_to_the_checks_own_port_and_pauses_for_maintenance(agent, s
     assert backend.paths[0] == "/up?x=1"
     agent.put("check/pass/service:probed", expect=400)
     agent.put("service/maintenance/probed?enable=true&reason=upgrade")
-    agent.until("probed", {"probed": "critical"})
+    assert agent.statuses("probed") == {"probed": "critical"}
     assert [one["status"] for one in native_view(agent, "probed")] == ["draining"]
     agent.put("service/maintenance/probed?enable=false")
     agent.until("probed", {"probed": "passing"})

@@ -39,7 +39,7 @@ def test_responses_are_consuls(both, servers):
     base = {"Name": "web", "Address": "127.0.0.1", "Port": 80, "Tags": ["b", "a"], "Meta": {"k": "v"}}
     checks = {
         "ttl": {"TTL": "10m"},
-        "named": {"TTL": "10m", "CheckID": "beat", "Name": "Heartbeat", "Status": "passing"},
+        "named": {"TTL": "10m", "CheckID": "pulse", "Name": "Heartbeat", "Status": "passing"},
         "http": {"HTTP": backend.url, "Interval": "1s"},
         "tcp": {"TCP": f"127.0.0.1:{backend.port}", "Interval": "1s"},
         "closed": {"TCP": servers.address(), "Interval": "1s"},
@@ -48,8 +48,8 @@ def test_responses_are_consuls(both, servers):
     steps += [
         ("check/warn/service:ttl", None),
         ("service/register", base | {"ID": "ttl", "Check": checks["ttl"], "Tags": ["c"], "Weights": {"Passing": 5}}),
-        ("check/update/beat", {"Status": "critical"}),
-        ("check/pass/beat", None),
+        ("check/update/pulse", {"Status": "critical"}),
+        ("check/pass/pulse", None),
         ("service/maintenance/named?enable=true&reason=why", None),
         ("service/register", base | {"ID": "named", "Check": checks["named"]}),
         ("service/maintenance/named?enable=false", None),
@@ -85,6 +85,8 @@ def test_only_an_instance_that_stays_critical_is_deregistered(both):
         for name, status, after in [("healthy", "passing", "1m"), ("kept", None, None), ("reaped", None, "1m")]:
             check = {"TTL": "10m", "Status": status, "DeregisterCriticalServiceAfter": after}
             agent.register({"Name": "mortal", "ID": name, "Check": check})
+        # Consul starts to count at the first failure that is reported.
+        agent.put("check/fail/service:reaped")
         agent.until("mortal", {"healthy": "passing", "kept": "critical", "reaped": "critical"})
     for agent in both:
         until("it is gone", lambda agent=agent: "reaped" not in agent.statuses("mortal"), 3 * TIMEOUT)

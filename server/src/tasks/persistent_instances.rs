@@ -15,7 +15,7 @@ use tokio::sync::watch;
 use tokio::time::{Instant, MissedTickBehavior, sleep, timeout_at};
 use tokio_util::task::AbortOnDropHandle;
 
-use crate::consul_record::Record;
+use crate::consul_record::{REPLACES, Record};
 use crate::member::{Member, catalog};
 use crate::probe::{self, Lane, Pool, Verdict};
 
@@ -156,6 +156,11 @@ async fn keep_one(shared: Arc<Shared>, (key, id): Name, one: v1::PersistentInsta
         // Its own heartbeats keep it.
         return;
     }
+    let is_of_consul = consul.is_some();
+    let is_replaced = async || {
+        let live = registry.instance(&key, &id).await;
+        live.is_some_and(|live| live.metadata.get(REPLACES) == Some(&instance.revision.to_string()))
+    };
     let (check, maintenance) = consul.map_or((None, None), |one| (one.check, one.maintenance));
     let target = check.and_then(|check| check.target);
     let target = target.as_ref().unwrap_or(&instance.address);
@@ -198,7 +203,9 @@ async fn keep_one(shared: Arc<Shared>, (key, id): Name, one: v1::PersistentInsta
     let registering = async {
         loop {
             let now = *status.borrow_and_update();
-            if let Some(status) = now {
+            if let Some(status) = now
+                && !(is_of_consul && is_replaced().await)
+            {
                 let instance = v1::Instance {
                     status: status.into(),
                     ttl_ms: TTL_MS,

@@ -24,6 +24,8 @@ const MAX_WAIT: Duration = Duration::from_secs(600);
 /// Keeps an index within Java's `long`.
 const MAX_COUNT: u64 = i32::MAX as u64;
 
+type Render<'a> = dyn Fn(&[Arc<ServiceView>]) -> Result<Vec<u8>, Error> + Sync + 'a;
+
 pub(super) fn encode(document: &impl Serialize) -> Result<Vec<u8>, Error> {
     serde_json::to_vec(document).map_err(|error| Error::new(ErrorCode::Internal, error.to_string()))
 }
@@ -34,7 +36,7 @@ pub(super) async fn respond(
     api: &Api,
     query: &Query,
     subject: Subject,
-    render: &(dyn Fn(&[Arc<ServiceView>]) -> Result<Vec<u8>, Error> + Sync),
+    render: &Render<'_>,
 ) -> Result<Response, Rejection> {
     let known = query.get("index").map_or(Ok(0), str::parse::<u64>);
     let known = known.map_err(|_| {

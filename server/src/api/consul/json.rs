@@ -6,7 +6,7 @@ use serde::ser::SerializeMap;
 use serde::{Serialize, Serializer};
 
 use super::registration::WEIGHT_UNIT;
-use crate::consul_record::{CheckKind, CheckStatus, PREFIX};
+use crate::consul_record::{CheckStatus, PREFIX};
 use crate::service::consul::{Entry, ServiceView};
 
 /// An instance, with what its documents need to know of its service.
@@ -116,8 +116,8 @@ pub(super) struct Check<'a> {
     service_id: &'a str,
     service_name: &'a str,
     service_tags: &'a [String],
-    #[serde(rename = "Type", skip_serializing_if = "Option::is_none")]
-    kind: Option<CheckKind>,
+    #[serde(rename = "Type")]
+    kind: &'a str,
     /// Traefik learns from it that the instance has changed.
     modify_index: u64,
 }
@@ -176,7 +176,7 @@ impl<'a> Listed<'a> {
             service_id: "",
             service_name: "",
             service_tags: &[],
-            kind: None,
+            kind: "",
             modify_index: 0,
         };
         Health {
@@ -242,7 +242,7 @@ impl<'a> Listed<'a> {
             service_id: &instance.id,
             service_name: self.service,
             service_tags: tags,
-            kind: defined.map(|check| check.kind),
+            kind: defined.map_or("", |check| check.kind.name()),
             modify_index: instance.revision,
         };
         let maintenance = self.entry.maintenance().map(|notes| Check {
@@ -250,7 +250,7 @@ impl<'a> Listed<'a> {
             name: "Service Maintenance Mode",
             status: CheckStatus::Critical,
             notes,
-            kind: None,
+            kind: "maintenance",
             ..own.clone()
         });
         [own].into_iter().chain(maintenance)

@@ -6,11 +6,10 @@ use quorate_auth::ServiceRight::{self, Register};
 use quorate_proto::log::Amendment;
 use quorate_proto::v1;
 use quorate_proto::v1::decision::What;
-use quorate_registry::Registry;
 use quorate_store::Catalog;
-use quorate_types::{Error, ErrorCode, Instance, ServiceKey, Ttl};
+use quorate_types::{Error, ErrorCode, ServiceKey};
 
-use super::directory::Directory;
+use super::directory::{Directory, Held};
 use super::{Name, Registration, State};
 use crate::consul_record::{CheckStatus, Record};
 use crate::member::{Member, catalog};
@@ -21,10 +20,8 @@ use crate::version;
 
 /// How often a change is tried while others come first.
 const ATTEMPTS: usize = 32;
-/// The most registrations that one member holds without a quorum.
+/// The most changes that one member holds without a quorum.
 const MAX_HELD: usize = 10_000;
-/// The lease of an instance without a check. Its slot's leader, or the member that holds it, renews it.
-const LEASE_MS: u32 = 30_000;
 
 pub(super) type Version = Option<Arc<Registration>>;
 
@@ -40,35 +37,38 @@ pub(super) struct Change<'a> {
     pub(super) make: &'a (dyn Fn(&Version) -> Result<Version, Error> + Sync),
 }
 
+/// The registration with one ID: in the catalog, as clients see it, and after a change.
+struct Plan {
+    stored: Version,
+    old: Version,
+    new: Version,
+}
+
 impl State {
     pub(super) async fn change(&self, admin: &Admin, change: Change<'_>) -> Result<(), Error> {
         let _turn = self.turn.lock().await;
-        let (old, new) = match Box::pin(self.store(&admin.member, &change)).await {
+        let Plan { stored, old, new } = match Box::pin(self.store(&admin.member, &change)).await {
             Err(error) if error.code() == ErrorCode::Unavailable => {
                 self.hold(&admin.member, &change)?.ok_or(error)?
             }
             stored => stored?,
         };
-        // The registration stands whatever happens below: its slot's leader or its next heartbeat does the same.
         let service = new.as_ref().map(|new| &new.service);
-        if let Some(old) = old.filter(|old| Some(&old.service) != service) {
-            drop(admin.registry.deregister(&old.removal()).await);
+        for gone in [old, stored].into_iter().flatten() {
+            if Some(&gone.service) != service {
+                // If that fails, the slot's leader removes it.
+                drop(admin.registry.deregister(&gone.removal()).await);
+            }
         }
-        if let Some(new) = new {
-            drop(publish(&admin.registry, &new, change.status).await);
-        }
+        Box::pin(self.publish(admin, change.name, change.status)).await;
         Ok(())
     }
 
-    async fn store(
-        &self,
-        member: &Member,
-        change: &Change<'_>,
-    ) -> Result<(Version, Version), Error> {
+    async fn store(&self, member: &Member, change: &Change<'_>) -> Result<Plan, Error> {
         let unavailable = |why: &str| Error::new(ErrorCode::Unavailable, why);
         if !member.has_leader() {
             return Err(unavailable(
-                "there is no quorum, which a probe and a change of a stored registration need; try again later",
+                "there is no quorum, which this change needs; try again later",
             ));
         }
         let failed = |status| to_error(&status);
@@ -76,22 +76,17 @@ impl State {
         gate.await.map_err(failed)?;
         member.read_barrier().await.map_err(failed)?;
         for _ in 0..ATTEMPTS {
-            let (catalog, stored, (old, new)) = {
+            let (catalog, plan) = {
                 let directory = self.directory(member);
-                let stored = directory.stored(change.name).cloned();
-                (directory.catalog.clone(), stored, change.plan(&directory)?)
+                (directory.catalog.clone(), change.plan(&directory)?)
             };
             // The users and roles are in the catalog too, so the amendment fails if a right has changed since the plan.
-            if stored == new
-                || (member
-                    .amend(amendment(member, &catalog, &stored, &new)?)
-                    .await)
-                    .map_err(failed)?
-            {
-                if new.is_none() {
-                    self.release(member, change.name);
-                }
-                return Ok((old, new));
+            let is_done = plan.stored.as_ref().map(Arc::as_ptr)
+                == plan.new.as_ref().map(Arc::as_ptr)
+                || (member.amend(plan.amendment(member, &catalog)?).await).map_err(failed)?;
+            if is_done {
+                self.directory(member).release(change.name);
+                return Ok(plan);
             }
         }
         Err(unavailable(
@@ -100,56 +95,53 @@ impl State {
     }
 
     /// Makes a change in memory. `None` if it needs a quorum.
-    fn hold(
-        &self,
-        member: &Member,
-        change: &Change<'_>,
-    ) -> Result<Option<(Version, Version)>, Error> {
+    fn hold(&self, member: &Member, change: &Change<'_>) -> Result<Option<Plan>, Error> {
         let mut directory = self.directory(member);
-        let is_supported = member.options().cluster_version.get() >= version::POLICIES;
-        let (Some(user), true) = (change.user, is_supported) else {
+        let can_hold = member.options().cluster_version.get() >= version::POLICIES
+            && (directory.held.len() < MAX_HELD || directory.held.contains_key(change.name));
+        let Some(user) = change.user.filter(|_| can_hold).cloned() else {
             return Ok(None);
         };
-        let (old, new) = match change.plan(&directory) {
+        let plan = match change.plan(&directory) {
             // Another member may have the ID.
             Err(error) if error.code() == ErrorCode::NotFound => return Ok(None),
             planned => planned?,
         };
-        match &new {
-            _ if old == new => {}
-            _ if directory.stored(change.name).is_some() => return Ok(None),
+        let stored = plan.stored.clone();
+        match plan.new.as_deref() {
+            Some(new) if new.probe.is_some() => return Ok(None),
+            Some(new) => directory.insert(Arc::new(new.clone().replacing(stored.as_deref()))),
             None => directory.remove(change.name),
-            Some(new) if new.probe.is_some() || directory.held.len() >= MAX_HELD => {
-                return Ok(None);
-            }
-            Some(new) => {
-                directory.insert(Arc::clone(new));
-                directory.held.insert(change.name.clone(), user.clone());
-            }
         }
-        Ok(Some((old, new)))
-    }
-
-    /// Forgets a registration if it is only held.
-    pub(super) fn release(&self, member: &Member, name: &Name) {
-        let mut directory = self.directory(member);
-        if directory.held.contains_key(name) {
-            directory.remove(name);
+        if stored.is_some() || plan.new.is_some() {
+            directory
+                .held
+                .insert(change.name.clone(), Held { user, stored });
         }
+        Ok(Some(plan))
     }
 }
 
 impl Change<'_> {
-    /// The current and the new registration, if the change is allowed.
-    fn plan(&self, directory: &Directory) -> Result<(Version, Version), Error> {
+    /// Fails unless the change is allowed.
+    fn plan(&self, directory: &Directory) -> Result<Plan, Error> {
         let catalog = &directory.catalog;
-        let old = directory.by_id.get(self.name).cloned();
-        if let Some(old) = &old {
-            self.require(catalog, &old.service, Register)?;
+        let (stored, old) = (
+            directory.stored(self.name),
+            directory.by_id.get(self.name).cloned(),
+        );
+        for one in stored.iter().chain(&old) {
+            self.require(catalog, &one.service, Register)?;
         }
-        let Some(new) = (self.make)(&old)? else {
-            return Ok((old, None));
-        };
+        let new = (self.make)(&old)?;
+        if let Some(new) = &new {
+            self.check(directory, new)?;
+        }
+        Ok(Plan { stored, old, new })
+    }
+
+    fn check(&self, directory: &Directory, new: &Registration) -> Result<(), Error> {
+        let catalog = &directory.catalog;
         self.require(catalog, &new.service, Register)?;
         self.require(catalog, &new.service, self.right)?;
         let defined = catalog::persistent_instance(catalog, &new.service, &self.name.id);
@@ -164,7 +156,7 @@ impl Change<'_> {
         } else if rival.is_some_and(|rival| rival.instance.id != self.name.id) {
             "another instance has a check with this CheckID; make it unique in the cluster"
         } else {
-            return Ok((old, Some(new)));
+            return Ok(());
         };
         Err(Error::new(ErrorCode::FailedPrecondition, why))
     }
@@ -186,48 +178,24 @@ impl Change<'_> {
     }
 }
 
-/// Like any registration, it leaves no audit record: a few deployments would push the operators' records out of the log.
-fn amendment(
-    member: &Member,
-    catalog: &Catalog,
-    old: &Version,
-    new: &Version,
-) -> Result<Amendment, Error> {
-    let max_instances = member.options().limits.persistent_instances;
-    let removal = old.iter().map(|old| What::DeleteInstance(old.removal()));
-    let addition = new.iter().map(|new| What::PutInstance(new.definition()));
-    let mut all = catalog::unchanged(catalog);
-    for what in removal.chain(addition) {
-        let is_removal = matches!(what, What::DeleteInstance(_));
-        let one = catalog::decide(catalog, what, &v1::Signature::default(), max_instances)?;
-        // The instance's document comes first, and the audit log's after it.
-        if is_removal {
-            all.delete.extend(one.delete.into_iter().take(1));
-        } else {
-            all.put.extend(one.put.into_iter().take(1));
+impl Plan {
+    /// Like any registration, it leaves no audit record: a few deployments would push out the operators' records.
+    fn amendment(&self, member: &Member, catalog: &Catalog) -> Result<Amendment, Error> {
+        let max_instances = member.options().limits.persistent_instances;
+        let decide =
+            |what| catalog::decide(catalog, what, &v1::Signature::default(), max_instances);
+        let mut all = catalog::unchanged(catalog);
+        // In each decision, the instance's document comes before those of the audit log.
+        if let Some(stored) = &self.stored {
+            let removal = decide(What::DeleteInstance(stored.removal()))?;
+            all.delete.extend(removal.delete.into_iter().take(1));
         }
+        if let Some(new) = self.new.as_deref() {
+            let mut new = new.clone().replacing(None);
+            new.instance.revision = catalog.version() + 1;
+            let addition = decide(What::PutInstance(new.definition()))?;
+            all.put.extend(addition.put.into_iter().take(1));
+        }
+        Ok(all)
     }
-    Ok(all)
-}
-
-/// Makes a registration visible without waiting for its slot's leader. A TTL check keeps its status, or gets `first`.
-pub(super) async fn publish(
-    registry: &Registry,
-    one: &Registration,
-    first: CheckStatus,
-) -> Result<(), Error> {
-    let instance = match &one.record.check {
-        None => Instance {
-            ttl: Ttl::from_millis(LEASE_MS)?,
-            ..one.instance.clone()
-        },
-        Some(_) if one.record.has_ttl() => {
-            let live = registry.instance(&one.service, &one.instance.id).await;
-            let status = live.and_then(|live| CheckStatus::of(&live.metadata));
-            one.reporting(status.unwrap_or(first))
-        }
-        Some(_) => return Ok(()),
-    };
-    let registered = registry.register_persistent(&one.service, (&instance).into());
-    registered.await.map(drop)
 }

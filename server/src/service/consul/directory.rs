@@ -1,4 +1,4 @@
-//! An index of the Consul registrations in the catalog, and of those that wait for a quorum on this member.
+//! An index of the Consul registrations in the catalog, and of the changes that wait for a quorum on this member.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
@@ -38,12 +38,19 @@ pub(super) struct Directory {
     pub(super) by_service: BTreeMap<ServiceKey, Registrations>,
     pub(super) by_id: HashMap<Name, Arc<Registration>>,
     pub(super) by_check: HashMap<Name, Arc<Registration>>,
-    /// The registrations that are not stored yet, with the users who made them.
-    pub(super) held: HashMap<Name, User>,
+    /// The changes that are not stored yet. The maps above include them.
+    pub(super) held: HashMap<Name, Held>,
+}
+
+pub(super) struct Held {
+    pub(super) user: User,
+    /// What the catalog still has under this ID.
+    pub(super) stored: Option<Arc<Registration>>,
 }
 
 impl Directory {
-    /// Takes in the changes up to a newer version. A stored registration replaces a held one with its ID.
+    /// Takes in the changes up to a newer version. Their order with a held change of the same ID is unknown, so a
+    /// registration wins over a removal: a dead instance fails its check, but a live one never registers again.
     pub(super) fn follow(&mut self, now: Catalog) {
         if now.version() == self.catalog.version() {
             return;
@@ -56,7 +63,11 @@ impl Directory {
         // Removals go first, because an ID can move to another service.
         for [old, new] in catalog::changed_instances(&before, &now) {
             if let Some(old) = old.and_then(Registration::of) {
-                self.remove(&old.name());
+                let name = old.name();
+                match self.held.get_mut(&name) {
+                    Some(held) if self.by_id.contains_key(&name) => held.stored = None,
+                    _ => self.remove(&name),
+                }
             }
             added.extend(new.and_then(Registration::of));
         }
@@ -92,9 +103,20 @@ impl Directory {
         }
     }
 
-    /// The registration with this ID, if it is in the catalog.
-    pub(super) fn stored(&self, name: &Name) -> Option<&Arc<Registration>> {
-        let found = self.by_id.get(name);
-        found.filter(|_| !self.held.contains_key(name))
+    /// Undoes a held change.
+    pub(super) fn release(&mut self, name: &Name) {
+        match self.held.get(name).map(|held| held.stored.clone()) {
+            Some(Some(stored)) => self.insert(stored),
+            Some(None) => self.remove(name),
+            None => {}
+        }
+    }
+
+    /// The catalog's registration with this ID.
+    pub(super) fn stored(&self, name: &Name) -> Option<Arc<Registration>> {
+        match self.held.get(name) {
+            Some(held) => held.stored.clone(),
+            None => self.by_id.get(name).cloned(),
+        }
     }
 }

@@ -5,7 +5,7 @@
 //!
 //! - `registration`: a definition, and the instance that it stands for; `directory`: finds one by its ID;
 //! - `agent`: registers, deregisters and takes heartbeats; `commit`: stores a change, or holds it without a quorum;
-//! - `probe_target`: which address a user may have probed; `upkeep`: the background loop;
+//! - `publish`: updates the live instance; `probe_target`: which address a user may have probed; `upkeep`: the background loop;
 //! - `view`: one service as Consul's clients see it; `overview`: all of a namespace; `reader`: blocking queries.
 
 mod agent;
@@ -13,6 +13,7 @@ mod commit;
 mod directory;
 mod overview;
 mod probe_target;
+mod publish;
 mod reader;
 mod registration;
 mod upkeep;

@@ -4,13 +4,14 @@ use quorate_proto::{convert, v1};
 use quorate_types::{Error, ErrorCode, Instance, InstanceStatus, ServiceKey};
 
 use super::Name;
-use crate::consul_record::{CheckStatus, RECORD, Record, STATUS};
+use crate::consul_record::{CheckStatus, DEREGISTERED, RECORD, REPLACES, Record, STATUS};
 use crate::probe;
 
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Registration {
     pub(crate) service: ServiceKey,
-    /// Its TTL is that of a TTL check. Its status and weight follow from `record`.
+    /// Its TTL is that of a TTL check. Its status and weight follow from `record`. Its revision is the catalog
+    /// version that stored it, so that registering again is a change even if nothing else differs.
     pub(crate) instance: Instance,
     pub(crate) record: Record,
     pub(crate) probe: Option<v1::Probe>,
@@ -38,8 +39,8 @@ impl Registration {
             Some(_) => CheckStatus::Critical,
             None => CheckStatus::Passing,
         });
-        // The instance is at its largest after a heartbeat.
-        self.reporting(CheckStatus::Critical).validate()?;
+        // This form has the most metadata.
+        self.deregistered().validate()?;
         self.probe.iter().try_for_each(probe::check)?;
         Ok(self)
     }
@@ -77,6 +78,28 @@ impl Registration {
         let name = status.name().to_owned();
         instance.metadata.insert(STATUS.to_owned(), name);
         instance
+    }
+
+    /// The live instance while the removal of its definition waits for a quorum.
+    pub(super) fn deregistered(&self) -> Instance {
+        let mut instance = self.clone().replacing(Some(self)).instance;
+        instance.status = InstanceStatus::Down;
+        instance
+            .metadata
+            .insert(STATUS.to_owned(), DEREGISTERED.to_owned());
+        instance
+    }
+
+    /// Tells the slot's leader not to restore the instance from a `stored` definition.
+    pub(super) fn replacing(mut self, stored: Option<&Self>) -> Self {
+        let metadata = &mut self.instance.metadata;
+        match stored {
+            Some(stored) => {
+                metadata.insert(REPLACES.to_owned(), stored.instance.revision.to_string())
+            }
+            None => metadata.remove(REPLACES),
+        };
+        self
     }
 
     fn status(&self, check: CheckStatus) -> InstanceStatus {

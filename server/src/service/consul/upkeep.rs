@@ -1,4 +1,4 @@
-//! The background loop: stores the registrations that were held without a quorum, and applies Consul's
+//! The background loop: stores the changes that were held without a quorum, and applies Consul's
 //! `DeregisterCriticalServiceAfter`.
 
 use std::collections::HashMap;
@@ -10,7 +10,7 @@ use quorate_proto::v1::InstanceStatus;
 use quorate_types::Error;
 use tokio::time::{Instant, sleep};
 
-use super::commit::{Change, Version, publish};
+use super::commit::{Change, Version};
 use super::{Name, Registration, State};
 use crate::consul_record::CheckStatus;
 use crate::service::User;
@@ -38,26 +38,23 @@ pub(super) async fn run(state: Arc<State>, admin: Admin) {
 }
 
 async fn store_held(state: &State, admin: &Admin) {
-    let held = state.directory(&admin.member).held.clone();
+    let held: Vec<_> = {
+        let directory = state.directory(&admin.member);
+        let all = directory.held.iter();
+        all.map(|(name, held)| (name.clone(), held.user.clone()))
+            .collect()
+    };
     for (name, user) in held {
         if !admin.member.has_leader() {
-            renew(state, admin, &name).await;
+            // A change must not come between the lookup and the renewal.
+            let _turn = state.turn.lock().await;
+            state.renew(admin, &name).await;
         } else if let Err(error) = change(state, admin, &name, Some(&user), Version::clone).await
             && !error.is_retryable()
         {
-            tracing::warn!(id = name.id, %error, "dropping a Consul registration that was made without a quorum");
-            state.release(&admin.member, &name);
+            tracing::warn!(id = name.id, %error, "undoing a Consul change that was made without a quorum");
+            state.directory(&admin.member).release(&name);
         }
-    }
-}
-
-/// Renews the lease of a held instance that has no heartbeats.
-async fn renew(state: &State, admin: &Admin, name: &Name) {
-    // A deregistration must not come between the lookup and the renewal.
-    let _turn = state.turn.lock().await;
-    let found = state.directory(&admin.member).by_id.get(name).cloned();
-    if let Some(one) = found.filter(|one| one.record.check.is_none()) {
-        drop(publish(&admin.registry, &one, CheckStatus::Passing).await);
     }
 }
 

@@ -9,7 +9,7 @@ use quorate_types::{Error, ErrorCode, ServiceKey, input};
 use super::State;
 use super::directory::Registrations;
 use crate::address;
-use crate::consul_record::{CheckStatus, Record, tags};
+use crate::consul_record::{CheckStatus, DEREGISTERED, Record, STATUS, tags};
 use crate::service::admin::Admin;
 
 pub(crate) struct ServiceView {
@@ -76,6 +76,11 @@ impl ServiceView {
             }
         }
         absent.retain(|one| !stamp.overrides.iter().any(|rule| hides(rule, key, one)));
+        instances.retain(|one| {
+            one.metadata
+                .get(STATUS)
+                .is_none_or(|status| status != DEREGISTERED)
+        });
         if !absent.is_empty() {
             instances.extend(absent);
             instances.sort_by(|a, b| a.id.cmp(&b.id));
@@ -93,7 +98,8 @@ impl Entry {
         let record = Record::of(&instance.metadata);
         let is_unchecked = record.as_ref().is_some_and(|record| record.check.is_none());
         let status = match CheckStatus::of(&instance.metadata) {
-            // Consul has no weight 0, and most of its clients ignore weights.
+            Some(CheckStatus::Warning) if record.is_some() => CheckStatus::Warning,
+            // Consul has no passing weight of 0, and most of its clients ignore weights.
             _ if instance.weight == 0 => CheckStatus::Critical,
             Some(reported) if record.is_some() => reported,
             _ if is_unchecked || instance.status() == InstanceStatus::Up => CheckStatus::Passing,
