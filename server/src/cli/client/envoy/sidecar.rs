@@ -41,7 +41,7 @@ const SLOW_START: Duration = Duration::from_secs(10);
 
 #[derive(Args, Debug)]
 #[command(
-    mut_arg("service", |flag| flag.long("service").value_name("NAME")),
+    mut_arg("service", |flag| flag.long("service").value_name("NAME").display_order(0)),
     mut_arg("address", |flag| flag.long("advertise").required(false).default_value("").hide_default_value(true)
         .help("Address to register, if callers reach --listen through another one [default: that of --listen]")),
     mut_arg("probe", |flag| flag.default_value("tcp")
