@@ -10,6 +10,8 @@ ADS = "/envoy.service.discovery.v3.AggregatedDiscoveryService/"
 LRS = "/envoy.service.load_stats.v3.LoadReportingService/StreamLoadStats"
 CDS = "type.googleapis.com/envoy.config.cluster.v3.Cluster"
 EDS = "type.googleapis.com/envoy.config.endpoint.v3.ClusterLoadAssignment"
+LDS = "type.googleapis.com/envoy.config.listener.v3.Listener"
+SDS = "type.googleapis.com/envoy.extensions.transport_sockets.tls.v3.Secret"
 
 
 def varint(number):
@@ -101,7 +103,7 @@ class Ads(Stream):
         else:
             self.send({3: self.names, 4: self.type_url, 5: nonce, 6: errors})
         if not error:
-            if self.type_url == CDS and not self.delta:
+            if self.type_url in (CDS, LDS) and not self.delta:
                 self.resources.clear()
             for name in find(response, 6):
                 self.resources.pop(name.decode(), None)

@@ -10,7 +10,7 @@ from concurrent.futures import ThreadPoolExecutor
 import grpc
 import pytest
 import quorate
-from ads_client import CDS, EDS, LRS, Ads, Stream, find, node
+from ads_client import CDS, EDS, LDS, LRS, SDS, Ads, Stream, find, node
 from servers import ROOT, until
 
 PASSWORD = "password"
@@ -142,7 +142,7 @@ def test_a_rejected_update_is_shown_until_the_client_accepts_another(servers, se
     request(server, "/v1/policies", {"service": service, "balance": {"algorithm": "maglev"}})
     stream.next(error="no such\nbalancer")
     rejected = until("the rejection is listed", lambda: clients(server, service)[0]["rejected"])
-    assert rejected == [{"type": "cluster", "name": f"default/{service}", "error": r"no such\nbalancer"}]
+    assert rejected == [{"type": "cluster", "name": f"default/{service}", "error": "no such balancer"}]
     until("it is logged", lambda: f'resources="default/{service}"' in server.output())
     assert metric(server, 'rejections_total{type="cluster"}') == before + 1
     status = server.quorate("xds", "status", service, check=False)
@@ -204,6 +204,91 @@ def test_load_reports_eject_a_failing_instance_for_a_while(servers, server):
     until("the endpoints change", report)
     assert stream.ports() == {"default/flaky": [2, 3, 4]}
     until("the ejection ends", lambda: stream.ports() == {"default/flaky": [1, 2, 3, 4]})
+
+
+def test_load_reports_of_static_clusters_are_ignored(servers, server):
+    reported = [{1: "quorate", 2: {4: 3}}, {1: "default/served", 2: {2: 1}}]
+    Stream(servers, server, LRS).send({1: node("web"), 2: reported})
+    until("the report is counted", lambda: calls(server, "served", "caller"))
+    assert calls(server, "quorate", "caller") == []
+
+
+def gateway(name):
+    addresses = {"listen_http": "127.0.0.1:1", "listen_https": "127.0.0.1:2"}
+    return node(name, role="gateway", gateway=name, certificate_directory="/certificates", **addresses)
+
+
+def sidecar(service, **metadata):
+    settings = {"listen": "127.0.0.1:1", "program": "127.0.0.1:2", "program_http2": "false", "mtls": "false"}
+    return node(service, role="sidecar", service=service, **settings, **metadata)
+
+
+def apply_gateway(server, name):
+    document = {"gateway": name, "hosts": [{"names": ["example.com"], "routes": [{"service": "web"}]}]}
+    server.quorate("gateway", "apply", "-", stdin=json.dumps(document))
+
+
+@both_protocols
+def test_a_rejected_secret_is_sent_again_and_does_not_count_against_a_policy(servers, server, delta):
+    service = f"keyless-{delta:d}"
+    request(server, "/v1/policies", {"service": service, "balance": {"algorithm": "maglev"}})
+    sender = sidecar(service, certificate_file="/a.pem", key_file="/a.pem", ca_file="/a.pem")
+    stream = Ads(servers, server, sender, SDS, ["@identity"], delta)
+    stream.next(error="Invalid path")
+
+    def listed():
+        return [it["state"] for it in request(server, "/v1/xds/clients")["clients"] if it["node"] == service]
+
+    def census():
+        counts = request(server, f"/v1/policies/{service}/status")["providers"]
+        return counts["in_force"], counts["rejected"]
+
+    until("the rejection is listed", lambda: listed() == ["rejected"])
+    until("the policy is in force", lambda: census() == (1, 0))
+    # Envoy reads the files again only if the secret differs.
+    assert find(stream.next()["@identity"], 2, 1, 1) == [b"//a.pem"]
+    until("the rejection ends", lambda: listed() == ["synced"])
+
+
+def test_a_gateway_without_a_document_is_shown_and_logged_once(servers, server):
+    stream = Ads(servers, server, gateway("egde"), LDS)
+    assert stream.next() == {}
+    assert re.search("egde.*missing.*no such gateway: default/egde", server.quorate("xds", "status").stdout)
+    apply_gateway(server, "other")
+    apply_gateway(server, "egde")
+    assert list(stream.next()) == ["@http"]
+    assert "missing" not in server.quorate("xds", "status").stdout
+    assert server.output().count('gateway="default/egde"') == 1
+
+
+def test_a_sidecar_is_listed_under_its_own_service(servers, server):
+    Ads(servers, server, sidecar("own"), LDS).next()
+    assert [it["kind"] for it in clients(server, "own")] == ["sidecar"]
+
+
+def test_a_client_that_sends_x_forwarded_for_has_the_address_of_its_connection(servers, server):
+    Ads(servers, server, node("a"), EDS, ["default/forwarded"], headers=[("x-forwarded-for", "127.0.0.9")]).next()
+    assert [it["address"] for it in clients(server, "forwarded")] == ["127.0.0.1"]
+
+
+def test_a_proxy_has_listeners_only_while_it_may_discover_its_gateway_or_service(servers):
+    server = servers.start("serve", *FLAGS)
+    apply_gateway(server, "edge")
+    for command in ["user add root", "user add web", "role add web", "user grant-role web web", "auth enable"]:
+        server.quorate(*command.split(), stdin=PASSWORD + "\n")
+    headers = [("authorization", "Basic " + base64.b64encode(f"web:{PASSWORD}".encode()).decode())]
+
+    def as_root(*command):
+        return server.quorate(*command, "--user", "root", env=os.environ | {"QUORATE_PASSWORD": PASSWORD}).stdout
+
+    for name, sender, listener in [("edge", gateway("edge"), "@http"), ("shop", sidecar("shop"), "@inbound")]:
+        stream = Ads(servers, server, sender, LDS, headers=headers)
+        assert stream.next() == {}
+        assert f"may not discover default/{name}" in as_root("xds", "status")
+        as_root("role", "grant-service", "web", "discover", name)
+        assert list(stream.next()) == [listener]
+        as_root("role", "revoke-service", "web", name)
+        assert stream.next() == {}
 
 
 def failure(stream):

@@ -17,7 +17,7 @@ pub struct Rejection {
     pub kind: Kind,
     /// The resources that were new in it; `*` if there were none.
     pub names: Vec<String>,
-    /// The client's error message, which is untrusted text.
+    /// The client's error message on one line. It is untrusted text.
     pub message: Arc<str>,
 }
 
@@ -69,7 +69,8 @@ impl Acks {
         } else if names.len() > 1 && !is_full_state {
             self.retries.extend(names.iter().cloned());
         }
-        let message: Arc<str> = error.chars().take(MAX_MESSAGE).collect::<String>().into();
+        let error: String = error.chars().take(MAX_MESSAGE).collect();
+        let message: Arc<str> = error.lines().collect::<Vec<_>>().join(" ").into();
         let rejected = names.iter().map(|name| (name.clone(), message.clone()));
         self.rejected.extend(rejected);
         Some(Rejection {

@@ -58,6 +58,10 @@ impl Machine {
         subscription.touched.extend(subscription.names.clone());
     }
 
+    pub(super) fn retry_secrets(&mut self) {
+        self.subscriptions[Kind::Secret as usize].retry_secrets();
+    }
+
     /// The responses that are due, in order. They count as sent.
     pub fn flush(&mut self, source: &impl Source) -> Vec<Response> {
         let mut responses = Vec::new();

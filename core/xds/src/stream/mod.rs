@@ -8,12 +8,14 @@
 //!
 //! - `message`: requests and responses of both protocols; `source`: where resources come from;
 //! - `machine`: the order of the types; `subscription`, `plan`, `acks`: the state of one type;
+//! - `secrets`: sends rejected secrets again;
 //! - `view`: resolves names to services; `translated`: the encoded resources of one service.
 
 mod acks;
 mod machine;
 mod message;
 mod plan;
+mod secrets;
 mod source;
 mod subscription;
 mod translated;
@@ -102,6 +104,11 @@ impl Stream {
     /// The services in use, by name.
     pub fn services(&self) -> impl Iterator<Item = (&ServiceKey, &Supply)> {
         self.view.services()
+    }
+
+    /// Has the rejected secrets sent again, because their files may exist by now.
+    pub fn retry_secrets(&mut self) {
+        self.machine.retry_secrets();
     }
 
     /// The responses that are due, in order.

@@ -180,8 +180,13 @@ fn print(printer: &Printer, clients: &[(String, XdsClient)]) -> Result<(), Failu
             .waiting
             .iter()
             .map(|name| format!("no complete view of {name}"));
+        let missing = one
+            .missing_gateway
+            .iter()
+            .map(|name| format!("no such gateway: {name}"));
         let detail = rejected
             .chain(denied)
+            .chain(missing)
             .chain(waiting)
             .chain(one.omitted.clone())
             .next();

@@ -4,13 +4,14 @@
 //! gets the newest state when it reads again.
 
 use std::collections::{BTreeSet, VecDeque};
+use std::time::Duration;
 
 use futures::{FutureExt as _, StreamExt as _, TryStreamExt as _, stream};
 use quorate_store::Catalog;
 use quorate_types::{Error, ServiceKey};
-use quorate_xds::node;
 use quorate_xds::proxy::Role;
 use quorate_xds::stream::{Protocol, Request, Response, Supply};
+use quorate_xds::{Kind, node};
 use tokio::sync::watch;
 use tokio_stream::wrappers::WatchStream;
 use tonic::Status;
@@ -25,12 +26,15 @@ use crate::status::{from_error, server_stopped};
 
 /// The most events that are merged into one round of responses.
 const MAX_BATCH: usize = 1_024;
+/// How long after its rejection a secret is sent again.
+const SECRET_RETRY: Duration = Duration::from_secs(5);
 
 pub(super) enum Event {
     Request(Box<Request>),
     Service(ServiceKey),
     /// The rights or the catalog may have changed.
     Recheck,
+    RetrySecrets,
     End(Status),
 }
 
@@ -74,6 +78,7 @@ struct Ads {
     /// The services that have news.
     changed: BTreeSet<ServiceKey>,
     is_proxy_stale: bool,
+    is_retry_scheduled: bool,
     unsent: VecDeque<Response>,
 }
 
@@ -90,15 +95,15 @@ impl Ads {
         let (node, profile) = identify(first.node.take()).map_err(from_error)?;
         let role = Role::of(&node).map_err(from_error)?;
         let listed = node::services(&node).map_err(from_error)?;
-        let client = server.xds().clients.add(
-            &node,
-            (&profile, role.as_ref()),
-            protocol,
-            &user,
-            caller.source,
-        );
+        // Envoy adds `x-forwarded-for` to its own requests, which hides `caller.source`.
+        let address = caller.login_source.address;
+        let client =
+            server
+                .xds()
+                .clients
+                .add(&node, (&profile, role.as_ref()), protocol, &user, address);
         let client = client.map_err(from_error)?;
-        let consumer = registry.consumer(&client.name(), caller.source, caller_of(&profile));
+        let consumer = registry.consumer(&client.name(), address, caller_of(&profile));
         let mut services = Services::new(server.clone(), registry.clone(), user, profile, consumer);
 
         let requests = stream::iter([Ok(first)]).chain(requests);
@@ -132,6 +137,7 @@ impl Ads {
             rights: None,
             changed: BTreeSet::new(),
             is_proxy_stale: true,
+            is_retry_scheduled: false,
             unsent: VecDeque::new(),
         })
     }
@@ -169,7 +175,16 @@ impl Ads {
                 let received = self.client.stream().receive(*request);
                 if let Some(rejection) = received.map_err(from_error)? {
                     self.client.log_rejection(&rejection);
+                    if rejection.kind == Kind::Secret && !self.is_retry_scheduled {
+                        self.is_retry_scheduled = true;
+                        let retry = tokio::time::sleep(SECRET_RETRY).map(|()| Event::RetrySecrets);
+                        self.services.events.push(retry.into_stream().boxed());
+                    }
                 }
+            }
+            Some(Event::RetrySecrets) => {
+                self.is_retry_scheduled = false;
+                self.client.stream().retry_secrets();
             }
             Some(Event::Service(service)) => drop(self.changed.insert(service)),
             Some(Event::Recheck) => {}
@@ -224,6 +239,7 @@ impl Ads {
                 .set_denied_subject(subject.filter(|_| !is_allowed));
             let catalog = self.catalog.borrow_and_update().clone();
             has_new_document = proxy.read_document(is_allowed.then_some(catalog));
+            self.client.set_missing_gateway(proxy.missing_gateway());
         }
         if has_new_rights || has_new_document {
             let upstreams = self.proxy.as_ref().map_or(&[][..], Proxy::upstreams);

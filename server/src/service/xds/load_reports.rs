@@ -90,6 +90,10 @@ impl Service {
 
     /// `None` for a cluster that is not a service's, or that had no calls.
     fn traffic_of(&self, stats: &ClusterStats) -> Option<ServiceTraffic> {
+        // Envoy also reports its static clusters. Those of a service have a namespace.
+        if !stats.cluster_name.contains('/') {
+            return None;
+        }
         let ClusterName { service, group } = ClusterName::parse(&stats.cluster_name).ok()?;
         let state = self.xds().feeds.get(&service).and_then(|feed| feed.state());
         let mut total = TrafficCounts {

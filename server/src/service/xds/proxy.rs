@@ -60,6 +60,12 @@ impl Proxy {
         self.role.gateway().or(self.role.own_service())
     }
 
+    /// The name of a gateway that has no document, though its user may read it.
+    pub(super) fn missing_gateway(&self) -> Option<&ServiceKey> {
+        let is_missing = self.catalog.is_some() && self.document.is_none();
+        self.role.gateway().filter(|_| is_missing)
+    }
+
     pub(super) fn upstreams(&self) -> &[ServiceKey] {
         &self.upstreams
     }

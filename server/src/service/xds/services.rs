@@ -8,7 +8,7 @@ use quorate_auth::ServiceRight::Discover;
 use quorate_registry::{Consumer, Registry};
 use quorate_types::{Error, ErrorCode, ServiceKey};
 use quorate_xds::stream::{Stream, Supply};
-use quorate_xds::{Profile, name};
+use quorate_xds::{Kind, Profile, name};
 use tokio_stream::wrappers::WatchStream;
 use tonic::Status;
 
@@ -135,8 +135,8 @@ impl Services {
         if self.unconfirmed.is_empty() || !stream.is_settled() {
             return;
         }
-        // A resource of no service, such as a proxy's listener, counts against all.
-        let rejected = stream.rejected();
+        // A resource of no service, such as a proxy's listener, counts against all. No policy affects a secret.
+        let rejected = stream.rejected().filter(|(kind, ..)| *kind != Kind::Secret);
         let rejected: HashMap<_, _> = rejected
             .map(|(_, name, why)| (name::service_of(name).ok(), why))
             .collect();

@@ -19,7 +19,7 @@ const MAX_ENTRIES: usize = 8;
 
 /// Which clients to list.
 pub(crate) struct ClientFilter {
-    /// Only those that use this service.
+    /// Only those that call or provide this service.
     pub(crate) service: Option<ServiceKey>,
     pub(crate) limit: usize,
 }
@@ -55,7 +55,7 @@ pub(crate) struct XdsClient {
     pub(crate) address: Option<String>,
     /// Unix time.
     pub(crate) connected_at_ms: u64,
-    /// The first that applies of `rejected`, `denied`, `waiting`, `updating` and `synced`.
+    /// The first that applies of `rejected`, `denied`, `missing`, `waiting`, `updating` and `synced`.
     pub(crate) state: String,
     /// How many services it uses.
     pub(crate) services: usize,
@@ -63,6 +63,9 @@ pub(crate) struct XdsClient {
     pub(crate) rejected: Vec<XdsRejection>,
     /// Services that its user may not discover.
     pub(crate) denied: Vec<String>,
+    /// The gateway that it serves, if there is no such document.
+    #[schema(required)]
+    pub(crate) missing_gateway: Option<String>,
     /// Services of which this member has not had a complete view yet.
     pub(crate) waiting: Vec<String>,
     /// Instances and lanes that this kind of client cannot be given.
@@ -93,7 +96,10 @@ impl Service {
         away(move || {
             let mut entries: Vec<_> = table.entries.lock().values().cloned().collect();
             entries.retain(|entry| {
-                let uses = |service| entry.stream.lock().supply(service).is_some();
+                let uses = |service: &ServiceKey| {
+                    entry.own_service.as_ref() == Some(service)
+                        || entry.stream.lock().supply(service).is_some()
+                };
                 (!filtered || entry.description.user.as_deref() == user.identity().name())
                     && filter.service.as_ref().is_none_or(uses)
             });
@@ -116,24 +122,28 @@ impl Entry {
     /// The state, with its rank: the worst is the lowest.
     fn state(&self) -> (usize, &'static str) {
         let is_subject_denied = self.denied_subject.lock().is_some();
+        let is_missing = self.missing_gateway.lock().is_some();
         let stream = self.stream.lock();
         let has = |wanted: fn(&Supply) -> bool| stream.services().any(|(_, supply)| wanted(supply));
         if stream.rejected().next().is_some() {
             (0, "rejected")
         } else if is_subject_denied || has(|supply| matches!(supply, Supply::Denied)) {
             (1, "denied")
+        } else if is_missing {
+            (2, "missing")
         } else if has(|supply| matches!(supply, Supply::Pending)) {
-            (2, "waiting")
+            (3, "waiting")
         } else if !stream.is_settled() {
-            (3, "updating")
+            (4, "updating")
         } else {
-            (4, "synced")
+            (5, "synced")
         }
     }
 
     fn describe(&self) -> XdsClient {
         let mut client = self.description.clone();
         client.state = self.state().1.to_owned();
+        client.missing_gateway = self.missing_gateway.lock().clone();
         client
             .denied
             .extend(self.denied_subject.lock().as_ref().map(qualified_name));

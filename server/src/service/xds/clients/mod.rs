@@ -9,6 +9,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use parking_lot::{Mutex, MutexGuard};
+use quorate_policy::qualified_name;
 use quorate_types::{Error, ErrorCode, ServiceKey};
 use quorate_xds::proto::core::Node;
 use quorate_xds::proxy::Role;
@@ -41,6 +42,10 @@ struct Entry {
     stream: Mutex<Stream>,
     /// A proxy's gateway or own service, if its user may not discover that.
     denied_subject: Mutex<Option<ServiceKey>>,
+    /// A gateway's name, while it has no document.
+    missing_gateway: Mutex<Option<String>>,
+    /// The service that a sidecar provides.
+    own_service: Option<ServiceKey>,
 }
 
 /// One stream's place in the table.
@@ -83,6 +88,8 @@ impl Table {
             description,
             stream: Mutex::new(Stream::new(protocol, profile.dialect)),
             denied_subject: Mutex::default(),
+            missing_gateway: Mutex::default(),
+            own_service: role.and_then(Role::own_service).cloned(),
         });
         let mut entries = self.entries.lock();
         if entries.len() >= MAX_STREAMS {
@@ -137,6 +144,18 @@ impl Client {
                 user = ?self.entry.description.user.as_deref().unwrap_or_default(),
                 services = ?printable(&names.join(", "), MAX_NAME),
                 "an xDS client's user lacks the discover right on these services, so it gets none of their resources"
+            );
+        }
+    }
+
+    pub(super) fn set_missing_gateway(&self, gateway: Option<&ServiceKey>) {
+        let name = gateway.map(qualified_name);
+        let previous = std::mem::replace(&mut *self.entry.missing_gateway.lock(), name.clone());
+        if let (None, Some(name)) = (previous, name) {
+            tracing::warn!(
+                node = ?self.entry.description.node,
+                gateway = ?name,
+                "an Envoy's gateway does not exist, so it gets no listeners; see 'quorate gateway list'"
             );
         }
     }
