@@ -280,3 +280,35 @@ def test_unusable_settings_fail_before_anything_is_stored(tmp_path):
             done = run(QUORATE, "serve", "--data-dir", tmp_path / "data", *ports, flag, value, check=False)
             assert done.returncode != 0 and message in done.stderr and flag in done.stderr
     assert not (tmp_path / "data").exists()
+
+
+def test_a_ports_name_selects_its_service(server):
+    register(server, "till", "10.0.5.1:80", "shop")
+    register(server, "till.metrics", "10.0.5.1:9090", "shop")
+    for name, port in [("metrics", 9090), ("http", 80)]:
+        assert ask(server, f"_{name}._tcp.till.shop.svc.quorate", "SRV").answer[0][0].port == port
+
+
+def test_port_zero_has_an_address_but_is_no_srv_record_or_target(server):
+    register(server, "noport", "10.0.6.1:0")
+    assert answers(server, "noport.service.quorate") == ["10.0.6.1"]
+    assert weights(server, "noport") == {}
+    assert listed.call(server, "GET", "/v1/prometheus/targets?service=noport").json() == []
+
+
+def test_a_mistyped_user_is_logged_once(servers):
+    server = listed.start(servers, "--dns-user", "dsn")
+    listed.enable_auth(server, "dns", "web")
+    for _ in range(3):
+        assert "REFUSED: the user of --dns-user" in reason(server, "web.service.quorate")
+    until("the user is logged", lambda: "dsn" in server.output(), timeout=10)
+    assert server.output().count("refused a DNS query") == 1
+
+
+def test_the_start_names_front_ends_and_unused_settings(servers, server):
+    consul = servers.address()
+    other = servers.start("serve", "--dns-user", "dns", "--listen-consul", consul)
+    until("the banners appear", lambda: "Ctrl-C" in other.output() and "Ctrl-C" in server.output())
+    assert f"\n  dns      127.0.0.1:{server.dns[1]}\n" in server.output()
+    assert f"\n  consul   {consul}\n" in other.output() and "\n  dns " not in other.output()
+    assert "no effect without --listen-dns" in other.output()

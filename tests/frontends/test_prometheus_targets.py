@@ -75,6 +75,7 @@ def test_overrides_and_rights_apply(servers):
     user = ("prometheus", PASSWORD)
     assert targets(server, auth=user) == ["10.0.0.1:80"]
     assert get(server).status_code == get(server, ("prometheus", "wrong")).status_code == 401
+    assert "basic_auth" in get(server).json()["next_step"]
     assert get(server, user, namespace="default", service="secret").status_code == 403
     as_root("user", "revoke-role", "prometheus", "prometheus")
     assert get(server, user).status_code == 403

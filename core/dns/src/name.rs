@@ -20,7 +20,8 @@ pub(crate) enum Subject {
     Apex,
     /// A name without records that can have names below it. NXDOMAIN would deny those too (RFC 8020).
     Interior,
-    Service(ServiceKey),
+    /// A service, and the service `SERVICE.PORT` if the name has a port.
+    Service(ServiceKey, Option<ServiceKey>),
     Address(IpAddr),
     Nothing,
 }
@@ -83,18 +84,25 @@ impl Domain {
 }
 
 fn service(name: &[&[u8]], namespace: &[&[u8]]) -> Subject {
-    let name = match name {
+    let (name, port) = match name {
         [] | [b"_tcp" | b"_udp", ..] => return Subject::Interior,
         // RFC 2782: `_web._tcp`.
-        [[b'_', name @ ..], b"_tcp" | b"_udp"] => &[name][..],
-        // `_http._tcp.web`. An instance has one port, so the port's name does not matter.
-        [[b'_', ..], b"_tcp" | b"_udp", name @ ..] => name,
-        name => name,
+        [[b'_', name @ ..], b"_tcp" | b"_udp"] => (&[name][..], None),
+        // `_http._tcp.web`.
+        [[b'_', port @ ..], b"_tcp" | b"_udp", name @ ..] => (name, Some(port)),
+        name => (name, None),
     };
     let text = |labels: &[&[u8]]| String::from_utf8(labels.join(&b'.')).ok();
     let key = text(namespace).zip(text(name));
     let key = key.and_then(|(namespace, name)| ServiceKey::new(&namespace, &name).ok());
-    key.map_or(Subject::Nothing, Subject::Service)
+    let Some(key) = key else {
+        return Subject::Nothing;
+    };
+    let of_port = port.and_then(|port| {
+        let name = format!("{}.{}", key.name(), str::from_utf8(port).ok()?);
+        ServiceKey::new(key.namespace(), &name).ok()
+    });
+    Subject::Service(key, of_port)
 }
 
 fn address(hex: &[u8]) -> Option<IpAddr> {

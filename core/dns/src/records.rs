@@ -42,7 +42,7 @@ enum Host {
 
 impl Records {
     /// Takes each instance's `host:port` and its share of the calls, on any scale. Equal addresses become one record,
-    /// and a host that DNS cannot express is left out.
+    /// and a host that DNS cannot express is left out. Port 0 gets no SRV record.
     pub fn new<'a>(domain: &Domain, instances: impl IntoIterator<Item = (&'a str, f64)>) -> Self {
         let mut hosts: BTreeMap<Host, BTreeMap<u16, f64>> = BTreeMap::new();
         for (address, share) in instances {
@@ -50,8 +50,8 @@ impl Records {
                 *hosts.entry(host).or_default().entry(port).or_default() += share;
             }
         }
-        let shares = hosts.values().flat_map(BTreeMap::values);
-        let largest = shares.copied().fold(0.0, f64::max);
+        let ports = hosts.values().flat_map(|ports| ports.range(1_u16..));
+        let largest = ports.map(|(_, share)| *share).fold(0.0, f64::max);
         let mut records = Self::default();
         for (host, ports) in hosts {
             let share = ports.values().sum();
@@ -71,7 +71,7 @@ impl Records {
                 }
             };
             let Some(target) = target else { continue };
-            for (port, share) in ports {
+            for (&port, &share) in ports.range(1_u16..) {
                 // The whole range, because HAProxy divides weights by 256.
                 let weight = ((share / largest * f64::from(u16::MAX)).round() as u16).max(1);
                 let fields = [SRV_PRIORITY, weight, port].map(u16::to_be_bytes);
@@ -82,16 +82,17 @@ impl Records {
         records
     }
 
-    /// The number of distinct addresses, with their ports.
+    /// The number of distinct hosts, or of SRV records if that is larger.
     #[must_use]
     pub fn len(&self) -> usize {
-        self.srv.0.len()
+        let hosts = self.a.0.len() + self.aaaa.0.len() + self.cname.0.len();
+        hosts.max(self.srv.0.len())
     }
 
     /// Whether the service's name does not exist.
     #[must_use]
     pub fn is_empty(&self) -> bool {
-        self.srv.is_empty()
+        self.len() == 0
     }
 }
 

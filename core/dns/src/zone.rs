@@ -28,8 +28,9 @@ pub struct Zone {
 pub enum Route {
     /// The response needs no service.
     Respond(Response),
-    /// Look this service up, in any letter case, and call [`Zone::answer`]. The key is in lower case.
-    Lookup(ServiceKey),
+    /// Look this service up, in any letter case, and call [`Zone::answer`]. The keys are in lower case. The second
+    /// is the service of the port that the query names, and takes precedence if it has records.
+    Lookup(ServiceKey, Option<ServiceKey>),
 }
 
 impl Zone {
@@ -52,7 +53,7 @@ impl Zone {
         let mut writer = Writer::new(query);
         Route::Respond(match self.domain.subject(&labels) {
             None => writer.reject(Rejection::Foreign),
-            Some(Subject::Service(key)) => return Route::Lookup(key),
+            Some(Subject::Service(key, of_port)) => return Route::Lookup(key, of_port),
             Some(Subject::Nothing) => {
                 self.with_soa(writer, question, Section::Authority, Code::NxDomain)
             }

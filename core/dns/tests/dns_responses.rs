@@ -25,7 +25,7 @@ fn respond(packet: &[u8], transport: Transport, records: &Records, seed: u64) ->
     let (zone, query) = (Zone::default(), Query::parse(packet, transport)?);
     Some(match zone.route(&query) {
         Route::Respond(response) => response.bytes,
-        Route::Lookup(_) => {
+        Route::Lookup(..) => {
             zone.answer(&query, records, &mut Rng::with_seed(seed))
                 .bytes
         }

@@ -57,6 +57,12 @@ impl DnsArguments {
         self.listen_dns.as_deref().unwrap_or_default()
     }
 
+    /// Whether there are settings, but no address to apply them to.
+    pub(crate) fn is_unused(&self) -> bool {
+        self.addresses().is_empty()
+            && (self.dns_domain.is_some() || self.dns_user.is_some() || self.dns_ttl.is_some())
+    }
+
     pub(crate) fn user(&self) -> Option<&str> {
         self.dns_user.as_deref()
     }

@@ -7,15 +7,25 @@ use crate::authority::files::Files;
 use crate::config::{Config, LogFormat, Transport};
 
 /// Says where the server answers and how to try it; nothing when logs are for programs.
-pub(super) fn print(config: &Config, client: &[SocketAddr], peers: &[SocketAddr]) {
+pub(super) fn print(
+    config: &Config,
+    client: &[SocketAddr],
+    peers: &[SocketAddr],
+    front_ends: &[(&str, &[SocketAddr])],
+) {
     if config.log_format == LogFormat::Json || client.is_empty() {
         return;
     }
     // A closed stdout is no reason to stop.
-    drop(std::io::stdout().write_all(text(config, client, peers).as_bytes()));
+    drop(std::io::stdout().write_all(text(config, client, peers, front_ends).as_bytes()));
 }
 
-fn text(config: &Config, client: &[SocketAddr], peers: &[SocketAddr]) -> String {
+fn text(
+    config: &Config,
+    client: &[SocketAddr],
+    peers: &[SocketAddr],
+    front_ends: &[(&str, &[SocketAddr])],
+) -> String {
     let list = |addresses: &[SocketAddr]| {
         let addresses: Vec<String> = addresses.iter().map(ToString::to_string).collect();
         addresses.join(", ")
@@ -45,10 +55,15 @@ fn text(config: &Config, client: &[SocketAddr], peers: &[SocketAddr]) -> String 
     } else {
         String::new()
     };
+    let enabled = front_ends
+        .iter()
+        .filter(|(_, addresses)| !addresses.is_empty());
+    let lines = enabled.map(|&(name, addresses)| format!("\n  {name:<9}{}", list(addresses)));
+    let front_ends = lines.collect::<Vec<_>>().concat();
     format!(
         "\nQuorate {version} is ready.\n\
          \n  clients  {clients}   gRPC (etcd v3, quorate.v1) and HTTP\
-         {console}\
+         {console}{front_ends}\
          \n  peers    {peers}\
          \n  data     {data}\n\
          \nTry it in another terminal:\n\

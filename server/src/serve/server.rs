@@ -311,6 +311,14 @@ impl Server {
         {
             tracing::warn!("{warning}");
         }
+        if config.dns.is_unused() {
+            tracing::warn!(
+                "--dns-domain, --dns-user and --dns-ttl have no effect without --listen-dns"
+            );
+        }
+        if !addresses.consul.is_empty() {
+            tracing::info!(addresses = ?addresses.consul, "listening for Consul API requests");
+        }
         ready_file.write(&Ready {
             pid: std::process::id(),
             client: &addresses.clients,
@@ -336,7 +344,11 @@ impl Server {
             data = %data_dir.path().display(),
             "ready to serve client requests"
         );
-        banner::print(config, &addresses.clients, &addresses.peers);
+        let front_ends = [
+            ("dns", &self.dns.addresses[..]),
+            ("consul", &addresses.consul[..]),
+        ];
+        banner::print(config, &addresses.clients, &addresses.peers, &front_ends);
         std::future::pending().await
     }
 

@@ -6,7 +6,9 @@ mod cache;
 pub(crate) mod counters;
 
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 
+use parking_lot::Mutex;
 use quorate_dns::{Query, Records, Rejection, Response, Route, Zone};
 use quorate_types::{Error, ErrorCode, ServiceKey};
 
@@ -15,6 +17,8 @@ use crate::auth::Identity;
 use crate::config::DnsArguments;
 use crate::service::{Caller, RegistryService, Spellings};
 
+const WARNING_INTERVAL: Duration = Duration::from_secs(60);
+
 /// Responds to the queries of all DNS sockets.
 pub(crate) struct Responder {
     zone: Zone,
@@ -22,6 +26,8 @@ pub(crate) struct Responder {
     caller: Caller,
     spellings: Spellings,
     cache: Cache,
+    user: Option<String>,
+    last_warning: Mutex<Option<Instant>>,
 }
 
 impl Responder {
@@ -41,24 +47,62 @@ impl Responder {
             registry,
             caller,
             cache: Cache::default(),
+            user: settings.user().map(str::to_owned),
+            last_warning: Mutex::new(None),
         }
     }
 
     /// Completes at once, unless this node must first request a service, or the list of them, from other nodes.
     pub(crate) async fn respond(&self, query: &Query) -> Response {
-        let service = match self.zone.route(query) {
+        let (service, of_port) = match self.zone.route(query) {
             Route::Respond(response) => return response,
-            Route::Lookup(service) => service,
+            Route::Lookup(service, of_port) => (service, of_port),
         };
-        match self.in_any_case(&service).await {
+        match self.find(&service, of_port.as_ref()).await {
             Ok(records) => self.zone.answer(query, &records, &mut fastrand::Rng::new()),
             Err(error) => query.reject(match error.code() {
-                ErrorCode::Unauthenticated => Rejection::NoUser,
-                ErrorCode::PermissionDenied => Rejection::Denied,
+                ErrorCode::Unauthenticated | ErrorCode::PermissionDenied => self.denial(&service),
                 ErrorCode::ResourceExhausted => Rejection::Overloaded,
                 _ => Rejection::Incomplete,
             }),
         }
+    }
+
+    /// Logs the denial at most once in `WARNING_INTERVAL`, because most DNS clients do not show its reason.
+    fn denial(&self, service: &ServiceKey) -> Rejection {
+        let is_due = {
+            let mut last = self.last_warning.lock();
+            let is_due = last.is_none_or(|at| at.elapsed() >= WARNING_INTERVAL);
+            if is_due {
+                *last = Some(Instant::now());
+            }
+            is_due
+        };
+        let Some(user) = &self.user else {
+            if is_due {
+                tracing::warn!(%service, "refused a DNS query: authentication is enabled; start the server with --dns-user");
+            }
+            return Rejection::NoUser;
+        };
+        if is_due {
+            tracing::warn!(%service, %user, "refused a DNS query: the user of --dns-user does not exist, or lacks the discover right");
+        }
+        Rejection::Denied
+    }
+
+    async fn find(
+        &self,
+        service: &ServiceKey,
+        of_port: Option<&ServiceKey>,
+    ) -> Result<Arc<Records>, Error> {
+        if let Some(of_port) = of_port {
+            match self.in_any_case(of_port).await {
+                Ok(records) if records.is_empty() => {}
+                Err(error) if error.code() == ErrorCode::PermissionDenied => {}
+                found => return found,
+            }
+        }
+        self.in_any_case(service).await
     }
 
     /// The query's letter case never matters, because resolvers randomize it. A name in lower case takes precedence.

@@ -12,12 +12,15 @@ use utoipa::ToSchema;
 
 const LOGIN_ADVICE: &str =
     "get a token with POST /v1/login, and send it as 'Authorization: Bearer TOKEN'";
+const BASIC_ADVICE: &str =
+    "send a user and password with Basic authentication (basic_auth in Prometheus)";
 
 /// One of our own errors, on its way to an HTTP client.
 #[derive(Debug)]
 pub(super) struct HttpError {
     status: StatusCode,
     error: Error,
+    accepts_basic: bool,
 }
 
 /// An error.
@@ -70,6 +73,12 @@ impl HttpError {
         }
     }
 
+    /// For a route that accepts Basic authentication.
+    pub(super) fn accepting_basic(mut self) -> Self {
+        self.accepts_basic = true;
+        self
+    }
+
     pub(super) fn message(&self) -> &str {
         self.error.message()
     }
@@ -89,6 +98,7 @@ impl HttpError {
             code: code.name(),
             message: self.error.message().to_owned(),
             next_step: match code {
+                ErrorCode::Unauthenticated if self.accepts_basic => BASIC_ADVICE,
                 ErrorCode::Unauthenticated => LOGIN_ADVICE,
                 _ => code.next_step(),
             },
@@ -100,7 +110,11 @@ impl HttpError {
 impl From<Error> for HttpError {
     fn from(error: Error) -> Self {
         let status = status(error.code());
-        Self { status, error }
+        Self {
+            status,
+            error,
+            accepts_basic: false,
+        }
     }
 }
 

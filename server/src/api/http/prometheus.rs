@@ -59,6 +59,13 @@ impl FromRequestParts<Service> for Scraper {
     type Rejection = HttpError;
 
     async fn from_request_parts(parts: &mut Parts, service: &Service) -> Result<Self, HttpError> {
+        let scraper = Self::of(parts, service).await;
+        scraper.map_err(HttpError::accepting_basic)
+    }
+}
+
+impl Scraper {
+    async fn of(parts: &mut Parts, service: &Service) -> Result<Self, HttpError> {
         let auth = service.auth();
         let Some((user, password)) = login::basic(&parts.headers).filter(|_| auth.is_enabled())
         else {
@@ -107,6 +114,8 @@ async fn encode(
     let mut reads = pin!(reads.buffered(CONCURRENT_READS));
     let mut body = b"[".to_vec();
     while let Some((mut instances, service)) = reads.try_next().await? {
+        // Consul's API accepts an instance without a port.
+        instances.retain(|one| !one.address.ends_with(":0"));
         instances.sort_unstable_by(|a, b| a.id.cmp(&b.id));
         for instance in instances {
             if body.len() > 1 {
