@@ -192,3 +192,23 @@ def test_pages_of_other_sites_cannot_register(agent):
     agent.register({"Name": "page"}, expect=403, Origin="http://other.example")
     agent.register({"Name": "page"}, expect=421, Origin="http://other.example", Host="other.example")
     assert agent.statuses("page", Host="consul:8500") == {}
+
+
+@pytest.mark.parametrize(
+    ("method", "body", "status", "advice"),
+    [
+        ("PUT", {"Name": "typo", "Check": {"TTL": 30}}, 400, 'such as "30s"'),
+        ("PUT", {"Name": "typo", "Port": "80"}, 400, "Port must be a number"),
+        ("PUT", {"service": {"name": "typo"}}, 400, "unwrap it"),
+        ("POST", {"Name": "typo"}, 405, "use PUT"),
+    ],
+)
+def test_common_mistakes_get_advice(agent, method, body, status, advice):
+    found, text = agent.http("agent/service/register", body, method)
+    assert found == status and advice in text, text
+
+
+def test_why_explains_a_lapsed_ttl(agent):
+    agent.register({"Name": "lapsed", "Port": 80, "Check": {"TTL": "1s", "Status": "passing"}})
+    until("the TTL lapses", lambda: native_view(agent, "lapsed") == [])
+    assert "Consul TTL check" in agent.server.quorate("why", "lapsed", "lapsed").stdout

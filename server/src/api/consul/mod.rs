@@ -19,12 +19,16 @@ use axum::extract::{Request, State};
 use axum::middleware::map_request_with_state;
 use axum::response::IntoResponse;
 use axum::routing::{get, put};
+use http::StatusCode;
 use quorate_types::{Error, ErrorCode};
 use tonic::service::Routes;
 
 use self::error::Rejection;
 use super::http::{BrowserPolicy, for_browsers};
 use crate::service::consul::ConsulService;
+
+const WRONG_METHOD: &str =
+    "invalid_argument: the method is not allowed; use PUT for changes, and GET for queries\n";
 
 /// What the handlers share.
 #[derive(Clone)]
@@ -63,6 +67,7 @@ pub(crate) fn routes(
             put(writes::maintenance),
         )
         .route("/v1/agent/check/{verb}/{*id}", put(writes::heartbeat))
+        .method_not_allowed_fallback(async || (StatusCode::METHOD_NOT_ALLOWED, WRONG_METHOD))
         .fallback(async || unsupported())
         .layer(map_request_with_state(Arc::clone(browsers), check_host))
         .with_state(Api {

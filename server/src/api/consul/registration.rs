@@ -39,7 +39,7 @@ pub(super) struct ServiceDefinition {
     id: Option<String>,
     namespace: Option<String>,
     address: String,
-    port: u16,
+    port: Option<Value>,
     tags: Vec<String>,
     meta: BTreeMap<String, String>,
     weights: Option<Weights>,
@@ -86,6 +86,11 @@ impl ServiceDefinition {
         namespace: &str,
         source: Option<IpAddr>,
     ) -> Result<(Registration, CheckStatus), Error> {
+        if self.others.contains_key("service") || self.others.contains_key("services") {
+            return Err(invalid(
+                "the body has the form of an agent's configuration file; unwrap it, and send one service's own object",
+            ));
+        }
         reject_others(&self.others)?;
         let service = ServiceKey::new(self.namespace.as_deref().unwrap_or(namespace), &self.name)?;
         let mut instance = Instance::new(self.host_and_port(source)?);
@@ -141,6 +146,10 @@ impl ServiceDefinition {
     }
 
     fn host_and_port(&self, source: Option<IpAddr>) -> Result<String, Error> {
+        let port = self.port.as_ref().map_or(Some(0), Value::as_u64);
+        let port = port.and_then(|port| u16::try_from(port).ok());
+        let port =
+            port.ok_or_else(|| invalid("Port must be a number from 0 to 65535, without quotes"))?;
         let host = input::trim(&self.address).trim_matches(['[', ']']);
         let ip = host.parse::<IpAddr>().ok();
         let ip = if host.is_empty() || ip.is_some_and(|ip| ip.is_unspecified()) {
@@ -149,8 +158,8 @@ impl ServiceDefinition {
             ip
         };
         Ok(match ip {
-            Some(ip) => std::net::SocketAddr::new(ip, self.port).to_string(),
-            None => format!("{host}:{}", self.port),
+            Some(ip) => std::net::SocketAddr::new(ip, port).to_string(),
+            None => format!("{host}:{port}"),
         })
     }
 }
@@ -287,6 +296,11 @@ fn duration(field: &str, value: &Value) -> Result<Duration, Error> {
 }
 
 fn millis(field: &str, value: &Value) -> Result<u32, Error> {
+    if let Some(number @ 1..1_000_000) = value.as_u64() {
+        return Err(invalid(format!(
+            "invalid {field}: a number counts nanoseconds; write text with a unit, such as \"{number}s\""
+        )));
+    }
     Ok(duration(field, value)?
         .as_millis()
         .try_into()

@@ -140,7 +140,7 @@ fn past(event: &InstanceEvent) -> Entry {
 fn present(story: &InstanceStory, now: u64) -> Entry {
     let (event, status, meaning) = match &story.instance {
         None if story.owner() == InstanceOwner::Persistent => {
-            let meaning = "persistent, and not registered yet; with a probe, it is once the first probe has ended";
+            let meaning = "persistent, but not registered now; it awaits its first probe, or a heartbeat of its Consul TTL check";
             (PENDING, Some(PENDING), meaning.to_owned())
         }
         None => ("gone", None, "not registered now".to_owned()),
