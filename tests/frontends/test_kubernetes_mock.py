@@ -4,6 +4,7 @@ import base64
 import json
 import signal
 
+import listed
 import pytest
 from kubernetes_mock import MockApi
 from kubernetes_support import Sync, endpoint, endpoint_slice, expect, instances, kubeconfig, pod
@@ -253,3 +254,32 @@ def test_settings_that_cannot_work_are_rejected(server, api, tmp_path, name, fla
     command = ["sync", "kubernetes", "--cluster", name, "--kubeconfig", config, "--endpoints", server.url]
     result = run(QUORATE, *command, *flags, check=False)
     assert (result.returncode, error in result.stderr) == (2, True), result.stderr
+
+
+def test_a_mistyped_namespace_removes_nothing(servers, server, api, config, sync, name):
+    api.put(endpoint_slice(name, "web", endpoint(1)))
+    sync().until_synced().program.stop()
+    typo = Sync(servers, server, config, "--cluster", name, "--namespace", "shpo")
+    typo.until_logged("caught up")
+    assert "nothing is removed" in typo.program.output() and "namespace shpo has no" in typo.program.output()
+    expect(server, name, "web", 1)
+    typo.program.stop()
+    api.put(endpoint_slice("shpo", "web", endpoint(2)))
+    Sync(servers, server, config, "--cluster", name, "--namespace", "shpo").until_logged("instances: 1, removed: 1")
+
+
+def test_a_token_file_from_windows(api, sync, tmp_path):
+    (tmp_path / "token").write_bytes(b"\xef\xbb\xbffirst\r\n")
+    running = sync()
+    until("a request ends", lambda: running.metric("synced") or running.metric("errors_total"))
+    assert "401" not in running.program.output()
+
+
+def test_missing_rights_are_named(servers, config, sync, name):
+    server = servers.start("serve", "--bcrypt-cost", 4)
+    as_root = listed.enable_auth(server, "sync")
+    login = ["--user", "sync", "--password-file", server.log.with_suffix(".password")]
+    denied = server.quorate("sync", "kubernetes", "--cluster", name, "--kubeconfig", config, *login, check=False)
+    assert "'readwrite' on the key prefix /_quorate/sync/" in denied.stderr
+    as_root("role", "grant-permission", "sync", "readwrite", "/_quorate/sync/", "--prefix")
+    sync(*login, server=server).until_logged("needs the right 'operate'")

@@ -11,6 +11,7 @@ pub(crate) type Name = (String, String);
 #[derive(Debug, Default)]
 pub(crate) struct Cluster {
     pub(crate) rules: Rules,
+    pub(crate) has_had_slices: bool,
     /// The namespaces whose first list of slices, and of pods, is still to come.
     unlisted_slices: BTreeSet<Option<String>>,
     unlisted_pods: BTreeSet<Option<String>>,
@@ -102,6 +103,7 @@ impl Cluster {
         // The label of a hand-written slice can hold more than a Service's name.
         let owner = slice.metadata.labels.get(SERVICE_LABEL).cloned();
         let owner = owner.filter(|name| !name.is_empty() && !name.contains(PORT_SEPARATOR))?;
+        self.has_had_slices = true;
         self.owners.insert(name.clone(), owner.clone());
         let service = (name.0, owner);
         let slices = self.slices.entry(service.clone()).or_default();

@@ -134,6 +134,12 @@ impl Reconciler {
         self.cluster.is_listed()
     }
 
+    /// Whether any list or watch has reported a slice of a Service.
+    #[must_use]
+    pub fn has_had_slices(&self) -> bool {
+        self.cluster.has_had_slices
+    }
+
     /// The number of slices and pods in memory.
     #[must_use]
     pub fn objects(&self) -> usize {

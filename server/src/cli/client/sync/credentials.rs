@@ -46,8 +46,10 @@ impl Token {
     pub(super) async fn header(&self) -> Result<HeaderValue, String> {
         let token = match self {
             Self::Fixed(token) => token.clone(),
-            Self::File(path) => tokio::fs::read_to_string(path)
+            Self::File(path) => tokio::fs::read(path)
                 .await
+                .map_err(|error| error.to_string())
+                .and_then(|bytes| crate::config::decode(&bytes))
                 .map_err(|error| format!("cannot read the token in {}: {error}", path.display()))?,
             Self::Plugin(plugin, cached) => {
                 let now = SystemTime::now().duration_since(UNIX_EPOCH);

@@ -29,6 +29,8 @@ struct State {
     is_leader: bool,
     /// The number of instances when the leader last had nothing left to write.
     instances: Option<usize>,
+    /// The instances that this leader has removed.
+    removed: usize,
     /// By subject: since when it fails, and its last error.
     problems: BTreeMap<String, (Instant, String)>,
 }
@@ -44,9 +46,17 @@ impl Health {
 
     /// Records that the leader has written everything.
     pub(super) fn caught_up(&self, instances: usize) {
-        if self.state.lock().instances.replace(instances).is_none() {
-            warn(format_args!("caught up; registered instances: {instances}"));
+        let mut state = self.state.lock();
+        if state.instances.replace(instances).is_none() {
+            let removed = state.removed;
+            warn(format_args!(
+                "caught up; registered instances: {instances}, removed: {removed}"
+            ));
         }
+    }
+
+    pub(super) fn count_removal(&self) {
+        self.state.lock().removed += 1;
     }
 
     /// Records an error, and logs it unless it repeats. Returns for how long the subject has been failing.

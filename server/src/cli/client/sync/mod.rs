@@ -44,6 +44,8 @@ use crate::job::Signals;
 
 /// The elections are this prefix and a cluster's name.
 const ELECTIONS: &str = "/_quorate/sync/kubernetes/";
+const MISSING_RIGHTS: &str = "the sync's user needs the right 'operate' on the services, and 'readwrite' on the key \
+                              prefix /_quorate/sync/";
 const MIN_PAUSE: Duration = Duration::from_millis(100);
 const MAX_PAUSE: Duration = Duration::from_secs(5);
 
@@ -167,7 +169,13 @@ impl Syncer<'_> {
                 Ok(leadership) => return Ok(leadership),
                 Err(error) => error,
             };
-            if let InvalidArgument | PermissionDenied | Unauthenticated = error.code() {
+            if error.code() == PermissionDenied {
+                return Err(failure(&quorate::Error::new(
+                    PermissionDenied,
+                    MISSING_RIGHTS,
+                )));
+            }
+            if let InvalidArgument | Unauthenticated = error.code() {
                 return Err(failure(&error));
             }
             self.health.fail(SUBJECT, failure(&error).to_string());

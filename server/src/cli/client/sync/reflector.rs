@@ -12,8 +12,9 @@ use tokio::time::timeout;
 
 use super::api_server::{ApiError, ApiServer, ApiStatus};
 use super::{Backoff, Term};
-use crate::failure::{Exit, Failure};
+use crate::failure::{Exit, Failure, warn};
 
+const SLICES: &str = "endpointslices";
 const PAGE_SIZE: &str = "250";
 /// Of a page, or of an event.
 const MAX_BYTES: usize = 128 << 20;
@@ -38,7 +39,7 @@ impl Resource<EndpointSlice> {
     pub(super) fn slices(selector: &str) -> Self {
         Self {
             group: "apis/discovery.k8s.io/v1",
-            name: "endpointslices",
+            name: SLICES,
             selector: match selector.trim() {
                 "" => SERVICE_LABEL.to_owned(),
                 selector => format!("{SERVICE_LABEL},{selector}"),
@@ -157,6 +158,14 @@ impl Reflector<'_> {
             token = page.metadata.r#continue;
             if token.is_empty() {
                 self.term.health.lists.inc();
+                if let Some(namespace) = self.namespace
+                    && objects.is_empty()
+                    && resource.name == SLICES
+                {
+                    warn(format_args!(
+                        "the namespace {namespace} has no matching EndpointSlices; check --namespace and --selector"
+                    ));
+                }
                 let namespace = self.namespace.map(str::to_owned);
                 self.apply(resource, Update::Listed(namespace, objects))?;
                 return Ok(page.metadata.resource_version);

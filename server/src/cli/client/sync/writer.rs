@@ -13,7 +13,7 @@ use quorate_proto::{convert, v1};
 use tokio::time::{Instant, timeout, timeout_at};
 use tonic::{Code, Status};
 
-use super::{Backoff, Term};
+use super::{Backoff, MISSING_RIGHTS, Term};
 use crate::cli::client::admin::{answer, query};
 use crate::cli::client::reach::Channel;
 use crate::cli::client::{Context, failure};
@@ -72,13 +72,30 @@ impl<'a> Writer<'a> {
         let (term, mut admin) = (self.term, self.load().await?);
         let (end, mut has_warned) = (Instant::now() + duration, false);
         loop {
-            let changes = self.next_changes();
+            // A selection that has never matched is probably a typo, so it must not remove everything.
+            let has_matched = term.reconciler.lock().has_had_slices();
+            let changes = if has_matched {
+                self.next_changes()
+            } else {
+                Vec::new()
+            };
             if changes.is_empty() {
                 term.health.recover(SUBJECT);
                 let deadline = {
                     let reconciler = term.reconciler.lock();
-                    if reconciler.is_listed() {
-                        term.health.caught_up(reconciler.instances());
+                    // The first slice may have arrived since `has_matched` was read.
+                    if reconciler.is_listed() && reconciler.has_had_slices() == has_matched {
+                        let instances = reconciler.instances();
+                        if !has_matched
+                            && instances > 0
+                            && !std::mem::replace(&mut has_warned, true)
+                        {
+                            warn(format_args!(
+                                "no EndpointSlice matches, so nothing is removed; check --namespace and --selector, \
+                                 or use --remove"
+                            ));
+                        }
+                        term.health.caught_up(instances);
                     }
                     reconciler.deadline().map_or(end, Instant::from_std)
                 };
@@ -130,7 +147,11 @@ impl<'a> Writer<'a> {
             };
             KvClient::new(channel.clone()).range(barrier).await?;
             let mut admin = Admin::new(channel).max_decoding_message_size(MAX_LISTING_BYTES);
-            let listing = admin.decisions(v1::DecisionsRequest {}).await?;
+            let listing = admin.decisions(v1::DecisionsRequest {}).await;
+            let listing = listing.map_err(|status| match status.code() {
+                Code::PermissionDenied => Status::permission_denied(MISSING_RIGHTS),
+                _ => status,
+            })?;
             Ok(listing.map(|listing| (admin, listing.instances)))
         };
         let connection = self.context.connection_for_keys().await;
@@ -180,6 +201,9 @@ impl<'a> Writer<'a> {
             Err(status) if status.code() != Code::NotFound => answer(Err(status)),
             _ => {
                 self.term.health.changes.inc();
+                if change.instance.is_none() {
+                    self.term.health.count_removal();
+                }
                 self.term.reconciler.lock().applied(change);
                 Ok(None)
             }
