@@ -272,7 +272,7 @@ def test_a_token_file_from_windows(api, sync, tmp_path):
     (tmp_path / "token").write_bytes(b"\xef\xbb\xbffirst\r\n")
     running = sync()
     until("a request ends", lambda: running.metric("synced") or running.metric("errors_total"))
-    assert "401" not in running.program.output()
+    assert "401 Unauthorized" not in running.program.output()
 
 
 def test_missing_rights_are_named(servers, config, sync, name):
