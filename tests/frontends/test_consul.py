@@ -211,4 +211,4 @@ def test_common_mistakes_get_advice(agent, method, body, status, advice):
 def test_why_explains_a_lapsed_ttl(agent):
     agent.register({"Name": "lapsed", "Port": 80, "Check": {"TTL": "1s", "Status": "passing"}})
     until("the TTL lapses", lambda: native_view(agent, "lapsed") == [])
-    assert "Consul TTL check" in agent.server.quorate("why", "lapsed/lapsed").stdout
+    assert "Consul TTL check" in agent.server.quorate("why", "lapsed").stdout
