@@ -4,7 +4,7 @@ import json
 import socket
 
 import pytest
-from servers import QUORATE, run
+from servers import QUORATE, run, until
 
 EDGE = """\
 # The shop.
@@ -58,9 +58,19 @@ def test_a_document_is_stored_listed_audited_and_deleted(cli):
         assert code == 6 and "no gateway" in message
     records = [one for one in json.loads(cli("audit", "--output", "json").stdout) if "gateway" in one["action"]]
     assert [(one["action"], one["user"], one["why"]) for one in records] == [
-        *[("apply gateway default/edge", "root", "launch")] * 2,
-        ("delete gateway default/edge", "root", ""),
+        *[("apply gateway edge", "root", "launch")] * 2,
+        ("delete gateway edge", "root", ""),
     ]
+
+
+def test_a_service_without_instances_and_a_gateway_that_may_be_misspelt_get_a_warning(cli):
+    cli("persistent", "add", "known", "127.0.0.1:1")
+    until("it is listed", lambda: cli("instances", "known", check=False).returncode == 0)
+    text = "{gateway: typo, hosts: {names: a, routes: [{prefix: /a, service: known}, {service: 'web:8080'}]}}"
+    warnings = cli("gateway", "apply", "-", stdin=text).stderr
+    cli("gateway", "delete", "typo")
+    assert "service web:8080 has no instances" in warnings and "known" not in warnings
+    assert "only while the gateway egde exists" in cli("envoy", "gateway", "egde").stderr
 
 
 def test_a_gateway_has_the_rights_of_the_service_with_its_name(cli):
@@ -135,12 +145,13 @@ hosts:
     [
         ("\ufeff" + EDGE.replace("\n", "\r\n"), "valid"),
         (json.dumps({"gateway": "e", "hosts": {"names": "*", "routes": {"service": "w"}}}, indent="\t"), "valid"),
+        (EDGE + "    tls: {cert_file: ~/shop.crt}", "starts with ~"),
         ("", 'start with "gateway: NAME"'),
         (f"{EDGE}---\n{EDGE}", "put each gateway's document in a file of its own"),
         (EDGE + "#" * 65536, "shorten it to 65536"),
         (EDGE + "".join(f"  - {{names: h{n}, routes: {{service: w}}}}\n" for n in range(100)), "give it 1 to 100"),
     ],
-    ids=["windows", "json", "empty", "two", "large", "hosts"],
+    ids=["windows", "json", "home", "empty", "two", "large", "hosts"],
 )
 def test_the_forms_of_a_file(text, outcome):
     done = run(QUORATE, "gateway", "apply", "--dry-run", "-", stdin=text, check=False)
@@ -157,6 +168,7 @@ def test_a_bootstrap_names_the_endpoints_and_the_credentials_but_holds_no_key(cl
     metadata = bootstrap["node"]["metadata"]
     assert (metadata["quorate.service"], metadata["quorate.key_file"]) == ("default/edge", credentials)
     [cluster] = bootstrap["static_resources"]["clusters"]
+    assert cluster["name"] == "@quorate", "it must not count as a service in load reports"
     endpoints = cluster["load_assignment"]["endpoints"][0]["lb_endpoints"]
     addresses = [one["endpoint"]["address"]["socket_address"] for one in endpoints]
     assert addresses == [{"address": "a.test", "port_value": 1}, {"address": "::1", "port_value": 2}]
@@ -190,7 +202,7 @@ SIDECAR = "envoy sidecar --service edge --port 8080 --listen 127.0.0.1:0 --crede
         (f"{SIDECAR} --upstream orders=BUSY", 1, "cannot listen on"),
         (f"{SIDECAR} --metadata mtls=false", 2, "sets the metadata key mtls itself"),
         (f"{SIDECAR} --envoy ./missing", 127, "give its path with --envoy"),
-        (f"{SIDECAR} --envoy /bin/false", 1, "Envoy exited with code 1"),
+        (f"{SIDECAR} --interval 1s --fall 1 --envoy /bin/false", 1, "Envoy exited with code 1"),
     ],
 )
 def test_a_mistake_is_reported_before_anything_is_registered(cli, line, code, advice):

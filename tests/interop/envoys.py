@@ -119,7 +119,7 @@ class Mesh:
 
     def spawn(self, *line):
         self.count += 1
-        return self.servers.spawn(f"p{self.count}", *line, env=self.env)
+        return self.servers.spawn(f"p{self.count}", *line, env=self.env | {"TMPDIR": str(self.directory)})
 
     def apply(self, kind, text):
         self.quorate(kind, "apply", "-", stdin=text)

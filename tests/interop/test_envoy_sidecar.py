@@ -234,7 +234,7 @@ def test_a_renewed_certificate_is_used_without_a_restart(mesh):
 def test_without_mutual_tls_the_header_names_the_caller_and_the_probe_follows_the_program(mesh):
     mesh.apply("policy", "{service: plain, callers: {allow: [shop]}}")
     program = mesh.program("plain")
-    flags = ["--no-mtls", "--probe", "tcp", "--interval", "100ms", "--drain", "1h"]
+    flags = ["--no-mtls", "--interval", "100ms", "--drain", "1h"]
     sidecar = mesh.sidecar("plain", program.server_port, *flags, credentials=mesh.server.data / "root.pem")
     mesh.expect_up("plain")
     client = Client(sidecar.listen)
@@ -244,7 +244,8 @@ def test_without_mutual_tls_the_header_names_the_caller_and_the_probe_follows_th
     program.server_close()
     until("the instance is down", lambda: mesh.statuses("plain") == ["down"])
 
-    sidecar.process.terminate()
+    # As Ctrl-C does.
+    os.killpg(sidecar.process.pid, signal.SIGINT)
     until("the instance is gone", lambda: mesh.statuses("plain") == [])
     assert client.status() == 403, "Envoy drains"
     assert sidecar.stop() == 0
@@ -261,5 +262,7 @@ def test_envoy_and_the_sidecar_end_together(mesh):
     assert mesh.statuses("other") == []
 
     sidecar = mesh.sidecar("other", port)
+    mesh.expect_up("other")
     sidecar.process.kill()
+    assert not list(mesh.directory.glob("quorate-sidecar-*"))
     until("Envoy stops", lambda: is_closed(sidecar.listen))

@@ -51,9 +51,25 @@ impl Job {
         environment: &[(&str, String)],
         input: Option<Bytes>,
     ) -> io::Result<Self> {
+        Self::spawn(Command::new(own_executable()?), line, environment, input).await
+    }
+
+    /// As [`prepare`](Self::prepare), in a process group of its own, which does not get the terminal's signals.
+    pub(crate) async fn prepare_in_background(line: &[String], input: Bytes) -> io::Result<Self> {
+        let mut command = Command::new(own_executable()?);
+        command.process_group(0);
+        Self::spawn(command, line, &[], Some(input)).await
+    }
+
+    async fn spawn(
+        mut command: Command,
+        line: &[String],
+        environment: &[(&str, String)],
+        input: Option<Bytes>,
+    ) -> io::Result<Self> {
         let orphans = Descendants::adopt().without_current();
         let listener = Listener::bind()?;
-        let mut supervisor = Command::new(own_executable()?)
+        let mut supervisor = command
             .arg0("quorate")
             .args([supervisor::FLAG, listener.name()])
             .args(line)

@@ -138,6 +138,15 @@ impl Reader {
             self.text.report(field, "not the name of a file", fix);
             return None;
         }
+        if name.starts_with('~') {
+            let fix = "give the full path, or one relative to the bootstrap's --cert-dir";
+            self.text.reject(
+                field,
+                name,
+                "starts with ~, which Envoy does not expand",
+                fix,
+            );
+        }
         Some(name.to_owned())
     }
 

@@ -9,7 +9,8 @@ use serde_json::{Value, json};
 use super::Role;
 use crate::Kind;
 
-const CLUSTER: &str = "quorate";
+/// Not the name of any service, since Envoy also reports the load of this cluster.
+const CLUSTER: &str = "@quorate";
 /// Of clients, on all listeners together.
 const MAX_CONNECTIONS: u32 = 50_000;
 const TYPES: &str = "type.googleapis.com/envoy.extensions";
@@ -76,7 +77,7 @@ impl Bootstrap {
     /// The file's JSON.
     #[must_use]
     pub fn to_json(&self) -> Value {
-        let mut grpc = json!({"envoy_grpc": {"cluster_name": CLUSTER, "retry_policy": {
+        let mut grpc = json!({"envoy_grpc": {"cluster_name": CLUSTER, "authority": "quorate", "retry_policy": {
             "retry_back_off": {"base_interval": "0.25s", "max_interval": "5s"},
         }}});
         if let Some(authorization) = &self.authorization {

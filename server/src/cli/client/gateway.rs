@@ -5,7 +5,8 @@ use std::time::Duration;
 
 use clap::{Args, Subcommand};
 use quorate_policy::{MAX_DOCUMENT_BYTES, qualified_name};
-use quorate_proto::v1::Signature;
+use quorate_proto::v1::registry_client::RegistryClient;
+use quorate_proto::v1::{DiscoverRequest, Signature};
 use quorate_xds::gateway::gateways_client::GatewaysClient;
 use quorate_xds::gateway::{
     self, ApplyGatewayRequest, Author, DeleteGatewayRequest, Gateway, GetGatewayRequest,
@@ -13,12 +14,12 @@ use quorate_xds::gateway::{
 };
 use serde_json::{Value, json};
 
-use super::admin::{Signing, once, query, service_key};
+use super::admin::{Signing, once, query, reach_channel, service_key};
 use super::auth::warn_if_filtered;
 use super::input_file::{file_name, read_text};
 use super::output::{Format, Printer};
 use super::{Connection, Ending};
-use crate::failure::{Exit, Failure};
+use crate::failure::{Exit, Failure, warn};
 
 pub(super) const EXAMPLES: &str = "\
 Examples:
@@ -148,12 +149,38 @@ async fn apply(
         GatewaysClient::new(channel).apply_gateway(request).await
     });
     let applied = applying.await?;
+    // The change is made, so a slow server must not delay its report.
+    let checking = Box::pin(warn_of_empty_services(connection, &valid));
+    let _ = tokio::time::timeout(connection.request_timeout, checking).await;
     let outcome = if applied.changed {
         "applied"
     } else {
         "unchanged"
     };
     report(connection, &applied.gateway.unwrap_or_default(), outcome)
+}
+
+/// A service without an instance may be misspelt, or be an address.
+async fn warn_of_empty_services(connection: &Connection, gateway: &Gateway) {
+    let Ok(channel) = reach_channel(connection).await else {
+        return;
+    };
+    let mut registry = RegistryClient::new(channel);
+    for service in gateway.services() {
+        let request = DiscoverRequest {
+            service: Some((&service).into()),
+            selector: String::new(),
+        };
+        let Ok(found) = registry.discover(request).await else {
+            continue;
+        };
+        let snapshot = found.into_inner().snapshot.unwrap_or_default();
+        if snapshot.instances.is_empty() {
+            warn(format!(
+                "service {service} has no instances, so its routes respond with 503; 'quorate services' lists the names"
+            ));
+        }
+    }
 }
 
 async fn get(connection: &Connection, name: &str) -> Result<(), Failure> {

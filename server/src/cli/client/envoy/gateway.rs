@@ -63,6 +63,9 @@ pub(super) async fn run(connection: &Connection, arguments: GatewayArguments) ->
         None => ServiceKey::new(&connection.namespace, &only_gateway(connection).await?),
     };
     let name = name.map_err(|error| failure(&error))?;
+    warn(format!(
+        "Envoy opens its ports only while the gateway {name} exists; 'quorate gateway list' shows whether it does"
+    ));
     let caller = access.service().unwrap_or_else(|| name.clone());
     let settings = Settings::Gateway(gateway::Settings {
         name,

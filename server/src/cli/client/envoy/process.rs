@@ -1,4 +1,4 @@
-//! Runs a sidecar's Envoy as a job, so that it ends even if this process is killed.
+//! Runs a sidecar's Envoy as a job, so that it ends even if this process is killed, and outlives Ctrl-C to drain.
 
 use std::fs::{DirBuilder, remove_dir_all};
 use std::os::unix::fs::DirBuilderExt;
@@ -9,7 +9,7 @@ use quorate_types::input;
 use serde_json::Value;
 
 use super::super::failure;
-use crate::authority::{files, hex, random};
+use crate::authority::{hex, random};
 use crate::failure::{Exit, Failure};
 use crate::job::{Job, Order, Report};
 
@@ -27,7 +27,7 @@ pub(super) struct ProcessArguments {
     envoy_log_level: String,
 }
 
-/// A private, temporary directory for Envoy's files. It is removed when this is dropped.
+/// A private, temporary directory for the files that Envoy reads at its start. It is removed when this is dropped.
 pub(super) struct Directory(PathBuf);
 
 impl Directory {
@@ -66,16 +66,13 @@ pub(super) struct Envoy {
 impl Envoy {
     pub(super) async fn start(
         arguments: &ProcessArguments,
-        directory: &Directory,
         bootstrap: &Value,
     ) -> Result<Self, Failure> {
-        let path = directory.path().join("envoy.json");
-        let written = files::write(&path, bootstrap.to_string().as_bytes(), files::PRIVATE);
-        written.map_err(|error| Failure::new(Exit::Failed, error.message()))?;
         let line = [
             arguments.envoy.as_str(),
             "--config-path",
-            &path.to_string_lossy(),
+            // The bootstrap may hold a password, so it is in no file and in no argument.
+            "/dev/fd/0",
             "--concurrency",
             &arguments.envoy_threads.to_string(),
             "--log-level",
@@ -84,16 +81,18 @@ impl Envoy {
             "--disable-hot-restart",
         ]
         .map(str::to_owned);
-        let mut job = Job::prepare(&line, &[], None).await.map_err(|error| {
-            let message = format!("cannot start Envoy's supervisor: {error}");
-            Failure::new(Exit::CannotRun, message)
-        })?;
+        let mut job = Job::prepare_in_background(&line, bootstrap.to_string().into())
+            .await
+            .map_err(|error| {
+                let message = format!("cannot start Envoy's supervisor: {error}");
+                Failure::new(Exit::CannotRun, message)
+            })?;
         job.send(Order::Start).await;
         let program = arguments.envoy.clone();
         Ok(Self { job, program })
     }
 
-    /// Waits until Envoy is gone. It ends without a failure only on a signal, such as Ctrl-C. Cancel-safe.
+    /// Waits until Envoy is gone. It ends without a failure only on a signal of its own. Cancel-safe.
     pub(super) async fn ended(&mut self) -> Result<(), Failure> {
         let (exit, message) = loop {
             match self.job.next().await {

@@ -6,7 +6,8 @@ use std::net::{SocketAddr, TcpListener};
 use std::pin::pin;
 use std::time::Duration;
 
-use clap::{Args, ValueEnum};
+use clap::builder::Resettable;
+use clap::{Arg, Args, Id, ValueEnum};
 use quorate_policy::{parse_service, spiffe_id};
 use quorate_proto::v1::DiscoverRequest;
 use quorate_proto::v1::registry_client::RegistryClient;
@@ -46,6 +47,7 @@ const SLOW_START: Duration = Duration::from_secs(10);
         .help("Address to register, if callers reach --listen through another one [default: that of --listen]")),
     mut_arg("probe", |flag| flag.default_value("tcp")
         .help("Health check of the program: tcp, http:/PATH, grpc or grpc:SERVICE")),
+    mut_args(with_default_probe),
 )]
 pub(super) struct SidecarArguments {
     /// Address at which the program listens; a port alone is on 127.0.0.1
@@ -84,6 +86,14 @@ enum Protocol {
     Grpc,
 }
 
+/// The options of a probe need no `--probe` here, because it has a default.
+fn with_default_probe(flag: Arg) -> Arg {
+    match flag.get_id().as_str() {
+        "interval" | "timeout" | "rise" | "fall" => flag.requires(Resettable::<Id>::Reset),
+        _ => flag,
+    }
+}
+
 fn upstream(text: &str) -> Result<(String, SocketAddr), String> {
     let expected = "expected SERVICE=PORT, such as orders=9001";
     let (name, address) = text.split_once('=').ok_or(expected)?;
@@ -110,8 +120,15 @@ pub(super) async fn run(context: &Context, mut arguments: SidecarArguments) -> E
         caller,
         directory.path(),
     )?;
-    let mut envoy = Envoy::start(&arguments.process, &directory, &bootstrap).await?;
-    let ending = Box::pin(serve(context, arguments, listen, &mut envoy, &mut signals)).await;
+    let mut envoy = Envoy::start(&arguments.process, &bootstrap).await?;
+    let ending = Box::pin(serve(
+        context,
+        arguments,
+        (listen, directory),
+        &mut envoy,
+        &mut signals,
+    ))
+    .await;
     envoy.stop().await;
     ending
 }
@@ -119,14 +136,19 @@ pub(super) async fn run(context: &Context, mut arguments: SidecarArguments) -> E
 async fn serve(
     context: &Context,
     arguments: SidecarArguments,
-    listen: SocketAddr,
+    (listen, directory): (SocketAddr, Directory),
     envoy: &mut Envoy,
     signals: &mut Signals,
 ) -> Ending {
+    let started = tokio::spawn(async move {
+        ready(listen).await;
+        // Removed now, so that nothing is left if this process is killed.
+        drop(directory);
+    });
     let registration = arguments.registration;
     if !registration.no_wait {
         tokio::select! {
-            () = ready(listen) => {}
+            _ = started => {}
             ended = envoy.ended() => return ended.map(|()| 0.into()),
             _ = signals.next() => return Ok(0.into()),
         }
