@@ -85,8 +85,9 @@ test: chromium ## Run everything that CI runs
 	@echo "make test: all passed"
 
 .PHONY: test-programs rust-suites idle-clippy
+timed = TIMEFORMAT='$(1) took %0R s, and %0U+%0S s of CPU'; time
 suite-%:
-	@MAKEFLAGS= $(MAKE) PROFILE=$(PROFILE) $(addprefix -o ,workspace $(BUILT)) test-$* && echo "test-$* passed in $$SECONDS s"
+	@$(call timed,test-$*) MAKEFLAGS= $(MAKE) PROFILE=$(PROFILE) $(addprefix -o ,workspace $(BUILT)) test-$*
 
 test-programs:
 	MAKEFLAGS= nice -n 19 $(CARGO_TEST) -q $(RUST) --no-run
@@ -94,7 +95,7 @@ test-programs:
 	MAKEFLAGS= nice -n 19 env $(FOREIGN_TESTS) -q --no-run
 
 rust-suites: test-programs
-	@MAKEFLAGS= $(MAKE) -j2 PROFILE=$(PROFILE) test-rust idle-clippy && echo "test-rust passed in $$SECONDS s"
+	@$(call timed,test-rust with Clippy) MAKEFLAGS= $(MAKE) -j2 PROFILE=$(PROFILE) test-rust idle-clippy
 
 idle-clippy:
 	MAKEFLAGS= nice -n 19 $(MAKE) lint-clippy
