@@ -44,13 +44,14 @@ final class ConfigImport
       ConfigDataLocationResolverContext context, ConfigDataLocation at, Profiles profiles) {
     var properties =
         context.getBinder().bindOrCreate(QuorateProperties.PREFIX, QuorateProperties.class);
-    return List.of(
-        new Prefix(at.getNonPrefixedValue(ConfigSource.SCHEME), at.isOptional(), properties));
+    String name = at.getNonPrefixedValue(ConfigSource.SCHEME);
+    boolean watched = WatchedImports.contains(name, context.getBinder());
+    return List.of(new Prefix(name, at.isOptional(), watched, properties));
   }
 
   @Override
   public ConfigData load(ConfigDataLoaderContext context, Prefix prefix) {
-    if (!prefix.properties.enabled()) {
+    if (prefix.watched || !prefix.properties.enabled()) {
       return ConfigData.EMPTY;
     }
     ConfigSource source;
@@ -72,12 +73,14 @@ final class ConfigImport
   static final class Prefix extends ConfigDataResource {
     private final String name;
     private final boolean optional;
+    private final boolean watched;
     private final QuorateProperties properties;
 
-    Prefix(String name, boolean optional, QuorateProperties properties) {
+    Prefix(String name, boolean optional, boolean watched, QuorateProperties properties) {
       super(optional);
       this.name = name;
       this.optional = optional;
+      this.watched = watched;
       this.properties = properties;
     }
 

@@ -4,6 +4,7 @@ import io.quorate.Config;
 import io.quorate.ConfigSnapshot;
 import io.quorate.QuorateClient;
 import java.util.HashSet;
+import java.util.List;
 import java.util.Map;
 import java.util.Objects;
 import java.util.Optional;
@@ -61,6 +62,7 @@ final class ConfigRefresher implements SmartLifecycle {
         executor.execute(() -> watch(imported.prefix()));
       }
     }
+    WatchedImports.record(List.copyOf(states.keySet()), sources);
   }
 
   @Override

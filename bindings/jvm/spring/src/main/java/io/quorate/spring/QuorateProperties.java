@@ -5,6 +5,7 @@ import io.quorate.QuorateClient;
 import io.quorate.adapter.Caller;
 import java.io.File;
 import java.time.Duration;
+import java.time.temporal.ChronoUnit;
 import java.util.List;
 import java.util.Map;
 import java.util.Set;
@@ -12,6 +13,7 @@ import org.jspecify.annotations.Nullable;
 import org.springframework.boot.context.properties.ConfigurationProperties;
 import org.springframework.boot.context.properties.PropertyMapper;
 import org.springframework.boot.context.properties.bind.DefaultValue;
+import org.springframework.boot.convert.DurationUnit;
 import org.springframework.core.Ordered;
 import org.springframework.core.env.Environment;
 
@@ -55,8 +57,8 @@ public record QuorateProperties(
     @Nullable String caller,
     @Nullable String zone,
     @Nullable File cacheDir,
-    @Nullable Duration requestTimeout,
-    @Nullable Duration connectTimeout,
+    @DurationUnit(ChronoUnit.SECONDS) @Nullable Duration requestTimeout,
+    @DurationUnit(ChronoUnit.SECONDS) @Nullable Duration connectTimeout,
     @Nullable String algorithm,
     @DefaultValue Map<String, String> balancer,
     @DefaultValue Map<String, String> selectors,
@@ -106,7 +108,15 @@ public record QuorateProperties(
       @Nullable Integer weight,
       @Nullable String version,
       @DefaultValue Map<String, String> metadata,
-      @Nullable Duration ttl) {}
+      @DurationUnit(ChronoUnit.SECONDS) @Nullable Duration ttl) {
+    /** Checks the TTL here, where the error can name the property. */
+    public Registration {
+      if (ttl != null
+          && (ttl.compareTo(Duration.ofSeconds(1)) < 0 || ttl.compareTo(Duration.ofHours(1)) > 0)) {
+        throw new IllegalArgumentException("quorate.registration.ttl must be between 1s and 1h");
+      }
+    }
+  }
 
   /**
    * Outgoing requests.

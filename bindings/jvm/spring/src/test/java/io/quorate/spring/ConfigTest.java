@@ -2,6 +2,7 @@ package io.quorate.spring;
 
 import static io.quorate.testing.TestServer.eventually;
 import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertNull;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 
 import io.quorate.InstanceStatus;
@@ -13,6 +14,7 @@ import jakarta.validation.constraints.Max;
 import java.io.IOException;
 import java.nio.file.Path;
 import java.util.Map;
+import java.util.Set;
 import java.util.function.Supplier;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
@@ -99,6 +101,12 @@ class ConfigTest {
         eventually(() -> configuration(application).equals("rejected"));
         assertEquals(8, pool.getSize());
         assertEquals("hello", application.getEnvironment().getProperty("greeting"));
+
+        client.put(name + "/added", "with a rejected value");
+        assertEquals(Set.of(), application.getBean(ContextRefresher.class).refresh());
+        assertEquals(8, pool.getSize());
+        assertEquals("hello", greeting.get());
+        assertNull(application.getEnvironment().getProperty("added"));
 
         client.execute(Op.delete(name + "/").prefix(true));
         eventually(
