@@ -13,7 +13,7 @@ public final class Barrier {
 
   Barrier(RawClient client, String name) {
     this.client = client;
-    this.name = Objects.requireNonNull(name);
+    this.name = Objects.requireNonNull(name, "name");
   }
 
   /** The barrier's name. */
@@ -69,12 +69,12 @@ public final class Barrier {
 
   /** Like {@link #hold()}, but the barrier outlives this program by {@code ttl}. */
   public LockGuard hold(Duration ttl) {
-    return holdOp(Objects.requireNonNull(ttl)).await();
+    return holdOp(Objects.requireNonNull(ttl, "ttl")).await();
   }
 
   /** The asynchronous form of {@link #hold(Duration)}. */
   public CompletableFuture<LockGuard> holdAsync(Duration ttl) {
-    return holdOp(Objects.requireNonNull(ttl)).future();
+    return holdOp(Objects.requireNonNull(ttl, "ttl")).future();
   }
 
   Pending<LockGuard> holdOp(@Nullable Duration ttl) {
@@ -101,12 +101,12 @@ public final class Barrier {
    * @throws QuorateTimeoutException if the barrier is still there
    */
   public void await(Duration timeout) {
-    awaitOp(Objects.requireNonNull(timeout)).await();
+    awaitOp(Objects.requireNonNull(timeout, "timeout")).await();
   }
 
   /** The asynchronous form of {@link #await(Duration)}. */
   public CompletableFuture<Void> awaitAsync(Duration timeout) {
-    return awaitOp(Objects.requireNonNull(timeout)).future();
+    return awaitOp(Objects.requireNonNull(timeout, "timeout")).future();
   }
 
   Pending<Void> awaitOp(@Nullable Duration timeout) {

@@ -5,6 +5,7 @@ import static java.nio.charset.StandardCharsets.UTF_8;
 import java.nio.ByteBuffer;
 import java.nio.CharBuffer;
 import java.util.Arrays;
+import java.util.Objects;
 import org.jspecify.annotations.Nullable;
 
 /** An immutable byte string: a key or a value. It is ordered as the server orders keys. */
@@ -30,9 +31,19 @@ public final class Bytes implements Comparable<Bytes> {
    * @throws InvalidArgumentException if it has an unpaired surrogate
    */
   public static Bytes of(String text) {
+    return of(text, "text");
+  }
+
+  static Bytes of(String text, String argument) {
+    Objects.requireNonNull(text, argument);
     // String.getBytes would replace the surrogate with '?', and so map two keys to one.
     ByteBuffer encoded = Native.call(() -> UTF_8.newEncoder().encode(CharBuffer.wrap(text)));
     return new Bytes(Arrays.copyOf(encoded.array(), encoded.limit()));
+  }
+
+  /** An argument's bytes, not copied. */
+  static byte[] array(Bytes bytes, String argument) {
+    return Objects.requireNonNull(bytes, argument).array;
   }
 
   /** A copy of the bytes. */

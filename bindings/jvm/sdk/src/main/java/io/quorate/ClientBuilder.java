@@ -76,13 +76,13 @@ public final class ClientBuilder {
 
   /** How long a request may take, including failover; 5 seconds by default. */
   public ClientBuilder requestTimeout(Duration requestTimeout) {
-    this.requestTimeout = Objects.requireNonNull(requestTimeout);
+    this.requestTimeout = Objects.requireNonNull(requestTimeout, "requestTimeout");
     return this;
   }
 
   /** How long connecting to one server may take; 2 seconds by default. */
   public ClientBuilder connectTimeout(Duration connectTimeout) {
-    this.connectTimeout = Objects.requireNonNull(connectTimeout);
+    this.connectTimeout = Objects.requireNonNull(connectTimeout, "connectTimeout");
     return this;
   }
 
@@ -96,7 +96,7 @@ public final class ClientBuilder {
 
   /** Sets a balancer setting by its name in docs/reference/balancer-settings.md. */
   public ClientBuilder balancer(String name, String value) {
-    balancer.put(Objects.requireNonNull(name), Objects.requireNonNull(value));
+    balancer.put(Objects.requireNonNull(name, "name"), Objects.requireNonNull(value, "value"));
     return this;
   }
 
@@ -117,7 +117,8 @@ public final class ClientBuilder {
 
   /** Limits the instances that servers send for a service, as in {@code zone=fra-1,subset=20}. */
   public ClientBuilder selector(String service, String selector) {
-    selectors.put(Objects.requireNonNull(service), Objects.requireNonNull(selector));
+    selectors.put(
+        Objects.requireNonNull(service, "service"), Objects.requireNonNull(selector, "selector"));
     return this;
   }
 
@@ -208,7 +209,7 @@ public final class ClientBuilder {
   /** The instances to use for a service while neither a server nor the disk cache has any. */
   public ClientBuilder staticInstances(String service, List<Instance> instances) {
     staticInstances.put(
-        Objects.requireNonNull(service), instances.stream().map(Instance::raw).toList());
+        Objects.requireNonNull(service, "service"), instances.stream().map(Instance::raw).toList());
     return this;
   }
 

@@ -36,12 +36,18 @@ public final class Compare {
 
   private static Compare of(Bytes key, String target, Operator operator, Bytes value, long number) {
     return new Compare(
-        new RawCompare(key.array, false, target, operator.symbol, value.array, number));
+        new RawCompare(
+            Bytes.array(key, "key"),
+            false,
+            target,
+            operator.symbol,
+            Bytes.array(value, "value"),
+            number));
   }
 
   /** The key exists. */
   public static Compare exists(String key) {
-    return exists(Bytes.of(key));
+    return exists(Bytes.of(key, "key"));
   }
 
   /** The key exists. */
@@ -51,7 +57,7 @@ public final class Compare {
 
   /** The key does not exist. */
   public static Compare missing(String key) {
-    return missing(Bytes.of(key));
+    return missing(Bytes.of(key, "key"));
   }
 
   /** The key does not exist. */
@@ -61,7 +67,7 @@ public final class Compare {
 
   /** Compares the key's value. It never holds for a missing key. */
   public static Compare value(String key, Operator operator, String value) {
-    return value(Bytes.of(key), operator, Bytes.of(value));
+    return value(Bytes.of(key, "key"), operator, Bytes.of(value, "value"));
   }
 
   /** Compares the key's value. It never holds for a missing key. */
@@ -71,7 +77,7 @@ public final class Compare {
 
   /** Compares the key's version, which is 0 for a missing key. */
   public static Compare version(String key, Operator operator, long version) {
-    return version(Bytes.of(key), operator, version);
+    return version(Bytes.of(key, "key"), operator, version);
   }
 
   /** Compares the key's version, which is 0 for a missing key. */
@@ -81,7 +87,7 @@ public final class Compare {
 
   /** Compares the revision that created the key, which is 0 for a missing key. */
   public static Compare createRevision(String key, Operator operator, long revision) {
-    return createRevision(Bytes.of(key), operator, revision);
+    return createRevision(Bytes.of(key, "key"), operator, revision);
   }
 
   /** Compares the revision that created the key, which is 0 for a missing key. */
@@ -91,7 +97,7 @@ public final class Compare {
 
   /** Compares the revision of the key's last change, which is 0 for a missing key. */
   public static Compare modRevision(String key, Operator operator, long revision) {
-    return modRevision(Bytes.of(key), operator, revision);
+    return modRevision(Bytes.of(key, "key"), operator, revision);
   }
 
   /** Compares the revision of the key's last change, which is 0 for a missing key. */
@@ -101,7 +107,7 @@ public final class Compare {
 
   /** Compares the id of the key's lease, which is 0 if it has none. */
   public static Compare lease(String key, Operator operator, long id) {
-    return lease(Bytes.of(key), operator, id);
+    return lease(Bytes.of(key, "key"), operator, id);
   }
 
   /** Compares the id of the key's lease, which is 0 if it has none. */

@@ -16,7 +16,7 @@ public final class DoubleBarrier {
 
   DoubleBarrier(RawClient client, String name, int count) {
     this.client = client;
-    this.name = Objects.requireNonNull(name);
+    this.name = Objects.requireNonNull(name, "name");
     this.count = count;
   }
 
@@ -27,13 +27,13 @@ public final class DoubleBarrier {
 
   /** How long a participant outlives a program that dies; 10 seconds by default. */
   public DoubleBarrier ttl(Duration ttl) {
-    this.ttl = Objects.requireNonNull(ttl);
+    this.ttl = Objects.requireNonNull(ttl, "ttl");
     return this;
   }
 
   /** How long {@link #enter()} waits; without limit by default. */
   public DoubleBarrier timeout(Duration timeout) {
-    this.timeout = Objects.requireNonNull(timeout);
+    this.timeout = Objects.requireNonNull(timeout, "timeout");
     return this;
   }
 

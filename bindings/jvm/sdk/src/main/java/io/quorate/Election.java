@@ -17,7 +17,7 @@ public final class Election {
 
   Election(RawClient client, String name) {
     this.client = client;
-    this.name = Objects.requireNonNull(name);
+    this.name = Objects.requireNonNull(name, "name");
   }
 
   /** The election's name. */
@@ -27,13 +27,13 @@ public final class Election {
 
   /** How long leadership outlives a program that dies; 10 seconds by default. */
   public Election ttl(Duration ttl) {
-    this.ttl = Objects.requireNonNull(ttl);
+    this.ttl = Objects.requireNonNull(ttl, "ttl");
     return this;
   }
 
   /** How long a campaign waits; without limit by default. Zero tries once. */
   public Election timeout(Duration timeout) {
-    this.timeout = Objects.requireNonNull(timeout);
+    this.timeout = Objects.requireNonNull(timeout, "timeout");
     return this;
   }
 
@@ -43,12 +43,12 @@ public final class Election {
    * @throws QuorateTimeoutException after the {@link #timeout}
    */
   public Leadership campaign(String value) {
-    return campaignOp(() -> Bytes.of(value)).await();
+    return campaignOp(() -> Bytes.of(value, "value")).await();
   }
 
   /** The asynchronous form of {@link #campaign(String)}. */
   public CompletableFuture<Leadership> campaignAsync(String value) {
-    return campaignOp(() -> Bytes.of(value)).future();
+    return campaignOp(() -> Bytes.of(value, "value")).future();
   }
 
   /** Like {@link #campaign(String)}, with a binary value. */
@@ -65,7 +65,10 @@ public final class Election {
     return Pending.of(
         () ->
             client.campaign(
-                name, value.get().array, Native.nanosOrNull(ttl), Native.nanosOrNull(timeout)),
+                name,
+                Bytes.array(value.get(), "value"),
+                Native.nanosOrNull(ttl),
+                Native.nanosOrNull(timeout)),
         Leadership::new);
   }
 

@@ -58,7 +58,7 @@ public final class EventStream<T> implements Iterable<T>, AutoCloseable {
    * stream.
    */
   public CompletableFuture<Void> forEachAsync(Consumer<? super T> action) {
-    Objects.requireNonNull(action);
+    Objects.requireNonNull(action, "action");
     CompletableFuture<Void> ended = new CompletableFuture<>();
     ended.whenComplete((nothing, failure) -> close());
     forward(action, ended);

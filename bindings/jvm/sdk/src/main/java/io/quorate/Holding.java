@@ -38,12 +38,12 @@ public abstract sealed class Holding implements AutoCloseable permits Guard, Lea
 
   /** Like {@link #waitLost()}, and also returns {@code false} after the timeout. */
   public boolean waitLost(Duration timeout) {
-    return waitLostOp(Objects.requireNonNull(timeout)).await();
+    return waitLostOp(Objects.requireNonNull(timeout, "timeout")).await();
   }
 
   /** The asynchronous form of {@link #waitLost(Duration)}. */
   public CompletableFuture<Boolean> waitLostAsync(Duration timeout) {
-    return waitLostOp(Objects.requireNonNull(timeout)).future();
+    return waitLostOp(Objects.requireNonNull(timeout, "timeout")).future();
   }
 
   Pending<Boolean> waitLostOp(@Nullable Duration timeout) {

@@ -20,13 +20,13 @@ public final class ItemOptions {
 
   /** A name for the consumer, and for {@link QueueOptions#opensOnItem}. */
   public ItemOptions name(String name) {
-    this.name = Objects.requireNonNull(name);
+    this.name = Objects.requireNonNull(name, "name");
     return this;
   }
 
   /** Adds the item only if no recent put had the same key. */
   public ItemOptions idempotencyKey(String idempotencyKey) {
-    this.idempotencyKey = Objects.requireNonNull(idempotencyKey);
+    this.idempotencyKey = Objects.requireNonNull(idempotencyKey, "idempotencyKey");
     return this;
   }
 }

@@ -21,12 +21,12 @@ public final class Leadership extends Guard {
    * @throws LockLostException if this is no longer the leader
    */
   public void proclaim(String value) {
-    proclaimOp(() -> Bytes.of(value)).await();
+    proclaimOp(() -> Bytes.of(value, "value")).await();
   }
 
   /** The asynchronous form of {@link #proclaim(String)}. */
   public CompletableFuture<Void> proclaimAsync(String value) {
-    return proclaimOp(() -> Bytes.of(value)).future();
+    return proclaimOp(() -> Bytes.of(value, "value")).future();
   }
 
   /** Like {@link #proclaim(String)}, with a binary value. */
@@ -40,7 +40,7 @@ public final class Leadership extends Guard {
   }
 
   Pending<Void> proclaimOp(Supplier<Bytes> value) {
-    return Pending.of(() -> raw.proclaim(value.get().array));
+    return Pending.of(() -> raw.proclaim(Bytes.array(value.get(), "value")));
   }
 
   /**

@@ -20,7 +20,7 @@ public final class LockRequest {
 
   LockRequest(RawClient client, String name, @Nullable Integer limit) {
     this.client = client;
-    this.name = Objects.requireNonNull(name);
+    this.name = Objects.requireNonNull(name, "name");
     this.limit = limit;
   }
 
@@ -31,13 +31,13 @@ public final class LockRequest {
 
   /** How long the lock outlives a program that dies; 10 seconds by default. */
   public LockRequest ttl(Duration ttl) {
-    this.ttl = Objects.requireNonNull(ttl);
+    this.ttl = Objects.requireNonNull(ttl, "ttl");
     return this;
   }
 
   /** How long {@link #acquire()} waits; without limit by default. Zero tries once. */
   public LockRequest timeout(Duration timeout) {
-    this.timeout = Objects.requireNonNull(timeout);
+    this.timeout = Objects.requireNonNull(timeout, "timeout");
     return this;
   }
 

@@ -31,8 +31,8 @@ public final class Once {
 
   Once(RawClient client, String name, Instant scheduled) {
     this.client = client;
-    this.name = Objects.requireNonNull(name);
-    this.scheduled = Objects.requireNonNull(scheduled);
+    this.name = Objects.requireNonNull(name, "name");
+    this.scheduled = Objects.requireNonNull(scheduled, "scheduled");
   }
 
   /** The job's name. */
@@ -42,13 +42,13 @@ public final class Once {
 
   /** The time after which another replica takes over from a dead one; 10 seconds by default. */
   public Once ttl(Duration ttl) {
-    this.ttl = Objects.requireNonNull(ttl);
+    this.ttl = Objects.requireNonNull(ttl, "ttl");
     return this;
   }
 
   /** How long to wait while another replica runs the job; without limit by default. */
   public Once timeout(Duration timeout) {
-    this.timeout = Objects.requireNonNull(timeout);
+    this.timeout = Objects.requireNonNull(timeout, "timeout");
     return this;
   }
 
@@ -86,7 +86,7 @@ public final class Once {
    * @throws LockLostException if the run was lost, or the job released it
    */
   public <E extends Exception> boolean run(Job<E> job) throws E {
-    Objects.requireNonNull(job);
+    Objects.requireNonNull(job, "job");
     Optional<Run> acquired = acquire();
     if (acquired.isEmpty()) {
       return false;
@@ -103,7 +103,7 @@ public final class Once {
    * future does not stop a job that has started, and the job keeps the run until it ends.
    */
   public CompletableFuture<Boolean> runAsync(Function<Run, ? extends CompletionStage<?>> job) {
-    Objects.requireNonNull(job);
+    Objects.requireNonNull(job, "job");
     return Pending.compose(
         acquireAsync(),
         acquired ->

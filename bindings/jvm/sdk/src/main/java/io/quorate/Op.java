@@ -26,7 +26,7 @@ public abstract sealed class Op<R extends OpResult> {
 
   /** Writes a key. */
   public static Put put(String key, String value) {
-    return put(Bytes.of(key), Bytes.of(value));
+    return put(Bytes.of(key, "key"), Bytes.of(value, "value"));
   }
 
   /** Writes a key. */
@@ -36,7 +36,7 @@ public abstract sealed class Op<R extends OpResult> {
 
   /** Reads one key. The result has at most one entry. */
   public static Get get(String key) {
-    return get(Bytes.of(key));
+    return get(Bytes.of(key, "key"));
   }
 
   /** Reads one key. The result has at most one entry. */
@@ -51,17 +51,17 @@ public abstract sealed class Op<R extends OpResult> {
 
   /** Reads the keys that begin with {@code prefix}. */
   public static Range range(String prefix) {
-    return range(Bytes.of(prefix));
+    return range(Bytes.of(prefix, "prefix"));
   }
 
   /** Reads the keys that begin with {@code prefix}. */
   public static Range range(Bytes prefix) {
-    return new Range(prefix.array);
+    return new Range(Bytes.array(prefix, "prefix"));
   }
 
   /** Deletes a key. */
   public static Delete delete(String key) {
-    return delete(Bytes.of(key));
+    return delete(Bytes.of(key, "key"));
   }
 
   /** Deletes a key. */
@@ -111,8 +111,8 @@ public abstract sealed class Op<R extends OpResult> {
     private boolean previous;
 
     private Put(Bytes key, Bytes value) {
-      this.key = key.array;
-      this.value = value.array;
+      this.key = Bytes.array(key, "key");
+      this.value = Bytes.array(value, "value");
     }
 
     /** Deletes the key when the lease ends. */
@@ -145,7 +145,7 @@ public abstract sealed class Op<R extends OpResult> {
     private boolean serializable;
 
     private Get(Bytes key) {
-      this.key = key.array;
+      this.key = Bytes.array(key, "key");
     }
 
     /** Reads the key as it was at this revision; 0 means now. */
@@ -186,23 +186,23 @@ public abstract sealed class Op<R extends OpResult> {
 
     /** The first key, inclusive. */
     public Range start(String start) {
-      return start(Bytes.of(start));
+      return start(Bytes.of(start, "start"));
     }
 
     /** The first key, inclusive. */
     public Range start(Bytes start) {
-      this.start = start.array;
+      this.start = Bytes.array(start, "start");
       return this;
     }
 
     /** The end of the range, exclusive. */
     public Range end(String end) {
-      return end(Bytes.of(end));
+      return end(Bytes.of(end, "end"));
     }
 
     /** The end of the range, exclusive. */
     public Range end(Bytes end) {
-      this.end = end.array;
+      this.end = Bytes.array(end, "end");
       return this;
     }
 
@@ -220,7 +220,7 @@ public abstract sealed class Op<R extends OpResult> {
 
     /** Sorts by this field instead of the key. */
     public Range sort(SortBy sort) {
-      this.sort = Objects.requireNonNull(sort);
+      this.sort = Objects.requireNonNull(sort, "sort");
       return this;
     }
 
@@ -277,7 +277,7 @@ public abstract sealed class Op<R extends OpResult> {
     private boolean prefix;
 
     private Delete(Bytes key) {
-      this.key = key.array;
+      this.key = Bytes.array(key, "key");
     }
 
     /** Deletes all keys that begin with the given key. */

@@ -75,7 +75,7 @@ final class OperationFuture<T extends @Nullable Object> extends CompletableFutur
 
   @Override
   public boolean completeExceptionally(Throwable failure) {
-    Objects.requireNonNull(failure);
+    Objects.requireNonNull(failure, "failure");
     return abandon() && super.completeExceptionally(failure);
   }
 

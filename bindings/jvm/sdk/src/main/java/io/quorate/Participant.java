@@ -39,12 +39,12 @@ public final class Participant extends Guard {
    * @throws QuorateTimeoutException if others remain; this participant has left even so
    */
   public void leave(Duration timeout) {
-    finishOp(Objects.requireNonNull(timeout)).await();
+    finishOp(Objects.requireNonNull(timeout, "timeout")).await();
   }
 
   /** The asynchronous form of {@link #leave(Duration)}. */
   public CompletableFuture<Void> leaveAsync(Duration timeout) {
-    return finishOp(Objects.requireNonNull(timeout)).future();
+    return finishOp(Objects.requireNonNull(timeout, "timeout")).future();
   }
 
   /** Leaves without waiting for the others. */

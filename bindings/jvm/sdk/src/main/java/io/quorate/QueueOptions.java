@@ -28,7 +28,7 @@ public final class QueueOptions {
 
   /** The time after which the item of a dead consumer is delivered again; 10 seconds by default. */
   public QueueOptions ttl(Duration ttl) {
-    this.ttl = Objects.requireNonNull(ttl);
+    this.ttl = Objects.requireNonNull(ttl, "ttl");
     return this;
   }
 
@@ -46,7 +46,7 @@ public final class QueueOptions {
 
   /** Delivers nothing until an item with this {@linkplain ItemOptions#name name} is put. */
   public QueueOptions opensOnItem(String opensOnItem) {
-    this.opensOnItem = Objects.requireNonNull(opensOnItem);
+    this.opensOnItem = Objects.requireNonNull(opensOnItem, "opensOnItem");
     return this;
   }
 

@@ -116,12 +116,12 @@ public final class QuorateClient implements AutoCloseable {
 
   /** Reads a key. For an earlier revision, {@link #execute} an {@link Op#get(String)}. */
   public Optional<KeyValue> get(String key) {
-    return getOp(() -> Bytes.of(key)).await();
+    return getOp(() -> Bytes.of(key, "key")).await();
   }
 
   /** The asynchronous form of {@link #get(String)}. */
   public CompletableFuture<Optional<KeyValue>> getAsync(String key) {
-    return getOp(() -> Bytes.of(key)).future();
+    return getOp(() -> Bytes.of(key, "key")).future();
   }
 
   /** Reads a binary key. */
@@ -141,12 +141,12 @@ public final class QuorateClient implements AutoCloseable {
 
   /** Reads the keys with a prefix. For options, {@link #execute} an {@link Op#range(String)}. */
   public RangeResult range(String prefix) {
-    return rangeOp(() -> Bytes.of(prefix)).await();
+    return rangeOp(() -> Bytes.of(prefix, "prefix")).await();
   }
 
   /** The asynchronous form of {@link #range(String)}. */
   public CompletableFuture<RangeResult> rangeAsync(String prefix) {
-    return rangeOp(() -> Bytes.of(prefix)).future();
+    return rangeOp(() -> Bytes.of(prefix, "prefix")).future();
   }
 
   /** Reads the keys with a binary prefix. */
@@ -165,12 +165,12 @@ public final class QuorateClient implements AutoCloseable {
 
   /** Deletes a key. For a prefix, {@link #execute} an {@link Op#delete(String)}. */
   public DeleteResult delete(String key) {
-    return deleteOp(() -> Bytes.of(key)).await();
+    return deleteOp(() -> Bytes.of(key, "key")).await();
   }
 
   /** The asynchronous form of {@link #delete(String)}. */
   public CompletableFuture<DeleteResult> deleteAsync(String key) {
-    return deleteOp(() -> Bytes.of(key)).future();
+    return deleteOp(() -> Bytes.of(key, "key")).future();
   }
 
   /** Deletes a binary key. */
@@ -233,14 +233,19 @@ public final class QuorateClient implements AutoCloseable {
    * OutOfRangeException} if the history that it needs was compacted.
    */
   public EventStream<WatchBatch> watch(String key, WatchOptions options) {
-    return watch(Bytes.of(key), options);
+    return watch(Bytes.of(key, "key"), options);
   }
 
   /** Like {@link #watch(String, WatchOptions)}, with a binary key. */
   public EventStream<WatchBatch> watch(Bytes key, WatchOptions options) {
     return new EventStream<>(
         Native.call(
-            () -> raw.watch(key.array, options.prefix, options.startRevision, options.previous)),
+            () ->
+                raw.watch(
+                    Bytes.array(key, "key"),
+                    options.prefix,
+                    options.startRevision,
+                    options.previous)),
         WatchBatch::from);
   }
 
@@ -273,7 +278,8 @@ public final class QuorateClient implements AutoCloseable {
 
   Pending<Lease> leaseOp(Duration ttl) {
     return Pending.of(
-        () -> raw.lease(Native.nanos(ttl)), value -> new Lease(this, (Value.Lease) value));
+        () -> raw.lease(Native.nanos(Objects.requireNonNull(ttl, "ttl"))),
+        value -> new Lease(this, (Value.Lease) value));
   }
 
   /** The remaining time and the keys of any program's lease; empty if there is no such lease. */
@@ -365,12 +371,12 @@ public final class QuorateClient implements AutoCloseable {
 
   /** Like {@link #discover(String)}, with a timeout other than the request timeout. */
   public ServiceView discover(String service, Duration timeout) {
-    return discoverOp(service, Objects.requireNonNull(timeout)).await();
+    return discoverOp(service, Objects.requireNonNull(timeout, "timeout")).await();
   }
 
   /** The asynchronous form of {@link #discover(String, Duration)}. */
   public CompletableFuture<ServiceView> discoverAsync(String service, Duration timeout) {
-    return discoverOp(service, Objects.requireNonNull(timeout)).future();
+    return discoverOp(service, Objects.requireNonNull(timeout, "timeout")).future();
   }
 
   Pending<ServiceView> discoverOp(String service, @Nullable Duration timeout) {
@@ -396,12 +402,12 @@ public final class QuorateClient implements AutoCloseable {
 
   /** The services in a namespace. */
   public List<ServiceSummary> listServices(String namespace) {
-    return listServicesOp(Objects.requireNonNull(namespace)).await();
+    return listServicesOp(Objects.requireNonNull(namespace, "namespace")).await();
   }
 
   /** The asynchronous form of {@link #listServices(String)}. */
   public CompletableFuture<List<ServiceSummary>> listServicesAsync(String namespace) {
-    return listServicesOp(Objects.requireNonNull(namespace)).future();
+    return listServicesOp(Objects.requireNonNull(namespace, "namespace")).future();
   }
 
   Pending<List<ServiceSummary>> listServicesOp(@Nullable String namespace) {
@@ -425,7 +431,7 @@ public final class QuorateClient implements AutoCloseable {
 
   /** Like {@link Service#pick(Call)}, by the service's name. */
   public Pick pick(String service, Call call) {
-    return Pick.from(raw, number, call.encode(Objects.requireNonNull(service)));
+    return Pick.from(raw, number, call.encode(Objects.requireNonNull(service, "service")));
   }
 
   /** Like {@link Service#mayRetry}, by the service's name. */

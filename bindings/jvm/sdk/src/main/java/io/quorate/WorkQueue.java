@@ -42,12 +42,12 @@ public final class WorkQueue {
 
   /** Adds an item, and returns {@code true}. */
   public boolean put(String value) {
-    return putOp(() -> Bytes.of(value), new ItemOptions()).await();
+    return putOp(() -> Bytes.of(value, "value"), new ItemOptions()).await();
   }
 
   /** The asynchronous form of {@link #put(String)}. */
   public CompletableFuture<Boolean> putAsync(String value) {
-    return putOp(() -> Bytes.of(value), new ItemOptions()).future();
+    return putOp(() -> Bytes.of(value, "value"), new ItemOptions()).future();
   }
 
   /** Adds an item, and returns {@code true}. */
@@ -65,12 +65,12 @@ public final class WorkQueue {
    * recently.
    */
   public boolean put(String value, ItemOptions options) {
-    return putOp(() -> Bytes.of(value), options).await();
+    return putOp(() -> Bytes.of(value, "value"), options).await();
   }
 
   /** The asynchronous form of {@link #put(String, ItemOptions)}. */
   public CompletableFuture<Boolean> putAsync(String value, ItemOptions options) {
-    return putOp(() -> Bytes.of(value), options).future();
+    return putOp(() -> Bytes.of(value, "value"), options).future();
   }
 
   /** Like {@link #put(String, ItemOptions)}, with a binary value. */
@@ -85,7 +85,12 @@ public final class WorkQueue {
 
   Pending<Boolean> putOp(Supplier<Bytes> value, ItemOptions options) {
     return Pending.flag(
-        () -> raw.put(value.get().array, options.priority, options.name, options.idempotencyKey));
+        () ->
+            raw.put(
+                Bytes.array(value.get(), "value"),
+                options.priority,
+                options.name,
+                options.idempotencyKey));
   }
 
   /** Waits for the next item. */
@@ -104,12 +109,12 @@ public final class WorkQueue {
    * @throws QuorateTimeoutException if there is none in time
    */
   public Claim claim(Duration timeout) {
-    return claimOp(Objects.requireNonNull(timeout)).await();
+    return claimOp(Objects.requireNonNull(timeout, "timeout")).await();
   }
 
   /** The asynchronous form of {@link #claim(Duration)}. */
   public CompletableFuture<Claim> claimAsync(Duration timeout) {
-    return claimOp(Objects.requireNonNull(timeout)).future();
+    return claimOp(Objects.requireNonNull(timeout, "timeout")).future();
   }
 
   Pending<Claim> claimOp(@Nullable Duration timeout) {

@@ -19,6 +19,7 @@ import java.util.concurrent.CompletionException;
 import java.util.stream.Stream;
 import org.junit.jupiter.api.AutoClose;
 import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.function.Executable;
 
 /** Java's values at the boundary to the native library. */
 class ArgumentsTest {
@@ -54,6 +55,26 @@ class ArgumentsTest {
     assertInvalid(client.lock(broken).acquireAsync());
     assertInvalid(client.queue(name).putAsync(broken));
     assertThrows(InvalidArgumentException.class, QuorateClient.builder().user(broken)::build);
+  }
+
+  private static void assertNames(String argument, Executable call) {
+    assertEquals(argument, assertThrows(NullPointerException.class, call).getMessage());
+  }
+
+  @Test
+  void aNullArgumentIsNamed() {
+    assertNames("value", () -> client.put(name, (String) null));
+    assertNames("key", () -> client.put(null, Bytes.EMPTY));
+    assertNames("key", () -> client.get((String) null));
+    assertNames("key", () -> client.delete((Bytes) null));
+    assertNames("prefix", () -> client.range((String) null));
+    assertNames("key", () -> client.watch((String) null));
+    assertNames("key", () -> Compare.exists((String) null));
+    assertNames("name", () -> client.lock(null));
+    assertNames("ttl", () -> client.lock(name).ttl(null));
+    assertNames("ttl", () -> client.lease(null));
+    assertNames("value", () -> client.queue(name).put((String) null));
+    assertNames("value", () -> client.election(name).campaign((Bytes) null));
   }
 
   @Test
