@@ -14,7 +14,7 @@ import (
 )
 
 // deadlineGrace is how long after its deadline a call waits for the library, which has the same
-// deadline and a better result: a cached view, or the reason why no server responded.
+// deadline and a better result: a cached view, or an error that says what it waited for.
 const deadlineGrace = 50 * time.Millisecond
 
 // cgoGate limits how many goroutines start or end a call or watch at once. These C functions never

@@ -149,6 +149,14 @@ func milliseconds(d time.Duration) C.int64_t {
 	return whole
 }
 
+// ttl rejects what is most likely a number of seconds without its unit.
+func (k *call) ttl(d time.Duration) time.Duration {
+	if d > 0 && d < time.Millisecond {
+		k.reject("the TTL is %v; for seconds, multiply it by time.Second", d)
+	}
+	return d
+}
+
 // setDuration overwrites the default of an option, unless d is zero.
 func setDuration(option *C.int64_t, d time.Duration) {
 	if d != 0 {

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"net"
 	"os"
 	"path/filepath"
 	"runtime"
@@ -174,4 +175,30 @@ func TestABlockedLoggerDelaysNoCall(t *testing.T) {
 	limited, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 	defer cancel()
 	check(t, client.Shutdown(limited))
+}
+
+func TestATTLWithoutAUnitIsRejected(t *testing.T) {
+	client, ctx := open(t), t.Context()
+	failure := func(_ any, err error) error { return err }
+	for name, err := range map[string]error{
+		"lock":      failure(client.Lock(ctx, t.Name(), &quorate.LockOptions{TTL: 10})),
+		"semaphore": failure(client.Semaphore(ctx, t.Name()+"s", 1, &quorate.HoldOptions{TTL: 10})),
+		"queue":     failure(client.Queue(t.Name(), &quorate.QueueOptions{TTL: 10})),
+		"lease":     failure(client.Lease(ctx, 10)),
+		"instance":  failure(client.Register(ctx, t.Name(), "h:1", &quorate.InstanceOptions{TTL: 10})),
+	} {
+		if !errors.Is(err, quorate.ErrInvalidArgument) || !strings.Contains(err.Error(), "10ns") {
+			t.Errorf("%s: got %v", name, err)
+		}
+	}
+}
+
+func TestConnectedSaysWhyNoServerResponds(t *testing.T) {
+	listener := kit.Must(net.Listen("tcp", "127.0.0.1:0"))
+	check(t, listener.Close())
+	client := kit.Must(quorate.Open(&quorate.Options{Endpoints: []string{listener.Addr().String()}, RequestTimeout: time.Second}))
+	defer client.Close()
+	if err := client.Connected(t.Context()); err == nil || !strings.Contains(err.Error(), "refused") {
+		t.Errorf("got %v", err)
+	}
 }

@@ -16,8 +16,8 @@ import (
 type ConfigOptions struct {
 	// JSON rejects values that are not JSON.
 	JSON bool
-	// Validator sees each snapshot before it is put in force, and rejects it by returning an error. Its calls never
-	// overlap: they run inside [Client.Config], and later on a goroutine of the configuration's own.
+	// Validator sees each snapshot before it is put in force, and rejects it by returning an error or panicking.
+	// Its calls never overlap: they run inside [Client.Config], and later on a goroutine of the configuration's own.
 	Validator func(*ConfigSnapshot) error
 }
 
@@ -87,7 +87,8 @@ func (c *Config) validateNext(ctx context.Context, validator func(*ConfigSnapsho
 	if err != nil {
 		return false, err
 	}
-	rejection := validator(takeConfigSnapshot(candidate))
+	snapshot := takeConfigSnapshot(candidate)
+	rejection := recovering("the validator", func() error { return validator(snapshot) })
 	return rejection == nil, invoke(func(k *call) C.quorate_code_t {
 		var reason *C.char
 		if rejection != nil {

@@ -40,7 +40,7 @@ func (e *Election) campaign(ctx context.Context, value []byte, wait waitMode) (*
 	c := e.client
 	var leadership *C.quorate_leadership_t
 	err := c.await(ctx, func(k *call) C.quorate_code_t {
-		return C.quorate_campaign(c.handle.in(k), k.text(e.name), k.bytes(value), size(value), e.options.native(),
+		return C.quorate_campaign(c.handle.in(k), k.text(e.name), k.bytes(value), size(value), e.options.native(k),
 			wait.timeout(k), k.cancel, pin(k, &leadership), k.err)
 	})
 	if err != nil {

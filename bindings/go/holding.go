@@ -16,14 +16,14 @@ import (
 // HoldOptions are the options for holding a permit, a barrier, a run or leadership.
 type HoldOptions struct {
 	// TTL is how long the hold outlives a program that vanishes. It is rounded up to whole seconds,
-	// and the server may raise it. The default is 10 s.
+	// and the server may raise it. Less than 1 ms is an error. The default is 10 s.
 	TTL time.Duration
 }
 
-func (o HoldOptions) native() *C.quorate_hold_options_t {
+func (o HoldOptions) native(k *call) *C.quorate_hold_options_t {
 	to := new(C.quorate_hold_options_t)
 	C.quorate_hold_options_init(to, C.sizeof_quorate_hold_options_t)
-	setDuration(&to.ttl_ms, o.TTL)
+	setDuration(&to.ttl_ms, k.ttl(o.TTL))
 	return to
 }
 

@@ -101,7 +101,7 @@ func (o *InstanceOptions) native(k *call) *C.quorate_instance_options_t {
 	if o.Status != "" {
 		to.status = o.Status.native(k)
 	}
-	setDuration(&to.ttl_ms, o.TTL)
+	setDuration(&to.ttl_ms, k.ttl(o.TTL))
 	return to
 }
 

@@ -32,7 +32,7 @@ var leaseType = holdingType[*C.quorate_lease_t]{
 func (c *Client) Lease(ctx context.Context, ttl time.Duration) (*Lease, error) {
 	var lease *C.quorate_lease_t
 	err := c.await(ctx, func(k *call) C.quorate_code_t {
-		return C.quorate_lease(c.handle.in(k), milliseconds(ttl), k.timeout, k.cancel, pin(k, &lease), k.err)
+		return C.quorate_lease(c.handle.in(k), milliseconds(k.ttl(ttl)), k.timeout, k.cancel, pin(k, &lease), k.err)
 	})
 	if err != nil {
 		return nil, err

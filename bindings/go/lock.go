@@ -82,8 +82,8 @@ type LockOptions struct {
 // outage. Locks are not reentrant.
 func (c *Client) Lock(ctx context.Context, name string, options *LockOptions) (*Lock, error) {
 	o := orZero(options)
-	hold := HoldOptions{o.TTL}.native()
 	return asLock(c.acquire(ctx, func(k *call, lock **C.quorate_lock_t) C.quorate_code_t {
+		hold := HoldOptions{o.TTL}.native(k)
 		if o.Shared {
 			return C.quorate_lock_shared(c.handle.in(k), k.text(name), hold, k.timeout, k.cancel, lock, k.err)
 		}
@@ -94,8 +94,8 @@ func (c *Client) Lock(ctx context.Context, name string, options *LockOptions) (*
 // TryLock is [Client.Lock], but fails with [ErrConflict] instead of waiting for other holders.
 func (c *Client) TryLock(ctx context.Context, name string, options *LockOptions) (*Lock, error) {
 	o := orZero(options)
-	hold := HoldOptions{o.TTL}.native()
 	return asLock(c.acquire(ctx, func(k *call, lock **C.quorate_lock_t) C.quorate_code_t {
+		hold := HoldOptions{o.TTL}.native(k)
 		if o.Shared {
 			return C.quorate_try_lock_shared(c.handle.in(k), k.text(name), hold, k.timeout, k.cancel, lock, k.err)
 		}
@@ -108,7 +108,7 @@ func (c *Client) TryLock(ctx context.Context, name string, options *LockOptions)
 func (c *Client) Semaphore(ctx context.Context, name string, limit int, options *HoldOptions) (*Lock, error) {
 	return asLock(c.acquire(ctx, func(k *call, permit **C.quorate_lock_t) C.quorate_code_t {
 		return C.quorate_semaphore(c.handle.in(k), k.text(name), k.uint32(limit, "the limit"),
-			orZero(options).native(), k.timeout, k.cancel, permit, k.err)
+			orZero(options).native(k), k.timeout, k.cancel, permit, k.err)
 	}))
 }
 
@@ -116,6 +116,6 @@ func (c *Client) Semaphore(ctx context.Context, name string, limit int, options 
 func (c *Client) TrySemaphore(ctx context.Context, name string, limit int, options *HoldOptions) (*Lock, error) {
 	return asLock(c.acquire(ctx, func(k *call, permit **C.quorate_lock_t) C.quorate_code_t {
 		return C.quorate_try_semaphore(c.handle.in(k), k.text(name), k.uint32(limit, "the limit"),
-			orZero(options).native(), k.timeout, k.cancel, permit, k.err)
+			orZero(options).native(k), k.timeout, k.cancel, permit, k.err)
 	}))
 }

@@ -102,18 +102,24 @@ func (f *logForwarder) forward(event *C.quorate_event_t) bool {
 		return false
 	}
 	defer freeEvent(event)
-	logger, from := f.logger.Load(), event.log
+	from := event.log
+	record := slog.NewRecord(time.UnixMicro(int64(from.time_us)), slogLevel(C.int32_t(from.level)), C.GoString(from.message), 0)
+	record.AddAttrs(slog.String("target", C.GoString(from.target)))
+	if from.lost > 0 {
+		record.AddAttrs(slog.Uint64("dropped", uint64(from.lost)))
+	}
+	f.write(record)
+	return true
+}
+
+// write drops the record if the handler fails or panics, since there is nowhere to report that.
+func (f *logForwarder) write(record slog.Record) {
+	defer func() { _ = recover() }()
+	logger, ctx := f.logger.Load(), context.Background()
 	if logger == nil {
 		logger = slog.Default()
 	}
-	ctx, level := context.Background(), slogLevel(C.int32_t(from.level))
-	if logger.Enabled(ctx, level) {
-		record := slog.NewRecord(time.UnixMicro(int64(from.time_us)), level, C.GoString(from.message), 0)
-		record.AddAttrs(slog.String("target", C.GoString(from.target)))
-		if from.lost > 0 {
-			record.AddAttrs(slog.Uint64("dropped", uint64(from.lost)))
-		}
+	if logger.Enabled(ctx, record.Level) {
 		logger.Handler().Handle(ctx, record)
 	}
-	return true
 }

@@ -32,7 +32,7 @@ type QueueOptions struct {
 func (o QueueOptions) native(k *call) *C.quorate_work_queue_options_t {
 	to := new(C.quorate_work_queue_options_t)
 	C.quorate_work_queue_options_init(to, C.sizeof_quorate_work_queue_options_t)
-	setDuration(&to.ttl_ms, o.TTL)
+	setDuration(&to.ttl_ms, k.ttl(o.TTL))
 	to.priority = flag(o.Priority)
 	if o.MaxDeliveries != 0 {
 		to.max_deliveries = C.int64_t(k.uint32(o.MaxDeliveries, "MaxDeliveries"))

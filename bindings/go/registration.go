@@ -153,7 +153,7 @@ func (r *Registration) Update(ctx context.Context, update InstanceUpdate) error 
 // Check calls healthy now, and again interval (10 ms to 1 h) after each return, on a goroutine of its own. It
 // replaces any earlier check, and ends with the registration.
 //
-// A nil result makes the instance up. An error, or no result within the interval (at least 2 s), when the
+// A nil result makes the instance up. An error, a panic, or no result within the interval (at least 2 s), when the
 // function's context ends, makes an instance down that is up. A draining instance stays so.
 func (r *Registration) Check(interval time.Duration, healthy func(context.Context) error) error {
 	if healthy == nil {
@@ -176,7 +176,8 @@ func (r *Registration) Check(interval time.Duration, healthy func(context.Contex
 				return
 			}
 			ctx, cancel := context.WithTimeout(checking, max(interval, minCheckTimeout))
-			r.reportHealth(checking, healthy(ctx) == nil)
+			failure := recovering("the health check", func() error { return healthy(ctx) })
+			r.reportHealth(checking, failure == nil)
 			cancel()
 		}
 	}()
