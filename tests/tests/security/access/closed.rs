@@ -19,7 +19,7 @@ use tonic::codec::{Codec, DecodeBuf, Decoder, EncodeBuf, Encoder};
 use super::*;
 
 #[derive(Clone, Copy, Debug)]
-enum Rule {
+pub(super) enum Rule {
     Anyone,
     /// Any authenticated user.
     User,
@@ -33,7 +33,7 @@ enum Rule {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq)]
-enum Outcome {
+pub(super) enum Outcome {
     Unauthenticated,
     Denied,
     NotServed,
@@ -42,10 +42,10 @@ enum Outcome {
 }
 
 /// No credentials; a made-up token; a user without rights; one with every right but the role root.
-const CALLERS: [&str; 4] = ["", "forged", "nobody", "everybody"];
+pub(super) const CALLERS: [&str; 4] = ["", "forged", "nobody", "everybody"];
 
 impl Rule {
-    fn expected(self, caller: &str) -> Option<Outcome> {
+    pub(super) fn expected(self, caller: &str) -> Option<Outcome> {
         Some(match (self, caller) {
             (Self::Members, _) => Outcome::NotServed,
             (Self::JoinToken, _) => Outcome::Unauthenticated,
@@ -151,6 +151,9 @@ fn rpcs() -> BTreeMap<String, (Rule, Vec<u8>)> {
     rule!(JoinToken, "quorate.v1.Certificates", "Enroll");
     rule!(Root, "quorate.v1.Certificates", "CreateJoinToken ListJoinTokens RevokeJoinToken RotateCa");
     rule!(Root, "quorate.v1.Certificates", "IssueCertificate ListCertificates RevokeCertificates");
+    // The rights on each service are tested in tests/frontends.
+    rule!(User, "envoy.service.discovery.v3.AggregatedDiscoveryService", "StreamAggregatedResources DeltaAggregatedResources");
+    rule!(User, "envoy.service.load_stats.v3.LoadReportingService", "StreamLoadStats");
     rule!(Anyone, "grpc.health.v1.Health", "Check Watch");
     rule!(Members, "quorate.v1.Peer", "Identify CompareHistory Exchange InstallSnapshot GroupSize");
     all
@@ -285,6 +288,13 @@ fn defined_rpcs() -> BTreeMap<String, bool> {
     // These come from a crate.
     let health = ["Check", "Watch"].map(|name| (format!("grpc.health.v1.Health/{name}"), false));
     let mut rpcs = BTreeMap::from(health);
+    // These are routed by their paths.
+    let xds = [
+        "envoy.service.discovery.v3.AggregatedDiscoveryService/StreamAggregatedResources",
+        "envoy.service.discovery.v3.AggregatedDiscoveryService/DeltaAggregatedResources",
+        "envoy.service.load_stats.v3.LoadReportingService/StreamLoadStats",
+    ];
+    rpcs.extend(xds.map(|name| (name.to_owned(), true)));
     let folders = ["../core/proto/proto", "../core/xds/proto/quorate"];
     for text in folders.into_iter().flat_map(sources) {
         let (mut package, mut service) = ("", "");
@@ -341,7 +351,8 @@ fn every_rpc_command_and_route_has_a_rule() {
     }
     same(defined_rpcs().into_keys().collect(), rpcs().keys());
     // The peer port has no users: it is open to whoever passes its TLS handshake.
-    let paths = ROUTES.iter().chain(&V2_ROUTES).map(|(path, ..)| *path);
+    let routes = ROUTES.iter().chain(&V2_ROUTES).chain(&consul::ROUTES);
+    let paths = routes.map(|(path, ..)| *path);
     same(defined_paths(), paths.chain(["/members"]));
     let session = session_commands().into_iter();
     same(defined_commands("SessionCommand"), session.map(|one| one.0));
@@ -354,12 +365,18 @@ fn every_rpc_command_and_route_has_a_rule() {
     same(defined_commands("WatchRequest"), watch);
 }
 
+/// Adds the users of [`CALLERS`].
+pub(super) async fn everybody_and_nobody(server: &Server) -> Result<()> {
+    add_user(server, "nobody", &[]).await?;
+    let all = "discover,register,operate * --all-namespaces";
+    add_user(server, "everybody", &[all]).await?;
+    Ok(())
+}
+
 #[tokio::test]
 async fn every_rpc_command_and_route_follows_its_rule() -> Result<()> {
     let server = start(&["--enable-v2"]).await?;
-    add_user(&server, "nobody", &[]).await?;
-    let all = "discover,register,operate * --all-namespaces";
-    add_user(&server, "everybody", &[all]).await?;
+    everybody_and_nobody(&server).await?;
     let grant = "role grant-permission everybody readwrite  --prefix";
     json(&server, "root", grant).await?;
     let root = channel(&server, "root")?;

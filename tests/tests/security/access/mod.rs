@@ -2,6 +2,7 @@
 
 mod closed;
 mod commands;
+mod consul;
 mod http;
 mod registry;
 
@@ -203,12 +204,16 @@ struct Exchange {
 impl Exchange {
     /// `line` is `METHOD PATH`. Returns once the response's headers have arrived.
     async fn send(server: &Server, line: &str, headers: &[&str], body: &[u8]) -> Result<Self> {
+        Self::send_to(server.address(), line, headers, body).await
+    }
+
+    async fn send_to(address: &str, line: &str, headers: &[&str], body: &[u8]) -> Result<Self> {
         let mut head = format!("{line} HTTP/1.1\r\ncontent-length: {}\r\n", body.len());
         if !headers.iter().any(|header| header.starts_with("host:")) {
-            head += &format!("host: {}\r\n", server.address());
+            head += &format!("host: {address}\r\n");
         }
         head.extend(headers.iter().map(|header| format!("{header}\r\n")));
-        let mut socket = TcpStream::connect(server.address()).await?;
+        let mut socket = TcpStream::connect(address).await?;
         socket
             .write_all(&[head.as_bytes(), b"\r\n", body].concat())
             .await?;
