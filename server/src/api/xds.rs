@@ -73,17 +73,17 @@ where
     In: Message + Default + Into<Request> + 'static,
     Out: Message + From<Response> + 'static,
 {
-    let serve = |sender, requests: Streaming<In>| {
+    let handle = |sender, requests: Streaming<In>| {
         let responses = service.aggregated_discovery(sender, protocol, requests.map_ok(In::into));
         responses.map_ok(Out::from).boxed()
     };
-    stream(request, serve).await
+    stream(request, handle).await
 }
 
 /// Serves a bidirectional stream.
 async fn stream<In, Out, S>(
     request: http::Request<RequestBody>,
-    serve: impl Fn((Caller, Password), Streaming<In>) -> S + Send,
+    handle: impl Fn((Caller, Password), Streaming<In>) -> S + Send,
 ) -> http::Response<Body>
 where
     In: Message + Default + 'static,
@@ -93,7 +93,7 @@ where
     let handler = tower::service_fn(move |request: tonic::Request<Streaming<In>>| {
         let password = basic(request.metadata().as_ref());
         let (caller, requests) = caller::split(request);
-        let responses = serve((caller, password), requests);
+        let responses = handle((caller, password), requests);
         future::ok::<_, Status>(respond(responses, Some(StreamKind::Subscription)))
     });
     let mut grpc = tonic::server::Grpc::new(Protobuf::<Out, In>::default());
