@@ -146,7 +146,7 @@ def test_go_style_input_is_accepted(agent):
     ("fields", "message"),
     [
         ({"Name": ""}, "service name is empty"),
-        ({"Port": 70000}, "70000"),
+        ({"Port": 70000}, "Port must be a number from 0 to 65535"),
         ({"Chek": {"TTL": "5s"}}, "chek"),
         ({"Connect": {"Native": True}}, "connect"),
         ({"Meta": {"consul.status": "passing"}}, "reserved"),

@@ -147,15 +147,18 @@ impl<'a> Writer<'a> {
             };
             KvClient::new(channel.clone()).range(barrier).await?;
             let mut admin = Admin::new(channel).max_decoding_message_size(MAX_LISTING_BYTES);
-            let listing = admin.decisions(v1::DecisionsRequest {}).await;
-            let listing = listing.map_err(|status| match status.code() {
-                Code::PermissionDenied => Status::permission_denied(MISSING_RIGHTS),
-                _ => status,
-            })?;
-            Ok(listing.map(|listing| (admin, listing.instances)))
+            match admin.decisions(v1::DecisionsRequest {}).await {
+                // The server's message names `discover`, which would not be enough.
+                Err(status) if status.code() == Code::PermissionDenied => {
+                    Ok(tonic::Response::new(None))
+                }
+                listing => Ok(listing?.map(|listing| Some((admin, listing.instances)))),
+            }
         };
         let connection = self.context.connection_for_keys().await;
-        let (admin, instances) = Box::pin(query(&connection, read)).await?;
+        let listing = Box::pin(query(&connection, read)).await?;
+        let (admin, instances) =
+            listing.ok_or_else(|| Failure::new(Exit::Failed, MISSING_RIGHTS))?;
         let instances = instances.into_iter().filter_map(|one| {
             let service = convert::service_key(one.service.as_ref()).ok()?;
             Some((service, convert::instance(one.instance).ok()?))
