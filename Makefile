@@ -75,11 +75,11 @@ check: lint ## Run the lints and the fast tests, before each commit
 SUITES := conformance python node go jvm languages parity stored console governance recipes frontends etcd packages-quick \
 	c docs foreign
 # What the suites share. They are told not to make it again, so that none waits for cargo's lock or replaces a file in use.
-BUILT := debug c jvm-native performer performer-go
+BUILT := debug c jvm-native jvm performer performer-jvm performer-go
 
 # Tests mostly wait, so two suites run at a time, and compilers run beside them at the lowest priority.
 test: chromium ## Run everything that CI runs
-	$(MAKE) -j2 PROFILE=$(PROFILE) $(BUILT) lint-sources python node performer-jvm target/kotlinc.classpath $(VENV)/etcdctl
+	$(MAKE) -j2 PROFILE=$(PROFILE) $(BUILT) lint-sources python node target/kotlinc.classpath $(VENV)/etcdctl
 	$(MAKE) demo PROFILE=$(PROFILE)
 	$(MAKE) -j2 PROFILE=$(PROFILE) rust-suites $(SUITES:%=suite-%)
 	@echo "make test: all passed"
@@ -94,7 +94,9 @@ test-programs:
 	MAKEFLAGS= nice -n 19 $(C_TESTS) -q --no-run
 	MAKEFLAGS= nice -n 19 env $(FOREIGN_TESTS) -q --no-run
 
-rust-suites: test-programs
+# One job without prerequisites: make would start every other suite before it returned to this one.
+rust-suites:
+	@$(call timed,compiling Rust tests) MAKEFLAGS= $(MAKE) test-programs
 	@$(call timed,test-rust with Clippy) MAKEFLAGS= $(MAKE) -j2 PROFILE=$(PROFILE) test-rust idle-clippy
 
 idle-clippy:
