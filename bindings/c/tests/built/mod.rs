@@ -4,6 +4,7 @@ use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::sync::OnceLock;
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
 use quorate_tests::process::OwnedChild;
@@ -109,8 +110,10 @@ pub(crate) fn build_with(
     build: Build,
     flags: &[&str],
 ) -> PathBuf {
-    let prefix = prefix();
-    let program = prefix.join(format!("{name}-{build:?}"));
+    // Several tests build the same source at once, and a file that is being written cannot be run.
+    static BUILT: AtomicU32 = AtomicU32::new(0);
+    let (prefix, number) = (prefix(), BUILT.fetch_add(1, Ordering::Relaxed));
+    let program = prefix.join(format!("{name}-{build:?}-{number}"));
     let mut command = Command::new(compiler);
     command
         .args(WARNINGS)
