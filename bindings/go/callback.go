@@ -1,3 +1,5 @@
+//go:build cgo
+
 // Calling the program's functions where it cannot recover from their panics.
 
 package quorate
