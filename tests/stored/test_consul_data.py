@@ -20,12 +20,12 @@ ARCHIVES = sorted(Path(__file__).parent.glob("consul/*.tar.xz"))
 
 
 @contextlib.contextmanager
-def consul_client():
+def consul_client(data="data", *flags):
     with socket.socket() as reserved:
         reserved.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
         reserved.bind(("127.0.0.1", 0))
         host, port = reserved.getsockname()
-        with serving("data", "--listen-consul", f"{host}:{port}", "--registry-warm-up", "100ms"):
+        with serving(data, "--listen-consul", f"{host}:{port}", "--registry-warm-up", "100ms", *flags):
             yield consul.Consul(host=host, port=port)
 
 

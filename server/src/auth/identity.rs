@@ -25,6 +25,19 @@ pub(crate) enum Identity {
 }
 
 impl Identity {
+    /// The sender that an [`actor`](Self::actor) recorded. An empty `user` is anonymous.
+    pub(crate) fn recorded(user: String, generation: u64, serial: Vec<u8>) -> Self {
+        match generation {
+            _ if user.is_empty() => Self::Anonymous,
+            0 => Self::Certificate(Arc::new(UserCertificate { user, serial })),
+            _ => Self::Token {
+                user: user.into(),
+                generation,
+                revision: None,
+            },
+        }
+    }
+
     /// The user; `None` if the sender is anonymous.
     pub(crate) fn name(&self) -> Option<&str> {
         match self.actor() {

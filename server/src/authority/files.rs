@@ -151,13 +151,22 @@ fn update(path: &Path, content: &[u8], mode: u32) -> Result<(), Error> {
     write(path, content, mode)
 }
 
+/// How the name of a file starts until it is complete.
+const UNFINISHED: &str = ".quorate-";
+
+/// Whether a file is the remainder of an interrupted [`write`].
+pub(crate) fn is_unfinished(path: &Path) -> bool {
+    let name = path.file_name().unwrap_or_default();
+    name.as_encoded_bytes().starts_with(UNFINISHED.as_bytes())
+}
+
 /// Replaces a file atomically and durably. The content is never readable with wider permissions than `mode`.
 ///
 /// # Errors
 /// The disk's.
 pub(crate) fn write(path: &Path, content: &[u8], mode: u32) -> Result<(), Error> {
     let directory = directory_of(path);
-    let unfinished = directory.join(format!(".quorate-{}", hex(&random::<8>()?)));
+    let unfinished = directory.join(format!("{UNFINISHED}{}", hex(&random::<8>()?)));
     let steps = || {
         let mut options = OpenOptions::new();
         let mut file = (options.write(true).create_new(true).mode(mode)).open(&unfinished)?;

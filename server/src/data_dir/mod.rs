@@ -12,6 +12,7 @@
 //! LOCK       held with flock(2) while a process runs; the kernel releases it at any death
 //! wal/       the log (quorate-wal), or a link to it (wal_dir.rs)
 //! store/     the state (quorate-store)
+//! consul-pending/  changes through Consul's API that wait for a quorum (service/consul/journal.rs)
 //! ```
 
 pub(crate) mod etcd;
@@ -36,6 +37,7 @@ use crate::failure::{Exit, Failure};
 
 const WAL: &str = "wal";
 const STORE: &str = "store";
+const CONSUL_PENDING: &str = "consul-pending";
 const NEW: &str = "NEW";
 const REMOVED: &str = "REMOVED";
 
@@ -215,6 +217,11 @@ impl DataDir {
     /// Where the state lives.
     pub(crate) fn store(&self) -> PathBuf {
         self.path.join(STORE)
+    }
+
+    /// The directory of the Consul changes that wait for a quorum.
+    pub(crate) fn consul_pending(&self) -> PathBuf {
+        self.path.join(CONSUL_PENDING)
     }
 }
 

@@ -6,8 +6,8 @@ use std::{fs, io};
 use super::history::{PEERS, REJECTED};
 use super::lock::Lock;
 use super::{
-    DataDir, Identity, NEW, REMOVED, STORE, WAL, create_marker, identity, io_failure, rejected,
-    sync,
+    CONSUL_PENDING, DataDir, Identity, NEW, REMOVED, STORE, WAL, create_marker, identity,
+    io_failure, rejected, sync,
 };
 use crate::failure::Failure;
 
@@ -45,7 +45,7 @@ impl DataDir {
 
 /// The REMOVED file goes last, so the start after a crash repeats all of this.
 fn replace(path: &Path, new: &Identity) -> io::Result<()> {
-    let directories = [WAL, STORE].map(|name| fs::remove_dir_all(path.join(name)));
+    let directories = [WAL, STORE, CONSUL_PENDING].map(|name| fs::remove_dir_all(path.join(name)));
     let files = [PEERS, REJECTED].map(|name| fs::remove_file(path.join(name)));
     for removed in directories.into_iter().chain(files) {
         match removed {

@@ -233,10 +233,15 @@ impl Server {
         if config.enable_grpc_gateway {
             client_routes = client_routes.with_gateway(&service);
         }
-        if !config.listen_consul.is_empty() {
-            let (consul, task) =
-                ConsulService::new(service.clone(), member.clone(), registry.clone());
+        let pending = data_dir.consul_pending();
+        let (consul, task) =
+            ConsulService::open(service.clone(), member.clone(), registry.clone(), pending)
+                .map_err(|why| data_dir.rejected(why))?;
+        // Acknowledged changes are stored even if this start has no --listen-consul.
+        if !config.listen_consul.is_empty() || consul.has_held_changes().await {
             keepers.spawn(task);
+        }
+        if !config.listen_consul.is_empty() {
             let routes =
                 api::consul::routes(consul, &config.consul_datacenter, &config.name, &browsers);
             listeners.consul_routes = Some(client_routes.only(routes));

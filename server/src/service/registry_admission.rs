@@ -125,10 +125,13 @@ impl User {
         } else {
             Identity::Anonymous
         };
-        Ok(Self {
-            identity,
-            auth: auth.clone(),
-        })
+        Ok(Self::known(auth, identity))
+    }
+
+    /// A user whose credentials were checked earlier.
+    pub(super) fn known(auth: &Auth, identity: Identity) -> Self {
+        let auth = auth.clone();
+        Self { auth, identity }
     }
 
     pub(super) fn identity(&self) -> &Identity {

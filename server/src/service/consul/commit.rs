@@ -1,4 +1,4 @@
-//! Changes one registration: in the catalog, or in this member's memory while there is no quorum.
+//! Changes one registration: in the catalog, or on this member's disk while there is no quorum.
 
 use std::sync::Arc;
 
@@ -9,7 +9,7 @@ use quorate_proto::v1::decision::What;
 use quorate_store::Catalog;
 use quorate_types::{Error, ErrorCode, ServiceKey};
 
-use super::directory::{Directory, Held};
+use super::directory::{Directory, HeldChange};
 use super::{Name, Registration, State};
 use crate::consul_record::{CheckStatus, Record};
 use crate::member::{Member, catalog};
@@ -49,7 +49,7 @@ impl State {
         let _turn = self.turn.lock().await;
         let Plan { stored, old, new } = match Box::pin(self.store(&admin.member, &change)).await {
             Err(error) if error.code() == ErrorCode::Unavailable => {
-                self.hold(&admin.member, &change)?.ok_or(error)?
+                self.hold(&admin.member, &change).await?.ok_or(error)?
             }
             stored => stored?,
         };
@@ -86,6 +86,8 @@ impl State {
                 || (member.amend(plan.amendment(member, &catalog)?).await).map_err(failed)?;
             if is_done {
                 self.directory(member).release(change.name);
+                // The background loop repeats a removal that fails.
+                drop(self.journal.remove(change.name).await);
                 return Ok(plan);
             }
         }
@@ -94,29 +96,37 @@ impl State {
         ))
     }
 
-    /// Makes a change in memory. `None` if it needs a quorum.
-    fn hold(&self, member: &Member, change: &Change<'_>) -> Result<Option<Plan>, Error> {
-        let mut directory = self.directory(member);
-        let can_hold = member.options().cluster_version.get() >= version::POLICIES
-            && (directory.held.len() < MAX_HELD || directory.held.contains_key(change.name));
-        let Some(user) = change.user.filter(|_| can_hold).cloned() else {
+    /// Makes a change on this member only. `None` if it needs a quorum.
+    async fn hold(&self, member: &Member, change: &Change<'_>) -> Result<Option<Plan>, Error> {
+        let (plan, held) = {
+            let directory = self.directory(member);
+            let can_hold = member.options().cluster_version.get() >= version::POLICIES
+                && (directory.held.len() < MAX_HELD || directory.held.contains_key(change.name));
+            let Some(user) = change.user.filter(|_| can_hold).cloned() else {
+                return Ok(None);
+            };
+            let plan = match change.plan(&directory) {
+                // Another member may have the ID.
+                Err(error) if error.code() == ErrorCode::NotFound => return Ok(None),
+                planned => planned?,
+            };
+            let held = HeldChange {
+                name: change.name.clone(),
+                new: plan.new.clone(),
+                user,
+                basis: directory.basis(change.name),
+            };
+            (plan, held)
+        };
+        if held.new.as_ref().is_some_and(|new| new.probe.is_some()) {
             return Ok(None);
-        };
-        let plan = match change.plan(&directory) {
-            // Another member may have the ID.
-            Err(error) if error.code() == ErrorCode::NotFound => return Ok(None),
-            planned => planned?,
-        };
-        let stored = plan.stored.clone();
-        match plan.new.as_deref() {
-            Some(new) if new.probe.is_some() => return Ok(None),
-            Some(new) => directory.insert(Arc::new(new.clone().replacing(stored.as_deref()))),
-            None => directory.remove(change.name),
         }
-        if stored.is_some() || plan.new.is_some() {
-            directory
-                .held
-                .insert(change.name.clone(), Held { user, stored });
+        if held.new.is_none() && held.basis.revision.is_none() {
+            self.journal.remove(change.name).await?;
+            self.directory(member).release(change.name);
+        } else {
+            self.journal.save(&held).await?;
+            self.directory(member).hold(held);
         }
         Ok(Some(plan))
     }

@@ -45,7 +45,33 @@ pub(super) struct Directory {
 pub(super) struct Held {
     pub(super) user: User,
     /// What the catalog still has under this ID.
-    pub(super) stored: Option<Arc<Registration>>,
+    stored: Option<Arc<Registration>>,
+    basis: Basis,
+}
+
+/// A change that was made without a quorum.
+pub(super) struct HeldChange {
+    pub(super) name: Name,
+    /// `None` for a deregistration.
+    pub(super) new: Option<Arc<Registration>>,
+    pub(super) user: User,
+    pub(super) basis: Basis,
+}
+
+/// The stored state that a held change was made on.
+#[derive(Clone, Copy)]
+pub(super) struct Basis {
+    pub(super) catalog_version: u64,
+    /// Of the registration that the ID had.
+    pub(super) revision: Option<u64>,
+}
+
+impl Basis {
+    /// Whether a registration in this version of the catalog came later. After a crash the catalog can be older than
+    /// the basis, until a leader confirms the end of the log.
+    fn precedes(self, catalog_version: u64, stored: &Registration) -> bool {
+        catalog_version > self.catalog_version && Some(stored.instance.revision) != self.revision
+    }
 }
 
 impl Directory {
@@ -65,18 +91,56 @@ impl Directory {
             if let Some(old) = old.and_then(Registration::of) {
                 let name = old.name();
                 match self.held.get_mut(&name) {
-                    Some(held) if self.by_id.contains_key(&name) => held.stored = None,
-                    _ => self.remove(&name),
+                    Some(held) => held.stored = None,
+                    None => self.remove(&name),
                 }
             }
             added.extend(new.and_then(Registration::of));
         }
-        for new in added {
-            self.insert(Arc::new(new));
+        for new in added.into_iter().map(Arc::new) {
+            match self.held.get_mut(&new.name()) {
+                Some(held) if !held.basis.precedes(now.version(), &new) => held.stored = Some(new),
+                _ => self.insert(new),
+            }
         }
     }
 
-    pub(super) fn insert(&mut self, new: Arc<Registration>) {
+    /// The basis of a change of this ID that is made now.
+    pub(super) fn basis(&self, name: &Name) -> Basis {
+        let catalog_version = self.catalog.version();
+        let earlier = self.held.get(name).map(|held| held.basis);
+        let earlier = earlier.filter(|basis| basis.catalog_version > catalog_version);
+        earlier.unwrap_or_else(|| Basis {
+            catalog_version,
+            revision: self.stored(name).map(|one| one.instance.revision),
+        })
+    }
+
+    /// Applies a change, unless the catalog has a later registration of its ID.
+    pub(super) fn hold(&mut self, change: HeldChange) {
+        let HeldChange {
+            name,
+            new,
+            user,
+            basis,
+        } = change;
+        let stored = self.stored(&name);
+        if (stored.as_ref()).is_some_and(|one| basis.precedes(self.catalog.version(), one)) {
+            return;
+        }
+        match new.map(Arc::unwrap_or_clone) {
+            Some(new) => self.insert(Arc::new(new.replacing(stored.as_deref()))),
+            None => self.remove(&name),
+        }
+        let held = Held {
+            user,
+            stored,
+            basis,
+        };
+        self.held.insert(name, held);
+    }
+
+    fn insert(&mut self, new: Arc<Registration>) {
         self.remove(&new.name());
         let of_service = self.by_service.entry(new.service.clone()).or_default();
         Arc::make_mut(of_service).insert(new.instance.id.clone(), Arc::clone(&new));
@@ -86,7 +150,7 @@ impl Directory {
         self.by_id.insert(new.name(), new);
     }
 
-    pub(super) fn remove(&mut self, name: &Name) {
+    fn remove(&mut self, name: &Name) {
         self.held.remove(name);
         let Some(old) = self.by_id.remove(name) else {
             return;

@@ -5,12 +5,14 @@
 //!
 //! - `registration`: a definition, and the instance that it stands for; `directory`: finds one by its ID;
 //! - `agent`: registers, deregisters and takes heartbeats; `commit`: stores a change, or holds it without a quorum;
+//! - `journal`: the held changes on disk;
 //! - `publish`: updates the live instance; `probe_target`: which address a user may have probed; `upkeep`: the background loop;
 //! - `view`: one service as Consul's clients see it; `overview`: all of a namespace; `reader`: blocking queries.
 
 mod agent;
 mod commit;
 mod directory;
+mod journal;
 mod overview;
 mod probe_target;
 mod publish;
@@ -19,6 +21,7 @@ mod registration;
 mod upkeep;
 mod view;
 
+use std::path::PathBuf;
 use std::sync::Arc;
 
 use parking_lot::{Mutex, MutexGuard};
@@ -27,6 +30,7 @@ use tonic::Code;
 
 use self::directory::Directory;
 pub(crate) use self::directory::Name;
+use self::journal::Journal;
 use self::overview::Overviews;
 pub(crate) use self::reader::Subject;
 pub(crate) use self::registration::Registration;
@@ -43,24 +47,43 @@ pub(crate) struct ConsulService {
     state: Arc<State>,
 }
 
-#[derive(Default)]
 struct State {
     directory: Mutex<Directory>,
+    journal: Journal,
     overviews: Overviews,
     /// Changes made here wait for each other, rather than conflict in the catalog.
     turn: tokio::sync::Mutex<()>,
 }
 
 impl ConsulService {
-    /// Also returns the background task, which runs until it is dropped.
-    pub(crate) fn new(
+    /// Resumes the changes that are saved in `pending`. Also returns the background task, which runs until it is dropped.
+    pub(crate) fn open(
         service: Service,
         member: Member,
         registry: quorate_registry::Registry,
-    ) -> (Self, impl Future<Output = ()>) {
-        let state = Arc::<State>::default();
+        pending: PathBuf,
+    ) -> Result<(Self, impl Future<Output = ()>), String> {
+        let (journal, changes) = Journal::open(pending, service.auth())?;
+        let state = Arc::new(State {
+            directory: Mutex::default(),
+            journal,
+            overviews: Overviews::default(),
+            turn: tokio::sync::Mutex::default(),
+        });
+        if !changes.is_empty() {
+            let count = changes.len();
+            tracing::info!(count, "resuming Consul changes that wait for a quorum");
+        }
+        for change in changes {
+            state.directory(&member).hold(change);
+        }
         let task = upkeep::run(Arc::clone(&state), Admin::new(member, registry));
-        (Self { service, state }, task)
+        Ok((Self { service, state }, task))
+    }
+
+    /// Whether the disk has changes that the background task has yet to store.
+    pub(crate) async fn has_held_changes(&self) -> bool {
+        !self.state.journal.names().await.is_empty()
     }
 
     /// Returns a known caller. `login` is a user name and a password.

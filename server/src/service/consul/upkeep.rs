@@ -15,16 +15,23 @@ use super::{Name, Registration, State};
 use crate::consul_record::CheckStatus;
 use crate::service::User;
 use crate::service::admin::Admin;
+use crate::version;
 
 const HELD_INTERVAL: Duration = Duration::from_secs(1);
 const CRITICAL_INTERVAL: Duration = Duration::from_secs(5);
 
 pub(super) async fn run(state: Arc<State>, admin: Admin) {
     let storing = async {
+        let mut logged = None;
         loop {
-            sleep(HELD_INTERVAL).await;
+            let obstacle = store_held(&state, &admin).await;
+            if let Some(error) = obstacle.as_ref().filter(|it| Some(it.code()) != logged) {
+                tracing::warn!(%error, "cannot store a Consul change yet; it stays in force on this member");
+            }
+            logged = obstacle.map(|error| error.code());
+            remove_spent_files(&state, &admin).await;
             state.overviews.forget_unused();
-            store_held(&state, &admin).await;
+            sleep(HELD_INTERVAL).await;
         }
     };
     let reaping = async {
@@ -37,23 +44,43 @@ pub(super) async fn run(state: Arc<State>, admin: Admin) {
     tokio::join!(Box::pin(storing), Box::pin(reaping));
 }
 
-async fn store_held(state: &State, admin: &Admin) {
-    let held: Vec<_> = {
-        let directory = state.directory(&admin.member);
-        let all = directory.held.iter();
-        all.map(|(name, held)| (name.clone(), held.user.clone()))
-            .collect()
-    };
-    for (name, user) in held {
-        if !admin.member.has_leader() {
-            // A change must not come between the lookup and the renewal.
+/// Returns why a change must wait although there is a quorum, such as at the limit of persistent instances.
+async fn store_held(state: &State, admin: &Admin) -> Option<Error> {
+    let member = &admin.member;
+    let names: Vec<_> = state.directory(member).held.keys().cloned().collect();
+    let mut obstacle = None;
+    for name in names {
+        let user = (state.directory(member).held.get(&name)).map(|held| held.user.clone());
+        let Some(user) = user else { continue };
+        // After --force-new-cluster, the cluster version starts low.
+        if member.has_leader() && member.options().cluster_version.get() >= version::POLICIES {
+            match change(state, admin, &name, Some(&user), Version::clone).await {
+                Ok(()) => continue,
+                Err(error) if error.is_retryable() => obstacle = Some(error),
+                Err(error) => {
+                    tracing::warn!(id = name.id, %error, "undoing a Consul change that was made without a quorum");
+                    state.directory(member).release(&name);
+                    continue;
+                }
+            }
+        }
+        // A change must not come between the lookup and the renewal.
+        let _turn = state.turn.lock().await;
+        state.renew(admin, &name).await;
+    }
+    obstacle
+}
+
+/// Removes the files of the changes that were undone, or replaced by a registration through another member.
+async fn remove_spent_files(state: &State, admin: &Admin) {
+    let is_held = |name: &Name| state.directory(&admin.member).held.contains_key(name);
+    for name in state.journal.names().await {
+        if !is_held(&name) {
+            // A change is saved before it is held.
             let _turn = state.turn.lock().await;
-            state.renew(admin, &name).await;
-        } else if let Err(error) = change(state, admin, &name, Some(&user), Version::clone).await
-            && !error.is_retryable()
-        {
-            tracing::warn!(id = name.id, %error, "undoing a Consul change that was made without a quorum");
-            state.directory(&admin.member).release(&name);
+            if !is_held(&name) && state.journal.remove(&name).await.is_err() {
+                return;
+            }
         }
     }
 }

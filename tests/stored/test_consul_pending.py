@@ -1,0 +1,86 @@
+"""Consul changes that waited for a quorum are stored by a later release, and a damaged one stops the start.
+
+To write a release's fixture:
+QUORATE_BINARY=RELEASED_SERVER PYTHONPATH=../etcd:../frontends python test_consul_pending.py consul-pending/NAME.tar.xz
+"""
+
+import subprocess
+import sys
+import tarfile
+import tempfile
+import time
+from pathlib import Path
+
+import pytest
+from observe import QUORATE, TIMEOUT, cli, serving
+from test_consul_data import consul_client
+
+ARCHIVES = sorted(Path(__file__).parent.glob("consul-pending/*.tar.xz"))
+
+
+@pytest.fixture(params=ARCHIVES, ids=lambda archive: archive.name)
+def data(request, tmp_path):
+    with tarfile.open(request.param) as files:
+        files.extraction_filter = getattr(tarfile, "data_filter", None)
+        files.extractall(tmp_path)
+    return tmp_path / "data"
+
+
+def wait_until(check):
+    deadline = time.monotonic() + TIMEOUT
+    while not check():
+        assert time.monotonic() < deadline
+        time.sleep(0.02)
+
+
+def test_the_changes_are_stored_when_the_member_recovers_the_cluster(data):
+    (data / "consul-pending/.quorate-0123").write_text("an interrupted write")
+    with serving(data, "--force-new-cluster") as address:
+        wait_until(lambda: not any((data / "consul-pending").iterdir()))
+        found = {one["id"]: one for one in cli(address, "persistent", "list")}
+    assert {name: one["address"] for name, one in found.items()} == {"moved": "127.0.0.1:2", "new": "127.0.0.1:3"}
+
+
+def test_the_changes_stay_in_force_while_they_cannot_be_stored(data):
+    with consul_client(data, "--force-new-cluster", "--max-persistent-instances", "1") as client:
+        wait_until(lambda: len(list((data / "consul-pending").iterdir())) < 3)
+        client.agent.check.ttl_pass("service:new")
+        services = [entry["Service"] for entry in client.health.service("web", index="1", passing=True)[1]]
+    assert [(one["ID"], one["Port"], one["Tags"]) for one in services] == [("moved", 2, []), ("new", 3, ["b", "a"])]
+    assert any((data / "consul-pending").iterdir())
+
+
+@pytest.mark.parametrize(("offset", "why"), [(0, "is damaged"), (9, "newer release"), (-1, "is damaged")])
+def test_a_file_that_cannot_be_read_is_named_and_kept(data, offset, why):
+    file = min((data / "consul-pending").iterdir())
+    content = bytearray(file.read_bytes())
+    content[offset] ^= 1
+    file.write_bytes(content)
+    listen = ["--listen-client", "127.0.0.1:0", "--listen-peer", "127.0.0.1:0"]
+    command = [QUORATE, "serve", "--data-dir", data, *listen]
+    done = subprocess.run(command, capture_output=True, text=True, timeout=TIMEOUT, check=False)
+    assert done.returncode == 4 and file.name in done.stderr and why in done.stderr, done.stderr
+    assert file.read_bytes() == content
+
+
+def write_changes(output, scratch):
+    from consul_support import agents
+    from servers import Servers, until
+
+    with Servers(scratch) as servers:
+        one, *others = agents(servers, 3, "--registry-warm-up", "1s")
+        for name in ("moved", "gone"):
+            one.register({"Name": "web", "ID": name, "Port": 1})
+        for other in others:
+            other.server.kill()
+        until("the quorum is lost", lambda: one.get("status/leader") == "")
+        one.register({"Name": "web", "ID": "moved", "Port": 2})
+        one.register({"Name": "web", "ID": "new", "Port": 3, "Tags": ["b", "a"], "Check": {"TTL": "10m"}})
+        one.put("service/deregister/gone")
+        one.server.kill()
+        output.add(one.server.data, "data")
+
+
+if __name__ == "__main__":
+    with tarfile.open(sys.argv[1], "w:xz") as archive, tempfile.TemporaryDirectory() as directory:
+        write_changes(archive, Path(directory))
