@@ -175,6 +175,19 @@ def test_load_reports_count_for_callers_and_instances(servers, server):
         assert [(row[by], row["calls"], row["errors"]) for row in rows] == [(name, 35, 5)]
 
 
+def test_calls_to_a_service_without_instances_count_as_errors(servers, server):
+    envoy = node("web") | {6: "envoy"}
+    stream = Ads(servers, server, envoy, EDS, ["default/absent"])
+    assert find(stream.next()["default/absent"], 4, 2, 2, 1) == [100], "Envoy drops all calls"
+    waiting = Ads(servers, server, node("web") | {6: "gRPC Python"}, EDS, ["default/absent"])
+    assert find(waiting.next()["default/absent"], 4) == []
+    Stream(servers, server, LRS).send({1: envoy, 2: {1: "default/absent", 3: 9, 5: {1: "no_endpoints", 2: 7}}})
+    [row] = until("the calls are counted", lambda: [row for row in calls(server, "absent", "caller") if row["calls"]])
+    assert (row["calls"], row["errors"], row["outcomes"]["overloaded"]) == (9, 7, 2)
+    register(server, "absent", 1)
+    assert find(stream.next()["default/absent"], 4) == []
+
+
 def test_calls_without_a_latency_do_not_lower_the_mean(servers, server):
     register(server, "mixed", 1)
     client = servers.enter_context(quorate.Client(server.client, request_timeout=60))

@@ -103,7 +103,7 @@ class Mesh:
 
     def __init__(self, servers, variant):
         self.servers, self.directory, self.flags = servers, servers.directory, VARIANTS[variant]
-        self.server = servers.member("serve", "--secure", scheme="https").start()
+        self.server = servers.member("serve", "--secure", "--traffic-interval", "1s", scheme="https").start()
         self.env = {"QUORATE_ENDPOINTS": self.server.client, "QUORATE_CREDENTIALS": str(self.server.data / "root.pem")}
         self.server.until("it serves root", lambda: self.quorate("services", check=False).returncode == 0)
         self.count = 0

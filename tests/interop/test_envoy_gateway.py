@@ -102,6 +102,26 @@ def test_a_changed_document_applies_to_an_open_connection_without_a_failed_call(
     client.expect(503)
 
 
+def test_calls_to_a_service_without_instances_are_errors_in_the_call_graph(gateway):
+    client = gateway.add_host("outage.test", "{service: outage}")
+    for _ in range(2):
+        gateway.register("outage", "back")
+        client.expect("back")
+        assert {client.name_at() for _ in range(50)} == {"back"}
+        gateway.quorate("persistent", "remove", "outage", "back")
+        client.expect(503)
+    done = gateway.run("curl", "-sS", "--noproxy", "*", "-H", "Host: outage.test", f"http://{gateway.http}")
+    assert done.stdout == "no healthy upstream"
+
+    def rows():
+        services = gateway.json("top", "outage", "--by", "caller", "--window", "10m")["services"]
+        return [row for service in services for row in service["rows"]]
+
+    # Envoy does not report a cluster's first interval.
+    until("the calls are counted", lambda: client.status() == 503 and any(row["errors"] for row in rows()))
+    assert [(row["caller"], row["outcomes"]["overloaded"]) for row in rows()] == [("default/edge", 0)]
+
+
 def test_a_policy_sees_the_path_that_its_service_gets(gateway):
     gateway.register("paths", "old", "--instance-version", 1)
     gateway.register("paths", "new", "--instance-version", 2)

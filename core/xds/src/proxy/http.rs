@@ -10,9 +10,13 @@ use prost::Name;
 
 use crate::proto::core::data_source::Specifier;
 use crate::proto::core::{DataSource, Http1ProtocolOptions, TransportSocket};
+use crate::proto::envoy::config::accesslog::v3::access_log_filter::FilterSpecifier;
+use crate::proto::envoy::config::accesslog::v3::{AccessLogFilter, ResponseFlagFilter};
 use crate::proto::envoy::extensions::filters::listener::tls_inspector::v3::TlsInspector;
 use crate::proto::hcm::http_connection_manager::{RouteSpecifier, UpgradeConfig};
-use crate::proto::hcm::{HttpConnectionManager, HttpFilter, Rds, http_filter};
+use crate::proto::hcm::{
+    HttpConnectionManager, HttpFilter, LocalReplyConfig, Rds, ResponseMapper, http_filter,
+};
 use crate::proto::listener::{
     Filter, FilterChain, Listener, ListenerFilter, filter, listener_filter,
 };
@@ -81,7 +85,28 @@ pub(crate) fn manager(name: &str, mut filters: Vec<HttpFilter>) -> HttpConnectio
         }],
         request_headers_timeout: Some(duration(CLIENT_TIMEOUT)),
         stream_idle_timeout: Some(duration(Duration::ZERO)),
+        // A cluster without endpoints drops its calls, for which Envoy's own text blames an overload.
+        local_reply_config: Some(local_reply(
+            &["DO", "UDO"],
+            503,
+            Some("no healthy upstream"),
+        )),
         ..HttpConnectionManager::default()
+    }
+}
+
+/// Rewrites the responses that Envoy makes itself with one of these response flags.
+pub(crate) fn local_reply(flags: &[&str], status: u32, body: Option<&str>) -> LocalReplyConfig {
+    let flags = flags.iter().map(|&flag| flag.to_owned()).collect();
+    let filter = FilterSpecifier::ResponseFlagFilter(ResponseFlagFilter { flags });
+    LocalReplyConfig {
+        mappers: vec![ResponseMapper {
+            filter: Some(AccessLogFilter {
+                filter_specifier: Some(filter),
+            }),
+            status_code: Some(status),
+            body: body.map(inline),
+        }],
     }
 }
 

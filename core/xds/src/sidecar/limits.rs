@@ -7,13 +7,11 @@ use quorate_policy::{CALLER_HEADER, Condition, Limit, LimitKey, LimitKind, PathM
 use super::callers;
 use crate::Dialect;
 use crate::proto::core::RuntimeFractionalPercent;
-use crate::proto::envoy::config::accesslog::v3::access_log_filter::FilterSpecifier;
-use crate::proto::envoy::config::accesslog::v3::{AccessLogFilter, ResponseFlagFilter};
 use crate::proto::envoy::extensions::common::ratelimit::v3::LocalRateLimitDescriptor;
 use crate::proto::envoy::extensions::common::ratelimit::v3::rate_limit_descriptor::Entry;
 use crate::proto::envoy::extensions::filters::http::local_ratelimit::v3::LocalRateLimit;
 use crate::proto::envoy::r#type::v3::{FractionalPercent, TokenBucket};
-use crate::proto::hcm::{HttpFilter, LocalReplyConfig, ResponseMapper};
+use crate::proto::hcm::{HttpFilter, LocalReplyConfig};
 use crate::proto::route::rate_limit::Action;
 use crate::proto::route::rate_limit::action::{ActionSpecifier, HeaderValueMatch, RequestHeaders};
 use crate::proto::route::{HeaderMatcher, RateLimit};
@@ -68,16 +66,7 @@ fn covers_all_calls(limit: &Limit) -> bool {
 
 /// Gives a call beyond the concurrency limit the status that SDKs send, instead of 503.
 pub(super) fn overflow_is_429() -> LocalReplyConfig {
-    let flags = vec!["UO".to_owned()];
-    let filter = FilterSpecifier::ResponseFlagFilter(ResponseFlagFilter { flags });
-    LocalReplyConfig {
-        mappers: vec![ResponseMapper {
-            filter: Some(AccessLogFilter {
-                filter_specifier: Some(filter),
-            }),
-            status_code: Some(429),
-        }],
-    }
+    http::local_reply(&["UO"], 429, None)
 }
 
 /// The filter, without limits of its own.

@@ -135,6 +135,7 @@ fn program(settings: &Settings, policy: &Policy) -> Resource {
                 lb_endpoints: vec![endpoint],
                 ..LocalityLbEndpoints::default()
             }],
+            policy: None,
         }),
         circuit_breakers: Some(CircuitBreakers {
             thresholds: vec![thresholds],

@@ -12,8 +12,10 @@ use super::groups::Member;
 use crate::Dialect;
 use crate::name::Group;
 use crate::proto::core::{self, Address, Locality, Metadata, SocketAddress, socket_address};
+use crate::proto::endpoint::cluster_load_assignment::{Policy, policy::DropOverload};
 use crate::proto::endpoint::lb_endpoint::HostIdentifier;
 use crate::proto::endpoint::{ClusterLoadAssignment, Endpoint, LbEndpoint, LocalityLbEndpoints};
+use crate::proto::envoy::r#type::v3::FractionalPercent;
 use crate::proto::{Struct, Value, value};
 use crate::sidecar::MTLS_METADATA;
 
@@ -76,6 +78,18 @@ pub(super) fn assignment(
     ClusterLoadAssignment {
         cluster_name: context.cluster_name(group),
         endpoints: localities.collect(),
+        policy: (tiers.is_empty() && !is_grpc).then(drop_all),
+    }
+}
+
+/// Load reports leave out the calls that find no endpoint, but count those that are dropped. gRPC does not get this,
+/// because it would also drop the calls that are meant to wait for an instance.
+fn drop_all() -> Policy {
+    Policy {
+        drop_overloads: vec![DropOverload {
+            category: "no_endpoints".to_owned(),
+            drop_percentage: Some(FractionalPercent { numerator: 100 }),
+        }],
     }
 }
 

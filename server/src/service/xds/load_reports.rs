@@ -96,8 +96,12 @@ impl Service {
         }
         let ClusterName { service, group } = ClusterName::parse(&stats.cluster_name).ok()?;
         let state = self.xds().feeds.get(&service).and_then(|feed| feed.state());
+        // The only drop with a category is that of a cluster without endpoints.
+        let dropped = stats.dropped_requests.iter().map(|it| it.dropped_count);
+        let no_endpoints = dropped.fold(0, u64::saturating_add);
         let mut total = TrafficCounts {
-            overloaded: stats.total_dropped_requests,
+            no_endpoints,
+            overloaded: stats.total_dropped_requests.saturating_sub(no_endpoints),
             ..TrafficCounts::default()
         };
         let mut instances = Vec::new();
