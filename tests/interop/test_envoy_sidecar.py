@@ -131,6 +131,16 @@ def test_caller_lists_apply_to_open_connections(mesh, callers, expected):
     until("the lists apply", lambda: [client.status() for client in clients] == expected)
 
 
+def test_a_sidecar_counts_as_one_provider_of_a_policy(mesh):
+    enforce(mesh, "callers: {allow: [shop, counted]}")
+
+    def providers():
+        counts = mesh.json("policy", "status", "api")["providers"]
+        return counts["in_force"], counts["total"]
+
+    until("the policy is in force", lambda: providers() == (1, 1))
+
+
 def test_rate_limits_match_as_in_an_sdk(mesh):
     enforce(
         mesh,

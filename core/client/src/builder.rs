@@ -54,6 +54,7 @@ pub(crate) struct Options {
     pub(crate) client_name: String,
     pub(crate) identity: Identity,
     pub(crate) ignore_policies: bool,
+    pub(crate) is_for_sidecar: bool,
     /// `None` if no TLS option is set; an `https://` endpoint still turns TLS on.
     pub(crate) tls: Option<quorate_tls::ClientOptions>,
     pub(crate) authentication: Authentication,
@@ -77,6 +78,7 @@ impl Default for Builder {
                 client_name: concat!("quorate/", env!("CARGO_PKG_VERSION")).to_owned(),
                 identity: Identity::default(),
                 ignore_policies: false,
+                is_for_sidecar: false,
                 tls: None,
                 authentication: Authentication::None,
             },
@@ -203,6 +205,13 @@ impl Builder {
     /// What this program calls itself, for people who read the servers' logs.
     pub fn client_name(mut self, name: impl Into<String>) -> Self {
         self.options.client_name = name.into();
+        self
+    }
+
+    /// For `quorate envoy sidecar`: Envoy enforces the policies, so their status does not count this client.
+    #[doc(hidden)]
+    pub fn for_sidecar(mut self) -> Self {
+        self.options.is_for_sidecar = true;
         self
     }
 

@@ -42,6 +42,8 @@ pub(crate) struct Connection {
     pub(crate) source: OnceLock<IpAddr>,
     /// Whether it obeys policies. If not, it is only counted.
     pub(crate) has_governance: bool,
+    /// A sidecar's registering session. The census counts the sidecar's xDS stream instead.
+    pub(crate) is_for_sidecar: bool,
     pub(crate) caller: Mutex<Option<ServiceKey>>,
     pub(crate) mailbox: Arc<Mailbox>,
 }
@@ -264,7 +266,8 @@ impl Audiences {
         let (mut awaited, mut unsupported) = (Vec::new(), Vec::new());
         self.each(scope, |key, audience| {
             let current = policies.get(key).map_or(0, |policy| policy.changed_at_ms);
-            for listener in audience.listeners.values().filter(|one| !one.roles.relays) {
+            let is_counted = |one: &&Listener| !one.roles.relays && !one.connection.is_for_sidecar;
+            for listener in audience.listeners.values().filter(is_counted) {
                 let is_supported = listener.connection.has_governance;
                 let is_in_force = is_supported && !is_behind && listener.changed_at_ms == current;
                 let Roles {

@@ -122,6 +122,7 @@ impl Consumer {
             client_name: name.into(),
             source: OnceLock::new(),
             has_governance: true,
+            is_for_sidecar: false,
             caller: Mutex::default(),
             mailbox,
         };

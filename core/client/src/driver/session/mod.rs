@@ -127,6 +127,7 @@ impl SessionDriver {
             majority: options.majority,
             selectors: options.selectors.clone(),
             obeys_policies: !options.ignore_policies,
+            is_for_sidecar: options.is_for_sidecar,
         };
         let configured = options
             .static_instances

@@ -60,6 +60,7 @@ pub(crate) struct Settings {
     /// By the service's name; all are valid.
     pub(crate) selectors: HashMap<String, String>,
     pub(crate) obeys_policies: bool,
+    pub(crate) is_for_sidecar: bool,
 }
 
 impl Settings {

@@ -22,6 +22,7 @@ impl Session {
                 client_name: self.settings.client_name.clone(),
                 identity: Some(self.governance.introduce()),
                 governance: self.settings.obeys_policies,
+                for_sidecar: self.settings.is_for_sidecar,
             };
             let commands = vec![unacknowledged(Body::Open(open))];
             return Some(v1::SessionRequest { commands });

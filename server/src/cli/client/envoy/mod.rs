@@ -47,7 +47,7 @@ pub(super) async fn run(EnvoyArguments { action, connection }: EnvoyArguments) -
                     arguments,
                     connection,
                 }
-                .run(sidecar::run),
+                .run_configured(quorate::Builder::for_sidecar, sidecar::run),
             )
             .await
         }

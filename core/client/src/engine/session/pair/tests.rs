@@ -54,6 +54,7 @@ impl Bench {
             majority: false,
             selectors: Default::default(),
             obeys_policies: true,
+            is_for_sidecar: false,
         };
         let random = &mut fastrand::Rng::with_seed(7);
         let mut bench = Self {

@@ -34,6 +34,7 @@ impl Bench {
             majority: false,
             selectors: Default::default(),
             obeys_policies: true,
+            is_for_sidecar: false,
         };
         change(&mut settings);
         Self {
