@@ -410,8 +410,7 @@ unsafe fn instance(given: &quorate_static_instance_t) -> Result<Instance, Error>
         instance.metadata = labels(options.metadata, options.metadata_count)?;
         instance.weight = arguments::weight(options.weight)?;
         instance.status = status(options.status)?;
-        let ttl = milliseconds(options.ttl_ms, "ttl_ms")?.as_millis();
-        instance.ttl = Ttl::from_millis(u32::try_from(ttl).unwrap_or(u32::MAX).max(1))?;
+        instance.ttl = Ttl::from_duration(milliseconds(options.ttl_ms, "ttl_ms")?)?;
         Ok(instance)
     }
 }

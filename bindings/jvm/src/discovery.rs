@@ -101,7 +101,6 @@ pub(crate) struct RawInstance {
 
 impl RawInstance {
     pub(crate) fn into_static(self) -> Result<Instance, Error> {
-        let millis = duration("ttl", self.ttl)?.as_millis();
         let mut instance = Instance::new(self.address);
         instance.id = self.id;
         instance.weight = count("weight", self.weight)?;
@@ -109,7 +108,7 @@ impl RawInstance {
         instance.version = self.version;
         instance.metadata = self.metadata.into_iter().collect();
         instance.status = self.status.parse()?;
-        instance.ttl = Ttl::from_millis(u32::try_from(millis).unwrap_or(u32::MAX).max(1))?;
+        instance.ttl = Ttl::from_duration(duration("ttl", self.ttl)?)?;
         instance.revision = self.revision.cast_unsigned();
         Ok(instance)
     }

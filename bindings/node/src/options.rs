@@ -214,9 +214,7 @@ impl InstanceDescription {
             instance.status = status.parse().map_err(|error| raise(&error))?;
         }
         if let Some(ttl) = self.ttl_ms {
-            let millis = milliseconds(ttl)?.as_millis();
-            let millis = u32::try_from(millis).unwrap_or(u32::MAX).max(1);
-            instance.ttl = Ttl::from_millis(millis).map_err(|error| raise(&error))?;
+            instance.ttl = Ttl::from_duration(milliseconds(ttl)?).map_err(|error| raise(&error))?;
         }
         Ok(instance)
     }

@@ -497,8 +497,7 @@ impl<'a, 'py> FromPyObject<'a, 'py> for StaticInstance {
         instance.metadata = metadata.cast::<PyDict>()?.extract()?;
         instance.status = arguments::status(&object.getattr("status")?.extract::<String>()?)?;
         let ttl = duration(object.getattr("ttl")?.extract::<Seconds>()?)?;
-        let millis = u32::try_from(ttl.as_millis()).unwrap_or(u32::MAX).max(1);
-        instance.ttl = Ttl::from_millis(millis).map_err(|error| invalid(error.message()))?;
+        instance.ttl = Ttl::from_duration(ttl).map_err(|error| invalid(error.message()))?;
         instance.revision = object.getattr("revision")?.extract()?;
         Ok(Self(instance))
     }

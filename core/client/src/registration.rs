@@ -108,9 +108,7 @@ impl Registration {
     fn check(mut self, namespace: &str) -> Result<(ServiceKey, Instance), Error> {
         let service = ServiceKey::new(namespace, &self.service)?;
         if let Some(ttl) = self.ttl {
-            // 0 on the wire means the default: here it means too short.
-            let millis = u32::try_from(ttl.as_millis()).unwrap_or(u32::MAX).max(1);
-            self.instance.ttl = Ttl::from_millis(millis)?;
+            self.instance.ttl = Ttl::from_duration(ttl)?;
         }
         let mut published = self.instance.clone();
         if let Some(wildcard) = Wildcard::parse(&published.address) {

@@ -139,9 +139,15 @@ pub(crate) async fn within<T>(
     let mut cause = String::new();
     let check = Box::pin(async {
         tokio::time::sleep(timeout - leader_check::interval(timeout)).await;
-        let (_, connection) = inner.calls.servers().connection_now();
-        if connection.has_leader().await == Some(false) {
-            cause = format!(": {NO_LEADER}; {NO_QUORUM}");
+        let servers = inner.calls.servers();
+        // Before the check, which may not return in time.
+        if servers.have_all_failed() {
+            cause = ": no server is reachable; check the endpoints and the network".to_owned();
+        }
+        match servers.connection_now().1.has_leader().await {
+            Some(true) => cause.clear(),
+            Some(false) => cause = format!(": {NO_LEADER}; {NO_QUORUM}"),
+            None => {}
         }
         std::future::pending::<()>().await;
     });

@@ -318,7 +318,18 @@ impl Ttl {
     pub fn from_millis(millis: u32) -> Result<Self, Error> {
         match millis {
             0 => Ok(Self::DEFAULT),
-            _ if (Self::MIN.0..=Self::MAX.0).contains(&millis) => Ok(Self(millis)),
+            _ => Self::from_duration(Duration::from_millis(millis.into())),
+        }
+    }
+
+    /// A TTL of this length, in whole milliseconds. Unlike on the wire, 0 is too short.
+    ///
+    /// # Errors
+    /// [`ErrorCode::InvalidArgument`] outside 1 s to 1 h.
+    pub fn from_duration(ttl: Duration) -> Result<Self, Error> {
+        let millis = ttl.as_millis();
+        match u32::try_from(millis) {
+            Ok(millis) if (Self::MIN.0..=Self::MAX.0).contains(&millis) => Ok(Self(millis)),
             _ => Err(Error::new(
                 ErrorCode::InvalidArgument,
                 format!("TTL must be between 1 s and 1 h, got {millis} ms"),
@@ -440,6 +451,10 @@ mod tests {
     fn ttl_has_a_range() {
         assert_eq!(Ttl::from_millis(0).unwrap(), Ttl::DEFAULT);
         assert!(Ttl::from_millis(999).is_err());
+        for (seconds, shown) in [(0, "got 0 ms"), (5_000_000, "got 5000000000 ms")] {
+            let error = Ttl::from_duration(Duration::from_secs(seconds)).unwrap_err();
+            assert!(error.message().ends_with(shown), "{error}");
+        }
         assert!(Ttl::from_millis(3_600_001).is_err());
         assert_eq!(
             Ttl::from_millis(3_000).unwrap().as_duration(),

@@ -393,7 +393,7 @@ impl Server {
             .parse()
             .map_err(|_| invalid("cannot be parsed"))?;
         if uri.port_u16().is_none() {
-            return Err(invalid("has no port"));
+            return Err(invalid("has no valid port"));
         }
         if uri.path_and_query().is_some_and(|path| path != "/") {
             return Err(invalid("has a path"));

@@ -17,7 +17,7 @@ use quorate_proto::mvccpb::{Event, KeyValue};
 use tokio_util::sync::CancellationToken;
 use tonic::Status;
 
-use crate::stub::{Counts, Reply, Scripts, Stub, builder, header, soon};
+use crate::stub::{Counts, Reply, Scripts, Stub, builder, header, nobody, soon};
 
 /// The only key of the store, if it is there.
 type Store = Arc<Mutex<Option<KeyValue>>>;
@@ -284,4 +284,17 @@ async fn a_waiter_that_reached_a_server_outlasts_an_outage() {
     let client = builder(&[stub.address]).build().unwrap();
     let guard = soon(client.lock("l").acquire()).await.unwrap();
     assert!(down.load(Ordering::SeqCst) && !guard.is_lost());
+}
+
+#[tokio::test]
+async fn a_wait_that_times_out_without_a_server_says_so() {
+    let client = builder(&[nobody().await]).build().unwrap();
+    soon(client.get("k")).await.unwrap_err();
+    let waiting = client.lock("l").timeout(Duration::from_secs(1));
+    let error = soon(waiting.acquire()).await.unwrap_err();
+    assert_eq!(error.code(), ErrorCode::Timeout, "{error}");
+    assert!(
+        error.message().contains("no server is reachable"),
+        "{error}"
+    );
 }
