@@ -107,7 +107,7 @@ def test_all_namespaces_and_then_fewer(servers, server, api, config, name):
     until("the IPv6 instance appears", lambda: list(instances(server, "one", "web")) == ["[2001:db8::1]:80"])
     expect(server, "three", "web", 1)
     everything.program.stop()
-    Sync(servers, server, config, "--cluster", name, "--namespace", "one, two").until_synced()
+    Sync(servers, server, config, "--cluster", name, "-n", "one, two").until_synced()
     for namespace, numbers in (("one", [1]), ("two", [1]), ("three", [])):
         expect(server, namespace, "web", *numbers)
 

@@ -91,6 +91,7 @@ pub(crate) struct Connection {
     /// Namespace of services. It does not apply to keys, locks or elections
     #[arg(
         long,
+        short,
         global = true,
         env = "QUORATE_NAMESPACE",
         value_name = "NAME",
