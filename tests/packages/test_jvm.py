@@ -18,7 +18,10 @@ pytestmark = pytest.mark.full
 POM = """<project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
   <groupId>example</groupId><artifactId>example</artifactId><version>1</version>
-  <properties><maven.compiler.release>17</maven.compiler.release></properties>
+  <properties>
+    <maven.compiler.release>17</maven.compiler.release>
+    <kotlin.compiler.daemon>false</kotlin.compiler.daemon>
+  </properties>
   <repositories><repository>
     <id>quorate</id><url>{url}</url><releases><checksumPolicy>fail</checksumPolicy></releases>
   </repository></repositories>
