@@ -30,6 +30,9 @@ pub(crate) struct Record {
     pub(crate) maintenance: Option<String>,
     /// The weights while the check is passing, and while it is warning.
     pub(crate) weights: [u16; 2],
+    /// When a client last changed it, in Unix ms. It orders the changes that members make without a quorum.
+    #[serde(default)]
+    pub(crate) changed_at_ms: u64,
 }
 
 /// On disk.

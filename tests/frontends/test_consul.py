@@ -147,6 +147,7 @@ def test_go_style_input_is_accepted(agent):
     [
         ({"Name": ""}, "service name is empty"),
         ({"Port": 70000}, "Port must be a number from 0 to 65535"),
+        ({"Address": "127.0.0.1:80"}, "put the port in Port"),
         ({"Chek": {"TTL": "5s"}}, "chek"),
         ({"Connect": {"Native": True}}, "connect"),
         ({"Meta": {"consul.status": "passing"}}, "reserved"),
@@ -154,6 +155,9 @@ def test_go_style_input_is_accepted(agent):
         ({"Weights": {"Passing": 656}}, "655"),
         ({"Check": {"TTL": "5"}}, "unit is missing"),
         ({"Check": {"TTL": "2h"}}, "1 h"),
+        ({"Check": {"TTL": "0s"}}, "got 0 ms"),
+        ({"Meta": {"shard": 7}}, "meta.shard: invalid type"),
+        ({"Check": {"TTL": "5s", "TLSSkipVerify": "yes"}}, "check.tlsskipverify: invalid type"),
         ({"Check": {"Args": ["true"], "Interval": "1s"}}, "args"),
         ({"Check": {"TCP": "127.0.0.1:1"}}, "Interval"),
         ({"Checks": [{"TTL": "5s"}, {"TTL": "6s"}]}, "only one check"),

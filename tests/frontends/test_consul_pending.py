@@ -72,34 +72,45 @@ def test_changes_are_served_after_a_restart_and_stored_when_the_quorum_returns(s
     until("it is in maintenance mode", lambda: (two.statuses("web") or {}).get("moved") == "critical")
 
 
-def test_changes_keep_their_users_and_outlast_a_catalog_that_is_behind(servers):
+def test_the_later_change_wins_with_the_rights_of_its_user(servers):
     one, two, three = agents(servers, 3, *FLAGS)
     for command in ["role add web", "role grant-service web register web", "user add root"]:
         one.server.quorate(*command.split(), stdin="password\n")
     for user in ("kept", "deleted"):
         one.server.quorate("user", "add", user, stdin="password\n")
         one.server.quorate("user", "grant-role", user, "web")
-    register(one, "gone")
+    for name in ("gone", "moved", "paused", "paused-and-gone"):
+        register(one, name)
     one.server.quorate("auth", "enable")
     kept, deleted = ({"X_Consul_Token": f"{user}:password"} for user in ("kept", "deleted"))
     as_root = {"env": os.environ | {"QUORATE_PASSWORD": "password"}}
+    three.server.quorate("user", "list", "--user", "root", "--request-timeout", TIMEOUT, **as_root)
 
-    # The third member misses these registrations, as one does that loses the end of its log in a power failure.
-    three.server.kill()
-    for name in ("gone", "moved"):
-        until("it is stored", lambda name=name: register(one, name, 2, **kept) == "" and pending(one) == [])
-    isolate(one, two)
-    one.put("service/deregister/gone", **kept)
-    register(one, "moved", 3, **kept)
-    register(one, "forbidden", **deleted)
-    assert not any(b"password" in file.read_bytes() for file in pending(one))
+    # The third member misses these changes, and then makes its own.
+    assert three.server.stop() == 0
+    for name in ("gone", "moved", "paused"):
+        register(one, name, 2, **kept)
+    one.put("service/deregister/paused-and-gone", **kept)
+    until("they are stored", lambda: pending(one) == [])
     one.server.kill()
-    (one.server.data / "consul-pending").rename(three.server.data / "consul-pending")
+    two.server.kill()
+    three.server.start()
+    until("it has no leader", lambda: three.http("status/leader") == (200, '""'))
+    three.put("service/deregister/gone", **kept)
+    register(three, "moved", 3, **kept)
+    for name in ("paused", "paused-and-gone"):
+        three.put(f"service/maintenance/{name}?enable=true", **kept)
+    register(three, "forbidden", **deleted)
+    assert not any(b"password" in file.read_bytes() for file in pending(three))
+    until("they are counted", lambda: "quorate_consul_pending_changes 5" in three.server.http("/metrics")[1])
+    three.server.kill()
 
     one.server.start()
     two.server.start().wait()
     two.server.quorate("user", "delete", "deleted", "--user", "root", "--request-timeout", TIMEOUT, **as_root)
     three.server.start()
     three.server.until("the files are gone", lambda: pending(three) == [])
-    assert stored(two, "--user", "root", **as_root) == {"moved": "127.0.0.1:3"}
+    assert stored(two, "--user", "root", **as_root) == {"moved": "127.0.0.1:3", "paused": "127.0.0.1:2"}
+    root = {"X_Consul_Token": "root:password"}
+    two.until("web", {"moved": "passing", "paused": "critical"}, **root)
     assert "undoing a Consul change" in three.server.output()

@@ -38,20 +38,25 @@ def test_the_changes_are_stored_when_the_member_recovers_the_cluster(data):
     with serving(data, "--force-new-cluster") as address:
         wait_until(lambda: not any((data / "consul-pending").iterdir()))
         found = {one["id"]: one for one in cli(address, "persistent", "list")}
-    assert {name: one["address"] for name, one in found.items()} == {"moved": "127.0.0.1:2", "new": "127.0.0.1:3"}
+    assert {name: one["address"] for name, one in found.items()} == {
+        "paused": "127.0.0.1:1",
+        "moved": "127.0.0.1:2",
+        "new": "127.0.0.1:3",
+    }
+    assert found["paused"]["status"] == "draining"
 
 
 def test_the_changes_stay_in_force_while_they_cannot_be_stored(data):
-    with consul_client(data, "--force-new-cluster", "--max-persistent-instances", "1") as client:
-        wait_until(lambda: len(list((data / "consul-pending").iterdir())) < 3)
+    with consul_client(data, "--force-new-cluster", "--max-persistent-instances", "2") as client:
+        wait_until(lambda: len(list((data / "consul-pending").iterdir())) < 4)
         client.agent.check.ttl_pass("service:new")
         services = [entry["Service"] for entry in client.health.service("web", index="1", passing=True)[1]]
     assert [(one["ID"], one["Port"], one["Tags"]) for one in services] == [("moved", 2, []), ("new", 3, ["b", "a"])]
     assert any((data / "consul-pending").iterdir())
 
 
-@pytest.mark.parametrize(("offset", "why"), [(0, "is damaged"), (9, "newer release"), (-1, "is damaged")])
-def test_a_file_that_cannot_be_read_is_named_and_kept(data, offset, why):
+@pytest.mark.parametrize(("offset", "code", "why"), [(0, 5, "damaged"), (9, 4, "newer release"), (-1, 5, "damaged")])
+def test_a_file_that_cannot_be_read_is_named_and_kept(data, offset, code, why):
     file = min((data / "consul-pending").iterdir())
     content = bytearray(file.read_bytes())
     content[offset] ^= 1
@@ -59,7 +64,7 @@ def test_a_file_that_cannot_be_read_is_named_and_kept(data, offset, why):
     listen = ["--listen-client", "127.0.0.1:0", "--listen-peer", "127.0.0.1:0"]
     command = [QUORATE, "serve", "--data-dir", data, *listen]
     done = subprocess.run(command, capture_output=True, text=True, timeout=TIMEOUT, check=False)
-    assert done.returncode == 4 and file.name in done.stderr and why in done.stderr, done.stderr
+    assert done.returncode == code and file.name in done.stderr and why in done.stderr, done.stderr
     assert file.read_bytes() == content
 
 
@@ -69,7 +74,7 @@ def write_changes(output, scratch):
 
     with Servers(scratch) as servers:
         one, *others = agents(servers, 3, "--registry-warm-up", "1s")
-        for name in ("moved", "gone"):
+        for name in ("moved", "gone", "paused"):
             one.register({"Name": "web", "ID": name, "Port": 1})
         for other in others:
             other.server.kill()
@@ -77,6 +82,7 @@ def write_changes(output, scratch):
         one.register({"Name": "web", "ID": "moved", "Port": 2})
         one.register({"Name": "web", "ID": "new", "Port": 3, "Tags": ["b", "a"], "Check": {"TTL": "10m"}})
         one.put("service/deregister/gone")
+        one.put("service/maintenance/paused?enable=true&reason=upgrade")
         one.server.kill()
         output.add(one.server.data, "data")
 

@@ -235,8 +235,7 @@ impl Server {
         }
         let pending = data_dir.consul_pending();
         let (consul, task) =
-            ConsulService::open(service.clone(), member.clone(), registry.clone(), pending)
-                .map_err(|why| data_dir.rejected(why))?;
+            ConsulService::open(service.clone(), member.clone(), registry.clone(), pending)?;
         // Acknowledged changes are stored even if this start has no --listen-consul.
         if !config.listen_consul.is_empty() || consul.has_held_changes().await {
             keepers.spawn(task);

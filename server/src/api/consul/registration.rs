@@ -125,6 +125,7 @@ impl ServiceDefinition {
                 check: None,
                 maintenance: None,
                 weights: [passing, warning],
+                changed_at_ms: 0,
             },
             probe: None,
         };
@@ -159,6 +160,11 @@ impl ServiceDefinition {
         };
         Ok(match ip {
             Some(ip) => std::net::SocketAddr::new(ip, port).to_string(),
+            None if host.contains(':') => {
+                return Err(invalid(
+                    "Address must be a host name or an IP address; put the port in Port",
+                ));
+            }
             None => format!("{host}:{port}"),
         })
     }
@@ -169,7 +175,8 @@ impl CheckDefinition {
         reject_others(&self.others)?;
         let (kind, probed) = match (&self.ttl, &self.http, &self.tcp, &self.grpc) {
             (Some(ttl), None, None, None) => {
-                new.instance.ttl = Ttl::from_millis(millis("TTL", ttl)?.max(1))?;
+                let ttl = Duration::from_millis(millis("TTL", ttl)?.into());
+                new.instance.ttl = Ttl::from_duration(ttl)?;
                 (CheckKind::Ttl, None)
             }
             (None, Some(url), None, None) => (CheckKind::Http, Some(self.http_probe(url)?)),

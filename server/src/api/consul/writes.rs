@@ -1,5 +1,7 @@
 //! The handlers of the agent API's writes.
 
+use std::fmt::Display;
+
 use axum::body::Body;
 use axum::extract::{Path, State};
 use quorate_types::Error;
@@ -82,9 +84,9 @@ async fn read<T: DeserializeOwned>(body: Body) -> Result<T, Error> {
         ))
     })?;
     let text = crate::config::decode(&bytes).map_err(invalid)?;
-    let document = serde_json::from_str(&text).map(normalize);
-    let document = document.and_then(serde_json::from_value);
-    document.map_err(|error| invalid(format!("invalid request body: {error}")))
+    let bad_body = |error: &dyn Display| invalid(format!("invalid request body: {error}"));
+    let document = serde_json::from_str(&text).map_err(|error| bad_body(&error))?;
+    serde_path_to_error::deserialize(normalize(document)).map_err(|error| bad_body(&error))
 }
 
 /// Treats a document as Go does: a field's name has any case, and its zero value is the same as its absence.

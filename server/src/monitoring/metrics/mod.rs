@@ -17,6 +17,7 @@ mod traffic;
 mod xds;
 
 use std::fmt;
+use std::sync::atomic::Ordering;
 
 use axum::extract::State;
 use axum::response::IntoResponse;
@@ -28,7 +29,7 @@ use prometheus_client::registry::Registry;
 
 use self::sheet::Sheet;
 use super::Watched;
-use crate::service::{Caller, User};
+use crate::service::{Caller, User, consul};
 
 /// One request for the metrics.
 #[derive(Debug)]
@@ -70,6 +71,11 @@ impl Collector for Scrape {
         watched.services(self.user.as_ref(), &mut sheet)?;
         watched.traffic(&self.replica, self.user.as_ref(), &mut sheet)?;
         xds::write(&mut sheet)?;
+        sheet.gauge(
+            "quorate_consul_pending_changes",
+            "Changes through Consul's API that only this member has, until a quorum stores them",
+            consul::PENDING.load(Ordering::Relaxed),
+        )?;
         watched.consensus(&mut sheet)?;
         watched.peers(&mut sheet)?;
         watched.store(&mut sheet)?;

@@ -1,16 +1,12 @@
 //! The writes of Consul's agent API.
 
-use std::sync::Arc;
-
 use quorate_auth::ServiceRight::{Operate, Register};
-use quorate_types::instance::MAX_ID;
 use quorate_types::{Error, ErrorCode};
 
-use super::commit::{Change, Version};
+use super::commit::Change;
+use super::edit::{Edit, unknown};
 use super::{ConsulService, Name, Registration, probe_target};
-use crate::address;
 use crate::consul_record::CheckStatus;
-use crate::printable::printable;
 use crate::service::Caller;
 
 impl ConsulService {
@@ -38,26 +34,17 @@ impl ConsulService {
             }
         }
         let new = new.settled()?;
-        let make = |old: &Version| {
-            let mut new = new.clone();
-            if let Some(old) = old {
-                warn_if_moved(old, &new);
-                new.record.maintenance.clone_from(&old.record.maintenance);
-            }
-            Ok(Some(Arc::new(new.settled()?)))
-        };
+        let name = new.name();
         let change = Change {
-            name: &new.name(),
-            user: Some(&user),
             right,
             status,
-            make: &make,
+            ..Change::new(&name, Some(&user), Edit::Register(Box::new(new)))
         };
         self.state.change(admin, change).await
     }
 
     pub(crate) async fn deregister(&self, caller: &Caller, name: &Name) -> Result<(), Error> {
-        self.update(caller, name, |_| Ok(None)).await
+        self.update(caller, name, Edit::Deregister).await
     }
 
     /// Starts maintenance mode, with a reason, or ends it.
@@ -67,12 +54,7 @@ impl ConsulService {
         name: &Name,
         reason: Option<String>,
     ) -> Result<(), Error> {
-        let make = |old: &Registration| {
-            let mut new = old.clone();
-            new.record.maintenance.clone_from(&reason);
-            Ok(Some(Arc::new(new.settled()?)))
-        };
-        self.update(caller, name, make).await
+        self.update(caller, name, Edit::Maintenance(reason)).await
     }
 
     /// Sets the status of a TTL check, and restarts its TTL. Needs no quorum.
@@ -107,41 +89,9 @@ impl ConsulService {
     }
 
     /// Changes a registration that must exist.
-    async fn update(
-        &self,
-        caller: &Caller,
-        name: &Name,
-        make: impl Fn(&Registration) -> Result<Version, Error> + Sync,
-    ) -> Result<(), Error> {
+    async fn update(&self, caller: &Caller, name: &Name, edit: Edit) -> Result<(), Error> {
         let (admin, user) = self.service.admit_operator(caller)?;
-        let change = Change {
-            name,
-            user: Some(&user),
-            right: Register,
-            status: CheckStatus::Critical,
-            make: &|old| make(old.as_ref().ok_or_else(|| unknown("service", name))?),
-        };
+        let change = Change::new(name, Some(&user), edit);
         self.state.change(admin, change).await
-    }
-}
-
-fn unknown(kind: &str, name: &Name) -> Error {
-    let id = printable(&name.id, MAX_ID);
-    let why =
-        format!("unknown {kind} ID {id:?}; pass an ID that was registered through Consul's API");
-    Error::new(ErrorCode::NotFound, why)
-}
-
-/// With an agent on each host, instances can share an ID. Here they replace each other.
-fn warn_if_moved(old: &Registration, new: &Registration) {
-    let [from, to] = [old, new].map(|one| address::split(&one.instance.address).0);
-    if from != to {
-        let id = &new.instance.id;
-        tracing::warn!(
-            id,
-            from,
-            to,
-            "a Consul registration replaces one on another host; IDs must be unique in the cluster"
-        );
     }
 }

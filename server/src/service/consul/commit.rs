@@ -9,9 +9,11 @@ use quorate_proto::v1::decision::What;
 use quorate_store::Catalog;
 use quorate_types::{Error, ErrorCode, ServiceKey};
 
-use super::directory::{Directory, HeldChange};
+use super::directory::{Directory, Held, HeldChange};
+use super::edit::{Edit, Version};
 use super::{Name, Registration, State};
 use crate::consul_record::{CheckStatus, Record};
+use crate::member::v2::now_ms;
 use crate::member::{Member, catalog};
 use crate::service::User;
 use crate::service::admin::Admin;
@@ -23,8 +25,6 @@ const ATTEMPTS: usize = 32;
 /// The most changes that one member holds without a quorum.
 const MAX_HELD: usize = 10_000;
 
-pub(super) type Version = Option<Arc<Registration>>;
-
 pub(super) struct Change<'a> {
     pub(super) name: &'a Name,
     /// `None`: the server itself.
@@ -33,8 +33,7 @@ pub(super) struct Change<'a> {
     pub(super) right: ServiceRight,
     /// The first status of a new TTL check.
     pub(super) status: CheckStatus,
-    /// Makes the new registration from the current one; `None` stands for none.
-    pub(super) make: &'a (dyn Fn(&Version) -> Result<Version, Error> + Sync),
+    pub(super) edit: Edit,
 }
 
 /// The registration with one ID: in the catalog, as clients see it, and after a change.
@@ -42,12 +41,15 @@ struct Plan {
     stored: Version,
     old: Version,
     new: Version,
+    at_ms: u64,
 }
 
 impl State {
     pub(super) async fn change(&self, admin: &Admin, change: Change<'_>) -> Result<(), Error> {
         let _turn = self.turn.lock().await;
-        let Plan { stored, old, new } = match Box::pin(self.store(&admin.member, &change)).await {
+        let Plan {
+            stored, old, new, ..
+        } = match Box::pin(self.store(&admin.member, &change)).await {
             Err(error) if error.code() == ErrorCode::Unavailable => {
                 self.hold(&admin.member, &change).await?.ok_or(error)?
             }
@@ -100,8 +102,14 @@ impl State {
     async fn hold(&self, member: &Member, change: &Change<'_>) -> Result<Option<Plan>, Error> {
         let (plan, held) = {
             let directory = self.directory(member);
+            let earlier = directory.held.get(change.name);
+            let is_maintenance = match change.edit {
+                Edit::Register(_) | Edit::Deregister => false,
+                Edit::Maintenance(_) => earlier.is_none_or(|held| held.is_maintenance),
+                Edit::Resume | Edit::Reap(_) => return Ok(None),
+            };
             let can_hold = member.options().cluster_version.get() >= version::POLICIES
-                && (directory.held.len() < MAX_HELD || directory.held.contains_key(change.name));
+                && (directory.held.len() < MAX_HELD || earlier.is_some());
             let Some(user) = change.user.filter(|_| can_hold).cloned() else {
                 return Ok(None);
             };
@@ -110,29 +118,38 @@ impl State {
                 Err(error) if error.code() == ErrorCode::NotFound => return Ok(None),
                 planned => planned?,
             };
-            let held = HeldChange {
-                name: change.name.clone(),
-                new: plan.new.clone(),
+            let held = Held {
                 user,
-                basis: directory.basis(change.name),
+                at_ms: plan.at_ms,
+                is_maintenance,
             };
             (plan, held)
         };
-        if held.new.as_ref().is_some_and(|new| new.probe.is_some()) {
+        if plan.new.as_ref().is_some_and(|new| new.probe.is_some()) {
             return Ok(None);
         }
-        if held.new.is_none() && held.basis.revision.is_none() {
-            self.journal.remove(change.name).await?;
-            self.directory(member).release(change.name);
-        } else {
-            self.journal.save(&held).await?;
-            self.directory(member).hold(held);
-        }
+        let change = HeldChange {
+            name: change.name.clone(),
+            new: plan.new.clone(),
+            held,
+        };
+        self.journal.save(&change).await?;
+        self.directory(member).hold(change);
         Ok(Some(plan))
     }
 }
 
-impl Change<'_> {
+impl<'a> Change<'a> {
+    pub(super) fn new(name: &'a Name, user: Option<&'a User>, edit: Edit) -> Self {
+        Self {
+            name,
+            user,
+            right: Register,
+            status: CheckStatus::Critical,
+            edit,
+        }
+    }
+
     /// Fails unless the change is allowed.
     fn plan(&self, directory: &Directory) -> Result<Plan, Error> {
         let catalog = &directory.catalog;
@@ -143,11 +160,18 @@ impl Change<'_> {
         for one in stored.iter().chain(&old) {
             self.require(catalog, &one.service, Register)?;
         }
-        let new = (self.make)(&old)?;
+        // A change comes after those that this member knows, whatever its clock says.
+        let at_ms = now_ms().max(directory.changed_at_ms(self.name).saturating_add(1));
+        let new = self.edit.apply(directory, self.name, at_ms)?;
         if let Some(new) = &new {
             self.check(directory, new)?;
         }
-        Ok(Plan { stored, old, new })
+        Ok(Plan {
+            stored,
+            old,
+            new,
+            at_ms,
+        })
     }
 
     fn check(&self, directory: &Directory, new: &Registration) -> Result<(), Error> {

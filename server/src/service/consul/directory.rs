@@ -40,13 +40,16 @@ pub(super) struct Directory {
     pub(super) by_check: HashMap<Name, Arc<Registration>>,
     /// The changes that are not stored yet. The maps above include them.
     pub(super) held: HashMap<Name, Held>,
+    /// What the catalog has under the IDs of those changes.
+    shadowed: HashMap<Name, Arc<Registration>>,
 }
 
 pub(super) struct Held {
     pub(super) user: User,
-    /// What the catalog still has under this ID.
-    stored: Option<Arc<Registration>>,
-    basis: Basis,
+    /// When the client made it, in Unix ms.
+    pub(super) at_ms: u64,
+    /// Whether it changes only the maintenance mode of a stored registration.
+    pub(super) is_maintenance: bool,
 }
 
 /// A change that was made without a quorum.
@@ -54,29 +57,26 @@ pub(super) struct HeldChange {
     pub(super) name: Name,
     /// `None` for a deregistration.
     pub(super) new: Option<Arc<Registration>>,
-    pub(super) user: User,
-    pub(super) basis: Basis,
+    pub(super) held: Held,
 }
 
-/// The stored state that a held change was made on.
-#[derive(Clone, Copy)]
-pub(super) struct Basis {
-    pub(super) catalog_version: u64,
-    /// Of the registration that the ID had.
-    pub(super) revision: Option<u64>,
-}
-
-impl Basis {
-    /// Whether a registration in this version of the catalog came later. After a crash the catalog can be older than
-    /// the basis, until a leader confirms the end of the log.
-    fn precedes(self, catalog_version: u64, stored: &Registration) -> bool {
-        catalog_version > self.catalog_version && Some(stored.instance.revision) != self.revision
+impl Held {
+    /// Whether a stored registration is this change, or a later one. Logs the latter.
+    fn yields_to(&self, stored: &Registration) -> bool {
+        if stored.record.changed_at_ms > self.at_ms {
+            let id = &stored.instance.id;
+            tracing::info!(
+                id,
+                "a later registration replaces a Consul change that was made without a quorum"
+            );
+        }
+        stored.record.changed_at_ms >= self.at_ms
     }
 }
 
 impl Directory {
-    /// Takes in the changes up to a newer version. Their order with a held change of the same ID is unknown, so a
-    /// registration wins over a removal: a dead instance fails its check, but a live one never registers again.
+    /// Takes in the changes up to a newer version. A removal leaves no time to compare with, so a held registration
+    /// wins over it: a dead instance fails its check, but a live one never registers again.
     pub(super) fn follow(&mut self, now: Catalog) {
         if now.version() == self.catalog.version() {
             return;
@@ -90,53 +90,40 @@ impl Directory {
         for [old, new] in catalog::changed_instances(&before, &now) {
             if let Some(old) = old.and_then(Registration::of) {
                 let name = old.name();
-                match self.held.get_mut(&name) {
-                    Some(held) => held.stored = None,
-                    None => self.remove(&name),
+                if self.held.contains_key(&name) {
+                    self.shadowed.remove(&name);
+                } else {
+                    self.remove(&name);
                 }
             }
             added.extend(new.and_then(Registration::of));
         }
         for new in added.into_iter().map(Arc::new) {
-            match self.held.get_mut(&new.name()) {
-                Some(held) if !held.basis.precedes(now.version(), &new) => held.stored = Some(new),
+            match self.held.get(&new.name()) {
+                Some(held) if !held.yields_to(&new) => drop(self.shadowed.insert(new.name(), new)),
                 _ => self.insert(new),
             }
         }
     }
 
-    /// The basis of a change of this ID that is made now.
-    pub(super) fn basis(&self, name: &Name) -> Basis {
-        let catalog_version = self.catalog.version();
-        let earlier = self.held.get(name).map(|held| held.basis);
-        let earlier = earlier.filter(|basis| basis.catalog_version > catalog_version);
-        earlier.unwrap_or_else(|| Basis {
-            catalog_version,
-            revision: self.stored(name).map(|one| one.instance.revision),
-        })
+    /// The time of the last known change of an ID; 0 if there is none.
+    pub(super) fn changed_at_ms(&self, name: &Name) -> u64 {
+        let held = self.held.get(name).map(|held| held.at_ms);
+        let stored = || Some(self.by_id.get(name)?.record.changed_at_ms);
+        held.or_else(stored).unwrap_or(0)
     }
 
     /// Applies a change, unless the catalog has a later registration of its ID.
-    pub(super) fn hold(&mut self, change: HeldChange) {
-        let HeldChange {
-            name,
-            new,
-            user,
-            basis,
-        } = change;
+    pub(super) fn hold(&mut self, HeldChange { name, new, held }: HeldChange) {
         let stored = self.stored(&name);
-        if (stored.as_ref()).is_some_and(|one| basis.precedes(self.catalog.version(), one)) {
+        if stored.as_ref().is_some_and(|one| held.yields_to(one)) {
             return;
         }
         match new.map(Arc::unwrap_or_clone) {
             Some(new) => self.insert(Arc::new(new.replacing(stored.as_deref()))),
             None => self.remove(&name),
         }
-        let held = Held {
-            user,
-            stored,
-            basis,
-        };
+        self.shadowed.extend(stored.map(|one| (name.clone(), one)));
         self.held.insert(name, held);
     }
 
@@ -152,6 +139,7 @@ impl Directory {
 
     fn remove(&mut self, name: &Name) {
         self.held.remove(name);
+        self.shadowed.remove(name);
         let Some(old) = self.by_id.remove(name) else {
             return;
         };
@@ -169,18 +157,18 @@ impl Directory {
 
     /// Undoes a held change.
     pub(super) fn release(&mut self, name: &Name) {
-        match self.held.get(name).map(|held| held.stored.clone()) {
-            Some(Some(stored)) => self.insert(stored),
-            Some(None) => self.remove(name),
-            None => {}
+        if self.held.contains_key(name) {
+            match self.stored(name) {
+                Some(stored) => self.insert(stored),
+                None => self.remove(name),
+            }
         }
     }
 
     /// The catalog's registration with this ID.
     pub(super) fn stored(&self, name: &Name) -> Option<Arc<Registration>> {
-        match self.held.get(name) {
-            Some(held) => held.stored.clone(),
-            None => self.by_id.get(name).cloned(),
-        }
+        let is_held = self.held.contains_key(name);
+        let all = if is_held { &self.shadowed } else { &self.by_id };
+        all.get(name).cloned()
     }
 }

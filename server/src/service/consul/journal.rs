@@ -17,10 +17,11 @@ use quorate_types::{Error, ErrorCode};
 use sha1::{Digest as _, Sha1};
 use tokio::sync::Mutex;
 
-use super::directory::{Basis, HeldChange};
+use super::directory::{Held, HeldChange};
 use super::{Name, Registration};
 use crate::auth::{Auth, Identity};
 use crate::authority::{files, hex};
+use crate::failure::{Exit, Failure};
 use crate::service::User;
 
 const MAGIC: &[u8; 8] = b"QUORCNSL";
@@ -37,9 +38,9 @@ struct Saved {
     #[prost(message, optional, tag = "3")]
     definition: Option<v1::PersistentInstance>,
     #[prost(uint64, tag = "4")]
-    catalog_version: u64,
-    #[prost(uint64, optional, tag = "5")]
-    replaced_revision: Option<u64>,
+    at_ms: u64,
+    #[prost(bool, tag = "5")]
+    is_maintenance: bool,
     /// The sender as in an [`Actor`], so no credential. Empty while authentication is disabled.
     #[prost(string, tag = "6")]
     user: String,
@@ -57,10 +58,14 @@ pub(super) struct Journal {
 
 impl Journal {
     /// Also returns the saved changes. The error names a file that cannot be read, and the next step.
-    pub(super) fn open(directory: PathBuf, auth: &Auth) -> Result<(Self, Vec<HeldChange>), String> {
+    pub(super) fn open(
+        directory: PathBuf,
+        auth: &Auth,
+    ) -> Result<(Self, Vec<HeldChange>), Failure> {
         let cannot_read = |path: &Path, error: io::Error| {
             let path = path.display();
-            format!("cannot read {path}: {error}; check its owner and its permissions")
+            let why = format!("cannot read {path}: {error}; check its owner and its permissions");
+            Failure::new(Exit::DataDirectory, why)
         };
         let entries = match fs::read_dir(&directory) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Vec::new()),
@@ -78,7 +83,9 @@ impl Journal {
                     let is_in_place = path == file(&directory, &change.name);
                     is_in_place.then_some(change).ok_or(DAMAGED)
                 });
-                changes.push(change.map_err(|why| format!("{} {why}", path.display()))?);
+                changes.push(change.map_err(|(exit, why)| {
+                    Failure::new(exit, format!("{} {why}", path.display()))
+                })?);
             }
         }
         let names = changes.iter().map(|change| change.name.clone()).collect();
@@ -149,15 +156,15 @@ fn encode(change: &HeldChange) -> Vec<u8> {
         namespace: change.name.namespace.clone(),
         id: change.name.id.clone(),
         definition: change.new.as_deref().map(Registration::definition),
-        catalog_version: change.basis.catalog_version,
-        replaced_revision: change.basis.revision,
+        at_ms: change.held.at_ms,
+        is_maintenance: change.held.is_maintenance,
         ..Saved::default()
     };
     if let Actor::User {
         name,
         generation,
         serial,
-    } = change.user.identity().actor()
+    } = change.held.user.identity().actor()
     {
         (saved.user, saved.generation, saved.serial) = (name.into(), generation, serial.into());
     }
@@ -166,16 +173,22 @@ fn encode(change: &HeldChange) -> Vec<u8> {
     [&MAGIC[..], &FORMAT.to_le_bytes(), &checksum, &body].concat()
 }
 
-const DAMAGED: &str =
-    "is damaged; delete it to start without this one Consul registration or deregistration";
+/// Why a file cannot be used, as the rest of a sentence.
+type Unusable = (Exit, &'static str);
+const DAMAGED: Unusable = (
+    Exit::Storage,
+    "is damaged; delete it to start without the one Consul registration or deregistration that it held",
+);
+const NEWER: Unusable = (
+    Exit::DataDirectory,
+    "was written by a newer release; start that release, or delete the file to lose its Consul change",
+);
 
-fn decode(bytes: &[u8], auth: &Auth) -> Result<HeldChange, &'static str> {
+fn decode(bytes: &[u8], auth: &Auth) -> Result<HeldChange, Unusable> {
     let rest = bytes.strip_prefix(MAGIC).ok_or(DAMAGED)?;
     let (format, rest) = rest.split_first_chunk().ok_or(DAMAGED)?;
     if u32::from_le_bytes(*format) > FORMAT {
-        return Err(
-            "was written by a newer release; start that release, or delete the file to lose its Consul change",
-        );
+        return Err(NEWER);
     }
     let (checksum, body) = rest.split_first_chunk().ok_or(DAMAGED)?;
     let saved = Saved::decode(body).ok();
@@ -188,10 +201,10 @@ fn decode(bytes: &[u8], auth: &Auth) -> Result<HeldChange, &'static str> {
     Ok(HeldChange {
         name: Name::new(&saved.namespace, &saved.id),
         new: new.transpose()?.map(Arc::new),
-        user: User::known(auth, identity),
-        basis: Basis {
-            catalog_version: saved.catalog_version,
-            revision: saved.replaced_revision,
+        held: Held {
+            user: User::known(auth, identity),
+            at_ms: saved.at_ms,
+            is_maintenance: saved.is_maintenance,
         },
     })
 }

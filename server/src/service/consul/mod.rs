@@ -5,13 +5,14 @@
 //!
 //! - `registration`: a definition, and the instance that it stands for; `directory`: finds one by its ID;
 //! - `agent`: registers, deregisters and takes heartbeats; `commit`: stores a change, or holds it without a quorum;
-//! - `journal`: the held changes on disk;
+//! - `edit`: the kinds of change; `journal`: the held changes on disk;
 //! - `publish`: updates the live instance; `probe_target`: which address a user may have probed; `upkeep`: the background loop;
 //! - `view`: one service as Consul's clients see it; `overview`: all of a namespace; `reader`: blocking queries.
 
 mod agent;
 mod commit;
 mod directory;
+mod edit;
 mod journal;
 mod overview;
 mod probe_target;
@@ -34,9 +35,11 @@ use self::journal::Journal;
 use self::overview::Overviews;
 pub(crate) use self::reader::Subject;
 pub(crate) use self::registration::Registration;
+pub(crate) use self::upkeep::PENDING;
 pub(crate) use self::view::{Entry, ServiceView};
 use super::admin::Admin;
 use super::{Caller, Service};
+use crate::failure::Failure;
 use crate::member::Member;
 use crate::status::to_error;
 
@@ -62,7 +65,7 @@ impl ConsulService {
         member: Member,
         registry: quorate_registry::Registry,
         pending: PathBuf,
-    ) -> Result<(Self, impl Future<Output = ()>), String> {
+    ) -> Result<(Self, impl Future<Output = ()>), Failure> {
         let (journal, changes) = Journal::open(pending, service.auth())?;
         let state = Arc::new(State {
             directory: Mutex::default(),
@@ -70,10 +73,6 @@ impl ConsulService {
             overviews: Overviews::default(),
             turn: tokio::sync::Mutex::default(),
         });
-        if !changes.is_empty() {
-            let count = changes.len();
-            tracing::info!(count, "resuming Consul changes that wait for a quorum");
-        }
         for change in changes {
             state.directory(&member).hold(change);
         }

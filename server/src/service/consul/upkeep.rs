@@ -3,27 +3,30 @@
 
 use std::collections::HashMap;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::Duration;
 
-use quorate_auth::ServiceRight::Register;
 use quorate_proto::v1::InstanceStatus;
 use quorate_types::Error;
 use tokio::time::{Instant, sleep};
 
-use super::commit::{Change, Version};
+use super::commit::Change;
+use super::edit::Edit;
 use super::{Name, Registration, State};
-use crate::consul_record::CheckStatus;
-use crate::service::User;
 use crate::service::admin::Admin;
 use crate::version;
 
 const HELD_INTERVAL: Duration = Duration::from_secs(1);
 const CRITICAL_INTERVAL: Duration = Duration::from_secs(5);
 
+/// The number of held changes, for `/metrics`.
+pub(crate) static PENDING: AtomicI64 = AtomicI64::new(0);
+
 pub(super) async fn run(state: Arc<State>, admin: Admin) {
     let storing = async {
         let mut logged = None;
         loop {
+            count_held(&state, &admin);
             let obstacle = store_held(&state, &admin).await;
             if let Some(error) = obstacle.as_ref().filter(|it| Some(it.code()) != logged) {
                 tracing::warn!(%error, "cannot store a Consul change yet; it stays in force on this member");
@@ -44,6 +47,19 @@ pub(super) async fn run(state: Arc<State>, admin: Admin) {
     tokio::join!(Box::pin(storing), Box::pin(reaping));
 }
 
+fn count_held(state: &State, admin: &Admin) {
+    let count = state.directory(&admin.member).held.len();
+    let count = i64::try_from(count).unwrap_or(i64::MAX);
+    match (PENDING.swap(count, Ordering::Relaxed), count) {
+        (0, 1..) => tracing::warn!(
+            count,
+            "Consul changes wait for a quorum; only this member's data directory has them"
+        ),
+        (1.., 0) => tracing::info!("no Consul change waits for a quorum any more"),
+        _ => {}
+    }
+}
+
 /// Returns why a change must wait although there is a quorum, such as at the limit of persistent instances.
 async fn store_held(state: &State, admin: &Admin) -> Option<Error> {
     let member = &admin.member;
@@ -54,7 +70,10 @@ async fn store_held(state: &State, admin: &Admin) -> Option<Error> {
         let Some(user) = user else { continue };
         // After --force-new-cluster, the cluster version starts low.
         if member.has_leader() && member.options().cluster_version.get() >= version::POLICIES {
-            match change(state, admin, &name, Some(&user), Version::clone).await {
+            match state
+                .change(admin, Change::new(&name, Some(&user), Edit::Resume))
+                .await
+            {
                 Ok(()) => continue,
                 Err(error) if error.is_retryable() => obstacle = Some(error),
                 Err(error) => {
@@ -111,11 +130,8 @@ async fn reap_critical(state: &State, admin: &Admin, before: Critical) -> Critic
         let known = before.get(&name).filter(|(known, _)| *known == one);
         let since = known.map_or_else(Instant::now, |(_, since)| *since);
         if since.elapsed() >= limit {
-            let unless_replaced = |now: &Version| now.clone().filter(|now| *now != one);
-            if change(state, admin, &name, None, unless_replaced)
-                .await
-                .is_ok()
-            {
+            let reaping = Change::new(&name, None, Edit::Reap(Arc::clone(&one)));
+            if state.change(admin, reaping).await.is_ok() {
                 tracing::info!(service = %one.service, id = name.id, "deregistered a Consul instance that stayed critical");
             }
         }
@@ -132,21 +148,4 @@ async fn is_critical(admin: &Admin, one: &Registration) -> bool {
         .await;
     live.is_none_or(|live| live.status() != InstanceStatus::Up)
         && matches!(admin.registry.revision(&one.service).await, Ok(Some(_)))
-}
-
-async fn change(
-    state: &State,
-    admin: &Admin,
-    name: &Name,
-    user: Option<&User>,
-    make: impl Fn(&Version) -> Version + Sync,
-) -> Result<(), Error> {
-    let change = Change {
-        name,
-        user,
-        right: Register,
-        status: CheckStatus::Critical,
-        make: &|old| Ok(make(old)),
-    };
-    state.change(admin, change).await
 }
