@@ -32,6 +32,7 @@ const SECTIONS: &[(&str, &str)] = &[
     ("quorate_registry_", "Service registry"),
     ("quorate_traffic_", "Traffic"),
     ("quorate_xds_", "xDS"),
+    ("quorate_consul_", "Consul API"),
     ("quorate_dns_", "DNS"),
     ("quorate_cluster_", "Raft"),
     ("quorate_raft_", "Raft"),
