@@ -6,6 +6,7 @@ mod pool;
 pub(crate) mod syntax;
 mod tls;
 
+use std::error::Error as _;
 use std::time::Duration;
 
 use anyhow::{Context, anyhow, bail, ensure};
@@ -204,7 +205,13 @@ async fn ask_health(address: &str, service: &str, tls: Option<&Connector>) -> an
         .await
         .map_err(|status| {
             let (code, message) = (status.code(), status.message());
-            anyhow!("the health check returned {code:?}: {message}")
+            // A transport error says nothing but through its source.
+            let causes = std::iter::successors(status.source(), |&cause| cause.source());
+            let cause = causes.last().map(|cause| format!(": {cause}"));
+            anyhow!(
+                "the health check returned {code:?}: {message}{}",
+                cause.unwrap_or_default()
+            )
         })?;
     let status = answer.get_ref().status();
     ensure!(
