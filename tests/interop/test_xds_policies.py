@@ -1,4 +1,4 @@
-"""Real calls under traffic policies, through grpcio's xDS client and through Envoy with the reference's bootstrap."""
+"""Real calls under traffic policies, through the xDS clients of grpcio and Node, and through Envoy."""
 
 import itertools
 import json
@@ -15,7 +15,7 @@ GUIDE = "guides/proxyless-grpc.md"
 VERSIONS = {"stable": "version=1.4", "canary": "version=1.5"}
 NO_SLOW_START = {"slow_start": {"window": "0s"}}
 names = (f"orders{number}" for number in itertools.count())
-#: Without this mark, a test makes gRPC calls with both clients.
+#: Without this mark, a test makes gRPC calls with every client.
 http = pytest.mark.parametrize("service", ["envoy-http"], indirect=True)
 
 
@@ -29,7 +29,7 @@ def server(module_servers):
         yield server
 
 
-@pytest.fixture(params=["grpc", "envoy"])
+@pytest.fixture(params=["grpc", "node", "envoy"])
 def service(request, servers, server):
     service = Service(servers, server, next(names), request.param)
     yield service
@@ -75,6 +75,12 @@ def test_an_empty_subset_gives_up_its_share_and_gets_it_back(service):
     service.remove("canary")
     service.remove("stable")
     until("calls fail", lambda: service.reached() == {"UNAVAILABLE"})
+
+
+def test_an_instance_of_another_protocol_does_no_harm_while_it_is_down(service):
+    service.add("odd", status="down", metadata={"protocol": "http"})
+    service.add("a")
+    service.connect("a")
 
 
 def test_weights(service):
@@ -185,7 +191,7 @@ def test_a_failing_instance_is_ejected(service):
     until("c is ejected", lambda: set(service.calls(100, fail="c")) == {"a", "b"})
 
 
-def test_both_clients_accept_a_policy_with_every_section(service):
+def test_each_client_accepts_a_policy_with_every_section(service):
     stable_and_canary(service)
     service.apply((ROOT / "core/policy/example.yaml").read_text())
     service.connect(["stable", "canary"])
@@ -194,8 +200,8 @@ def test_both_clients_accept_a_policy_with_every_section(service):
 def test_an_instance_with_a_host_name(service):
     service.add("ip")
     service.add("named", host="localhost")
-    service.connect(["ip"] if service.client == "grpc" else ["ip", "named"])
-    assert service.reached() == ({"ip"} if service.client == "grpc" else {"ip", "named"})
+    service.connect(["ip", "named"] if service.client == "envoy" else ["ip"])
+    assert service.reached() == ({"ip", "named"} if service.client == "envoy" else {"ip"})
     steps = json.loads(service.server.quorate("policy", "explain", f"shop/{service.name}", "--output", "json").stdout)
     [step] = [step for step in steps["steps"] if step["stage"].startswith("xds-")]
     assert step["stage"] == "xds-grpc" and step["text"].startswith('instances: 1 left out, such as "localhost:')

@@ -1,8 +1,10 @@
-"""Providers, and the two xDS clients as the documentation configures them, for test_xds_policies.py."""
+"""Providers, and the xDS clients as the documentation configures them, for test_xds_policies.py."""
 
 import json
+import os
 import re
 import socket
+import subprocess
 import threading
 from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
@@ -105,12 +107,21 @@ class Service:
         """Starts the client, and waits until its calls have reached these providers."""
         if self.client == "grpc":
             self.channel = self.servers.enter_context(grpc.insecure_channel(f"xds:///shop/{self.name}"))
+        elif self.client == "node":
+            self.start_node()
         else:
             self.start_envoy()
         seen = set()
         until(f"calls reach {expected}", lambda: seen.update(self.calls(20, **headers)) or seen >= set(expected))
         for provider in self.providers.values():
             provider.calls.clear()
+
+    def start_node(self):
+        command = ["node", ROOT / "tests/interop/grpc_js_client.cjs", f"xds:///shop/{self.name}"]
+        env = os.environ | {"NODE_PATH": str(TOOLS / "grpc-js/node_modules")}
+        pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE}
+        self.node = self.servers.enter_context(subprocess.Popen(command, env=env, text=True, **pipes))
+        self.servers.callback(self.node.kill)
 
     def start_envoy(self):
         self.address = self.servers.address()
@@ -138,6 +149,9 @@ class Service:
         if self.client == "envoy-http":
             status, text = fetch(f"http://{self.address}{path}", method=method, headers=headers)
             return text if status == 200 else status
+        if self.client == "node":
+            print(json.dumps([path, headers]), file=self.node.stdin, flush=True)
+            return self.node.stdout.readline().strip()
         try:
             return self.channel.unary_unary(path)(b"", timeout=TIMEOUT / 2, metadata=list(headers.items())).decode()
         except grpc.RpcError as error:

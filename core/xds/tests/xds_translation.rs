@@ -255,6 +255,39 @@ fn addresses_that_a_client_would_reject_are_merged_or_reported() {
 }
 
 #[test]
+fn only_instances_that_get_calls_decide_on_http2() {
+    let instance = |number: u8, protocol: &str, status| Instance {
+        metadata: [("protocol".into(), protocol.into())].into(),
+        status,
+        ..Instance::new(format!("10.0.0.{number}:80"))
+    };
+    let (up, down) = (InstanceStatus::Up, InstanceStatus::Down);
+    for (instances, is_http2, is_reported) in [
+        (
+            [instance(1, "grpc", up), instance(2, "", down)],
+            true,
+            false,
+        ),
+        ([instance(1, "grpc", up), instance(2, "", up)], false, true),
+        (
+            [instance(1, "grpc", down), instance(2, "", up)],
+            false,
+            false,
+        ),
+        (
+            [instance(1, "grpc", down), instance(2, "http2", down)],
+            true,
+            false,
+        ),
+    ] {
+        let envoy = translated(&Policy::default(), &instances, &profile(Dialect::Envoy));
+        let options = &envoy.clusters[0].typed_extension_protocol_options;
+        assert_eq!(!options.is_empty(), is_http2, "{instances:?}");
+        assert_eq!(envoy.omitted.concat().contains("10.0.0.2:80"), is_reported);
+    }
+}
+
+#[test]
 fn lanes_are_bounded() {
     let instance = |number| Instance {
         metadata: [("lane".into(), format!("l{number:03}"))].into(),

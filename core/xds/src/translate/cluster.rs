@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use prost::Name;
 use quorate_balance::{Algorithm, BalancerConfig, RetryBudgetConfig};
-use quorate_types::Instance;
+use quorate_types::{Instance, InstanceStatus};
 
 use super::Context;
 use crate::Dialect;
@@ -76,8 +76,9 @@ pub(super) fn resolve_by_dns(cluster: &mut Cluster, endpoints: ClusterLoadAssign
     cluster.load_assignment = Some(endpoints);
 }
 
-/// Whether all instances declare that they speak HTTP/2.
-pub(super) fn is_http2(instances: &[&Instance]) -> bool {
+/// Whether all instances that get calls declare that they speak HTTP/2. While none gets calls, all of them count, so
+/// that an outage does not replace the clusters.
+pub(super) fn is_http2(instances: &[&Instance], omitted: &mut Vec<String>) -> bool {
     let declares = |instance: &&Instance| {
         let is = |name| {
             let protocol = instance.metadata.get(PROTOCOL_METADATA);
@@ -85,7 +86,17 @@ pub(super) fn is_http2(instances: &[&Instance]) -> bool {
         };
         is("grpc") || is("http2")
     };
-    !instances.is_empty() && instances.iter().all(declares)
+    let gets_calls = |one: &Instance| one.status == InstanceStatus::Up && one.weight > 0;
+    let is_outage = !instances.iter().copied().any(gets_calls);
+    let counted = (instances.iter().copied()).filter(|one| is_outage || gets_calls(one));
+    let (declaring, others): (Vec<_>, Vec<_>) = counted.partition(declares);
+    let first = others.iter().map(|one| &one.address).min();
+    if let Some(first) = first.filter(|_| !declaring.is_empty()) {
+        omitted.push(format!(
+            "protocol: all instances get HTTP/1.1, because some lack the metadata protocol=grpc or protocol=http2, such as {first:?}"
+        ));
+    }
+    others.is_empty() && !declaring.is_empty()
 }
 
 /// The `typed_extension_protocol_options` of a cluster that speaks HTTP/2.

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
-use quorate_policy::Subset;
+use quorate_policy::{MissingLane, Subset};
 use quorate_types::{Instance, InstanceStatus};
 
 use super::Context;
@@ -12,6 +12,9 @@ use crate::name::Group;
 
 /// The maximum number of lanes of one service. Each lane repeats all routes.
 pub const MAX_LANES: usize = 32;
+
+/// The cluster, always empty, for gRPC's calls whose lane is missing. Node's client rejects a direct response.
+pub(super) const NO_LANE: Group = Group::Lane(String::new());
 
 /// The members of each cluster, sorted by address.
 pub(super) type Groups<'a> = BTreeMap<Group, Vec<Member<'a>>>;
@@ -99,8 +102,16 @@ pub(super) fn groups<'a>(
         let members = base.iter().filter(|member| member.is_in(subset)).cloned();
         groups.insert(Group::Subset(subset.name.to_string()), members.collect());
     }
+    if fails_missing_lanes(context) && context.profile.dialect == Dialect::Grpc {
+        groups.insert(NO_LANE, Vec::new());
+    }
     groups.insert(Group::Base, base);
     groups
+}
+
+pub(super) fn fails_missing_lanes(context: &Context<'_>) -> bool {
+    let lanes = context.policy.lanes.as_ref();
+    lanes.is_some_and(|lanes| lanes.missing == MissingLane::Fail)
 }
 
 fn members<'a>(

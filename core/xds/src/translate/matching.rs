@@ -72,7 +72,8 @@ pub(crate) fn one_of(header: &str, values: &[impl AsRef<str>]) -> HeaderMatcher 
         return matcher(header, MatchPattern::Exact(value.as_ref().to_owned()));
     }
     let values: Vec<_> = values.iter().map(|it| literal(it.as_ref())).collect();
-    matches(header, values.join("|"))
+    // Node's client anchors a pattern with ^ and $, which would bind to the first and the last value only.
+    matches(header, format!("(?:{})", values.join("|")))
 }
 
 /// Matches a header whose whole value matches a pattern for [`regex`].

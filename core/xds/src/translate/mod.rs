@@ -26,7 +26,7 @@ use crate::name::{ClusterName, Group};
 use crate::proto::cluster::Cluster;
 use crate::proto::endpoint::ClusterLoadAssignment;
 use crate::proto::route::Route;
-use crate::{Kind, Profile, Resource};
+use crate::{Dialect, Kind, Profile, Resource};
 
 pub use groups::MAX_LANES;
 pub use listener::api_listener;
@@ -41,7 +41,7 @@ pub struct Translation {
     pub endpoints: Vec<ClusterLoadAssignment>,
     /// In order. The last one matches every call.
     pub routes: Vec<Route>,
-    /// Describes the instances and lanes that this client cannot be given, in at most two sentences.
+    /// Describes the instances, lanes and protocols that this client cannot be given, in at most three sentences.
     pub omitted: Vec<String>,
 }
 
@@ -88,7 +88,7 @@ pub fn translate(
     let rules = routes::Rules::new(&context);
     let mut omitted = Vec::new();
     let groups = groups::groups(&context, instances, rules.max_lanes(), &mut omitted);
-    let is_http2 = cluster::is_http2(instances);
+    let is_http2 = profile.dialect == Dialect::Envoy && cluster::is_http2(instances, &mut omitted);
     let (mut clusters, mut endpoints) = (Vec::new(), Vec::new());
     for (group, members) in &groups {
         let assignment = endpoints::assignment(&context, group, members);

@@ -3,9 +3,9 @@
 //! Both clients fail the share of a cluster that has no endpoints, so a split lists only the subsets that have some.
 
 use quorate_balance::Algorithm;
-use quorate_policy::{self as policy, CALLER_HEADER, CallSettings, Condition, MissingLane};
+use quorate_policy::{self as policy, CALLER_HEADER, CallSettings, Condition};
 
-use super::groups::{Groups, MAX_LANES, Member};
+use super::groups::{Groups, MAX_LANES, Member, NO_LANE, fails_missing_lanes};
 use super::{Context, matching, retries};
 use crate::name::Group;
 use crate::proto::core::header_value_option::HeaderAppendAction;
@@ -120,14 +120,13 @@ impl<'a> Rules<'a> {
     /// The routes of each lane, and then those of the calls without one.
     pub(super) fn routes(&self, groups: &Groups<'_>) -> Vec<Route> {
         let mut routes = Vec::new();
-        for group in groups.keys() {
+        for group in groups.keys().filter(|group| **group != NO_LANE) {
             if let Group::Lane(lane) = group {
                 let (lane, to) = (matching::lane(Some(lane)), [(group.clone(), 1)]);
                 routes.extend(self.rules.iter().map(|it| self.route(it, Some(&lane), &to)));
             }
         }
-        let lanes = self.context.policy.lanes.as_ref();
-        if lanes.is_some_and(|lanes| lanes.missing == MissingLane::Fail) {
+        if fails_missing_lanes(self.context) {
             routes.push(self.missing_lane());
         }
         let route = |rule| self.route(rule, None, &self.targets(rule.route, groups));
@@ -222,18 +221,25 @@ impl<'a> Rules<'a> {
         })
     }
 
-    /// gRPC has no direct responses, and fails a call that matches one with `UNAVAILABLE`.
+    /// Fails the calls that have a lane, after the routes of those that exist.
     fn missing_lane(&self) -> Route {
-        let any_path = matching::paths(&Condition::default(), self.context.profile.dialect).pop();
-        Route {
-            r#match: Some(RouteMatch {
-                path_specifier: any_path,
-                headers: vec![matching::lane(None)],
-            }),
-            action: Some(Action::DirectResponse(DirectResponseAction {
+        let dialect = self.context.profile.dialect;
+        let action = match dialect {
+            Dialect::Envoy => Action::DirectResponse(DirectResponseAction {
                 status: 503,
                 ..DirectResponseAction::default()
-            })),
+            }),
+            Dialect::Grpc => Action::Route(RouteAction {
+                cluster_specifier: Some(self.split(&[(NO_LANE, 1)], false)),
+                ..RouteAction::default()
+            }),
+        };
+        Route {
+            r#match: Some(RouteMatch {
+                path_specifier: matching::paths(&Condition::default(), dialect).pop(),
+                headers: vec![matching::lane(None)],
+            }),
+            action: Some(action),
             ..Route::default()
         }
     }
