@@ -31,6 +31,7 @@ pub(super) fn options() -> Options {
         client_name: "test".to_owned(),
         identity: Default::default(),
         ignore_policies: false,
+        is_for_sidecar: false,
         tls: None,
         authentication: Default::default(),
     }
