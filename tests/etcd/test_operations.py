@@ -177,8 +177,15 @@ def test_the_database_metrics_equal_the_status(server):
     server.etcdctl("put", "key", "value")
     server.etcdctl("defrag")
     until("they agree", agree)
-    assert total(server, "etcd_disk_wal_fsync_duration_seconds_count") > 0
-    assert total(server, "etcd_disk_backend_commit_duration_seconds_count") > 0
+
+
+def test_a_write_is_counted_in_the_disk_metrics(server):
+    log, database = (f"etcd_disk_{kind}_duration_seconds_count" for kind in ("wal_fsync", "backend_commit"))
+    fsyncs, commits = total(server, log), total(server, database)
+    server.etcdctl("put", "key", "value")
+    until("the log is synced", lambda: total(server, log) > fsyncs)
+    # The write reaches the database file with the next periodic checkpoint.
+    until("the database commits", lambda: total(server, database) > commits)
 
 
 def test_the_peer_metrics_follow_the_cluster(servers):
