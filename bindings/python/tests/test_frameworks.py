@@ -223,6 +223,32 @@ def test_a_provider_deregisters_on_sigterm_before_its_requests_end(
     assert provider.wait(40) in (0, -signal.SIGTERM)
 
 
+#: The server has the instance, but `register` returns only after the signal has been handled.
+SIGTERM_DURING_REGISTRATION = """
+import signal, time
+
+register = quorate.Client.register
+
+def slow_register(*arguments, **options):
+    registered = register(*arguments, **options)
+    os.kill(os.getpid(), signal.SIGTERM)
+    registration._worker._stopping.wait()
+    time.sleep(0.1)
+    return registered
+
+quorate.Client.register = slow_register
+registration.start()
+while True:
+    time.sleep(0.01)
+"""
+
+
+def test_sigterm_waits_for_a_registration_in_flight(run: Run, client: Client, name: str) -> None:
+    provider = run(WSGI.replace("ttl=60", "ttl=3600") + SIGTERM_DURING_REGISTRATION, "app")
+    assert provider.wait(40) == -signal.SIGTERM
+    wait_for(client, name, 0)
+
+
 def test_importing_an_application_does_nothing(run: Run, name: str, client: Client) -> None:
     imported = run(WSGI, "app")
     assert imported.wait(30) == 0

@@ -111,16 +111,18 @@ class _Worker:
                 name="quorate-register",
                 daemon=True,
             )
-            self._thread.start()
             # Not a `Thread`, whose start blocks: gevent forbids that in a signal handler.
             self._sigterm = DeferredSignal(
                 signal.SIGTERM, lambda deferred: _thread.start_new_thread(self._leave, (deferred,))
             )
+            self._thread.start()
 
     def _leave(self, deferred: DeferredSignal) -> None:
         """Deregisters, but keeps the client open for the requests in flight."""
         try:
             self._stopping.set()
+            # The server may already have an instance whose registration has not returned yet.
+            self._join()
             self._deregister()
         finally:
             deferred.resend()
@@ -133,6 +135,8 @@ class _Worker:
 
     def _register(self, service: str, address: str, options: dict[str, Any]) -> None:
         for pause in pauses():
+            if self._stopping.is_set():
+                return
             try:
                 self._registered = self.client.register(service, address, **options)
                 if self._stopping.is_set():
@@ -145,8 +149,7 @@ class _Worker:
                     logger.error("%s is not registered as %s: %s", address, service, error)
                     return
                 logger.warning("%s is not registered as %s yet: %s", address, service, error)
-            if self._stopping.wait(pause):
-                return
+            self._stopping.wait(pause)
 
     def stop(self) -> None:
         self._stopping.set()
@@ -154,7 +157,11 @@ class _Worker:
         self.client.close()
         if self._sigterm is not None:
             self._sigterm.restore()
-        if self._thread is not None:
+        self._join()
+
+    def _join(self) -> None:
+        """Waits for the registering thread, but briefly: without a server it blocks until the request timeout."""
+        if self._thread is not None and self._thread.is_alive():
             self._thread.join(1.0)
 
 
