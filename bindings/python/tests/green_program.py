@@ -165,7 +165,12 @@ def hold_and_wait():
 
 
 def signal_handler():
-    # The handler runs in the hub, which cannot yield.
+    # Without a wake-up descriptor, both libraries sleep through a signal that arrives just before the hub polls.
+    reader, writer = socket.socketpair()
+    writer.setblocking(False)
+    signal.set_wakeup_fd(writer.fileno())
+    green.spawn(reader.recv, 1)
+    # The handler usually runs in the hub, which cannot yield.
     signal.signal(signal.SIGUSR1, lambda *_: client.put(NAME, "signalled"))
     watch = client.watch(NAME, start_revision=client.put(NAME, "").revision + 1)
     print("waiting", flush=True)
@@ -180,10 +185,10 @@ def nested_calls():
         lines = itertools.count()
 
         def trace(frame, event, _):
-            if not frame.f_code.co_filename.endswith("_green.py"):
+            if not frame.f_code.co_filename.endswith(("quorate/_green.py", "eventlet/event.py", "hubs/hub.py")):
                 return None
             if event == "line" and getcurrent() is caller and next(lines) == number:
-                client.get(NAME)
+                client.put(NAME, "inner")
             return trace
 
         sys.settrace(trace)

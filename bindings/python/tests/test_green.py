@@ -55,8 +55,9 @@ def test_a_signal_handler_can_call(program: Run, server: Server, name: str, libr
     assert running.end() == (0, "done\n", "")
 
 
-def test_a_call_can_interrupt_another_at_any_line(program: Run, server: Server, name: str) -> None:
-    assert program(SOURCE, "gevent", "nested_calls", server.address, name).end() == (0, "done\n", "")
+@pytest.mark.parametrize("library", LIBRARIES)
+def test_a_call_can_interrupt_another_at_any_line(program: Run, server: Server, name: str, library: str) -> None:
+    assert program(SOURCE, library, "nested_calls", server.address, name).end() == (0, "done\n", "")
 
 
 APPLICATION = """

@@ -46,12 +46,25 @@ class Hub(ABC):
     def spawn(self, function: Callback) -> None:
         """Runs ``function`` in a new greenlet, without yielding."""
 
+    def can_yield(self) -> bool:
+        """False in the hub, and in a signal handler that has interrupted a greenlet as it yields."""
+        return not self.is_running() and self._library.getcurrent() not in _yielding
+
+    def _yield(self, wait: Callback) -> None:
+        # eventlet loses an event's wake-up if the greenlet yields again while it starts to wait.
+        current = self._library.getcurrent()
+        try:
+            _yielding.add(current)
+            wait()
+        finally:
+            _yielding.discard(current)
+
     def wait_readable(self, fd: int) -> None:
         """Yields until ``fd`` is readable, without keeping the hub running."""
         wake, wait = self.event()
         remove = self.add_reader(fd, wake, daemon=True)
         try:
-            wait()
+            self._yield(wait)
         finally:
             remove()
 
@@ -65,7 +78,7 @@ class Hub(ABC):
             if waiters is None or not waiters.join(ticket, wake):
                 waiters = _waiters[key] = _Waiters(self, key, {ticket: wake})
             operation.start(waiters.completions, ticket)
-            wait()
+            self._yield(wait)
             # Taken only now, so that a cancelled wait neither loses an item nor keeps a lock.
             return operation.result()
         except BaseException:
@@ -125,6 +138,8 @@ class _Waiters:
 #: By process id and hub.
 _waiters: dict[tuple[int, object], _Waiters] = {}
 _tickets = itertools.count()
+#: The greenlets that are waiting for an event of `Hub.event`.
+_yielding: set[object] = set()
 
 
 class _Gevent(Hub):
@@ -188,4 +203,4 @@ def current_hub() -> Hub | None:
     if "greenlet" not in sys.modules:
         return None
     hub = patched_hub("socket") or patched_hub("threading")
-    return None if hub is None or hub.is_running() else hub
+    return hub if hub is not None and hub.can_yield() else None
