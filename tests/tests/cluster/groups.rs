@@ -1,8 +1,10 @@
 //! Servers that a supervisor starts with one list: `--join-or-bootstrap`, `quorate resize` and `quorate wait`.
 
 use anyhow::{Result, ensure};
+use quorate_proto::etcdserverpb::MemberRemoveRequest;
+use quorate_proto::etcdserverpb::cluster_client::ClusterClient;
 use quorate_tests::accidents::wipe;
-use quorate_tests::cluster::{Cluster, eventually, status};
+use quorate_tests::cluster::{Cluster, connect, eventually, status};
 use quorate_tests::server::{Server, binary};
 
 use super::{get, kv, put};
@@ -62,6 +64,15 @@ async fn until_all_vote(cluster: &Cluster) -> Result<()> {
     Ok(())
 }
 
+/// Retries, because a busy machine can cause an election.
+async fn write(server: &Server, key: &str) -> Result<()> {
+    eventually(async || {
+        kv(server).await?.put(put(key, "1")).await?;
+        Ok(())
+    })
+    .await
+}
+
 async fn member_id(server: &Server) -> Result<u64> {
     let header = eventually(async || status(server).await).await?.header;
     Ok(header.unwrap_or_default().member_id)
@@ -72,7 +83,7 @@ async fn a_group_shrinks_and_grows_again_on_its_old_directories() -> Result<()> 
     let mut cluster = group()?;
     cluster.start_all()?;
     until_all_vote(&cluster).await?;
-    kv(&cluster.members()[2]).await?.put(put("a", "1")).await?;
+    write(&cluster.members()[2], "a").await?;
     let old_id = member_id(&cluster.members()[1]).await?;
     for (line, error) in [
         ("resize node=0", "every voter"),
@@ -101,7 +112,7 @@ async fn a_group_shrinks_and_grows_again_on_its_old_directories() -> Result<()> 
         ensure!(cluster.member(number).until_ended()?.success());
         start_until(cluster.member(number), "'node' was resized to 1").await?;
     }
-    kv(&cluster.members()[0]).await?.put(put("b", "2")).await?;
+    write(&cluster.members()[0], "b").await?;
 
     run(&cluster.members()[0], "resize node=3", 0).await?;
     until_all_vote(&cluster).await?;
@@ -113,11 +124,25 @@ async fn a_group_shrinks_and_grows_again_on_its_old_directories() -> Result<()> 
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_voter_that_has_just_stopped_does_not_count_for_a_removal() -> Result<()> {
+    let mut cluster = Cluster::start(3)?;
+    let leader = cluster.leader().await?;
+    let id = member_id(&cluster.members()[(leader + 1) % 3]).await?;
+    write(&cluster.members()[leader], "a").await?;
+    let mut client = ClusterClient::new(connect(&cluster.members()[leader]).await?);
+
+    cluster.member((leader + 2) % 3).kill();
+    let removed = client.member_remove(MemberRemoveRequest { id }).await;
+    ensure!(removed.is_err(), "{removed:?}");
+    write(&cluster.members()[leader], "b").await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_first_server_that_lost_its_data_bootstraps_no_second_cluster() -> Result<()> {
     let mut cluster = group()?;
     cluster.start_all()?;
     until_all_vote(&cluster).await?;
-    kv(&cluster.members()[0]).await?.put(put("a", "1")).await?;
+    write(&cluster.members()[0], "a").await?;
     let directory = tempfile::tempdir()?;
     let once = format!("wait --once {}", directory.path().join("passed").display());
     run(&cluster.members()[1], &once, 0).await?;

@@ -138,6 +138,7 @@ impl Shared {
         deadline: Instant,
         decide: impl Fn(&View<'_>) -> Result<Step, EtcdError>,
     ) -> Made {
+        let requested = Instant::now();
         let turn = tokio::time::timeout_at(deadline, self.turn.lock()).await;
         let _turn = turn.map_err(|_| ProposeError::Timeout)?;
         while Instant::now() < deadline {
@@ -159,6 +160,10 @@ impl Shared {
                     self.lead(term, id).await?;
                     return Err(ProposeError::NoLeader { leader: Some(id) });
                 }
+                // A voter that stopped just before the request still looks healthy, and the quorum would be lost with
+                // it. Wait until enough of the remaining voters respond again, or the rules reject the removal.
+                Step::Write(ChangeMembers::RemoveVoters(_))
+                    if decide(&self.view_within(&roll, requested.elapsed())).is_err() => {}
                 Step::Write(change) => {
                     if let Some(index) = self.write(term, &roll, change).await? {
                         if !roll.is_joint() {
@@ -174,6 +179,11 @@ impl Shared {
     }
 
     fn view<'a>(&self, roll: &'a Roll) -> View<'a> {
+        self.view_within(roll, self.parts.patience)
+    }
+
+    /// A view in which a member is healthy only if it has acknowledged a request sent in the last `window`.
+    fn view_within<'a>(&self, roll: &'a Roll, window: Duration) -> View<'a> {
         let metrics = self.parts.raft.metrics();
         let metrics = metrics.borrow_watched();
         let last = metrics.last_log_index.unwrap_or(0);
@@ -183,7 +193,7 @@ impl Shared {
             let matched = metrics.replication.as_ref().and_then(|all| all.get(&id));
             let matched = matched.copied().flatten();
             let health = Health {
-                answers: heard.is_some_and(|heard| heard.elapsed() < self.parts.patience),
+                answers: heard.is_some_and(|heard| heard.elapsed() < window),
                 in_sync: matched.is_some_and(|id| id.index + IN_SYNC >= last),
             };
             (id, health)
