@@ -160,10 +160,11 @@ impl Shared {
                     self.lead(term, id).await?;
                     return Err(ProposeError::NoLeader { leader: Some(id) });
                 }
-                // A voter that stopped just before the request still looks healthy, and the quorum would be lost with
-                // it. Wait until enough of the remaining voters respond again, or the rules reject the removal.
-                Step::Write(ChangeMembers::RemoveVoters(_))
-                    if decide(&self.view_within(&roll, requested.elapsed())).is_err() => {}
+                // A member that stopped just before the request still looks healthy, and the quorum could be lost with
+                // it. Wait until enough of the future voters respond again, or the rules reject the change.
+                Step::Write(ChangeMembers::RemoveVoters(_) | ChangeMembers::AddVoterIds(_))
+                    if !roll.is_joint()
+                        && decide(&self.view_within(&roll, requested.elapsed())).is_err() => {}
                 Step::Write(change) => {
                     if let Some(index) = self.write(term, &roll, change).await? {
                         if !roll.is_joint() {

@@ -186,6 +186,20 @@ async fn a_learner_waits_for_its_promotion_and_a_proxy_has_none() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_learner_that_has_just_stopped_is_not_promoted() {
+    let mut cluster = Cluster::found(1).await;
+    let first = cluster.node(1);
+    add(&first, 2, Suffrage::OnPromotion).await.unwrap();
+    cluster.start(2).await;
+    put_at_last(&cluster, 2, "before", b"v").await;
+    catch_up(&cluster, 2).await;
+    cluster.stop(2).await;
+    let promoted = first.change_members(MemberChange::Promote { id: 2 }).await;
+    assert!(promoted.is_err());
+    put(&first, "after", b"v").await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn who_is_removed_learns_it_even_if_it_was_away() {
     let mut cluster = Cluster::found(3).await;
     let leader = cluster.leader().await;
