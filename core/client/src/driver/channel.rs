@@ -89,6 +89,11 @@ impl StreamLogin {
             && self.channel.link.certificate.is_some()
     }
 
+    /// Whether the client can log in again.
+    pub(crate) fn is_by_password(&self) -> bool {
+        matches!(self.channel.identity(), Identity::Login(_))
+    }
+
     /// Whether the stream has no token because authentication was off. A denial on it is then one of the certificate's
     /// user, and a login may help.
     pub(crate) fn was_skipped(&self) -> bool {
@@ -98,7 +103,7 @@ impl StreamLogin {
 
     /// Whether the stream got as far as its request, and did not fail at the login.
     pub(super) fn was_sent(&self) -> bool {
-        !matches!(self.channel.identity(), Identity::Login(_)) || self.token.lock().is_some()
+        !self.is_by_password() || self.token.lock().is_some()
     }
 
     pub(super) fn is_rejected_by(&self, status: &Status) -> bool {

@@ -129,9 +129,12 @@ impl<O: Send + 'static, I: HasHeader + Send + 'static> Duplex<O, I> {
         may_pass
     }
 
-    /// See [`StreamLogin::was_skipped`].
-    pub(crate) fn skipped_login(&self) -> bool {
-        matches!(&self.state, State::Open { login, .. } if login.was_skipped())
+    /// The login of the open stream.
+    pub(crate) fn login(&self) -> Option<&StreamLogin> {
+        match &self.state {
+            State::Open { login, .. } => Some(login),
+            _ => None,
+        }
     }
 
     /// Cuts a pause before the next attempt short.

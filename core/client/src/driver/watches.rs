@@ -270,12 +270,7 @@ impl Task {
     fn happened(&mut self, event: Event<WatchResponse>) -> Vec<Command> {
         match event {
             Event::Opened => self.set.connected(now()),
-            Event::Message(response)
-                if response.canceled
-                    && self.stream.skipped_login()
-                    && code_of_text(&response.cancel_reason)
-                        == Some(ErrorCode::PermissionDenied) =>
-            {
+            Event::Message(response) if self.retry_with_login(&response) => {
                 let error = Error::new(ErrorCode::PermissionDenied, response.cancel_reason);
                 vec![Command::Rejected(error)]
             }
@@ -294,6 +289,15 @@ impl Task {
                 }
             }
         }
+    }
+
+    /// Whether the response is a denial that a new login may lift.
+    fn retry_with_login(&mut self, response: &WatchResponse) -> bool {
+        response.canceled
+            && code_of_text(&response.cancel_reason) == Some(ErrorCode::PermissionDenied)
+            && self.stream.login().is_some_and(|login| {
+                login.was_skipped() || login.is_by_password() && self.set.retry_denial(response)
+            })
     }
 
     fn carry_out(&mut self, command: Command) {

@@ -19,6 +19,8 @@ use crate::error::{code_of_text, explained};
 
 /// How long the server may take to confirm a watch before the stream is suspect.
 const PATIENCE: Duration = Duration::from_secs(5);
+/// The new logins after which an ambiguous denial is final. Tokens expire at whole seconds, so the first can be too old.
+const MAX_LOGINS: u8 = 2;
 
 /// A watch of this client; never reused.
 pub(crate) type WatchKey = u64;
@@ -86,6 +88,8 @@ struct Watch {
     parked: bool,
     /// Whether any server has confirmed it.
     established: bool,
+    /// The logins for ambiguous denials since a server last confirmed it.
+    logins: u8,
     /// Events of a revision that is not complete yet.
     incomplete: Vec<Event>,
     /// The revision of the stream's last progress response, or 0 if the watch has had a response of its own since.
@@ -119,6 +123,7 @@ impl WatchSet {
                 next_revision: revision,
                 id: None,
                 parked: false,
+                logins: 0,
                 incomplete: Vec::new(),
                 progress: None,
             },
@@ -230,6 +235,23 @@ impl WatchSet {
         Some(Command::Reconnect)
     }
 
+    /// Whether a denial calls for a new login; if so, counts that login.
+    ///
+    /// etcd up to 3.5.5 also denies a new watch whose token is outdated. Those releases put the watch's id in the denial;
+    /// later ones and Quorate put -1.
+    pub(crate) fn retry_denial(&mut self, denial: &WatchResponse) -> bool {
+        let denied = self.active.get(&denial.watch_id);
+        let retry =
+            denial.created && denied.is_some_and(|watch| self.watches[watch].logins < MAX_LOGINS);
+        if retry {
+            // The login serves every watch, so that many denied watches cost no more logins than one.
+            for watch in self.watches.values_mut().filter(|watch| !watch.parked) {
+                watch.logins = watch.logins.saturating_add(1);
+            }
+        }
+        retry
+    }
+
     /// The server said something.
     pub(crate) fn received(&mut self, response: WatchResponse) -> Vec<Command> {
         let mut id = response.watch_id;
@@ -260,6 +282,7 @@ impl WatchSet {
             .expect("every active id belongs to a watch of the set");
         state.progress = Some(0);
         state.established = true;
+        state.logins = 0;
         let mut commands = Vec::new();
         if response.created {
             if state.next_revision == 0 {

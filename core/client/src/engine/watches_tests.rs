@@ -181,6 +181,30 @@ fn compaction_ends_a_watch_and_says_where_the_history_begins() {
 }
 
 #[test]
+fn ambiguous_denials_share_a_bounded_number_of_logins() {
+    let denial = |id| WatchResponse {
+        created: true,
+        ..cancelled(id, "etcdserver: permission denied")
+    };
+    let (mut set, now) = connected();
+    set.add(1, spec("a"), 0, now);
+    set.add(2, spec("b"), 0, now);
+    assert!(!set.retry_denial(&denial(-1)), "a newer server's denial");
+    let revoked = cancelled(1, "etcdserver: permission denied");
+    assert!(!set.retry_denial(&revoked));
+    for id in [1, 3] {
+        assert!(set.retry_denial(&denial(id)));
+        set.connected(now);
+    }
+    assert!(!set.retry_denial(&denial(5)));
+    assert!(!set.retry_denial(&denial(6)));
+
+    set.received(created(6, 10));
+    set.connected(now);
+    assert!(set.retry_denial(&denial(8)), "it was confirmed since");
+}
+
+#[test]
 fn a_refusal_under_id_minus_one_belongs_to_the_oldest_question() {
     let (mut set, now) = connected();
     set.add(1, spec("secret"), 0, now);

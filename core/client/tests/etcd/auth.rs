@@ -70,10 +70,9 @@ async fn survive(tls: bool) {
             &format!("{ROOT} role grant-permission app read {}", change.len()),
         )
         .await;
-        let mut new = (!etcd.denies_watches_for_their_token())
-            .then(|| client.watch("app/k", WatchOptions::new()).unwrap());
+        let mut new = client.watch("app/k", WatchOptions::new()).unwrap();
         client.put("app/k", change).await.unwrap();
-        for watch in std::iter::once(&mut old).chain(&mut new) {
+        for watch in [&mut old, &mut new] {
             let batch = soon(watch.next()).await.unwrap().unwrap();
             assert_eq!(batch.events.len(), 1);
         }
@@ -81,6 +80,26 @@ async fn survive(tls: bool) {
     let lost = tokio::time::timeout(ttl * 2, lock.lost()).await;
     assert!(lost.is_err(), "the lock must outlive its tokens");
     lock.unlock().await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_watch_resumes_although_its_token_is_no_longer_valid() {
+    let Some((etcd, client)) = start(false, &[]).await else {
+        return;
+    };
+    run(&etcd, "auth enable").await;
+    let revision = client.put("app/k", "v").await.unwrap().revision;
+    // Deleting a user deletes its tokens. No call follows that would replace the client's.
+    for line in ["delete app", "add app:app", "grant-role app app"] {
+        run(&etcd, &format!("{ROOT} user {line}")).await;
+    }
+    let options = WatchOptions::new().start_revision(revision);
+    let mut denied = client.watch("other", WatchOptions::new()).unwrap();
+    let mut allowed = client.watch("app/k", options).unwrap();
+    let batch = soon(allowed.next()).await.unwrap().unwrap();
+    assert_eq!(batch.revision, revision);
+    let error = soon(denied.next()).await.unwrap().unwrap_err();
+    assert_eq!(error.code(), ErrorCode::PermissionDenied);
 }
 
 #[tokio::test(flavor = "multi_thread")]
