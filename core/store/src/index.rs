@@ -133,7 +133,8 @@ impl Index {
 
     /// The changes in `range` between two revisions, both included, unordered, if at most `keys` of
     /// its keys changed from the first on; and up to which revision they are complete, as there are at
-    /// most `per_key` of each. `None` if more keys changed: scan the rows instead.
+    /// most `per_key` of each. The first revision is always complete, even if a transaction changed a key more
+    /// often, so that the caller advances. `None` if more keys changed: scan the rows instead.
     pub(crate) fn changes_of_few(
         &self,
         range: &KeyRange,
@@ -150,8 +151,10 @@ impl Index {
             if number == keys {
                 return None;
             }
-            let mut wanted = history.revisions(history.up_to(from - 1)..history.up_to(to));
-            found.extend(wanted.by_ref().take(per_key));
+            let start = history.up_to(from - 1);
+            let limit = per_key.max(history.up_to(from) - start);
+            let mut wanted = history.revisions(start..history.up_to(to));
+            found.extend(wanted.by_ref().take(limit));
             if let Some(missing) = wanted.next() {
                 complete_to = complete_to.min(missing.main - 1);
             }

@@ -36,6 +36,28 @@ fn a_client_that_reads_nothing_holds_a_bounded_queue() {
 }
 
 #[test]
+fn history_advances_past_a_revision_with_more_changes_of_a_key_than_a_response_holds() {
+    let fixture = Fixture::new();
+    let txn = TxnRequest {
+        success: vec![op_put("a", "1"), op_delete("a", "\0")],
+        ..TxnRequest::default()
+    };
+    fixture.txn(txn).unwrap();
+    let stream = fixture.store.watch_stream(WatchLimits {
+        response_events: 1,
+        ..WatchLimits::default()
+    });
+    stream.watch(WatchCreateRequest {
+        start_revision: 2,
+        ..create("a", "")
+    });
+    assert!(poll_next(&stream).unwrap().created);
+    let response = (0..100).find_map(|_| stream.try_next());
+    let expected = [EventType::Put, EventType::Delete].map(|kind| ("a".to_owned(), kind, 2));
+    assert_eq!(told(&response.expect("the watcher is stuck")), expected);
+}
+
+#[test]
 fn a_laggard_overtaken_by_compaction_is_told_so() {
     let fixture = Fixture::new();
     let stream = fixture.store.watch_stream(WatchLimits {
