@@ -17,6 +17,8 @@ WITH_BINDINGS := $(WITH_JVM) --exclude quorate-jvm --exclude quorate-jvm-bindgen
 RUST := $(WITH_BINDINGS) --exclude quorate-c --exclude quorate-node --exclude quorate-python
 CARGO_BUILD := cargo build --locked
 CARGO_TEST := cargo test --locked
+# A property test that hangs reports no case, so only a known seed can repeat it.
+export PROPTEST_RNG_SEED ?= 1
 # The build scripts of pyo3 and napi read these, and run again when one changes. PYO3_NO_PYTHON also stops pyo3
 # from depending on PATH and on the active virtual environment; the stable ABI needs no interpreter.
 NAPI_TYPES := $(CURDIR)/target/napi-types
