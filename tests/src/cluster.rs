@@ -411,7 +411,10 @@ pub async fn status(member: &Server) -> Result<StatusResponse> {
 
 /// A free port that stays ours, and that a member can listen on: Linux lets two sockets with `SO_REUSEADDR` have an
 /// address as long as one of them at most listens.
-pub(crate) fn reserve() -> Result<(Socket, SocketAddr)> {
+///
+/// # Errors
+/// When no port is free.
+pub fn reserve() -> Result<(Socket, SocketAddr)> {
     let socket = Socket::new(Domain::IPV4, Type::STREAM, None)?;
     socket.set_reuse_address(true)?;
     socket.bind(&SocketAddr::from(([127, 0, 0, 1], 0)).into())?;

@@ -58,11 +58,12 @@ def root():
 
 
 @pytest.fixture
-def address() -> str:
-    """One that is free, now."""
+def address() -> Iterator[str]:
+    """A free HOST:PORT. It stays reserved by a socket that is bound but does not listen."""
     with socket.socket() as bound:
+        bound.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
         bound.bind(("127.0.0.1", 0))
-        return f"127.0.0.1:{bound.getsockname()[1]}"
+        yield f"127.0.0.1:{bound.getsockname()[1]}"
 
 
 Run = Callable[..., "subprocess.Popen[bytes]"]

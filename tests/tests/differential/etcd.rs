@@ -1,12 +1,13 @@
 //! A fresh etcd process, on free ports and a directory of its own.
 
-use std::net::TcpListener;
 use std::path::Path;
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail};
+use quorate_tests::cluster::reserve;
 use quorate_tests::process::OwnedChild;
+use socket2::Socket;
 use tempfile::TempDir;
 use tonic::transport::Channel;
 
@@ -14,14 +15,16 @@ use tonic::transport::Channel;
 pub(crate) struct Etcd {
     _child: OwnedChild,
     _directory: TempDir,
+    _ports: [Socket; 2],
 }
 
 impl Etcd {
     /// Starts it and waits until it answers.
     pub(crate) async fn start(binary: &Path) -> Result<(Self, Channel)> {
         let directory = tempfile::Builder::new().prefix("quorate-etcd-").tempdir()?;
-        let client = format!("http://127.0.0.1:{}", free_port()?);
-        let peer = format!("http://127.0.0.1:{}", free_port()?);
+        let ((client_port, client), (peer_port, peer)) = (reserve()?, reserve()?);
+        let (client, peer) = (format!("http://{client}"), format!("http://{peer}"));
+        let log = directory.path().join("log");
         let mut child = OwnedChild::spawn(
             Command::new(binary)
                 .arg("--data-dir")
@@ -34,7 +37,7 @@ impl Etcd {
                 .args(["--initial-cluster", &format!("one={peer}")])
                 .stdin(Stdio::null())
                 .stdout(Stdio::null())
-                .stderr(Stdio::null()),
+                .stderr(std::fs::File::create(&log)?),
         )
         .with_context(|| format!("cannot start {}", binary.display()))?;
         let deadline = Instant::now() + Duration::from_secs(60);
@@ -44,7 +47,8 @@ impl Etcd {
                 break channel;
             }
             if let Some(status) = child.child().try_wait()? {
-                bail!("etcd ended with {status}");
+                let log = std::fs::read_to_string(&log)?;
+                bail!("etcd ended with {status}: {log}");
             }
             if Instant::now() > deadline {
                 bail!("etcd does not answer on {client}");
@@ -55,12 +59,8 @@ impl Etcd {
         let etcd = Self {
             _child: child,
             _directory: directory,
+            _ports: [client_port, peer_port],
         };
         Ok((etcd, channel))
     }
-}
-
-/// etcd cannot be asked to choose its ports, so one is chosen for it: free a moment ago.
-fn free_port() -> Result<u16> {
-    Ok(TcpListener::bind("127.0.0.1:0")?.local_addr()?.port())
 }

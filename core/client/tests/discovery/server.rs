@@ -13,7 +13,7 @@ use quorate_proto::v1;
 use quorate_proto::v1::registry_server::{Registry as Door, RegistryServer};
 use quorate_proto::v1::session_event::Body;
 use quorate_registry::{Registry, RegistryOptions, SystemClock};
-use tokio::net::TcpListener;
+use tokio::net::{TcpListener, TcpSocket};
 use tokio::runtime::Runtime;
 use tokio::sync::Notify;
 use tokio_stream::wrappers::TcpListenerStream;
@@ -38,6 +38,8 @@ pub(crate) struct Faults {
 /// A running server. Dropping it kills it.
 pub(crate) struct Server {
     address: SocketAddr,
+    /// Bound but not listening, so that no other test is given the port while the server is down.
+    port: Arc<TcpSocket>,
     pub(crate) faults: Arc<Faults>,
     pub(crate) registry: Registry,
     runtime: Option<Runtime>,
@@ -45,14 +47,15 @@ pub(crate) struct Server {
 
 impl Server {
     pub(crate) async fn start() -> Self {
-        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let address = listener.local_addr().unwrap();
-        drop(listener);
-        Self::at(address, None)
+        let port = TcpSocket::new_v4().unwrap();
+        port.set_reuseaddr(true).unwrap();
+        port.bind(([127, 0, 0, 1], 0).into()).unwrap();
+        Self::at(Arc::new(port), None)
     }
 
-    fn at(address: SocketAddr, warm_up: Option<Duration>) -> Self {
+    fn at(port: Arc<TcpSocket>, warm_up: Option<Duration>) -> Self {
         static LAST_EPOCH: AtomicU64 = AtomicU64::new(0);
+        let address = port.local_addr().unwrap();
         let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap();
         let now = now.as_millis() as u64;
         let epoch = LAST_EPOCH
@@ -99,6 +102,7 @@ impl Server {
         wait.recv_timeout(Duration::from_secs(60)).unwrap();
         Self {
             address,
+            port,
             faults,
             registry,
             runtime: Some(runtime),
@@ -131,7 +135,7 @@ impl Server {
     /// Starts again at the same address, with nothing remembered.
     pub(crate) fn start_again(&mut self, warm_up: Option<Duration>) {
         self.kill();
-        *self = Self::at(self.address, warm_up);
+        *self = Self::at(self.port.clone(), warm_up);
     }
 
     /// Breaks every session's stream.

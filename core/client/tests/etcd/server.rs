@@ -1,11 +1,11 @@
 //! A real etcd for the length of a test, if there is one on this machine.
 
-use std::net::TcpListener;
 use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
 use quorate::Client;
+use tokio::net::TcpSocket;
 
 /// The path of an etcd binary; `etcdctl` is expected beside it.
 const VARIABLE: &str = "QUORATE_ETCD";
@@ -14,8 +14,8 @@ pub(crate) struct Etcd {
     binary: PathBuf,
     child: Option<Child>,
     data: tempfile::TempDir,
-    client_port: u16,
-    peer_port: u16,
+    client_port: TcpSocket,
+    peer_port: TcpSocket,
     flags: Vec<String>,
     /// A self-signed certificate and its key, if clients use TLS.
     tls: Option<tempfile::NamedTempFile>,
@@ -32,19 +32,15 @@ impl Etcd {
             eprintln!("skipped: {VARIABLE} does not name an etcd binary");
             return None;
         };
-        // Held until both are known, so that they differ.
-        let (one, two) = (free_port(), free_port());
-        let port = |listener: &TcpListener| listener.local_addr().unwrap().port();
         let mut etcd = Self {
             binary: binary.into(),
             child: None,
             data: tempfile::tempdir().unwrap(),
-            client_port: port(&one),
-            peer_port: port(&two),
+            client_port: reserve_port(),
+            peer_port: reserve_port(),
             tls: tls.then(self_signed),
             flags: flags.iter().map(|&flag| flag.to_owned()).collect(),
         };
-        drop((one, two));
         etcd.run().await;
         Some(etcd)
     }
@@ -123,7 +119,7 @@ impl Etcd {
     }
 
     pub(crate) fn endpoint(&self) -> String {
-        format!("127.0.0.1:{}", self.client_port)
+        self.client_port.local_addr().unwrap().to_string()
     }
 
     pub(crate) fn builder(&self) -> quorate::Builder {
@@ -174,7 +170,7 @@ impl Etcd {
     }
 
     fn peer_url(&self) -> String {
-        format!("http://127.0.0.1:{}", self.peer_port)
+        format!("http://{}", self.peer_port.local_addr().unwrap())
     }
 }
 
@@ -191,8 +187,12 @@ fn self_signed() -> tempfile::NamedTempFile {
     file
 }
 
-fn free_port() -> TcpListener {
-    TcpListener::bind("127.0.0.1:0").unwrap()
+/// A socket that is bound but does not listen: etcd can listen on its port, and no other test is given that port.
+fn reserve_port() -> TcpSocket {
+    let socket = TcpSocket::new_v4().unwrap();
+    socket.set_reuseaddr(true).unwrap();
+    socket.bind(([127, 0, 0, 1], 0).into()).unwrap();
+    socket
 }
 
 /// Waits for what must come, but not forever.
