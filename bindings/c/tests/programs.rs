@@ -95,12 +95,9 @@ fn callbacks() {
 #[test]
 fn fork() {
     let server = Server::start().expect("a server starts");
-    for &build in builds() {
-        let mut command = Command::new(compile("fork", build));
-        // What threads had that are not in the child any more is nobody's there: not a leak of ours.
-        command.env("ASAN_OPTIONS", "detect_leaks=0");
-        run(command.arg(server.address()), PATIENCE);
-    }
+    // No sanitizer: with GCC 12's AddressSanitizer, the child deadlocks if another thread held an allocator lock.
+    let mut command = Command::new(compile("fork", Build::Plain));
+    run(command.arg(server.address()), PATIENCE);
 }
 
 /// Leaves with everything open under this name, and answers how long that took.
