@@ -95,7 +95,7 @@ fn callbacks() {
 #[test]
 fn fork() {
     let server = Server::start().expect("a server starts");
-    // No sanitizer: with GCC 12's AddressSanitizer, the child deadlocks if another thread held an allocator lock.
+    // `valgrind` checks its memory: GCC 12's AddressSanitizer can leave its allocator locked in the child.
     let mut command = Command::new(compile("fork", Build::Plain));
     run(command.arg(server.address()), PATIENCE);
 }
@@ -157,10 +157,13 @@ fn exit_is_bounded_when_no_server_answers() {
 fn valgrind() {
     require("valgrind");
     let server = Server::start().expect("a server starts");
-    for name in ["keys", "locks", "discovery", "misuse", "callbacks"] {
+    for name in ["keys", "locks", "discovery", "misuse", "callbacks", "fork"] {
+        // A child cannot free the memory of its parent's threads.
+        let leaks = if name == "fork" { "no" } else { "full" };
         let mut command = Command::new("valgrind");
         command
-            .args(["--quiet", "--error-exitcode=99", "--leak-check=full"])
+            .args(["--quiet", "--error-exitcode=99"])
+            .arg(format!("--leak-check={leaks}"))
             .args(["--show-leak-kinds=definite,indirect", "--fair-sched=yes"])
             .args(["--errors-for-leak-kinds=definite,indirect"])
             .arg(concat!(
