@@ -33,7 +33,7 @@ const OWNER: Identity = Identity {
     member_id: 2,
 };
 
-// The record kinds of `core/raft/src/log.rs`.
+// The record kinds of `server/storage/raft/src/log.rs`.
 const IDENTITY: u32 = 1;
 const ENTRY: u32 = 2;
 const VOTE: u32 = 3;

@@ -283,7 +283,7 @@ def test_every_documented_path_exists_in_both(pair):
     page = (ROOT / "docs/reference/etcd-gateway.md").read_text()
     rows = re.findall(r"^\| `/v3/([a-z/]*)` \| (.*?) \|", page, re.MULTILINE)
     paths = {prefix + name for prefix, names in rows for name in re.findall(r"`([a-z/-]+)`", names)}
-    routes = (ROOT / "core/gateway/build.rs").read_text().split("type Result")[0]
+    routes = (ROOT / "server/frontends/etcd/transcode/build.rs").read_text().split("type Result")[0]
     assert paths == set(re.findall(r'"([a-z][a-z/-]+)"', routes))
     newer = set() if IS_CURRENT else {"maintenance/hashkv"}
     for path in sorted(paths - {"watch", "lease/keepalive"} - newer):

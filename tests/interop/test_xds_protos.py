@@ -1,4 +1,4 @@
-"""Compares the trimmed .proto files of core/xds with the descriptors that xds-protos builds from Envoy's."""
+"""Compares the trimmed .proto files of server/frontends/xds/resources with the descriptors that xds-protos builds from Envoy's."""
 
 import importlib
 import sys
@@ -8,7 +8,7 @@ import pytest
 from google.protobuf import descriptor_pb2, descriptor_pool
 from servers import ROOT, run
 
-PROTOS = ROOT / "core/xds/proto"
+PROTOS = ROOT / "server/frontends/xds/resources/proto"
 
 
 @pytest.fixture(scope="module")

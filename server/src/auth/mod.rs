@@ -1,7 +1,7 @@
 //! Finds out who sends a request, and checks its rights against this member's own copy of the users and roles.
 //!
 //! Nothing here waits for a quorum, and a check takes no lock. Writes are checked again when they are applied
-//! (`core/store/src/authorize.rs`).
+//! (`server/storage/store/src/authorize.rs`).
 //!
 //! - `identity`: what a request presents, and whom that proves;
 //! - `tokens`, `jwt`: issuing and verifying tokens; `token_cache`: those that were verified;

@@ -1,7 +1,7 @@
 //! etcd's checks before a client's membership change: `--strict-reconfig-check` and `--max-learners`.
 //!
 //! As in etcd, the member that received the request makes them from its own connections. The leader's rules in
-//! `core/raft` protect the quorum with or without them.
+//! `server/storage/raft` protect the quorum with or without them.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! The operations of etcd's v2 API. The tree's rules are in `core/v2`.
+//! The operations of etcd's v2 API. The tree's rules are in `server/storage/v2`.
 //!
 //! - this file: logins, reads and writes; `wait`: one watcher's events; `watchers`: all watchers of this member;
 //! - `stats`: members and statistics.

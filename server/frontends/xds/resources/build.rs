@@ -1,4 +1,4 @@
-//! Compiles every `.proto` file in the directories of `proto/`, without `protoc`.
+//! Compiles every `.proto` file in the directories of [`ROOTS`], without `protoc`.
 
 use std::fs;
 
@@ -9,10 +9,15 @@ const WRAPPERS: [(&str, &str); 3] = [
     ("UInt64Value", "u64"),
 ];
 
+/// Envoy's messages, and the public API of gateways, whose path other projects' builds rely on.
+const ROOTS: [&str; 2] = ["proto", "../../../../core/xds/proto"];
+
 fn main() -> Result<(), Box<dyn std::error::Error>> {
-    println!("cargo:rerun-if-changed=proto");
+    for root in ROOTS {
+        println!("cargo:rerun-if-changed={root}");
+    }
     let mut files = Vec::new();
-    let mut paths = vec![std::path::PathBuf::from("proto")];
+    let mut paths = Vec::from(ROOTS.map(std::path::PathBuf::from));
     while let Some(path) = paths.pop() {
         if path.is_dir() {
             for entry in fs::read_dir(path)? {
@@ -23,7 +28,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         }
     }
     files.sort();
-    let descriptors = protox::compile(files, ["proto"])?;
+    let descriptors = protox::compile(files, ROOTS)?;
 
     let mut config = tonic_prost_build::Config::new();
     for (wrapper, rust_type) in WRAPPERS {

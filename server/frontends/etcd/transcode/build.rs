@@ -7,7 +7,7 @@ use std::path::PathBuf;
 
 use protox::prost_reflect::{Kind, MessageDescriptor};
 
-const PROTOS: &str = "../proto/proto";
+const PROTOS: &str = "../../../../core/proto/proto";
 
 /// The paths of each RPC below `/v3`. The build fails for an RPC that is missing here.
 const PATHS: &[(&str, &[&str])] = &[

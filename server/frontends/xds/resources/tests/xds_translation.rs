@@ -197,7 +197,7 @@ fn assert_acceptable(translation: &Translation) {
 
 #[test]
 fn an_instance_changes_only_the_endpoints_of_its_clusters() {
-    let policy = parse(include_str!("../../policy/example.yaml"));
+    let policy = parse(include_str!("../../../../../core/policy/example.yaml"));
     let instance = |number: u8, version: &str| Instance {
         version: version.into(),
         ..Instance::new(format!("10.0.0.{number}:80"))
@@ -429,7 +429,7 @@ fn only_fields_that_a_policy_sets_are_listed() {
     }
     assert_eq!(
         fields(
-            &parse(include_str!("../../policy/example.yaml")),
+            &parse(include_str!("../../../../../core/policy/example.yaml")),
             Dialect::Grpc
         ),
         "balance.algorithm balance.panic_threshold balance.slow_start.window breaker.consecutive_failures \
