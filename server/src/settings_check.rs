@@ -1,17 +1,16 @@
 //! Reads a server's settings without starting it: the entry point of the parser tests and the fuzzer in `fuzz/`.
 
-use clap::{Args, Command, FromArgMatches};
-
-use crate::config::{Config, EtcdRequest, ServeArguments, etcd_help};
+use quorate_server_config::{Config, EtcdRequest, ServeArguments, etcd_help};
 
 /// Resolves the flags of `quorate serve`, and returns the settings in their debug format.
 ///
 /// # Errors
 /// The usage error, or the help text.
 pub fn serve(flags: &[&str]) -> Result<String, String> {
-    let matches = ServeArguments::augment_args(Command::new("serve").no_binary_name(true))
+    let front_ends = crate::front_ends::flags();
+    let matches = ServeArguments::command(&front_ends)
         .try_get_matches_from(flags)
-        .and_then(|matches| ServeArguments::from_arg_matches(&matches));
+        .and_then(|matches| ServeArguments::read(&front_ends, &matches));
     resolve(matches.map_err(|error| error.to_string())?)
 }
 
@@ -34,6 +33,7 @@ fn resolve(arguments: ServeArguments) -> Result<String, String> {
     let mut config = Config::resolve(arguments).map_err(|failure| failure.to_string())?;
     // Callers compare the settings of different notations.
     config.from_etcd = false;
-    config.etcd = crate::config::EtcdOptions::default();
+    config.front_ends = config.front_ends.without_flags();
+    config.etcd = quorate_server_config::EtcdOptions::default();
     Ok(format!("{config:?}"))
 }

@@ -16,6 +16,12 @@ pub(crate) fn raise(error: &Error) -> PyErr {
             Ok::<_, PyErr>(py.import("quorate._errors")?.getattr("from_code")?.unbind())
         });
         let made = make.and_then(|make| make.call1(py, (failure.code, failure.message)));
+        let made = made.and_then(|exception| {
+            if error.is_from_live_view() {
+                exception.setattr(py, "_is_from_live_view", true)?;
+            }
+            Ok(exception)
+        });
         match made {
             Ok(exception) => PyErr::from_value(exception.into_bound(py)),
             Err(error) => error,

@@ -121,6 +121,7 @@ impl fmt::Display for ErrorCode {
 pub struct Error {
     code: ErrorCode,
     message: String,
+    is_from_live_view: bool,
 }
 
 impl Error {
@@ -129,7 +130,23 @@ impl Error {
         Self {
             code,
             message: message.into(),
+            is_from_live_view: false,
         }
+    }
+
+    /// Records whether the pick that has failed saw a live view of its service.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_live_view(mut self, is_live: bool) -> Self {
+        self.is_from_live_view = is_live;
+        self
+    }
+
+    /// Whether a pick has failed on a live view, so that waiting for the service's data will not help.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_from_live_view(&self) -> bool {
+        self.is_from_live_view
     }
 
     /// What kind of error it is.

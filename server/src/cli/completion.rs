@@ -1,11 +1,9 @@
 //! `quorate completion`: scripts that complete commands, flags and their values in a shell.
 
-use clap::{Args, Command, CommandFactory};
+use clap::{Args, Command};
 use clap_complete::Shell;
-
-use super::CommandLine;
-use super::client::output::{Format, Printer};
-use crate::failure::Failure;
+use quorate_server_base::failure::Failure;
+use quorate_server_cli::output::{Format, Printer};
 
 pub(super) const EXAMPLES: &str = "\
 Examples:
@@ -27,7 +25,7 @@ pub(super) struct CompletionArguments {
 
 pub(super) fn run(arguments: &CompletionArguments) -> Result<(), Failure> {
     // clap_complete offers hidden commands too, and clap cannot remove one.
-    let all = CommandLine::command();
+    let all = super::command();
     let visible = all.get_subcommands().filter(|one| !one.is_hide_set());
     let mut root = Command::new("quorate")
         .version(env!("CARGO_PKG_VERSION"))

@@ -4,9 +4,9 @@ use std::ffi::{OsStr, OsString};
 use std::path::Path;
 use std::process::ExitCode;
 
-use crate::config::{EtcdRequest, etcd_help};
-use crate::failure::{Exit, Failure};
-use crate::member::ETCD_VERSION;
+use quorate_server_base::failure::{Exit, Failure};
+use quorate_server_base::version::ETCD_VERSION;
+use quorate_server_config::{EtcdRequest, etcd_help};
 
 /// Whether this is what the program must be called to be etcd.
 pub(super) fn is_name(program: &OsStr) -> bool {

@@ -7,10 +7,9 @@
 use std::ffi::OsString;
 
 use clap::{Arg, Args, Command};
+use quorate_server_cli::Connection;
+use quorate_server_config::canonical;
 use quorate_types::input;
-
-use super::client::Connection;
-use crate::config::canonical;
 
 /// A normalized command line.
 pub(super) struct Line {

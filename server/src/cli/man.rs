@@ -3,12 +3,10 @@
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
-use clap::{Args, Command, CommandFactory};
+use clap::{Args, Command};
 use clap_mangen::Man;
 use clap_mangen::roff::{Roff, bold, roman};
-
-use super::CommandLine;
-use crate::failure::{Exit, Failure};
+use quorate_server_base::failure::{Exit, Failure};
 
 #[derive(Args, Debug)]
 pub(super) struct ManArguments {
@@ -18,7 +16,7 @@ pub(super) struct ManArguments {
 }
 
 pub(super) fn run(arguments: &ManArguments) -> Result<(), Failure> {
-    let mut root = CommandLine::command().disable_help_subcommand(true);
+    let mut root = super::command().disable_help_subcommand(true);
     root.build();
     let written = fs::create_dir_all(&arguments.out).and_then(|()| write(&root, &arguments.out));
     written.map_err(|error| {

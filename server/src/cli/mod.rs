@@ -1,8 +1,7 @@
 //! The command line: which command was asked for, and running it.
 //!
-//! `serve` is the server; the client commands are in [`client`].
+//! `serve` is the server; the client commands and the agents have crates of their own.
 
-mod client;
 mod completion;
 mod etcd;
 mod help;
@@ -17,13 +16,16 @@ use std::ffi::OsString;
 use std::process::ExitCode;
 
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
+use quorate_server_agents::AgentCommand;
+use quorate_server_base::failure::Failure;
+use quorate_server_cli::ClientCommand;
+use quorate_server_config::{Config, FrontEndSettings, ServeArguments, misspelt_variables};
+use quorate_server_serve as serve;
+use quorate_server_serve::log_output::LogOutput;
+use quorate_server_serve::logging;
 
-use self::client::ClientCommand;
 use self::line::Line;
-use crate::config::{Config, ServeArguments, misspelt_variables};
-use crate::failure::Failure;
-use crate::log_output::LogOutput;
-use crate::{logging, serve};
+use crate::{front_ends, log_targets};
 
 /// A service registry and coordination server, compatible with the etcd v3 gRPC API
 #[derive(Debug, Parser)]
@@ -54,6 +56,8 @@ enum Command {
     },
     #[command(flatten)]
     Client(Box<ClientCommand>),
+    #[command(flatten)]
+    Agent(Box<AgentCommand>),
     /// Show the version of this program; 'quorate status' shows those of the servers
     Version(version::VersionArguments),
     /// Print a shell completion script
@@ -132,18 +136,38 @@ pub(crate) fn run(line: impl IntoIterator<Item = OsString>) -> ExitCode {
         Ok(command) => command,
         Err(error) => return usage::report(&error, &line),
     };
-    line.unexpanded_homes().for_each(crate::failure::warn);
+    line.unexpanded_homes()
+        .for_each(quorate_server_base::failure::warn);
     match command {
         Command::Serve(arguments) => {
             let names = std::env::vars_os().filter_map(|(name, _)| name.into_string().ok());
-            run_server(*arguments, misspelt_variables(names))
+            run_server(*arguments, misspelt_variables(&front_ends::flags(), names))
         }
         Command::Etcd { line } => etcd::run(line),
-        Command::Client(command) => client::run(*command),
+        Command::Client(command) => {
+            check_client_variables();
+            quorate_server_cli::run(*command)
+        }
+        Command::Agent(command) => {
+            check_client_variables();
+            quorate_server_agents::run(*command)
+        }
         Command::Version(arguments) => exit_code(version::run(&arguments)),
         Command::Completion(arguments) => exit_code(completion::run(&arguments)),
         Command::Man(arguments) => exit_code(man::run(&arguments)),
     }
+}
+
+fn check_client_variables() {
+    quorate_server_cli::check_variables(&ServeArguments::setting_names(&front_ends::flags()));
+}
+
+/// The whole command line, with the flags of the front ends.
+fn command() -> clap::Command {
+    CommandLine::command().mut_subcommands(|command| match command.get_name() {
+        "serve" => command.args(front_ends::flags()),
+        _ => command,
+    })
 }
 
 fn exit_code(outcome: Result<(), Failure>) -> ExitCode {
@@ -151,11 +175,18 @@ fn exit_code(outcome: Result<(), Failure>) -> ExitCode {
 }
 
 fn parse(line: impl IntoIterator<Item = OsString>) -> (Line, Result<Command, clap::Error>) {
-    let root = help::grouped(CommandLine::command());
+    let root = help::grouped(command());
     let line = Line::normalize(&root, line);
     let matches = line::relax(root).try_get_matches_from(&line.arguments);
-    let parsed = matches.and_then(|matches| CommandLine::from_arg_matches(&matches));
-    (line, parsed.map(|parsed| parsed.command))
+    let parsed = matches.and_then(|matches| {
+        let mut command = CommandLine::from_arg_matches(&matches)?.command;
+        if let (Command::Serve(arguments), Some((_, given))) = (&mut command, matches.subcommand())
+        {
+            arguments.front_ends = FrontEndSettings::read(&front_ends::flags(), given);
+        }
+        Ok(command)
+    });
+    (line, parsed)
 }
 
 /// Runs a server to its end; `warnings` are the first it logs.
@@ -169,14 +200,14 @@ fn run_server(arguments: ServeArguments, mut warnings: Vec<String>) -> ExitCode 
         );
         logging::start(
             config.log_format,
-            &config.log_level,
+            &log_targets::translate(&config.log_level),
             config.from_etcd,
             output,
         );
         for warning in warnings {
             tracing::warn!("{warning}");
         }
-        serve::run(config)
+        serve::run(config, front_ends::all())
     });
     exit_code(
         outcome

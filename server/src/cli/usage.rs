@@ -3,9 +3,9 @@
 use std::process::ExitCode;
 
 use clap::error::{ContextKind, ContextValue, ErrorKind};
+use quorate_server_base::failure::{Exit, Failure};
 
 use super::line::Line;
-use crate::failure::{Exit, Failure};
 
 /// Prints what clap has to say: help and version on stdout, a mistake as one line on stderr.
 pub(super) fn report(error: &clap::Error, line: &Line) -> ExitCode {

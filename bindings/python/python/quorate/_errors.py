@@ -93,6 +93,9 @@ class OutOfRangeError(QuorateError, number=14):
 class NoEndpointsError(QuorateError, number=15):
     """There are no instances to choose from."""
 
+    # Set by the native module if the pick saw a live view of the service.
+    _is_from_live_view: bool = False
+
 
 class UnimplementedError(QuorateError, NotImplementedError, number=16):
     """The server does not have the operation."""

@@ -83,7 +83,7 @@ class Attempts:
         have been followed only now, and ask again. Raises ``NoEndpointsError``."""
         # A second pick from a live view would count the failure twice. The error has the state
         # that the pick saw; the view may have become live since.
-        if self._failure and str(self._failure).endswith("(view: live)"):
+        if self._failure and self._failure._is_from_live_view:
             raise self._failure
         try:
             pick = self._client.pick(self._service, **self._call)

@@ -205,6 +205,7 @@ fn none_up(service: &Service, state: CacheState, unrouted: Unrouted<SeriesId>) -
         ErrorCode::NoEndpoints,
         format!("service {} {what} (view: {state})", service.key),
     )
+    .with_live_view(state == CacheState::Live)
 }
 
 /// An instance chosen for one call. Say how the call went with [`report`](Self::report); dropping

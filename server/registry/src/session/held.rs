@@ -17,7 +17,7 @@ use crate::view::Tombstone;
 #[derive(Debug)]
 pub(crate) struct Held {
     /// Closed or expired: nothing is added any more.
-    pub(super) ended: bool,
+    pub ended: bool,
     registrations: HashSet<Registration>,
     /// How many registrations each service has.
     services: HashMap<Arc<ServiceKey>, u32>,
@@ -29,15 +29,15 @@ pub(crate) struct Held {
     /// again on resuming, since the notice may have been lost with the connection.
     evicted: HashMap<(Arc<ServiceKey>, Box<[u8]>), Tombstone>,
     /// Too many evictions to remember: the next resumption asks the client to register again.
-    pub(super) evictions_lost: bool,
+    pub evictions_lost: bool,
     /// When the sweeper looks at this session next.
-    pub(super) scheduled: u64,
+    pub scheduled: u64,
     /// The heartbeat interval the client was told, in milliseconds.
-    pub(super) told_interval: u32,
+    pub told_interval: u32,
     /// Where the attached connection is woken.
-    pub(super) mailbox: Option<Arc<Mailbox>>,
+    pub mailbox: Option<Arc<Mailbox>>,
     /// Those of the latest connection.
-    pub(super) rights: Option<Arc<dyn Rights>>,
+    pub rights: Option<Arc<dyn Rights>>,
 }
 
 /// One instance of a session; equal by service and id.

@@ -1,10 +1,10 @@
 //! Generates and checks `docs/reference/configuration.md`.
 
 use clap::Arg;
+use quorate_server_config::{Config, ServeArguments};
 
 use super::markdown::table;
 use super::{arguments, default_and_description, root};
-use crate::config::{Config, ServeArguments};
 
 const INTRODUCTION: &str = "\
 <!-- Generated from the flag definitions by server/src/cli/reference/configuration.rs. Run `make docs` to update it. -->
@@ -57,12 +57,12 @@ fn reference_page_is_current() {
 
 #[test]
 fn the_example_file_is_valid() {
-    Config::resolve(crate::config::parse_file(EXAMPLE_FILE).unwrap()).unwrap();
+    Config::resolve(quorate_server_config::parse_file(EXAMPLE_FILE, &[]).unwrap()).unwrap();
 }
 
 /// One table for each heading of `quorate serve --help`.
 fn serve_flags(settings: &[&Arg]) -> String {
-    let keys = ServeArguments::setting_names();
+    let keys = ServeArguments::setting_names(&crate::front_ends::flags());
     let mut headings = vec![None];
     for setting in settings {
         if !headings.contains(&setting.get_help_heading()) {

@@ -1,11 +1,12 @@
 //! Generates and checks `docs/reference/etcd-flags.md`.
 
+use quorate_server_config::{ETCD_GATES, EtcdFlag, EtcdMeaning, etcd_key_of};
+
 use super::markdown::{inline, table};
 use super::{arguments, root};
-use crate::config::{ETCD_GATES, EtcdFlag, EtcdMeaning, etcd_key_of};
 
 const INTRODUCTION: &str = "\
-<!-- Generated from the tables in server/src/config/etcd by server/src/cli/reference/etcd_flags.rs. Run `make docs` to update it. -->
+<!-- Generated from the tables in server/config/src/etcd by server/src/cli/reference/etcd_flags.rs. Run `make docs` to update it. -->
 
 # etcd's flags
 

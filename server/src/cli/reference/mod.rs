@@ -8,14 +8,13 @@ mod configuration;
 mod etcd_flags;
 mod markdown;
 
-use clap::{Arg, Command, CommandFactory};
+use clap::{Arg, Command};
 
 use self::markdown::inline;
-use super::CommandLine;
 
 /// The `quorate` command, with global options and full names propagated to its subcommands.
 fn root() -> Command {
-    let mut root = CommandLine::command().disable_help_subcommand(true);
+    let mut root = super::command().disable_help_subcommand(true);
     root.build();
     root
 }

@@ -135,7 +135,7 @@ impl AuthState {
 
 /// A user.
 #[derive(Clone, PartialEq)]
-pub struct User(pub(crate) AuthUser);
+pub struct User(pub AuthUser);
 
 impl User {
     /// In ascending order.

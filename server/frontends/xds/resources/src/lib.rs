@@ -8,9 +8,11 @@
 //! | [`node`], [`name`] | a client's description of itself; the names of resources |
 //! | `translate` | a service's instances and policy as clusters, endpoints and routes |
 //! | `gaps` | the parts of a policy that a kind of client cannot express |
+//! | [`clients`] | the listing of connected clients |
 //! | [`stream`] | the state of one ADS stream |
 //! | [`gateway`], [`sidecar`], [`proxy`] | the listeners of Envoy in these roles; what both share |
 
+pub mod clients;
 mod gaps;
 pub mod gateway;
 pub mod name;

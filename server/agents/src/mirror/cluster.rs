@@ -1,0 +1,238 @@
+//! The calls that a mirror makes to one server of the source or the destination.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use futures::stream::{self, StreamExt, TryStreamExt};
+use quorate::ErrorCode;
+use quorate_proto::etcdserverpb::{
+    AuthStatusRequest, LeaseLeasesRequest, LeaseTimeToLiveRequest, RangeRequest, RangeResponse,
+};
+use quorate_proto::v1::{
+    DecisionsRequest, DecisionsResponse, ListPoliciesRequest, MirroredLease, PolicyRevision,
+    StandbyStatusRequest, StandbyStatusResponse,
+};
+use quorate_server_admin::Admin;
+use quorate_server_base::service_error::ServiceError;
+use quorate_server_cli::reach::requiring_leader;
+use quorate_store::EtcdError;
+
+use super::stop::Stop;
+
+/// Calls about single leases that are in flight together.
+pub(super) const CONCURRENT_CALLS: usize = 32;
+
+/// A connection to one server of a side.
+pub(super) struct Cluster {
+    /// "source" or "destination".
+    pub(super) name: &'static str,
+    pub(super) id: u64,
+    pub(super) channel: Admin,
+    timeout: Duration,
+    /// Whether keys are read with the call that also works during a copy.
+    is_standby: bool,
+}
+
+impl Cluster {
+    /// Reads the cluster's id, which also shows that the server has a quorum and accepts the credentials.
+    pub(super) async fn identify(
+        name: &'static str,
+        channel: Admin,
+        timeout: Duration,
+    ) -> Result<Self, Stop> {
+        let mut cluster = Self {
+            name,
+            id: 0,
+            channel,
+            timeout,
+            is_standby: false,
+        };
+        let header = match cluster.standby_status().await? {
+            Some(status) => status.header,
+            None => cluster.range(any_key(0)).await?.header,
+        };
+        cluster.id = header.unwrap_or_default().cluster_id;
+        Ok(cluster)
+    }
+
+    /// Awaits a response, or the server's error. The call is boxed at once, so that its callers' futures stay small.
+    pub(super) fn try_call<T>(
+        &self,
+        call: impl Future<Output = Result<T, ServiceError>>,
+    ) -> impl Future<Output = Result<T, ServiceError>> {
+        let timeout = self.timeout;
+        let late =
+            move |_| ServiceError::deadline_exceeded(format!("no response within {timeout:?}"));
+        let response = tokio::time::timeout(timeout, Box::pin(call));
+        async move { response.await.map_err(late)? }
+    }
+
+    pub(super) fn call<T>(
+        &self,
+        call: impl Future<Output = Result<T, ServiceError>>,
+    ) -> impl Future<Output = Result<T, Stop>> {
+        let (name, response) = (self.name, self.try_call(call));
+        async move { response.await.map_err(|status| Stop::of(name, &status)) }
+    }
+
+    /// As [`call`](Self::call); `None` if the server does not have the RPC.
+    async fn call_if_known<T>(
+        &self,
+        call: impl Future<Output = Result<T, ServiceError>>,
+    ) -> Result<Option<T>, Stop> {
+        match self.try_call(call).await {
+            Ok(response) => Ok(Some(response)),
+            Err(status) if status.code() == ErrorCode::Unimplemented => Ok(None),
+            Err(status) => Err(Stop::of(self.name, &status)),
+        }
+    }
+
+    /// `None` for etcd, and for a release of Quorate that cannot be a standby.
+    pub(super) async fn standby_status(&self) -> Result<Option<StandbyStatusResponse>, Stop> {
+        let request = requiring_leader(StandbyStatusRequest::default());
+        self.call_if_known(self.channel.standby_status(request))
+            .await
+    }
+
+    /// The default if the cluster has never been a standby.
+    pub(super) async fn standby_state(&self) -> Result<quorate_proto::v1::StandbyState, Stop> {
+        let status = self.standby_status().await?;
+        Ok(status.and_then(|status| status.state).unwrap_or_default())
+    }
+
+    /// As [`standby_status`](Self::standby_status), for the destination: its keys can then be read during a copy.
+    pub(super) async fn probe_standby(&mut self) -> Result<Option<StandbyStatusResponse>, Stop> {
+        let status = self.standby_status().await?;
+        self.is_standby = status.is_some();
+        Ok(status)
+    }
+
+    /// A linearizable read.
+    pub(super) async fn range(&self, request: RangeRequest) -> Result<RangeResponse, Stop> {
+        let request = requiring_leader(request);
+        let response = if self.is_standby {
+            self.call(self.channel.mirror_range(request)).await?
+        } else {
+            self.call(self.channel.range(request)).await?
+        };
+        // The channel reconnects by itself, and the address may have been reused.
+        if ![0, response.header.unwrap_or_default().cluster_id].contains(&self.id) {
+            let why = format!("the {} is now another cluster", self.name);
+            return Err(Stop::Retry(why));
+        }
+        Ok(response)
+    }
+
+    pub(super) async fn revision(&self) -> Result<i64, Stop> {
+        let response = self.range(any_key(0)).await?;
+        Ok(response.header.unwrap_or_default().revision)
+    }
+
+    /// Whether the keys at a revision can still be read.
+    pub(super) async fn has_revision(&self, revision: i64) -> Result<bool, Stop> {
+        match self.range(any_key(revision)).await {
+            Err(Stop::Compacted) => Ok(false),
+            response => response.map(|_| true),
+        }
+    }
+
+    /// The oldest readable revision from `lowest` on. etcd's API has no call for it, so this is a binary search.
+    pub(super) async fn oldest_revision(&self, mut lowest: i64) -> Result<i64, Stop> {
+        if self.has_revision(lowest).await? {
+            return Ok(lowest);
+        }
+        let mut readable = self.revision().await?;
+        while lowest + 1 < readable {
+            let middle = lowest.midpoint(readable);
+            if self.has_revision(middle).await? {
+                readable = middle;
+            } else {
+                lowest = middle;
+            }
+        }
+        Ok(readable)
+    }
+
+    /// The ids of all leases.
+    pub(super) async fn lease_ids(&self) -> Result<BTreeSet<i64>, Stop> {
+        // etcd lists its local state, so the member has to catch up first.
+        self.revision().await?;
+        let all = self
+            .call(self.channel.lease_leases(LeaseLeasesRequest {}))
+            .await?;
+        Ok(all.leases.iter().map(|lease| lease.id).collect())
+    }
+
+    /// The granted TTL of each lease, in the same order; 0 if it has ended.
+    pub(super) async fn lease_ttls(&self, ids: Vec<i64>) -> Result<Vec<MirroredLease>, Stop> {
+        let ttl = |id| async move {
+            let request = LeaseTimeToLiveRequest { id, keys: false };
+            let ttl_seconds = match self
+                .try_call(self.channel.lease_time_to_live(request))
+                .await
+            {
+                Ok(lease) => lease.granted_ttl.max(0),
+                Err(status) if status.is(EtcdError::LeaseNotFound) => 0,
+                Err(status) => return Err(Stop::of(self.name, &status)),
+            };
+            Ok(MirroredLease { id, ttl_seconds })
+        };
+        let calls = stream::iter(ids).map(ttl);
+        calls.buffered(CONCURRENT_CALLS).try_collect().await
+    }
+
+    /// The overrides and persistent instances; `None` for etcd.
+    pub(super) async fn registry(&self) -> Result<Option<DecisionsResponse>, Stop> {
+        // The server responds from its local state.
+        self.revision().await?;
+        let call = self.channel.decisions(DecisionsRequest {});
+        let registry = self.call_if_known(call).await?;
+        if registry.as_ref().is_some_and(|registry| registry.filtered) {
+            return Err(Stop::refused(format!(
+                "the user of the {} may not discover all services; grant it the role root",
+                self.name
+            )));
+        }
+        Ok(registry)
+    }
+
+    /// The current revisions of all policies, deletions included; none for a server without policies.
+    pub(super) async fn policies(&self, contents: bool) -> Result<Vec<PolicyRevision>, Stop> {
+        let mut all: Vec<PolicyRevision> = Vec::new();
+        loop {
+            let request = ListPoliciesRequest {
+                namespace: "*".to_owned(),
+                limit: u32::MAX,
+                after: all.last().and_then(|last| last.service.clone()),
+                contents,
+                deleted: true,
+            };
+            let page = self
+                .call_if_known(self.channel.list_policies(request))
+                .await?;
+            let page = page.unwrap_or_default();
+            all.extend(page.policies);
+            if !page.more {
+                return Ok(all);
+            }
+        }
+    }
+
+    /// `false` also if the server does not say.
+    pub(super) async fn has_authentication(&self) -> bool {
+        let status = self
+            .try_call(self.channel.auth_status(AuthStatusRequest {}))
+            .await;
+        status.is_ok_and(|status| status.enabled)
+    }
+}
+
+/// The cheapest read at a revision; 0 is the newest.
+fn any_key(revision: i64) -> RangeRequest {
+    RangeRequest {
+        key: vec![0],
+        revision,
+        count_only: true,
+        ..RangeRequest::default()
+    }
+}

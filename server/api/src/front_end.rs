@@ -1,0 +1,91 @@
+//! A front end: one protocol over the service, with its flags, ports, routes, tasks and metrics.
+
+use std::fmt;
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use clap::Arg;
+use futures::future::{BoxFuture, Shared};
+use quorate_server_base::extensions::Extensions;
+use quorate_server_base::failure::Failure;
+use quorate_server_config::Config;
+use quorate_server_service::{Service, Trusted};
+use tokio::task::JoinSet;
+use tonic::service::Routes;
+
+use crate::connection_limit::ConnectionLimit;
+use crate::http::HttpApi;
+use crate::sheet::Sheet;
+use crate::{BrowserPolicy, Methods, Router};
+
+/// Writes a front end's metrics at each scrape.
+pub type WriteMetrics = fn(&mut Sheet<'_>) -> fmt::Result;
+
+/// The server calls these methods of every front end, also of one that its settings leave off.
+pub trait FrontEnd {
+    /// Its flags of `quorate serve`. One that has a variable is also a key of the configuration file.
+    fn flags(&self) -> Vec<Arg> {
+        Vec::new()
+    }
+
+    /// The labels of its requests in the metrics.
+    fn methods(&self) -> Methods {
+        Methods::default()
+    }
+
+    fn metrics(&self) -> Option<WriteMetrics> {
+        None
+    }
+
+    /// The name of its directory in the data directory, which is deleted with a removed member's data.
+    fn directory(&self) -> Option<&'static str> {
+        None
+    }
+
+    /// Adds its functions to the member.
+    fn extend(&self, _extensions: &mut Extensions) {}
+
+    /// Reads its settings, and binds its sockets or adds a port to `front_end_ports`. Nothing has been written yet, so a
+    /// failure leaves no trace.
+    fn bind(&mut self, _config: &mut Config) -> Result<(), Failure> {
+        Ok(())
+    }
+
+    /// Adds its routes and tasks. No client is accepted yet.
+    fn start(&mut self, host: &mut Host<'_>) -> Result<(), Failure>;
+
+    /// Closes the sockets that it serves itself, at the start of a drain.
+    fn stop(&mut self) {}
+}
+
+/// What a front end gets at its start, and where it adds its parts.
+pub struct Host<'a> {
+    pub config: &'a Config,
+    pub service: Service,
+    /// For background tasks, and for caches that requests share. A handler uses [`Service::permit`].
+    pub server: Trusted,
+    pub browsers: Arc<BrowserPolicy>,
+    /// The limit on client connections, which a front end's own sockets count toward.
+    pub connections: Arc<ConnectionLimit>,
+    /// Resolves when this member may serve clients.
+    pub may_serve: Shared<BoxFuture<'static, ()>>,
+    /// They run until the server has drained.
+    pub tasks: &'a mut JoinSet<()>,
+    /// The client port's frequent gRPC services, which it dispatches first.
+    pub router: Router,
+    /// The client port's other gRPC services and HTTP routes.
+    pub routes: Routes,
+    /// The documented routes below `/v1`.
+    pub http: HttpApi,
+    /// The routes of each of the `front_end_ports`, by its name.
+    pub port_routes: Vec<(&'static str, Routes)>,
+    /// The addresses of sockets that a front end serves itself, by their name in the ready file and the banner.
+    pub addresses: Vec<(&'static str, Vec<SocketAddr>)>,
+}
+
+impl Host<'_> {
+    /// Replaces [`routes`](Self::routes) with what `add` makes of them.
+    pub fn add_routes(&mut self, add: impl FnOnce(Routes) -> Routes) {
+        self.routes = add(std::mem::take(&mut self.routes));
+    }
+}

@@ -1,0 +1,34 @@
+//! The interface of a front end, and the parts of gRPC and HTTP that front ends share.
+//!
+//! A handler decodes a request, builds its `Caller`, calls the service, and encodes the result.
+//!
+//! - `front_end`: what a front end brings, and what it gets; `router`: which handler gets a request;
+//! - `caller`: the sender of a request; `budget`: the bound on unsent responses;
+//! - `grpc*`, `gzip`, `request_body`, `websocket`, `http`: shared parts of the protocols;
+//! - `listening`, `connection_limit`: sockets; `request_metrics`, `sheet`: metrics.
+
+#![allow(missing_docs, reason = "only the server's own crates use this one")]
+
+pub mod budget;
+pub mod caller;
+pub mod connection_limit;
+mod front_end;
+mod grpc;
+pub mod grpc_size;
+pub mod grpc_stream;
+pub mod grpc_timeout;
+mod gzip;
+pub mod http;
+pub mod listening;
+pub mod request_body;
+pub mod request_metrics;
+mod router;
+pub mod sheet;
+pub mod websocket;
+
+pub use self::budget::{Budget, Scope};
+pub use self::front_end::{FrontEnd, Host, WriteMetrics};
+pub use self::grpc::always;
+pub use self::http::{BrowserPolicy, Origins};
+pub use self::request_metrics::Methods;
+pub use self::router::Router;

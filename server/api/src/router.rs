@@ -1,0 +1,160 @@
+//! Routes a request to its gRPC service, to a transcoder, or to the HTTP routes.
+
+use std::convert::Infallible;
+use std::sync::Arc;
+use std::task::{Context, Poll};
+
+use futures::future::{BoxFuture, FutureExt, MapOk, TryFutureExt};
+use http::{Request, Response};
+use hyper::body::Incoming;
+use tonic::body::Body;
+use tonic::server::NamedService;
+use tonic::service::Routes;
+use tower::Service;
+
+use super::gzip::GzipBudget;
+use super::http::dot_names;
+use super::request_body::RequestBody;
+use super::{BrowserPolicy, Budget, grpc_size, grpc_stream};
+
+type Answer = BoxFuture<'static, Result<Response<Body>, Infallible>>;
+type Handler = Arc<dyn Fn(Request<RequestBody>) -> Answer + Send + Sync>;
+
+type IsPath = fn(&str) -> bool;
+
+/// Services of gRPC by name, in front of axum's routes: those allocate for each call.
+#[derive(Clone)]
+pub struct Router {
+    services: Vec<(&'static str, Handler)>,
+    /// The handler of all paths for which the function holds.
+    transcoder: Option<(IsPath, Handler)>,
+    gzip: Option<GzipBudget>,
+    others: Routes,
+    budget: Arc<Budget>,
+    browsers: Arc<BrowserPolicy>,
+}
+
+impl Router {
+    pub fn before(others: Routes, budget: Arc<Budget>, browsers: Arc<BrowserPolicy>) -> Self {
+        Self {
+            services: Vec::new(),
+            transcoder: None,
+            gzip: None,
+            others: others.prepare(),
+            budget,
+            browsers,
+        }
+    }
+
+    /// Adds the handler that transcodes the requests for some paths into RPCs.
+    pub fn set_transcoder(
+        &mut self,
+        is_path: IsPath,
+        handler: impl Fn(Request<RequestBody>) -> Answer + Send + Sync + 'static,
+    ) {
+        self.transcoder = Some((is_path, Arc::new(handler)));
+    }
+
+    /// The same router, with `others` for all that has no handler.
+    #[must_use]
+    pub fn with_others(self, others: Routes) -> Self {
+        let others = others.prepare();
+        Self { others, ..self }
+    }
+
+    /// For services that accept compressed messages of up to this size.
+    pub fn accept_gzip(&mut self, max_message_bytes: usize) {
+        self.gzip = Some(GzipBudget::new(max_message_bytes));
+    }
+
+    /// A router for only `routes`, within the same budget.
+    pub fn only(&self, routes: Routes) -> Self {
+        Self::before(routes, Arc::clone(&self.budget), Arc::clone(&self.browsers))
+    }
+
+    /// The bound on the unsent responses of all routes.
+    pub fn budget(&self) -> &Arc<Budget> {
+        &self.budget
+    }
+
+    /// Adds one that tonic has generated, and so is always ready.
+    pub fn add_service<S>(&mut self, service: S)
+    where
+        S: Service<Request<RequestBody>, Future = Answer>
+            + NamedService
+            + Clone
+            + Send
+            + Sync
+            + 'static,
+    {
+        self.add_handler(S::NAME, move |request| service.clone().call(request));
+    }
+
+    /// Adds the handler of all methods of one gRPC service.
+    pub fn add_handler(
+        &mut self,
+        name: &'static str,
+        handler: impl Fn(Request<RequestBody>) -> Answer + Send + Sync + 'static,
+    ) {
+        self.services.push((name, Arc::new(handler)));
+    }
+
+    pub fn route(&self, request: Request<RequestBody>) -> Answer {
+        let wanted = request.uri().path().split('/').nth(1);
+        match self.services.iter().find(|(name, _)| Some(*name) == wanted) {
+            Some((_, handler)) => handler(match &self.gzip {
+                Some(gzip) => gzip.apply(request),
+                None => request,
+            }),
+            None => match &self.transcoder {
+                Some((is_path, handler)) if is_path(request.uri().path()) => handler(request),
+                _ => self
+                    .others
+                    .clone()
+                    .call(dot_names::unescape(request))
+                    .boxed(),
+            },
+        }
+    }
+
+    /// The check runs when the response is polled, because only then is the connection's `Scope` entered.
+    fn route_checked(&self, request: Request<RequestBody>) -> Answer {
+        let router = self.clone();
+        Box::pin(async move {
+            let mut rejection = router.browsers.rejection(&request);
+            if rejection.is_none() && request.uri().path().starts_with("/v2/") {
+                rejection = router.browsers.rebinding_rejection(&request);
+            }
+            match rejection {
+                Some(rejection) => Ok(rejection),
+                None => router.route(request).await,
+            }
+        })
+    }
+}
+
+impl Service<Request<Incoming>> for &Router {
+    type Response = Response<Body>;
+    type Error = Infallible;
+    type Future = MapOk<Answer, fn(Response<Body>) -> Response<Body>>;
+
+    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), Infallible>> {
+        Poll::Ready(Ok(()))
+    }
+
+    fn call(&mut self, request: Request<Incoming>) -> Self::Future {
+        let finish: fn(Response<Body>) -> Response<Body> =
+            if grpc_size::is_from_sdk(request.headers()) {
+                grpc_stream::install
+            } else {
+                |response| grpc_stream::install(grpc_size::in_response(response))
+            };
+        let request = RequestBody::wrap(request);
+        let response = if self.browsers.concerns(request.headers()) {
+            self.route_checked(request)
+        } else {
+            self.route(request)
+        };
+        response.map_ok(finish)
+    }
+}

@@ -1,0 +1,39 @@
+//! The parts that the server and the command line share. None of them holds a member's state.
+//!
+//! - `service_error`: why a request failed; `status`: the same in gRPC; `failure`: why a process ends;
+//! - `printable`, `readable`: text, times and sizes for people; `*_json`, `instance_event`: shared JSON documents;
+//! - `address`, `dial`, `peer_client`, `http_client`: outgoing connections; `certificate`, `revocation`: their checks;
+//! - `probe`: health checks of persistent instances; `receivers`: where alerts go;
+//! - `authority`: the certificate authority of `--secure`;
+//! - `version`, `voters`, `group`, `quota`, `standby_lag`: rules about a cluster;
+//! - `extensions`: the functions that front ends add to a member; `blocking`, `clock`.
+
+#![allow(missing_docs, reason = "only the server's own crates use this one")]
+
+pub mod address;
+pub mod authority;
+pub mod blocking;
+pub mod bytes_json;
+pub mod certificate;
+pub mod clock;
+pub mod commit;
+pub mod dial;
+pub mod extensions;
+pub mod failure;
+pub mod group;
+pub mod http_client;
+pub mod instance_event;
+pub mod peer_client;
+pub mod policy_json;
+pub mod printable;
+pub mod probe;
+pub mod quota;
+pub mod readable;
+pub mod receivers;
+pub mod revocation;
+pub mod role_json;
+pub mod service_error;
+pub mod standby_lag;
+pub mod status;
+pub mod version;
+pub mod voters;

@@ -1,0 +1,67 @@
+//! Connects to another member's peer port, also before this process is a member.
+
+use std::sync::OnceLock;
+use std::time::Duration;
+
+use quorate_proto::v1::peer_client::PeerClient;
+use quorate_proto::v1::{IdentifyRequest, IdentifyResponse};
+use tonic::Status;
+use tonic::transport::Channel;
+
+use crate::dial::{Outgoing, dial_with};
+
+/// Largest message between members: the largest request there can be, and room for what surrounds it.
+pub const LARGEST_MESSAGE: usize = 80 << 20;
+/// What may be on its way unread, per stream: enough for a long and wide line.
+pub const STREAM_WINDOW: u32 = 8 << 20;
+/// Large enough that h2's limit on small frames never applies before flow control does; see `listener/flood_limits.rs`.
+pub const CONNECTION_WINDOW: u32 = 128 * STREAM_WINDOW;
+/// How long connecting may take, and the first sign of life after it.
+pub const CONNECT_WITHIN: Duration = Duration::from_secs(2);
+/// How a connection is tested that says nothing.
+const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(2);
+const KEEPALIVE_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// A process is one member, which dials others from before it has a data directory until it ends.
+static TLS: OnceLock<Outgoing> = OnceLock::new();
+
+/// Sets how this process uses TLS with other members, before it first connects to one.
+pub fn use_tls(outgoing: Outgoing) {
+    TLS.get_or_init(|| outgoing);
+}
+
+/// Connects to a member.
+pub async fn connect(url: &str) -> Result<Channel, Status> {
+    let connected = dial_with(url, TLS.get(), |endpoint| {
+        endpoint
+            .connect_timeout(CONNECT_WITHIN)
+            .initial_stream_window_size(STREAM_WINDOW)
+            .initial_connection_window_size(CONNECTION_WINDOW)
+            .http2_keep_alive_interval(KEEPALIVE_INTERVAL)
+            .keep_alive_timeout(KEEPALIVE_TIMEOUT)
+            .keep_alive_while_idle(true)
+    });
+    connected.await.map_err(|cause| {
+        Status::with_metadata(
+            cause.code(),
+            format!("{url}: {}", cause.message()),
+            cause.metadata().clone(),
+        )
+    })
+}
+
+/// Asks whoever is there who it is, and who else belongs to its cluster.
+///
+/// # Errors
+/// Nobody answers, or somebody of another cluster than the request names.
+pub async fn identify(url: &str, request: IdentifyRequest) -> Result<IdentifyResponse, Status> {
+    let answer = client(connect(url).await?).identify(request).await?;
+    Ok(answer.into_inner())
+}
+
+/// A client of what another member serves.
+pub fn client(channel: Channel) -> PeerClient<Channel> {
+    PeerClient::new(channel)
+        .max_decoding_message_size(LARGEST_MESSAGE)
+        .max_encoding_message_size(LARGEST_MESSAGE)
+}

@@ -1,0 +1,70 @@
+//! The cluster version, which gates everything that an older member would not understand.
+//!
+//! | Version | Peer protocol | Adds |
+//! |---|---|---|
+//! | 1 | 3 | |
+//! | 2 | 4 | the `BoundedWrite` command; `IDENTITY` format 4 |
+//! | 3 | 5 | users and roles: the `Attributed` and `AuthChange` commands, store format 2, snapshot format 3 |
+//! | 4 | 6 | standby clusters: the `StandbyChange` command, store format 3, snapshot format 4; the `V2Write` command; snapshots in etcd's format |
+//!
+//! `tasks::cluster_version` raises it through the log once every member allows the next one. It never falls.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU32, Ordering};
+
+/// The version of etcd whose protocol is spoken; clients decide by it what they dare use.
+pub const ETCD_VERSION: &str = "3.7.0";
+
+/// The version of a cluster that has not recorded one.
+pub const FIRST: u32 = 1;
+/// The first version in which the responses of writes are bounded.
+pub const BOUNDED_WRITES: u32 = 2;
+/// The first version with users and roles.
+pub const AUTH: u32 = 3;
+/// The first version in which a cluster can be a standby.
+pub const STANDBY: u32 = 4;
+/// The first version with the v2 keys API.
+pub const V2_API: u32 = 4;
+/// The first version in which `quorate etcd` sends snapshots in etcd's format.
+pub const ETCD_SNAPSHOTS: u32 = 4;
+/// The first version with traffic policies.
+pub const POLICIES: u32 = 4;
+/// The first version with gateway documents.
+pub const GATEWAYS: u32 = 4;
+/// The first version in which members respond to `RegistryInspect` and `RegistryPreview`.
+pub const INSPECTION: u32 = 4;
+/// The newest version that this binary supports.
+pub const SUPPORTED: u32 = 4;
+
+/// The peer protocol that members speak at a cluster version.
+pub const fn protocol(version: u32) -> u32 {
+    version + 2
+}
+
+/// The cluster version as this member knows it; clones share it.
+#[derive(Clone, Debug)]
+pub struct ClusterVersion(Arc<AtomicU32>);
+
+impl ClusterVersion {
+    pub fn new(version: u32) -> Self {
+        Self(Arc::new(AtomicU32::new(version)))
+    }
+
+    pub fn get(&self) -> u32 {
+        self.0.load(Ordering::Relaxed)
+    }
+
+    pub fn raise(&self, version: u32) {
+        self.0.fetch_max(version, Ordering::Relaxed);
+    }
+}
+
+/// Rejects a cluster version that is newer than this binary.
+pub fn check_supported(version: u32) -> Result<(), String> {
+    if version <= SUPPORTED {
+        return Ok(());
+    }
+    Err(format!(
+        "the cluster is at version {version}, but this binary supports up to {SUPPORTED}; run the newer release"
+    ))
+}

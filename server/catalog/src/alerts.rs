@@ -1,0 +1,45 @@
+//! Alerts in the catalog: the firing ones, and resolved ones until their receivers have been notified.
+
+use quorate_proto::log::Amendment;
+use quorate_proto::v1::Alert;
+use quorate_store::Catalog;
+
+use super::catalog::{self, decode, document};
+
+const ALERTS: &str = "alert/";
+/// Alerts in one amendment, and in one request to a receiver.
+pub const BATCH: usize = 50;
+/// All alerts must fit in the 64 MiB that the command line accepts as a listing.
+const MAX_BYTES: usize = 32 << 20;
+
+fn name(alert: &Alert) -> String {
+    let service = alert.service.clone().unwrap_or_default();
+    format!(
+        "{ALERTS}{} {} {}",
+        alert.name, service.namespace, service.name
+    )
+}
+
+/// By name, then by service.
+pub fn all(catalog: &Catalog) -> Vec<Alert> {
+    catalog::all(catalog, ALERTS)
+}
+
+/// Whether no further alert may fire.
+pub fn is_full(catalog: &Catalog) -> bool {
+    catalog.usage(ALERTS).1 >= MAX_BYTES
+}
+
+/// The stored alert with the same name and service.
+pub fn current(catalog: &Catalog, alert: &Alert) -> Option<Alert> {
+    let name = name(alert);
+    decode(&name, catalog.get(&name)?)
+}
+
+pub fn change(catalog: &Catalog, put: &[Alert], delete: &[Alert]) -> Amendment {
+    Amendment {
+        version: catalog.version(),
+        put: put.iter().map(|one| document(name(one), one)).collect(),
+        delete: delete.iter().map(name).collect(),
+    }
+}

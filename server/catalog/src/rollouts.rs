@@ -1,0 +1,86 @@
+//! Rollouts in the catalog.
+
+use quorate_proto::convert;
+use quorate_proto::log::Amendment;
+use quorate_proto::v1::Rollout;
+use quorate_store::Catalog;
+use quorate_types::{Error, ErrorCode, ServiceKey};
+
+use super::catalog::{self, decode, document};
+use super::policies;
+
+const ROLLOUTS: &str = "rollout/";
+/// Services with a rollout, ended ones included.
+const MAX_ROLLOUTS: usize = 10_000;
+
+fn name(service: &ServiceKey) -> String {
+    format!("{ROLLOUTS}{} {}", service.namespace(), service.name())
+}
+
+/// The latest rollout of each service, as stored.
+pub fn all(catalog: &Catalog) -> impl Iterator<Item = (ServiceKey, Rollout)> {
+    let all = catalog::all::<Rollout>(catalog, ROLLOUTS).into_iter();
+    all.filter_map(|one| Some((convert::service_key(one.service.as_ref()).ok()?, one)))
+}
+
+pub fn stored(catalog: &Catalog, service: &ServiceKey) -> Option<Rollout> {
+    let name = name(service);
+    decode(&name, catalog.get(&name)?)
+}
+
+/// A service's latest rollout, also reflecting a change of policy that the leader has yet to record.
+pub fn get(catalog: &Catalog, service: &ServiceKey, now_ms: u64) -> Option<Rollout> {
+    let stored = stored(catalog, service)?;
+    Some(released(catalog, service, &stored, now_ms).unwrap_or(stored))
+}
+
+/// The rollout's next state if its split is no longer in the policy.
+pub fn released(
+    catalog: &Catalog,
+    service: &ServiceKey,
+    rollout: &Rollout,
+    now_ms: u64,
+) -> Option<Rollout> {
+    let (percent, plan) = (rollout.percent?, rollout.plan.as_ref()?);
+    let is_in_force = policies::split(catalog, service).is_some_and(|split| {
+        (&split.route, &split.subset, split.percent) == (&plan.route, &plan.subset, percent)
+    });
+    (!is_in_force).then(|| quorate_rollout::release(rollout, now_ms))
+}
+
+/// Stores a rollout, and in the same step puts its percentage in force.
+///
+/// # Errors
+/// `FailedPrecondition` if the policy cannot take the split; `ResourceExhausted`.
+pub fn put(catalog: &Catalog, service: &ServiceKey, rollout: &Rollout) -> Result<Amendment, Error> {
+    let name = name(service);
+    if catalog.get(&name).is_none() && catalog.usage(ROLLOUTS).0 >= MAX_ROLLOUTS {
+        let why = format!(
+            "rollout limit reached ({MAX_ROLLOUTS} services); an ended rollout is forgotten a day after its route changes"
+        );
+        return Err(Error::new(ErrorCode::ResourceExhausted, why));
+    }
+    let mut amendment = catalog::unchanged(catalog);
+    if rollout.percent.is_some() {
+        let split = policies::merged(catalog, service).and_then(|effective| {
+            let split = quorate_rollout::split_of(rollout, effective.policy())?;
+            quorate_rollout::overlay(&effective, &split).map(|_| split)
+        });
+        let split = split.ok_or_else(|| {
+            let why = format!("the rollout's route in the policy of {service} must list its subset and another one");
+            Error::new(ErrorCode::FailedPrecondition, why)
+        })?;
+        if policies::split(catalog, service).as_ref() != Some(&split) {
+            amendment = policies::set_split(catalog, service, Some(split))?;
+        }
+    }
+    amendment.put.push(document(name, rollout));
+    Ok(amendment)
+}
+
+pub fn delete(catalog: &Catalog, service: &ServiceKey) -> Amendment {
+    Amendment {
+        delete: vec![name(service)],
+        ..catalog::unchanged(catalog)
+    }
+}

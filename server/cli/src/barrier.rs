@@ -1,0 +1,171 @@
+//! `quorate barrier`: sets, removes and waits for barriers, and runs a command behind one or inside a double barrier.
+
+use std::process::ExitCode;
+use std::time::Duration;
+
+use clap::{Args, Subcommand};
+use futures::FutureExt;
+use quorate::lock::LockGuard;
+use quorate_server_base::failure::Exit;
+use quorate_types::input;
+use serde_json::json;
+
+use super::command::Signals;
+use super::{Context, Ending, held, seconds, seconds_or_zero};
+
+pub(super) const EXAMPLES: &str = "\
+Examples:
+  quorate barrier hold migration -- ./migrate.sh
+  quorate barrier wait migration && ./serve.sh
+      Start serving only while no migration runs
+  quorate barrier set launch
+  quorate barrier remove launch
+      Block every 'quorate barrier wait launch', then let them all pass
+  quorate barrier enter load-test --count 3 -- ./load.sh
+      On three hosts: start load.sh together, and exit when all three have finished";
+
+const HOLD_HELP: &str = concat!("\
+The exit code is 8 if the barrier is already set or held. The barrier is removed however the command ends. The \
+command receives QUORATE_BARRIER_NAME and a fencing token in QUORATE_BARRIER_TOKEN.
+
+", held::job_help!("the barrier"));
+
+const ENTER_HELP: &str = concat!("\
+Participants beyond the count wait for the next round. If the command fails or is interrupted, this process leaves \
+without waiting for the others. The exit code is 8 after a timeout before the command, or if the oldest participant has \
+another count. It is 1 after a timeout that follows the command. The command receives \
+QUORATE_BARRIER_NAME and a fencing token in QUORATE_BARRIER_TOKEN.
+
+", held::job_help!("the participant's lease"));
+
+#[derive(Args, Debug)]
+#[command(subcommand_required = true, arg_required_else_help = true)]
+pub struct BarrierArguments {
+    #[command(subcommand)]
+    command: BarrierCommand,
+}
+
+#[derive(Debug, Subcommand)]
+enum BarrierCommand {
+    /// Block waiters until the barrier is removed
+    Set(Name),
+    /// Let the waiters pass; exits with 6 if the barrier is not set
+    Remove(Name),
+    /// Wait until the barrier is removed; exits with 8 after the timeout
+    Wait {
+        #[command(flatten)]
+        name: Name,
+        /// How long to wait; 0 checks once [default: no limit]
+        #[arg(long, value_name = "DURATION", value_parser = seconds_or_zero)]
+        timeout: Option<Duration>,
+    },
+    /// Block waiters while a command runs
+    #[command(after_help = HOLD_HELP)]
+    Hold(Wrapped),
+    /// Run a command when enough participants have entered, then wait until all have finished
+    #[command(after_help = ENTER_HELP)]
+    Enter {
+        /// Number of participants in a round
+        #[arg(long, value_name = "COUNT", value_parser = input::count::<u32>)]
+        count: u32,
+        /// How long to wait for the others before the command, and again after it [default: no limit]
+        #[arg(long, value_name = "DURATION", value_parser = seconds_or_zero)]
+        timeout: Option<Duration>,
+        #[command(flatten)]
+        wrapped: Wrapped,
+    },
+}
+
+#[derive(Args, Debug)]
+struct Name {
+    /// Barrier name
+    name: String,
+}
+
+#[derive(Args, Debug)]
+struct Wrapped {
+    /// Barrier name
+    name: String,
+    /// TTL of the lease: how long others keep waiting for this process if it dies
+    #[arg(long, value_name = "DURATION", default_value = "10", value_parser = seconds)]
+    ttl: Duration,
+    /// Command to run, with its arguments
+    #[arg(last = true, required = true, value_name = "COMMAND")]
+    command: Vec<String>,
+}
+
+pub(super) async fn run(context: &Context, arguments: BarrierArguments) -> Ending {
+    let barrier = |name: &str| context.client.barrier(name);
+    let report = |name: &str, result: &str| {
+        let json = json!({ "name": name, "result": result });
+        context.printer.step(&[result], &json)
+    };
+    match arguments.command {
+        BarrierCommand::Set(Name { name }) => {
+            context.call(barrier(&name).set()).await?;
+            report(&name, "set")?;
+        }
+        BarrierCommand::Remove(Name { name }) => {
+            if !context.call(barrier(&name).remove()).await? {
+                report(&name, "absent")?;
+                return Ok((Exit::NotFound as u8).into());
+            }
+            report(&name, "removed")?;
+        }
+        BarrierCommand::Wait { name, timeout } => {
+            let (what, barrier) = (format!("barrier {:?}", name.name), barrier(&name.name));
+            held::acquire(&what, &mut Signals::catch()?, barrier.wait(timeout)).await?;
+            report(&name.name, "passed")?;
+        }
+        BarrierCommand::Hold(wrapped) => return hold(context, wrapped).await,
+        BarrierCommand::Enter {
+            count,
+            timeout,
+            wrapped,
+        } => return enter(context, wrapped, count, timeout).await,
+    }
+    Ok(ExitCode::SUCCESS)
+}
+
+async fn hold(context: &Context, Wrapped { name, ttl, command }: Wrapped) -> Ending {
+    let mut signals = Signals::catch()?;
+    let (what, barrier) = (format!("barrier {name:?}"), context.client.barrier(name));
+    let guard = held::acquire(&what, &mut signals, barrier.hold(ttl)).await?;
+    let variables = environment(&guard);
+    let ending = held::run_guarded(&what, &mut signals, &command, &variables, &guard, ttl).await;
+    held::release(&what, guard).await;
+    ending
+}
+
+async fn enter(
+    context: &Context,
+    Wrapped { name, ttl, command }: Wrapped,
+    count: u32,
+    timeout: Option<Duration>,
+) -> Ending {
+    // A second listener also sees the signals that are passed on to the command.
+    let (mut interruptions, mut signals) = (Signals::catch()?, Signals::catch()?);
+    let what = format!("double barrier {name:?}");
+    let mut barrier = context.client.double_barrier(name, count).ttl(ttl);
+    if let Some(timeout) = timeout {
+        barrier = barrier.timeout(timeout);
+    }
+    let guard = held::acquire(&what, &mut signals, barrier.enter()).await?;
+    let guard = guard.into_guard();
+    let variables = environment(&guard);
+    let ending = held::run_guarded(&what, &mut signals, &command, &variables, &guard, ttl).await;
+    let was_interrupted = interruptions.next().now_or_never().is_some();
+    if !was_interrupted && matches!(ending, Ok(code) if code == ExitCode::SUCCESS) {
+        held::finish(&what, &mut signals, guard, timeout).await?;
+    } else {
+        held::release(&what, guard).await;
+    }
+    ending
+}
+
+fn environment(guard: &LockGuard) -> [(&'static str, String); 2] {
+    [
+        ("QUORATE_BARRIER_NAME", guard.name().to_owned()),
+        ("QUORATE_BARRIER_TOKEN", guard.token().to_string()),
+    ]
+}

@@ -1,0 +1,60 @@
+//! Where a credentials file goes. It is checked before a certificate is issued, and never replaces an unrelated file.
+
+use std::path::{Path, PathBuf};
+
+use quorate_server_base::authority::certificate::Fields;
+use quorate_server_base::authority::files;
+use quorate_server_base::authority::files::PRIVATE;
+use quorate_server_base::failure::{Exit, Failure, warn};
+use rustix::fs::{Access, access};
+
+use super::super::output::{Format, Printer};
+use super::local;
+
+pub(super) enum Destination {
+    Stdout,
+    File(PathBuf),
+}
+
+impl Destination {
+    /// # Errors
+    /// The file cannot be written, or has anything but an earlier credential of `user`.
+    pub(super) fn check(path: PathBuf, user: &str) -> Result<Self, Failure> {
+        if path == Path::new("-") {
+            return Ok(Self::Stdout);
+        }
+        let rejected = |why: &dyn std::fmt::Display| {
+            let message = format!(
+                "cannot write {}: {why}; choose another file with --out",
+                path.display()
+            );
+            Err(Failure::new(Exit::Usage, message))
+        };
+        if let Err(error) = access(files::directory_of(&path), Access::WRITE_OK) {
+            return rejected(&error);
+        }
+        let is_own = || {
+            let chain = quorate_tls::read_certificates(&path).unwrap_or_default();
+            let leaf = chain.first().and_then(|der| Fields::of(der).ok());
+            leaf.is_some_and(|leaf| !leaf.is_ca && leaf.common_name == user)
+        };
+        match path.metadata() {
+            Ok(old) if !old.is_file() || (old.len() > 0 && !is_own()) => rejected(&format_args!(
+                "it exists, and is not a credentials file of {user:?}"
+            )),
+            _ => Ok(Self::File(path)),
+        }
+    }
+
+    /// Returns whether stdout is still free for other output.
+    pub(super) fn write(&self, text: &str) -> Result<bool, Failure> {
+        match self {
+            Self::Stdout => Printer::new(Format::Table).raw(text.trim_end().as_bytes())?,
+            Self::File(path) => {
+                files::write(path, text.as_bytes(), PRIVATE).map_err(local)?;
+                warn(format_args!("wrote {}", path.display()));
+            }
+        }
+        Ok(matches!(self, Self::File(_)))
+    }
+}

@@ -1,0 +1,77 @@
+//! `quorate doctor`: checks a cluster for common faults, and prints what to do about each.
+
+use clap::Args;
+use quorate_server_base::failure::{Exit, Failure};
+use quorate_server_diagnosis::{Finding, Severity, diagnose};
+use serde_json::{Value, json};
+
+use super::output::Format;
+use super::survey::{Direct, survey};
+use super::{Context, Ending, reach};
+
+pub(super) const EXAMPLES: &str = "\
+Examples:
+  quorate doctor --endpoints 10.0.0.1:2379
+      Check that server's whole cluster
+  quorate doctor --strict --output json
+      For a script: list the findings as JSON, and fail on warnings too
+
+It checks the quorum, the number of voters, advertised addresses, replication lag, fsync latency, clock skew, quota and \
+disk space, alarms, compaction, versions, certificate expiry, and ports without TLS or authentication. It changes \
+nothing, needs no quorum, and takes at most twice --request-timeout.
+
+It exits with 10 if it finds an error, with 7 if no endpoint responds, and with 0 otherwise.";
+
+#[derive(Args, Debug)]
+pub struct DoctorArguments {
+    /// Exit with 10 on warnings too
+    #[arg(long)]
+    strict: bool,
+}
+
+pub(super) async fn run(context: &Context, arguments: DoctorArguments) -> Ending {
+    let survey = Box::pin(survey(context, Direct::All)).await;
+    survey.require_access()?;
+    let failed = survey.endpoints.iter().filter_map(|endpoint| {
+        let error = endpoint.result.as_ref().err()?;
+        Some((endpoint.address.as_str(), error.message()))
+    });
+    let failed: Vec<_> = failed.collect();
+    if survey.clusters.is_empty() {
+        let last = failed.last().map(|(_, error)| *error);
+        return Err(reach::no_server(last.unwrap_or("no member list in time")));
+    }
+    let findings = diagnose(&survey.clusters, &failed);
+    let is_error = |finding: &&Finding| finding.severity == Severity::Error;
+    let errors = findings.iter().filter(is_error).count();
+    let warnings = findings.len() - errors;
+    match context.printer.format() {
+        Format::Json => context.printer.json(&json!(findings))?,
+        Format::Table => {
+            for finding in &findings {
+                let (severity, code) = (finding.severity.name(), finding.code);
+                print(context, &format!("{severity} [{code}] {}", finding.problem))?;
+                print(context, &format!("    Fix: {}", finding.advice))?;
+            }
+            let members = survey.clusters.iter().map(|one| one.members.len()).sum();
+            let (members, errors) = (count(members, "member"), count(errors, "error"));
+            let warnings = count(warnings, "warning");
+            print(
+                context,
+                &format!("Checked {members}: {errors}, {warnings}."),
+            )?;
+        }
+    }
+    if errors > 0 || (arguments.strict && warnings > 0) {
+        return Ok((Exit::Unhealthy as u8).into());
+    }
+    Ok(0.into())
+}
+
+fn print(context: &Context, line: &str) -> Result<(), Failure> {
+    context.printer.step(&[line], &Value::Null)
+}
+
+fn count(number: usize, noun: &str) -> String {
+    format!("{number} {noun}{}", if number == 1 { "" } else { "s" })
+}

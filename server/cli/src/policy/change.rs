@@ -1,0 +1,343 @@
+//! The commands that change policies, or show what a change would do.
+
+use std::path::Path;
+
+use clap::Args;
+use quorate::ErrorCode;
+use quorate_policy::Change;
+use quorate_proto::v1::{self, PolicyChangeKind as Kind};
+use quorate_server_base::failure::{Exit, Failure, warn};
+use quorate_server_base::policy_json;
+use quorate_server_base::readable::duration;
+use quorate_server_base::service_error::ServiceError;
+use quorate_server_catalog::policies::{field_changes, key_of};
+use quorate_types::input;
+use serde_json::{Value, json};
+
+use super::status::{self, Waiting};
+use super::{file_name, name, print, print_problems, read, read_file, revision, scope};
+use crate::admin::{Signing, answer, reach_channel};
+use crate::output::{Format, Printer};
+use crate::{Connection, Ending};
+
+#[derive(Args, Debug)]
+pub(super) struct Options {
+    /// Change nothing; show the differences, how recent traffic would shift, and which routes would be empty
+    #[arg(long, conflicts_with_all = ["wait", "timeout", "require_all"])]
+    dry_run: bool,
+    /// With --dry-run, exit with 1 if there is any warning, such as an empty route or a denied caller
+    #[arg(long, requires = "dry_run")]
+    fail_on_warning: bool,
+    /// Exit with 8 if a document has changed after this revision; 0 requires that none exists
+    #[arg(long, value_name = "REVISION", value_parser = input::count::<u64>)]
+    if_revision: Option<u64>,
+    /// Make a new revision even if nothing has changed, and drop a rollout's split
+    #[arg(long)]
+    force: bool,
+    #[command(flatten)]
+    waiting: Waiting,
+    #[command(flatten)]
+    signing: Signing,
+}
+
+#[derive(Args, Debug)]
+pub(super) struct DiffArguments {
+    /// A file, - for stdin, or a service whose revisions to compare
+    #[arg(value_name = "FILE|SERVICE")]
+    subject: String,
+    /// The service's older revision [default: the one before --to]
+    #[arg(long, value_name = "REVISION", value_parser = revision)]
+    from: Option<u64>,
+    /// The service's newer revision [default: the current one]
+    #[arg(long, value_name = "REVISION", value_parser = revision)]
+    to: Option<u64>,
+    /// Exit with 1 if there are differences
+    #[arg(long)]
+    exit_code: bool,
+}
+
+impl Options {
+    fn split(self) -> (Option<v1::PolicyChangeOptions>, Report) {
+        let options = v1::PolicyChangeOptions {
+            if_revision: self.if_revision,
+            dry_run: self.dry_run,
+            preview: true,
+            force: self.force,
+            signature: Some(self.signing.into()),
+        };
+        let report = Report {
+            is_dry_run: self.dry_run,
+            fails_on_warning: self.fail_on_warning,
+            waiting: self.waiting,
+        };
+        (Some(options), report)
+    }
+}
+
+/// What follows a change.
+struct Report {
+    is_dry_run: bool,
+    fails_on_warning: bool,
+    waiting: Waiting,
+}
+
+pub(super) async fn apply(connection: &Connection, file: &Path, options: Options) -> Ending {
+    let (options, report) = options.split();
+    let outcome = send_file(connection, file, options).await?;
+    report.show(connection, &outcome).await
+}
+
+pub(super) async fn delete(
+    connection: &Connection,
+    service: v1::ServiceKey,
+    options: Options,
+) -> Ending {
+    let ((options, report), service) = (options.split(), Some(service));
+    let subject = name(service.as_ref());
+    let client = reach_channel(connection).await?;
+    let sent = client.delete_policy(v1::DeletePolicyRequest { service, options });
+    report
+        .show(connection, &outcome(connection, &subject, sent).await?)
+        .await
+}
+
+pub(super) async fn rollback(
+    connection: &Connection,
+    service: v1::ServiceKey,
+    to_revision: u64,
+    options: Options,
+) -> Ending {
+    let ((options, report), service) = (options.split(), Some(service));
+    let subject = name(service.as_ref());
+    let client = reach_channel(connection).await?;
+    let sent = client.rollback_policy(v1::RollbackPolicyRequest {
+        service,
+        to_revision,
+        options,
+    });
+    report
+        .show(connection, &outcome(connection, &subject, sent).await?)
+        .await
+}
+
+pub(super) async fn diff(connection: &Connection, arguments: DiffArguments) -> Ending {
+    let path = Path::new(&arguments.subject);
+    let extension = path.extension().and_then(|one| one.to_str());
+    let is_file =
+        (path.exists() && !path.is_dir()) || matches!(extension, Some("yaml" | "yml" | "json"));
+    let has_revisions = arguments.from.or(arguments.to).is_some();
+    let outcome = if (is_file || arguments.subject == "-") && !has_revisions {
+        let options = v1::PolicyChangeOptions {
+            dry_run: true,
+            ..Default::default()
+        };
+        send_file(connection, path, Some(options)).await?
+    } else {
+        v1::PolicyChanges {
+            changes: vec![compare_revisions(connection, &arguments).await?],
+            ..Default::default()
+        }
+    };
+    let differing = outcome
+        .changes
+        .iter()
+        .filter(|one| one.kind() != Kind::Unchanged);
+    let printer = Printer::new(connection.output);
+    if printer.format() == Format::Json {
+        printer.json(&json!(policy_json::changes(&outcome)))?;
+    } else {
+        for change in differing.clone() {
+            print(
+                connection,
+                &format!("{}{}", name(change.service.as_ref()), field_lines(change)),
+            )?;
+        }
+    }
+    Ok(u8::from(arguments.exit_code && differing.count() > 0).into())
+}
+
+async fn compare_revisions(
+    connection: &Connection,
+    arguments: &DiffArguments,
+) -> Result<v1::PolicyChange, Failure> {
+    let service = key_of(&scope(connection, &arguments.subject)?);
+    let kept = read::revisions(connection, &service).await?;
+    let mut numbers = kept.iter().map(|one| one.revision);
+    let to = arguments.to.or(numbers.clone().next()).unwrap_or(0);
+    let from = arguments.from.or(numbers.find(|number| *number < to));
+    let after = read::fetch(connection, &service, to)
+        .await?
+        .document
+        .unwrap_or_default();
+    let before = match from {
+        Some(from) => read::fetch(connection, &service, from)
+            .await?
+            .document
+            .unwrap_or_default(),
+        None => v1::PolicyRevision::default(),
+    };
+    let kind = match (&*before.text, &*after.text) {
+        (before, after) if before == after => Kind::Unchanged,
+        ("", _) => Kind::Created,
+        (_, "") => Kind::Deleted,
+        _ => Kind::Updated,
+    };
+    Ok(v1::PolicyChange {
+        service: Some(service),
+        kind: kind.into(),
+        revision: after.revision,
+        previous_revision: before.revision,
+        fields: field_changes(&before.json, &after.json),
+    })
+}
+
+async fn send_file(
+    connection: &Connection,
+    file: &Path,
+    options: Option<v1::PolicyChangeOptions>,
+) -> Result<v1::PolicyChanges, Failure> {
+    let request = v1::ApplyPolicyRequest {
+        text: read_file(file)?,
+        namespace: connection.namespace.clone(),
+        options,
+        service: None,
+    };
+    let client = reach_channel(connection).await?;
+    outcome(connection, &file_name(file), client.apply_policy(request)).await
+}
+
+/// Awaits a change. It is sent only once: a repeated rollback would undo the first.
+async fn outcome(
+    connection: &Connection,
+    subject: &str,
+    sent: impl Future<Output = Result<v1::PolicyChanges, ServiceError>>,
+) -> Result<v1::PolicyChanges, Failure> {
+    // Longer than the server takes to notice that it has no quorum.
+    let timeout = connection.request_timeout * 3;
+    match tokio::time::timeout(timeout, sent).await {
+        Ok(Err(status)) if status.code() == ErrorCode::InvalidArgument => {
+            print_problems(subject, status.message());
+            Err(Failure::new(Exit::Usage, "nothing was changed"))
+        }
+        Ok(Err(status)) if status.code() == ErrorCode::Conflict => {
+            Err(Failure::new(Exit::NotAcquired, status.message()))
+        }
+        Ok(result) => answer(result),
+        Err(_) => Err(Failure::new(
+            Exit::NotAcquired,
+            format!(
+                "no response within {}; 'quorate policy history' shows whether the change was made",
+                duration(timeout)
+            ),
+        )),
+    }
+}
+
+impl Report {
+    async fn show(self, connection: &Connection, outcome: &v1::PolicyChanges) -> Ending {
+        let printer = Printer::new(connection.output);
+        if printer.format() == Format::Table {
+            for change in &outcome.changes {
+                print(connection, &self.describe(change))?;
+            }
+            for preview in &outcome.previews {
+                if self.is_dry_run {
+                    print_preview(connection, preview)?;
+                } else {
+                    let name = name(preview.service.as_ref());
+                    preview
+                        .warnings
+                        .iter()
+                        .for_each(|warning| warn(format!("{name}: {warning}")));
+                }
+            }
+            outcome.warnings.iter().for_each(warn);
+        }
+        let mut json = json!(policy_json::changes(outcome));
+        let mut ending = Ok(0.into());
+        if self.waiting.is_wanted() {
+            let services = outcome.changes.iter().filter_map(|one| one.service.clone());
+            let found = status::wait(connection, services.collect(), &self.waiting).await;
+            ending = found.and_then(|found| {
+                json["status"] = found
+                    .iter()
+                    .map(|(key, one)| json!(policy_json::status(key, one)))
+                    .collect();
+                status::conclude(connection, &found, &self.waiting)
+            });
+        }
+        if printer.format() == Format::Json {
+            printer.json(&json)?;
+        }
+        let previews = outcome.previews.iter().map(|one| one.warnings.len());
+        let warnings = outcome.warnings.len() + previews.sum::<usize>();
+        if self.fails_on_warning && warnings > 0 {
+            let why = format!("warnings of the dry run: {warnings}; nothing was changed");
+            return Err(Failure::new(Exit::Failed, why));
+        }
+        ending
+    }
+
+    fn describe(&self, change: &v1::PolicyChange) -> String {
+        let (name, kind) = (
+            name(change.service.as_ref()),
+            policy_json::kind_name(change.kind()),
+        );
+        match change.kind() {
+            Kind::Unchanged => format!("{name}: unchanged (revision {})", change.revision),
+            _ if self.is_dry_run => format!("{name}: would be {kind}{}", field_lines(change)),
+            Kind::Updated => format!(
+                "{name}: {kind} (revision {}){}",
+                change.revision,
+                field_lines(change)
+            ),
+            _ => format!("{name}: {kind} (revision {})", change.revision),
+        }
+    }
+}
+
+/// An indented line for each field, each after a line break.
+fn field_lines(change: &v1::PolicyChange) -> String {
+    if change.fields.is_empty() {
+        return "\n  no setting differs".to_owned();
+    }
+    let side = |json: &str| Some(policy_json::parsed(json)).filter(|_| !json.is_empty());
+    let lines = change.fields.iter().map(|one| Change {
+        field: one.field.clone(),
+        before: side(&one.before),
+        after: side(&one.after),
+    });
+    lines.fold(String::new(), |all, line| format!("{all}\n  {line}"))
+}
+
+fn print_preview(connection: &Connection, preview: &v1::PolicyPreview) -> Result<(), Failure> {
+    let name = name(preview.service.as_ref());
+    let total: f64 = preview.shifts.iter().map(|one| one.rate_before).sum();
+    let window = duration(std::time::Duration::from_millis(preview.window_ms));
+    let heading = match total > 0.0 {
+        true => format!("\n{name}: calls per second, from the last {window}"),
+        false => format!("\n{name}: no recent traffic"),
+    };
+    print(connection, &heading)?;
+    let rate = |rate: f64| {
+        Value::from((total > 0.0).then(|| format!("{rate:.1} ({:.0}%)", 100.0 * rate / total)))
+    };
+    let or_all = |name: &str| Value::from(Some(name).filter(|name| !name.is_empty()));
+    let rows = preview.shifts.iter().map(|one| {
+        vec![
+            or_all(&one.route),
+            or_all(&one.subset),
+            one.instances.into(),
+            rate(one.rate_before),
+            rate(one.rate_after),
+        ]
+    });
+    if !preview.shifts.is_empty() {
+        Printer::new(connection.output).rows(
+            &["route", "subset", "instances", "now", "after"],
+            rows.collect(),
+        )?;
+    }
+    let mut warnings = preview.warnings.iter();
+    warnings.try_for_each(|warning| print(connection, &format!("warning: {warning}")))
+}

@@ -1,0 +1,185 @@
+//! Shows which connected clients have a policy in force, and waits until all have.
+
+use std::time::Duration;
+
+use clap::Args;
+use futures::{StreamExt, TryStreamExt, stream};
+use parking_lot::Mutex;
+use quorate_proto::v1::{self, PolicyStatusResponse};
+use quorate_server_admin::Admin;
+use quorate_server_base::failure::{Exit, Failure};
+use quorate_server_base::policy_json;
+use quorate_server_base::readable::duration;
+use quorate_server_catalog::policies::DEFAULTS;
+use serde_json::{Value, json};
+use tokio::time::Instant;
+
+use super::{name, print};
+use crate::admin::query;
+use crate::output::{Format, Printer};
+use crate::{Connection, Ending, progress, seconds};
+
+const DEFAULT_TIMEOUT: Duration = Duration::from_secs(30);
+const FIRST_POLL: Duration = Duration::from_millis(25);
+const LONGEST_POLL: Duration = Duration::from_millis(500);
+const CONCURRENT_QUERIES: usize = 16;
+
+#[derive(Args, Debug)]
+pub(super) struct Waiting {
+    /// Wait until every connected client that supports policies has it in force; exit with 8 on a timeout
+    #[arg(long)]
+    wait: bool,
+    /// Wait at most this long, in seconds or with a unit; implies --wait [default: 30]
+    #[arg(long, value_name = "DURATION", value_parser = seconds)]
+    timeout: Option<Duration>,
+    /// Also wait for clients that ignore policies, such as older SDKs; implies --wait
+    #[arg(long)]
+    require_all: bool,
+}
+
+type Statuses = Vec<(v1::ServiceKey, PolicyStatusResponse)>;
+
+impl Waiting {
+    pub(super) fn is_wanted(&self) -> bool {
+        self.wait || self.timeout.is_some() || self.require_all
+    }
+
+    fn timeout(&self) -> Duration {
+        self.timeout.unwrap_or(DEFAULT_TIMEOUT)
+    }
+
+    fn is_over(&self, status: &PolicyStatusResponse) -> bool {
+        let is_complete = |count: v1::PolicyCount| {
+            let excused = if self.require_all {
+                0
+            } else {
+                count.unsupported
+            };
+            count.in_force.saturating_add(excused) >= count.total
+        };
+        let mut counts = [status.callers, status.providers].into_iter().flatten();
+        !self.is_wanted() || (status.unreachable.is_empty() && counts.all(is_complete))
+    }
+}
+
+pub(super) async fn run(
+    connection: &Connection,
+    service: v1::ServiceKey,
+    waiting: Waiting,
+) -> Ending {
+    let found = wait(connection, vec![service], &waiting).await?;
+    let printer = Printer::new(connection.output);
+    for (service, status) in found.iter().filter(|_| printer.format() == Format::Json) {
+        printer.json(&json!(policy_json::status(service, status)))?;
+    }
+    conclude(connection, &found, &waiting)
+}
+
+/// The statuses of some policies, once all are in force or the time is over.
+pub(super) async fn wait(
+    connection: &Connection,
+    mut pending: Vec<v1::ServiceKey>,
+    waiting: &Waiting,
+) -> Result<Statuses, Failure> {
+    let latest = Mutex::new("waiting for the clients".to_owned());
+    let polling = async {
+        let (start, mut pause, mut done) = (Instant::now(), FIRST_POLL, Statuses::new());
+        loop {
+            let queries = stream::iter(pending).map(|service| fetch(connection, service));
+            let found: Statuses = queries.buffered(CONCURRENT_QUERIES).try_collect().await?;
+            let left = waiting.timeout().saturating_sub(start.elapsed());
+            let (over, rest): (Statuses, Statuses) = found
+                .into_iter()
+                .partition(|(_, status)| left.is_zero() || waiting.is_over(status));
+            done.extend(over);
+            let Some((service, status)) = rest.first() else {
+                return Ok(done);
+            };
+            *latest.lock() = summary(service, status);
+            pending = rest.into_iter().map(|(service, _)| service).collect();
+            tokio::time::sleep(pause.min(left)).await;
+            pause = (pause * 2).min(LONGEST_POLL);
+        }
+    };
+    progress::during(|| latest.lock().clone(), polling).await
+}
+
+/// Prints the statuses for people, and fails if the wait has timed out.
+pub(super) fn conclude(connection: &Connection, found: &Statuses, waiting: &Waiting) -> Ending {
+    let printer = Printer::new(connection.output);
+    for (service, status) in found.iter().filter(|_| printer.format() == Format::Table) {
+        print(connection, &summary(service, status))?;
+        if !status.laggards.is_empty() {
+            let columns = ["service", "role", "caller", "client", "member", "state"];
+            printer.rows(&columns, status.laggards.iter().map(laggard_row).collect())?;
+        }
+    }
+    if found.iter().all(|(_, status)| waiting.is_over(status)) {
+        return Ok(0.into());
+    }
+    let why = format!(
+        "the policy is stored, but not confirmed everywhere after {}; 'quorate policy status' shows the rest, and \
+         'quorate policy rollback' undoes the change",
+        duration(waiting.timeout())
+    );
+    Err(Failure::new(Exit::NotAcquired, why))
+}
+
+async fn fetch(
+    connection: &Connection,
+    service: v1::ServiceKey,
+) -> Result<(v1::ServiceKey, PolicyStatusResponse), Failure> {
+    let request = &v1::PolicyStatusRequest {
+        service: Some(service.clone()),
+    };
+    let send = |channel: Admin| channel.policy_status(request.clone());
+    Ok((service, query(connection, send).await?))
+}
+
+fn summary(service: &v1::ServiceKey, status: &PolicyStatusResponse) -> String {
+    let [callers, providers] = [status.callers, status.providers].map(Option::unwrap_or_default);
+    let subject = match status.revision {
+        _ if service.name == DEFAULTS => "the current policies are in force at".to_owned(),
+        0 => "there is no policy; one would reach".to_owned(),
+        revision => format!("revision {revision} is in force at"),
+    };
+    let mut text = format!(
+        "{}: {subject} {} of {} callers and {} of {} providers",
+        name(Some(service)),
+        callers.in_force,
+        callers.total,
+        providers.in_force,
+        providers.total
+    );
+    if !status.unreachable.is_empty() {
+        let names = status.unreachable.join(", ");
+        text.push_str(&format!(
+            "; not counted are the clients of unreachable members: {names}"
+        ));
+    }
+    text
+}
+
+fn laggard_row(one: &v1::PolicyLaggard) -> Vec<Value> {
+    let state = match one.revision {
+        _ if one.unsupported => "ignores policies: an older SDK, or they are turned off".to_owned(),
+        _ if !one.error.is_empty() => format!("rejected it: {}", one.error),
+        0 => "has not confirmed a revision".to_owned(),
+        revision => format!("has revision {revision}"),
+    };
+    let caller =
+        Some(policy_json::caller_name(one.caller.as_ref())).filter(|name| !name.is_empty());
+    vec![
+        name(one.service.as_ref()).into(),
+        if one.is_provider {
+            "provider"
+        } else {
+            "caller"
+        }
+        .into(),
+        caller.into(),
+        one.client_name.clone().into(),
+        one.member.clone().into(),
+        state.into(),
+    ]
+}

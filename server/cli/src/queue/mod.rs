@@ -1,0 +1,244 @@
+//! `quorate queue`: puts and takes items of work queues, runs a command for each, and maintains queues.
+
+mod put;
+mod worker;
+
+use std::process::ExitCode;
+use std::time::Duration;
+
+use clap::{Args, Subcommand};
+use quorate::queue::{Item, Queue};
+use quorate_server_base::failure::Failure;
+use quorate_types::input;
+use serde_json::{Value, json};
+
+use super::command::Signals;
+use super::output::{Format, bytes, object};
+use super::{Context, Ending, held, progress, seconds, seconds_or_zero};
+
+pub(super) const EXAMPLES: &str = "\
+Examples:
+  quorate queue put thumbnails cat.png
+  ls *.png | quorate queue put thumbnails --lines
+  quorate queue run thumbnails -- ./resize.sh
+      Run resize.sh for each item, with the item on its stdin
+  quorate queue put deploys web --opens-on-release
+  quorate queue release deploys
+      Collect items, and deliver them only after the release
+
+Settings are stored with the queue. A command that leaves one out follows the stored value, and one that states \
+another exits with 8.";
+
+#[derive(Args, Debug)]
+#[command(subcommand_required = true, arg_required_else_help = true)]
+pub struct QueueArguments {
+    #[command(subcommand)]
+    command: QueueCommand,
+}
+
+#[derive(Debug, Subcommand)]
+enum QueueCommand {
+    /// Add an item, or one for each line of stdin
+    Put(put::PutArguments),
+    /// Print the next item and acknowledge it; exits with 8 after the timeout
+    Take(Consumer),
+    /// Run a command for each item, and acknowledge the item if the command succeeds
+    #[command(after_help = worker::HELP)]
+    Run(worker::RunArguments),
+    /// Count a queue's items and waiting consumers, and show its settings
+    Status(Name),
+    /// Open a conditional queue
+    Release(Stated),
+    /// List the items that were set aside after their last delivery
+    DeadLetters {
+        #[command(flatten)]
+        name: Name,
+        /// Maximum number of items to list, up to 1000
+        #[arg(long, value_name = "COUNT", default_value = "100", value_parser = input::count::<usize>)]
+        limit: usize,
+    },
+    /// Return the dead letters to the queue
+    Requeue(Name),
+    /// Delete the ready items and the dead letters; claimed items stay
+    Purge {
+        #[command(flatten)]
+        name: Name,
+        /// Delete only the dead letters
+        #[arg(long)]
+        dead_letters: bool,
+    },
+    /// Allow new settings for a queue; its items stay, and a closed queue stays closed
+    Reset(Name),
+}
+
+#[derive(Args, Debug)]
+struct Name {
+    /// Queue name
+    #[arg(value_name = "QUEUE")]
+    queue: String,
+}
+
+/// A queue's name, and the settings that a command states.
+#[derive(Args, Debug)]
+struct Stated {
+    #[command(flatten)]
+    name: Name,
+    /// Set an item aside after this many failed deliveries [default: as stored, or 10]
+    #[arg(long, value_name = "COUNT", value_parser = input::count::<u32>)]
+    max_deliveries: Option<u32>,
+    /// Deliver nothing until the queue has this many items
+    #[arg(long, value_name = "COUNT", value_parser = input::count::<u64>)]
+    opens_at_size: Option<u64>,
+    /// Deliver nothing until an item of this name is in the queue
+    #[arg(long, value_name = "NAME")]
+    opens_on_item: Option<String>,
+    /// Deliver nothing until 'quorate queue release'
+    #[arg(long)]
+    opens_on_release: bool,
+}
+
+#[derive(Args, Debug)]
+struct Consumer {
+    #[command(flatten)]
+    stated: Stated,
+    /// How long to wait for an item; 0 does not wait [default: no limit]
+    #[arg(long, value_name = "DURATION", value_parser = seconds_or_zero)]
+    timeout: Option<Duration>,
+    /// TTL of a claim: how long the item stays with this process if it dies
+    #[arg(long, value_name = "DURATION", default_value = "10", value_parser = seconds)]
+    ttl: Duration,
+}
+
+impl Name {
+    fn open(&self, context: &Context) -> Queue {
+        context.client.queue(&self.queue)
+    }
+}
+
+impl Stated {
+    fn open(&self, context: &Context) -> Queue {
+        let mut queue = self.name.open(context);
+        if let Some(deliveries) = self.max_deliveries {
+            queue = queue.max_deliveries(deliveries);
+        }
+        if let Some(size) = self.opens_at_size {
+            queue = queue.opens_at_size(size);
+        }
+        if let Some(name) = &self.opens_on_item {
+            queue = queue.opens_on_item(name);
+        }
+        if self.opens_on_release {
+            queue = queue.opens_on_release();
+        }
+        queue
+    }
+}
+
+impl Consumer {
+    fn open(&self, context: &Context) -> Queue {
+        self.stated.open(context).ttl(self.ttl)
+    }
+}
+
+pub(super) async fn run(context: &Context, arguments: QueueArguments) -> Ending {
+    let report = |name: Name, result: &str| {
+        let json = json!({ "name": name.queue, "result": result });
+        context.printer.step(&[result], &json)
+    };
+    match arguments.command {
+        QueueCommand::Put(arguments) => put::run(context, arguments).await?,
+        QueueCommand::Take(consumer) => take(context, &consumer).await?,
+        QueueCommand::Run(arguments) => return Box::pin(worker::run(context, arguments)).await,
+        QueueCommand::Status(name) => status(context, &name.open(context)).await?,
+        QueueCommand::Release(stated) => {
+            context.call(stated.open(context).release()).await?;
+            report(stated.name, "released")?;
+        }
+        QueueCommand::DeadLetters { name, limit } => {
+            let items = context.call(name.open(context).dead_letters(limit)).await?;
+            let rows = items.iter().map(row);
+            context.printer.rows(&ITEM_COLUMNS, rows.collect())?;
+        }
+        QueueCommand::Requeue(name) => {
+            let queue = name.open(context);
+            let requeue = Box::pin(context.call(queue.requeue_dead_letters()));
+            let requeued = progress::during(|| "requeueing".to_owned(), requeue).await?;
+            report_count(context, requeued, "requeued")?;
+        }
+        QueueCommand::Purge { name, dead_letters } => {
+            let queue = name.open(context);
+            let deleted = if dead_letters {
+                context.call(queue.purge_dead_letters()).await?
+            } else {
+                let purge = Box::pin(context.call(queue.purge()));
+                progress::during(|| "purging".to_owned(), purge).await?
+            };
+            report_count(context, deleted, "deleted")?;
+        }
+        QueueCommand::Reset(name) => {
+            context.call(name.open(context).reset()).await?;
+            report(name, "reset")?;
+        }
+    }
+    Ok(ExitCode::SUCCESS)
+}
+
+fn report_count(context: &Context, count: u64, verb: &str) -> Result<(), Failure> {
+    let text = format!("{count} {verb}");
+    context.printer.step(&[&text], &json!({ verb: count }))
+}
+
+const ITEM_COLUMNS: [&str; 4] = ["name", "priority", "deliveries", "value"];
+
+fn row(item: &Item) -> Vec<Value> {
+    vec![
+        item.name.clone().into(),
+        item.priority.into(),
+        item.deliveries.into(),
+        bytes(&item.value),
+    ]
+}
+
+/// The item is printed before its ack, so it returns to the queue if it cannot be printed.
+async fn take(context: &Context, consumer: &Consumer) -> Result<(), Failure> {
+    let queue = consumer.open(context);
+    let (what, claim) = ("an item", queue.claim(consumer.timeout));
+    let claim = held::acquire(what, &mut Signals::catch()?, claim).await?;
+    let (guard, item) = claim.into_parts();
+    match context.printer.format() {
+        Format::Table => context.printer.raw(&item.value)?,
+        Format::Json => context.printer.json(&object(&ITEM_COLUMNS, row(&item)))?,
+    }
+    context.call(guard.finish(None)).await
+}
+
+async fn status(context: &Context, queue: &Queue) -> Result<(), Failure> {
+    let status = context.call(queue.status()).await?;
+    let settings = context.call(queue.stored_settings()).await?;
+    let columns = [
+        "name",
+        "ready",
+        "claimed",
+        "dead",
+        "waiting",
+        "open",
+        "kind",
+        "max_deliveries",
+        "opens",
+    ];
+    let row = vec![
+        queue.name().into(),
+        status.ready.into(),
+        status.claimed.into(),
+        status.dead.into(),
+        status.waiting.into(),
+        status.open.into(),
+        settings["kind"].clone(),
+        settings["max_deliveries"].clone(),
+        settings["opens"].clone(),
+    ];
+    match context.printer.format() {
+        Format::Table => context.printer.rows(&columns, vec![row]),
+        Format::Json => context.printer.json(&object(&columns, row)),
+    }
+}

@@ -1,0 +1,235 @@
+//! `quorate services` and `quorate instances`: who is there.
+
+use clap::Args;
+use futures::StreamExt;
+use quorate::{Instance, ServiceEvent, ServiceView};
+use quorate_proto::v1::ListServicesRequest;
+use quorate_server_admin::Admin;
+use quorate_server_base::failure::{Exit, Failure};
+use serde_json::{Value, json};
+
+use super::auth::warn_if_filtered;
+use super::command::Signals;
+use super::registry_calls::{call, discover, key, out_of_service};
+use super::traffic::ejected;
+use super::{Connection, Context, Ending, With};
+
+#[derive(Args, Debug)]
+pub struct ServicesArguments {
+    /// List the services of all namespaces
+    #[arg(long)]
+    all_namespaces: bool,
+}
+
+pub(super) async fn services(context: &Context, arguments: ServicesArguments) -> Ending {
+    let namespace = arguments.all_namespaces.then_some("*");
+    let services = context
+        .call(context.client.list_services(namespace))
+        .await?;
+    // The SDK does not return this flag.
+    if !context.connection.dialer()?.is_anonymous() {
+        let request = &ListServicesRequest {
+            namespace: namespace
+                .unwrap_or(&context.connection.namespace)
+                .to_owned(),
+            limit: 1,
+            ..Default::default()
+        };
+        let send = |client: Admin| client.list_services(request.clone());
+        let page = call(&context.connection, send).await;
+        warn_if_filtered(page.is_ok_and(|page| page.filtered));
+    }
+    let rows = services
+        .iter()
+        .map(|service| {
+            vec![
+                service.service.namespace().into(),
+                service.service.name().into(),
+                service.instances.into(),
+                service.up.into(),
+                service.subscribers.into(),
+                service.out_of_service.into(),
+            ]
+        })
+        .collect();
+    let columns = [
+        "namespace",
+        "service",
+        "instances",
+        "up",
+        "subscribers",
+        "out_of_service",
+    ];
+    context.printer.rows(&columns, rows)?;
+    Ok(0.into())
+}
+
+pub(super) const INSTANCES_EXAMPLES: &str = "\
+Examples:
+  quorate instances web
+      List the instances as consumers see them, after overrides
+  quorate instances web --select zone=eu-1,metadata.tier=gold --watch
+      Follow those that a consumer with this selector sees
+
+While an instance is ejected for all callers, the list has the column 'ejected'; 'quorate why' shows the evidence.";
+
+#[derive(Args, Debug)]
+pub struct InstancesArguments {
+    /// Service name
+    service: String,
+    /// Print the current instances, then each change, until interrupted
+    #[arg(long, short)]
+    watch: bool,
+    /// Only instances that meet all of these comma-separated conditions: zone=Z, version=V, metadata.KEY=VALUE,
+    /// subset=K, consumer=NAME; can be repeated
+    #[arg(long, value_name = "SELECTOR")]
+    select: Vec<String>,
+}
+
+pub(super) async fn instances(with: With<InstancesArguments>) -> Ending {
+    let connection = with.connection.clone();
+    let (service, selector) = (
+        with.arguments.service.clone(),
+        with.arguments.select.join(","),
+    );
+    with.run_configured(
+        |client| client.selector(&service, &selector),
+        async |context, arguments| {
+            if arguments.watch {
+                return watch(context, &service).await;
+            }
+            let view = context.call(context.client.discover(&service)).await?;
+            let mut rows: Vec<_> = view.instances.iter().map(|one| row(one)).collect();
+            if rows.is_empty() {
+                return Err(no_instances(&connection, &service, &selector).await);
+            }
+            let (mut columns, ejected) = (COLUMNS.to_vec(), ejected(&connection, &service).await);
+            if !ejected.is_empty() {
+                columns.push("ejected");
+                for (row, instance) in rows.iter_mut().zip(view.instances.iter()) {
+                    row.push(ejected.contains(&instance.id).into());
+                }
+            }
+            context.printer.rows(&columns, rows)?;
+            Ok(0.into())
+        },
+    )
+    .await
+}
+
+/// The failure for an empty list, with what the selector and the overrides have left out.
+async fn no_instances(connection: &Connection, service: &str, selector: &str) -> Failure {
+    let mut message = format!("service {service:?} has no instances");
+    if !selector.is_empty() {
+        message += &format!(" that match {selector:?}");
+    }
+    let snapshot = discover(connection, key(connection, service)).await;
+    let hidden = snapshot.map_or(0, |snapshot| out_of_service(&snapshot).count());
+    if hidden > 0 {
+        message += &format!("; {hidden} out of service, see 'quorate override'");
+    }
+    Failure::new(Exit::NotFound, message)
+}
+
+const COLUMNS: [&str; 8] = [
+    "id", "address", "weight", "status", "zone", "version", "metadata", "revision",
+];
+
+fn row(instance: &Instance) -> Vec<Value> {
+    let text = |text: &str| {
+        if text.is_empty() {
+            Value::Null
+        } else {
+            text.into()
+        }
+    };
+    vec![
+        instance.id.as_str().into(),
+        instance.address.as_str().into(),
+        instance.weight.into(),
+        instance.status.name().into(),
+        text(&instance.zone),
+        text(&instance.version),
+        json!(instance.metadata),
+        instance.revision.into(),
+    ]
+}
+
+async fn watch(context: &Context, service: &str) -> Ending {
+    let mut signals = Signals::catch()?;
+    let mut events = context
+        .client
+        .watch_service(service)
+        .map_err(|error| super::failure(&error))?;
+    loop {
+        let event = tokio::select! {
+            event = events.next() => event,
+            _ = signals.next() => return Ok(0.into()),
+        };
+        match event {
+            None => return Ok(0.into()),
+            Some(event) => show(context, &event)?,
+        }
+    }
+}
+
+fn show(context: &Context, event: &ServiceEvent) -> Result<(), Failure> {
+    match event {
+        ServiceEvent::Snapshot { view } => show_all(context, "present", view),
+        ServiceEvent::Resync { view } => show_all(context, "resync", view),
+        ServiceEvent::State { freshness } => context.printer.step(
+            &["STATE", freshness.state.name()],
+            &json!({ "event": "state", "state": freshness.state.name() }),
+        ),
+        ServiceEvent::Changed {
+            added,
+            updated,
+            removed,
+            ..
+        } => {
+            for instance in added {
+                show_one(context, "added", instance, None)?;
+            }
+            for instance in updated {
+                show_one(context, "updated", instance, None)?;
+            }
+            for gone in removed {
+                let reason = gone.reason.map(|reason| reason.name());
+                show_one(context, "removed", &gone.instance, reason)?;
+            }
+            Ok(())
+        }
+        ServiceEvent::Denied { error } => Err(super::failure(error)),
+        // A kind of event that this version does not know how to show.
+        _ => Ok(()),
+    }
+}
+
+fn show_all(context: &Context, what: &str, view: &ServiceView) -> Result<(), Failure> {
+    for instance in view.instances.iter() {
+        show_one(context, what, instance, None)?;
+    }
+    Ok(())
+}
+
+fn show_one(
+    context: &Context,
+    what: &str,
+    instance: &Instance,
+    reason: Option<&str>,
+) -> Result<(), Failure> {
+    let (event, weight) = (what.to_uppercase(), format!("weight {}", instance.weight));
+    let mut fields: Vec<&str> = vec![
+        &event,
+        &instance.id,
+        &instance.address,
+        &weight,
+        instance.status.name(),
+    ];
+    let mut value = json!({ "event": what, "instance": instance });
+    if let Some(reason) = reason {
+        fields.push(reason);
+        value["reason"] = reason.into();
+    }
+    context.printer.step(&fields, &value)
+}

@@ -1,0 +1,164 @@
+//! Saving: through the same call that `etcdctl snapshot save` makes.
+
+use std::cell::Cell;
+use std::fs::{self, File, OpenOptions};
+use std::io::{ErrorKind, Write};
+use std::os::unix::fs::OpenOptionsExt;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use quorate::ErrorCode;
+use quorate_proto::etcdserverpb::{SnapshotRequest, SnapshotResponse};
+use quorate_server_admin::{Admin, Responses};
+use quorate_server_base::failure::{Exit, Failure};
+use quorate_server_base::service_error::ServiceError;
+use quorate_store::snapshot::{
+    HashCheck, Progress, SnapshotSummary, convert_to_etcd, is_etcd_snapshot,
+};
+use tonic::Request;
+use tonic::metadata::MetadataValue;
+
+use super::super::reach::first;
+use super::super::{Connection, progress};
+use super::{FileFormat, failure, io_failure, work};
+
+/// How long the next piece may take, once there was a first one.
+const STALLED: Duration = Duration::from_secs(60);
+
+/// Saves the state of the first server that answers; the file is there whole, and checked, or not
+/// at all.
+pub(super) async fn save(
+    connection: &Connection,
+    file: &Path,
+    format: FileFormat,
+) -> Result<SnapshotSummary, Failure> {
+    let pieces = first(connection, connection.request_timeout, begin).await?;
+    if file.is_dir() {
+        return Err(io_failure("write", file, &ErrorKind::IsADirectory.into()));
+    }
+    let mut unfinished = Unfinished::create(file)?;
+    let latest = Cell::new(None);
+    let receiving = receive(pieces, &mut unfinished, &latest);
+    progress::during(|| work::describe("saving", latest.get()), receiving).await?;
+    // Here and not on the server, which may be an older release.
+    if format == FileFormat::Etcd && !is_etcd_snapshot(&unfinished.path) {
+        unfinished = unfinished.converted().await?;
+    }
+    unfinished.finish(file).await
+}
+
+async fn begin(channel: Admin) -> Result<Responses<SnapshotResponse>, ServiceError> {
+    let mut request = Request::new(SnapshotRequest {});
+    let native = MetadataValue::from_static("native");
+    request.metadata_mut().insert("quorate-snapshot", native);
+    let answer = channel.snapshot(request).await;
+    let answer = answer?;
+    Ok(answer)
+}
+
+async fn receive(
+    mut pieces: Responses<SnapshotResponse>,
+    to: &mut Unfinished,
+    latest: &Cell<Option<Progress>>,
+) -> Result<(), Failure> {
+    let mut done = 0;
+    loop {
+        let next = tokio::time::timeout(STALLED, pieces.message()).await;
+        let next = next.unwrap_or_else(|_| {
+            let why = format!("no data received for {STALLED:?}");
+            Err(ServiceError::deadline_exceeded(why))
+        });
+        let piece = next.map_err(|status| interrupted(&status))?;
+        let Some(piece) = piece else {
+            return Ok(());
+        };
+        to.write(&piece.blob)?;
+        done += piece.blob.len() as u64;
+        let total = done.saturating_add(piece.remaining_bytes);
+        latest.set(Some(Progress { done, total }));
+        // A fast server keeps this loop ready, which would hold back the progress line and signals.
+        tokio::task::yield_now().await;
+    }
+}
+
+/// Exit code 5 is for the file. Whatever the server's trouble, a script gets 7 and can try another one.
+fn interrupted(status: &ServiceError) -> Failure {
+    let advice = match status.code() {
+        ErrorCode::Corrupt => "this member's store is damaged, so save from another member",
+        _ => "try again",
+    };
+    let message = format!("snapshot transfer failed: {}; {advice}", status.message());
+    Failure::new(Exit::Unavailable, message)
+}
+
+/// A file beside the one that is wanted; removed unless it is finished.
+struct Unfinished {
+    path: PathBuf,
+    file: File,
+}
+
+impl Unfinished {
+    fn create(wanted: &Path) -> Result<Self, Failure> {
+        let mut path = wanted.as_os_str().to_owned();
+        path.push(format!(".{}.part", std::process::id()));
+        let path = PathBuf::from(path);
+        // It holds everyone's values.
+        let created = OpenOptions::new()
+            .write(true)
+            .create_new(true)
+            .mode(0o600)
+            .open(&path);
+        match created {
+            Ok(file) => Ok(Self { path, file }),
+            Err(error) => Err(io_failure("create", &path, &error)),
+        }
+    }
+
+    fn write(&mut self, bytes: &[u8]) -> Result<(), Failure> {
+        let written = self.file.write_all(bytes);
+        written.map_err(|error| io_failure("write", &self.path, &error))
+    }
+
+    /// A second file with the same snapshot in etcd's format.
+    async fn converted(self) -> Result<Self, Failure> {
+        let converted = Self::create(&self.path)?;
+        let (from, to) = (self.path.clone(), converted.file.try_clone());
+        let mut to = to.map_err(|error| io_failure("write", &converted.path, &error))?;
+        let done = work::blocking("converting", move |report| {
+            convert_to_etcd(&from, &mut to, report)
+        });
+        done.await.map_err(|error| failure(&error))?;
+        Ok(converted)
+    }
+
+    /// Checks it, and puts it where it is wanted.
+    async fn finish(self, wanted: &Path) -> Result<SnapshotSummary, Failure> {
+        let file = self.file.try_clone();
+        let synced = work::blocking("flushing to disk", |_| file?.sync_all()).await;
+        synced.map_err(|error| io_failure("write", &self.path, &error))?;
+        let summary = work::verify(&self.path, HashCheck::Require).await?;
+        fs::rename(&self.path, wanted)
+            .and_then(|()| super::sync_parent(wanted))
+            .map_err(|error| io_failure("write", wanted, &error))?;
+        Ok(summary)
+    }
+}
+
+impl Drop for Unfinished {
+    fn drop(&mut self) {
+        // Gone already if it was finished; else there is nothing more to be done about it.
+        let _ = fs::remove_file(&self.path);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_damaged_member_counts_as_unavailable() {
+        let failure = interrupted(&ServiceError::corrupt("checksum mismatch"));
+        assert_eq!(failure.exit(), Exit::Unavailable);
+        assert!(failure.to_string().contains("save from another member"));
+    }
+}

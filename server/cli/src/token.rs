@@ -1,0 +1,166 @@
+//! `quorate token`: the strings with which servers join a secure cluster.
+
+use std::io::IsTerminal as _;
+use std::time::Duration;
+
+use clap::{Args, Subcommand, ValueEnum as _};
+use quorate_proto::v1::{
+    self, CreateJoinTokenRequest, ListJoinTokensRequest, RevokeJoinTokenRequest,
+};
+use quorate_server_base::address;
+use quorate_server_base::authority::JoinToken;
+use quorate_server_base::failure::warn;
+use quorate_server_base::readable::duration;
+use quorate_server_config::{PeerUrl, Role};
+use serde_json::{Value, json};
+
+use super::admin::answer;
+use super::cert::{call, reach};
+use super::output::{Format, Printer};
+use super::{Connection, Ending, seconds};
+
+pub(super) const EXAMPLES: &str = "\
+Examples:
+  (umask 077; quorate token create > join-token)
+      On the new machine: quorate serve --name two --join-token-file join-token
+  quorate token create --role proxy --ttl 10m
+  quorate token revoke 3f9a1c0be472
+
+The cluster must run with --secure. A token admits any number of servers until it expires or is revoked. Every member \
+receives all data and the CA's key, so treat a token like a root credential.";
+
+/// Keeps the token short enough to copy.
+const MAX_ADDRESSES: usize = 5;
+
+#[derive(Args, Debug)]
+pub struct TokenArguments {
+    #[command(subcommand)]
+    command: TokenCommand,
+    #[command(flatten)]
+    connection: Connection,
+}
+
+#[derive(Debug, Subcommand)]
+enum TokenCommand {
+    /// Create a join token and print it. It cannot be shown again
+    Create(CreateArguments),
+    /// List the tokens that have not expired
+    List,
+    /// Revoke a token. Members that have joined with it stay
+    Revoke {
+        /// ID of the token, as in 'quorate token list'
+        id: String,
+    },
+}
+
+#[derive(Args, Debug)]
+struct CreateArguments {
+    /// How long the token is valid, at most 30d
+    #[arg(long, value_name = "DURATION", default_value = "1h", value_parser = seconds)]
+    ttl: Duration,
+    /// Raft role of the servers that join with it
+    #[arg(long, value_name = "ROLE", value_enum, default_value = "voter")]
+    role: Role,
+    /// Comma-separated client addresses at which the new server reaches the cluster [default: the members' advertised
+    /// ones]
+    #[arg(long, value_name = "HOST:PORT", value_delimiter = ',')]
+    address: Vec<PeerUrl>,
+}
+
+pub(super) async fn run(arguments: TokenArguments) -> Ending {
+    let connection = &arguments.connection;
+    let printer = Printer::new(connection.output);
+    let (server, _) = reach(connection).await?;
+    let tokens = match arguments.command {
+        TokenCommand::Create(create) => {
+            let role = create.role.to_possible_value();
+            let request = CreateJoinTokenRequest {
+                ttl_seconds: create.ttl.as_secs(),
+                role: role
+                    .map(|role| role.get_name().to_owned())
+                    .unwrap_or_default(),
+            };
+            let created = answer(call(connection, server.create_join_token(request)).await)?;
+            return print_token(created, &create, connection);
+        }
+        TokenCommand::List => {
+            let listing = server.list_join_tokens(ListJoinTokensRequest {});
+            answer(call(connection, listing).await)?.tokens
+        }
+        TokenCommand::Revoke { id } => {
+            let id = JoinToken::id_in(&id).to_ascii_lowercase();
+            let revoking = server.revoke_join_token(RevokeJoinTokenRequest { id });
+            vec![answer(call(connection, revoking).await)?]
+        }
+    };
+    let row = |token: v1::JoinToken| -> Vec<Value> {
+        let by = token.signature.unwrap_or_default().user;
+        vec![
+            token.id.into(),
+            token.role.into(),
+            (token.expires * 1_000).into(),
+            by.into(),
+        ]
+    };
+    let rows = tokens.into_iter().map(row).collect();
+    printer.rows(&["id", "role", "expires_at_ms", "created_by"], rows)?;
+    Ok(0.into())
+}
+
+/// Only the token goes to stdout, so that it can be redirected.
+fn print_token(
+    created: v1::CreateJoinTokenResponse,
+    arguments: &CreateArguments,
+    connection: &Connection,
+) -> Ending {
+    let given: Vec<_> = arguments.address.iter().map(ToString::to_string).collect();
+    let record = created.token.unwrap_or_default();
+    let token = JoinToken {
+        id: record.id,
+        secret: created.secret.into(),
+        pin: created.ca_pin,
+        cluster_id: created.cluster_id,
+        role: record.role,
+        addresses: addresses([&given, &created.client_urls, &connection.endpoints]),
+    };
+    let printer = Printer::new(connection.output);
+    match printer.format() {
+        Format::Table => printer.raw(token.encode().as_bytes())?,
+        Format::Json => printer.json(&json!({
+            "token": token.encode(),
+            "id": token.id,
+            "role": token.role,
+            "addresses": token.addresses,
+            "expires_at_ms": record.expires * 1_000,
+        }))?,
+    }
+    if std::io::stderr().is_terminal() {
+        warn(format_args!(
+            "token {} is valid for {}; put it in a file, and run 'quorate serve --join-token-file FILE'",
+            token.id,
+            duration(arguments.ttl)
+        ));
+        if token.addresses.iter().all(|one| address::is_local(one)) {
+            warn(
+                "it works only on this machine; for others, start the servers with routable --listen-client and --listen-peer addresses",
+            );
+        }
+    }
+    Ok(0.into())
+}
+
+/// The addresses of the first source that has usable ones; loopback addresses only if it has no others.
+fn addresses(sources: [&[String]; 3]) -> Vec<String> {
+    let usable = |urls: &[String]| {
+        let all = urls.iter().map(|url| address::bare(url.trim()).to_owned());
+        let mut all: Vec<_> = all
+            .filter(|one| address::defect(one, false).is_none())
+            .collect();
+        if all.iter().any(|one| !address::is_local(one)) {
+            all.retain(|one| !address::is_local(one));
+        }
+        all.truncate(MAX_ADDRESSES);
+        (!all.is_empty()).then_some(all)
+    };
+    sources.into_iter().find_map(usable).unwrap_or_default()
+}

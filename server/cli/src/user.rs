@@ -1,0 +1,278 @@
+//! `quorate user`: users, their passwords and their roles.
+
+use std::io::{BufRead, IsTerminal, Read};
+use std::path::{Path, PathBuf};
+
+use clap::builder::NonEmptyStringValueParser;
+use clap::{Args, Subcommand};
+use quorate_proto::authpb::UserAddOptions;
+use quorate_proto::etcdserverpb::{
+    AuthUserAddRequest, AuthUserChangePasswordRequest, AuthUserDeleteRequest, AuthUserGetRequest,
+    AuthUserGrantRoleRequest, AuthUserListRequest, AuthUserRevokeRoleRequest,
+};
+use quorate_proto::v1::CreateServiceIdentityRequest;
+use quorate_server_base::failure::{Exit, Failure};
+use serde_json::json;
+
+use super::auth::Server;
+use super::output::Format;
+use super::registry_calls::key;
+use super::{Connection, Ending, role};
+
+pub(super) const EXAMPLES: &str = "\
+Examples:
+  quorate user add alice
+      Prompt for the new password, or read it from standard input
+  quorate user grant-role alice operators
+  quorate user add-service shop --new-password-file shop.password
+      Create a user and a role that may register the service shop and discover all services";
+
+/// Far more than a server accepts.
+const MAX_PASSWORD_BYTES: u64 = 4_096;
+
+#[derive(Args, Debug)]
+pub struct UserArguments {
+    #[command(subcommand)]
+    command: UserCommand,
+    #[command(flatten)]
+    connection: Connection,
+}
+
+#[derive(Debug, Subcommand)]
+enum UserCommand {
+    /// Create a user
+    Add {
+        /// User name
+        #[arg(value_parser = NonEmptyStringValueParser::new())]
+        name: String,
+        #[command(flatten)]
+        password: FirstPassword,
+    },
+    /// Create a service identity: a user and a role that may register one service and discover all
+    AddService {
+        /// Service name
+        service: String,
+        #[command(flatten)]
+        password: FirstPassword,
+    },
+    /// Show a user's roles
+    Get {
+        /// User name
+        name: String,
+        /// Also show the rights of each role
+        #[arg(long)]
+        detail: bool,
+    },
+    /// List the users
+    List,
+    /// Delete a user, which ends its streams and removes its sessions' instances
+    Delete {
+        /// User name
+        name: String,
+    },
+    /// Change a user's password, which ends its tokens and streams
+    Passwd {
+        /// User name
+        name: String,
+        #[command(flatten)]
+        password: NewPassword,
+    },
+    /// Give a user a role
+    GrantRole(Membership),
+    /// Take a role from a user
+    RevokeRole(Membership),
+}
+
+#[derive(Args, Debug)]
+struct Membership {
+    /// User name
+    name: String,
+    /// Role name
+    role: String,
+}
+
+#[derive(Args, Debug)]
+struct NewPassword {
+    /// Read the new password from the first line of this file, or of standard input for - [default: a prompt on a
+    /// terminal, otherwise standard input]
+    #[arg(long, value_name = "FILE")]
+    new_password_file: Option<PathBuf>,
+    /// As in etcdctl: false reads the new password from standard input
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true",
+          conflicts_with = "new_password_file", hide = true)]
+    interactive: Option<bool>,
+}
+
+#[derive(Args, Debug)]
+struct FirstPassword {
+    #[command(flatten)]
+    password: NewPassword,
+    /// Set no password: the user logs in with a client certificate that has its name as the common name
+    #[arg(long, conflicts_with = "new_password_file")]
+    no_password: bool,
+}
+
+pub(super) async fn run(arguments: UserArguments) -> Ending {
+    let server = &Server::reach(&arguments.connection).await?;
+    match arguments.command {
+        UserCommand::Add { name, password } => {
+            if name.contains(':') && !password.no_password {
+                return Err(Failure::new(
+                    Exit::Usage,
+                    "a password in the form NAME:PASSWORD would show in process listings; give the name alone, and \
+                     the password at the prompt, on standard input or with --new-password-file",
+                ));
+            }
+            let request = AuthUserAddRequest {
+                name: name.clone(),
+                password: password.read(&name)?,
+                options: Some(UserAddOptions {
+                    no_password: password.no_password,
+                }),
+                ..Default::default()
+            };
+            server.call(server.admin.user_add(request)).await?;
+            server.done(&format!("User {name} created"), &json!({"user": name}))
+        }
+        UserCommand::AddService { service, password } => {
+            let request = CreateServiceIdentityRequest {
+                service: Some(key(&arguments.connection, &service)),
+                password: password.read(&service)?,
+            };
+            let created = server
+                .call(server.admin.create_service_identity(request))
+                .await?;
+            let (user, role) = (created.user, created.role);
+            server.done(
+                &format!("User {user} created with role {role}: it may register {service} and discover all services"),
+                &json!({"user": user, "role": role}),
+            )
+        }
+        UserCommand::Get { name, detail } => get(server, name, detail).await,
+        UserCommand::List => {
+            let listed = server
+                .call(server.admin.user_list(AuthUserListRequest {}))
+                .await?;
+            let rows = listed.users.into_iter().map(|name| vec![name.into()]);
+            server.printer.rows(&["user"], rows.collect())?;
+            Ok(0.into())
+        }
+        UserCommand::Delete { name } => {
+            let request = AuthUserDeleteRequest { name: name.clone() };
+            server.call(server.admin.user_delete(request)).await?;
+            server.done(&format!("User {name} deleted"), &json!({"user": name}))
+        }
+        UserCommand::Passwd { name, password } => {
+            let request = AuthUserChangePasswordRequest {
+                name: name.clone(),
+                password: password.read(&name)?,
+                ..Default::default()
+            };
+            server
+                .call(server.admin.user_change_password(request))
+                .await?;
+            server.done("Password updated", &json!({"user": name}))
+        }
+        UserCommand::GrantRole(Membership { name, role }) => {
+            let request = AuthUserGrantRoleRequest {
+                user: name.clone(),
+                role: role.clone(),
+            };
+            server.call(server.admin.user_grant_role(request)).await?;
+            server.done(
+                &format!("Role {role} is granted to user {name}"),
+                &json!({"user": name, "role": role}),
+            )
+        }
+        UserCommand::RevokeRole(Membership { name, role }) => {
+            let request = AuthUserRevokeRoleRequest {
+                name: name.clone(),
+                role: role.clone(),
+            };
+            server.call(server.admin.user_revoke_role(request)).await?;
+            server.done(
+                &format!("Role {role} is revoked from user {name}"),
+                &json!({"user": name, "role": role}),
+            )
+        }
+    }
+}
+
+async fn get(server: &Server, name: String, detail: bool) -> Ending {
+    let request = AuthUserGetRequest { name: name.clone() };
+    let names = server.call(server.admin.user_get(request)).await?.roles;
+    if !detail {
+        if server.printer.format() == Format::Table {
+            server.line(&format!("User: {name}"))?;
+        }
+        return server.done(
+            format!("Roles: {}", names.join(" ")).trim_end(),
+            &json!({"user": name, "roles": names}),
+        );
+    }
+    let mut roles = Vec::new();
+    for name in names {
+        roles.push(role::rights(server, name).await?);
+    }
+    if server.printer.format() == Format::Json {
+        let roles: Vec<_> = roles.iter().map(role::document).collect();
+        let document = json!({"user": name, "roles": roles});
+        server.printer.json(&document)?;
+    } else {
+        server.line(&format!("User: {name}"))?;
+        role::print_table(server, &roles)?;
+    }
+    Ok(0.into())
+}
+
+impl FirstPassword {
+    /// Empty for `--no-password`.
+    fn read(&self, user: &str) -> Result<String, Failure> {
+        if self.no_password {
+            return Ok(String::new());
+        }
+        self.password.read(user)
+    }
+}
+
+impl NewPassword {
+    fn read(&self, user: &str) -> Result<String, Failure> {
+        let stdin = std::io::stdin();
+        let password = match self.new_password_file.as_deref() {
+            Some(path) if path != Path::new("-") => std::fs::File::open(path)
+                .and_then(|file| first_line(std::io::BufReader::new(file)))
+                .map_err(|error| format!("cannot read {}: {error}", path.display())),
+            None if self.interactive.unwrap_or_else(|| stdin.is_terminal()) => prompt(user),
+            _ => first_line(stdin.lock())
+                .map_err(|error| format!("cannot read standard input: {error}")),
+        };
+        match password {
+            Ok(password) if password.is_empty() => Err(Failure::new(
+                Exit::Usage,
+                "the new password is empty; give one at the prompt, on standard input or with --new-password-file",
+            )),
+            other => other.map_err(|why| Failure::new(Exit::Usage, why)),
+        }
+    }
+}
+
+fn prompt(user: &str) -> Result<String, String> {
+    let ask = |question: String| {
+        rpassword::prompt_password(question)
+            .map_err(|error| format!("cannot prompt for the password: {error}"))
+    };
+    let user = user.escape_debug();
+    let password = ask(format!("New password of {user}: "))?;
+    if password != ask(format!("New password of {user} again: "))? {
+        return Err("the passwords differ; nothing was changed".to_owned());
+    }
+    Ok(password)
+}
+
+/// Without a byte order mark and the line break; spaces are part of a password.
+fn first_line(source: impl BufRead) -> std::io::Result<String> {
+    let mut text = String::new();
+    Read::take(source, MAX_PASSWORD_BYTES).read_line(&mut text)?;
+    let line = text.trim_start_matches('\u{feff}').lines().next();
+    Ok(line.unwrap_or_default().to_owned())
+}

@@ -1,0 +1,284 @@
+//! `quorate why`: why an instance is gone, or there.
+
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+use clap::Args;
+use quorate_proto::convert;
+use quorate_proto::v1::r#override::Effect;
+use quorate_proto::v1::{
+    FleetEjection, Instance, InstanceEvent, InstanceOwner, InstanceStatus, InstanceStory,
+    ProbeFailure, Signature,
+};
+use quorate_server_base::failure::{Exit, Failure};
+use quorate_server_base::instance_event;
+use quorate_server_base::readable::duration;
+use quorate_server_catalog::catalog::{effect_text, target_text};
+use serde_json::Value;
+
+use super::output::Printer;
+use super::registry_calls::{OUT_OF_SERVICE, PENDING, explain};
+use super::{Connection, Ending};
+
+pub(super) const EXAMPLES: &str = "\
+Examples:
+  quorate why 10.0.0.5:8080
+      Show the history of the instance with this ID or address in every service of the namespace
+  quorate why 8080 --service web --output json
+      The same for the instances of web on this port, on any host
+
+The history is kept in memory on the replicas. It covers the latest events of each service, and removals for \
+ten minutes. The row with a status is the present; an ejection, overrides and the output of the last failed \
+probe follow it.";
+
+#[derive(Args, Debug)]
+pub struct WhyArguments {
+    /// Instance ID, address or port
+    #[arg(value_name = "INSTANCE")]
+    id: String,
+    /// Search only this service [default: all services in the namespace]
+    #[arg(
+        long,
+        value_name = "NAME",
+        default_value = "",
+        hide_default_value = true
+    )]
+    service: String,
+    #[command(flatten)]
+    connection: Connection,
+}
+
+const COLUMNS: [&str; 8] = [
+    "service",
+    "seconds_ago",
+    "at_ms",
+    "event",
+    "reason",
+    "id",
+    "status",
+    "meaning",
+];
+
+pub(super) async fn run(arguments: WhyArguments) -> Ending {
+    let connection = arguments.connection;
+    let answer = explain(&connection, &arguments.service, &arguments.id).await?;
+    super::auth::warn_if_filtered(answer.filtered);
+    if answer.stories.is_empty() {
+        let but = if answer.complete {
+            "it was never registered, or its history has expired. Give an ID, HOST:PORT or a port; \
+             'quorate instances SERVICE' lists them"
+        } else {
+            "the server's view is incomplete, as after a restart: retry shortly, or query another server with \
+             --endpoints"
+        };
+        return Err(Failure::new(
+            Exit::NotFound,
+            format!("instance {:?} not found; {but}", arguments.id),
+        ));
+    }
+    let now = SystemTime::now().duration_since(UNIX_EPOCH);
+    let now = now.map_or(0, |now| now.as_millis() as u64);
+    let services = answer.stories.chunk_by(|a, b| a.service == b.service);
+    let rows = services.flat_map(|stories| rows(stories, now));
+    Printer::new(connection.output).rows(&COLUMNS, rows.collect())?;
+    Ok(0.into())
+}
+
+/// An event or a state of one instance.
+#[derive(Default)]
+struct Entry {
+    at_ms: u64,
+    event: &'static str,
+    reason: Option<&'static str>,
+    status: Option<&'static str>,
+    meaning: String,
+}
+
+/// What happened to the instances of one service, and how they are now.
+fn rows(stories: &[InstanceStory], now: u64) -> Vec<Vec<Value>> {
+    let mut entries: Vec<(&InstanceStory, Entry)> = Vec::new();
+    for story in stories {
+        entries.extend(story.events.iter().map(|event| (story, past(event))));
+    }
+    entries.sort_by_key(|(_, entry)| entry.at_ms);
+    // An address is not gone while one of its instances is there.
+    let exists = |story: &InstanceStory| {
+        story.instance.is_some() || story.owner() == InstanceOwner::Persistent
+    };
+    let any_exists = stories.iter().any(exists);
+    for story in stories.iter().filter(|one| exists(one) || !any_exists) {
+        entries.push((story, present(story, now)));
+        entries.extend(story.ejection.iter().map(|one| (story, ejection(one))));
+        entries.extend(story.probe_failure.iter().map(|one| (story, probe(one))));
+        entries.extend(overrides(story).map(|entry| (story, entry)));
+    }
+    let row = |(story, entry): (&InstanceStory, Entry)| {
+        vec![
+            story.service.as_ref().map_or("", |key| &*key.name).into(),
+            (now.saturating_sub(entry.at_ms) / 1_000).into(),
+            entry.at_ms.into(),
+            entry.event.into(),
+            entry.reason.into(),
+            story.id.as_str().into(),
+            entry.status.into(),
+            entry.meaning.into(),
+        ]
+    };
+    entries.into_iter().map(row).collect()
+}
+
+fn past(event: &InstanceEvent) -> Entry {
+    let (name, meaning) = instance_event::describe(event);
+    Entry {
+        at_ms: event.at_ms,
+        event: name,
+        reason: convert::removal_reason(event.reason).map(|reason| reason.name()),
+        status: None,
+        meaning: meaning.to_owned(),
+    }
+}
+
+fn present(story: &InstanceStory, now: u64) -> Entry {
+    let (event, status, meaning) = match &story.instance {
+        None if story.owner() == InstanceOwner::Persistent => {
+            let meaning = "persistent, but not registered now; it awaits its first probe, or a heartbeat of its Consul TTL check";
+            (PENDING, Some(PENDING), meaning.to_owned())
+        }
+        None => ("gone", None, "not registered now".to_owned()),
+        Some(instance) => {
+            let (status, effect) = as_consumers_see(story, instance);
+            let (event, state) = match (story.silent, story.owner()) {
+                (true, _) => (
+                    "suspect",
+                    "missing heartbeats; will be evicted unless they resume",
+                ),
+                (_, InstanceOwner::Session) => ("present", "registered now, by a session"),
+                (_, InstanceOwner::Lease) => ("present", "registered now, with heartbeats"),
+                (_, InstanceOwner::Persistent) => ("present", "registered now, as persistent"),
+                (_, InstanceOwner::Unspecified) => ("present", "registered now"),
+            };
+            (event, Some(status), format!("{state}; {effect}"))
+        }
+    };
+    Entry {
+        at_ms: now,
+        event,
+        reason: None,
+        status,
+        meaning,
+    }
+}
+
+/// An instance's status after overrides, and what follows from it.
+fn as_consumers_see(story: &InstanceStory, instance: &Instance) -> (&'static str, String) {
+    let own = convert::status(instance.status).map_or("unknown", |status| status.name());
+    let mut weight = instance.weight;
+    for effect in story.overrides.iter().filter_map(|one| one.effect) {
+        match effect {
+            Effect::OutOfService(_) => {
+                return (OUT_OF_SERVICE, format!("{own}, but hidden by an override"));
+            }
+            Effect::Weight(given) => weight = given,
+            Effect::EvictionPercent(_) => {}
+        }
+    }
+    let effect = match (instance.status(), weight) {
+        (InstanceStatus::Up, 0) => "up with weight 0, so it gets no requests".to_owned(),
+        (InstanceStatus::Up, _) if story.ejection.is_some() => "up, but ejected".to_owned(),
+        (InstanceStatus::Up, _) => format!("up with weight {weight}"),
+        _ => format!("{own}, so it gets no requests"),
+    };
+    (own, effect)
+}
+
+fn ejection(ejection: &FleetEjection) -> Entry {
+    let peers = match &*ejection.subset {
+        "" => "the other instances".to_owned(),
+        subset => format!("the others in {subset}"),
+    };
+    Entry {
+        at_ms: ejection.since_ms,
+        event: "ejected",
+        reason: Some("outlier"),
+        status: None,
+        meaning: format!(
+            "callers avoid it for {} more: at least {} of them saw it fail, and {:.0}% of its calls failed, against {:.0}% at {peers}",
+            duration(Duration::from_millis(ejection.remaining_ms.into())),
+            ejection.callers,
+            ejection.error_ratio * 100.0,
+            ejection.peer_error_ratio * 100.0,
+        ),
+    }
+}
+
+fn probe(failure: &ProbeFailure) -> Entry {
+    let when = match failure.consecutive {
+        0 => "the probe has passed since it last failed".to_owned(),
+        1 => "the last probe failed".to_owned(),
+        count => format!("the last {count} probes failed"),
+    };
+    Entry {
+        at_ms: failure.at_ms,
+        event: "probe_failed",
+        meaning: format!("{when}: {}", failure.output),
+        ..Entry::default()
+    }
+}
+
+fn overrides(story: &InstanceStory) -> impl Iterator<Item = Entry> {
+    story.overrides.iter().cloned().map(|one| {
+        let Signature {
+            by,
+            why,
+            at_ms,
+            user,
+        } = one.signature.unwrap_or_default();
+        let (effect, target) = (
+            effect_text(one.effect),
+            target_text(&one.target.unwrap_or_default()),
+        );
+        let signed: String = [(", user ", user), (", by ", by), (": ", why)]
+            .iter()
+            .filter(|(_, text)| !text.is_empty())
+            .map(|(label, text)| format!("{label}{text:?}"))
+            .collect();
+        Entry {
+            at_ms,
+            event: "override",
+            reason: Some("operator"),
+            status: None,
+            meaning: format!("consumers see: {effect} ({target}{signed})"),
+        }
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use quorate_proto::v1::{InstanceEventKind, RemovalReason, ServiceKey};
+
+    use super::*;
+
+    #[test]
+    fn a_story_ends_with_how_it_is_now() {
+        let removed = InstanceEvent {
+            at_ms: 5_000,
+            kind: InstanceEventKind::Removed.into(),
+            reason: RemovalReason::SessionLost.into(),
+        };
+        let story = InstanceStory {
+            service: Some(ServiceKey {
+                name: "web".to_owned(),
+                ..Default::default()
+            }),
+            events: vec![removed],
+            ..Default::default()
+        };
+        let rows = rows(&[story], 8_500);
+        assert_eq!(rows.len(), 2);
+        assert!(rows.iter().all(|row| row.len() == COLUMNS.len()));
+        assert_eq!(rows[0][1], 3);
+        assert_eq!(rows[0][3], "removed");
+        assert_eq!(rows[0][4], "session_lost");
+        assert_eq!(rows[1][3], "gone");
+        assert!(rows[1][4].is_null());
+    }
+}

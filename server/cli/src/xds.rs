@@ -1,0 +1,200 @@
+//! `quorate xds status`: the xDS clients of all members, and the updates that they have rejected.
+
+use clap::{Args, Subcommand};
+use futures::future::join_all;
+use http::StatusCode;
+use quorate_proto::etcdserverpb::{Member, MemberListRequest};
+use quorate_server_admin::Admin;
+use quorate_server_base::failure::{Exit, Failure};
+use quorate_server_base::printable::printable;
+use quorate_server_diagnosis::authority;
+use quorate_xds::clients::{XdsClient, XdsClients};
+use serde_json::{Value, json};
+
+use super::admin::{query, service_key};
+use super::auth::warn_if_filtered;
+use super::output::{Format, Printer};
+use super::reach::connect;
+use super::{Connection, Ending};
+
+pub(super) const EXAMPLES: &str = "\
+Examples:
+  quorate xds status
+      List the Envoys and gRPC clients of all members; those that rejected an update come first on each
+  quorate xds status shop/orders --output json
+      Only the clients that use that service, with every detail
+
+Exits with 1 if a client has rejected an update, or a member's clients could not be listed.";
+
+const MAX_RESPONSE_BYTES: usize = 64 << 20;
+
+#[derive(Args, Debug)]
+pub struct XdsArguments {
+    #[command(subcommand)]
+    action: Action,
+    #[command(flatten)]
+    connection: Connection,
+}
+
+#[derive(Debug, Subcommand)]
+enum Action {
+    /// List the connected xDS clients, and the updates that they have rejected
+    #[command(after_help = EXAMPLES)]
+    Status {
+        /// Only the clients that use this service
+        service: Option<String>,
+    },
+}
+
+pub(super) async fn run(XdsArguments { action, connection }: XdsArguments) -> Ending {
+    let Action::Status { service } = action;
+    let mut parameters = url::form_urlencoded::Serializer::new(String::new());
+    if let Some(name) = service {
+        let key = service_key(&connection, &name)?;
+        parameters.append_pair("service", &format!("{}/{}", key.namespace, key.name));
+    }
+    let path = format!("/v1/xds/clients?{}", parameters.finish());
+    let listing = query(&connection, |channel| async move {
+        let request = MemberListRequest::default();
+        let listed = channel.member_list(request).await?;
+        Ok((channel, listed))
+    });
+    let (channel, listed) = listing.await?;
+    let answering = listed.header.map(|header| header.member_id);
+    let parts = join_all(listed.members.iter().map(|member| {
+        // The endpoint may be a proxy, behind which the advertised address cannot be reached.
+        let open = (Some(member.id) == answering).then(|| channel.clone());
+        clients_of(&connection, member, open, &path)
+    }));
+
+    let (mut clients, mut problems, mut filtered) = (Vec::new(), Vec::new(), false);
+    for (member, part) in listed.members.iter().zip(parts.await) {
+        let name = printable(&member.name, 64);
+        match part {
+            Ok(part) => {
+                if part.total > part.clients.len() {
+                    let (shown, total) = (part.clients.len(), part.total);
+                    eprintln!(
+                        "warning: showing {shown} of the {total} clients of member {name}; name a service to see fewer"
+                    );
+                }
+                filtered |= part.filtered;
+                clients.extend(
+                    part.clients
+                        .into_iter()
+                        .map(|client| (name.clone(), client)),
+                );
+            }
+            Err(why) => problems.push(format!(
+                "cannot list the clients of member {name}: {}",
+                printable(&why, 512)
+            )),
+        }
+    }
+    warn_if_filtered(filtered);
+    print(&Printer::new(connection.output), &clients)?;
+    let rejecting = clients
+        .iter()
+        .filter(|(_, client)| !client.rejected.is_empty())
+        .count();
+    if rejecting > 0 {
+        problems.push(format!("clients that have rejected an update: {rejecting}; they keep their previous configuration"));
+    }
+    if problems.is_empty() {
+        return Ok(0.into());
+    }
+    Err(Failure::new(Exit::Failed, problems.join("; ")))
+}
+
+/// Queries one member, on the `open` channel or at its advertised addresses.
+async fn clients_of(
+    connection: &Connection,
+    member: &Member,
+    open: Option<Admin>,
+    path: &str,
+) -> Result<XdsClients, String> {
+    let querying = async {
+        if let Some(channel) = open {
+            return get(channel, path).await;
+        }
+        let mut error = "it advertises no client address".to_owned();
+        for url in &member.client_ur_ls {
+            match connect(connection, authority(url)).await {
+                Ok(channel) => return get(channel, path).await,
+                Err(why) => error = why,
+            }
+        }
+        Err(error)
+    };
+    let timeout = connection.request_timeout;
+    let response = tokio::time::timeout(timeout, querying).await;
+    response.map_err(|_| format!("no response within {timeout:?}"))?
+}
+
+/// A request to the HTTP API on a gRPC channel, which adds TLS and the credentials.
+async fn get(channel: Admin, path: &str) -> Result<XdsClients, String> {
+    let response = channel.get(path, MAX_RESPONSE_BYTES).await;
+    let (status, body) = response.map_err(|error| error.to_string())?;
+    match status {
+        StatusCode::OK => serde_json::from_slice(&body).map_err(|error| error.to_string()),
+        StatusCode::NOT_FOUND => Err("its release has no xDS server; upgrade it".to_owned()),
+        status => {
+            let error: Value = serde_json::from_slice(&body).unwrap_or_default();
+            Err(error["message"]
+                .as_str()
+                .map_or_else(|| status.to_string(), str::to_owned))
+        }
+    }
+}
+
+fn print(printer: &Printer, clients: &[(String, XdsClient)]) -> Result<(), Failure> {
+    if printer.format() == Format::Json {
+        let clients = clients.iter().map(|(member, client)| {
+            let mut object = json!(client);
+            object["member"] = json!(member);
+            object
+        });
+        return printer.json(&clients.collect());
+    }
+    let rows = clients.iter().map(|(member, one)| {
+        let rejected = one
+            .rejected
+            .iter()
+            .map(|it| format!("{} {}: {}", it.r#type, it.name, it.error));
+        let denied = one
+            .denied
+            .iter()
+            .map(|name| format!("may not discover {name}"));
+        let waiting = one
+            .waiting
+            .iter()
+            .map(|name| format!("no complete view of {name}"));
+        let missing = one
+            .missing_gateway
+            .iter()
+            .map(|name| format!("no such gateway: {name}"));
+        let detail = rejected
+            .chain(denied)
+            .chain(missing)
+            .chain(waiting)
+            .chain(one.omitted.clone())
+            .next();
+        let texts = [&one.node, &one.kind, member].map(|text| json!(text));
+        [
+            &texts[..],
+            &[
+                json!(one.address),
+                json!(one.services),
+                json!(one.state),
+                json!(detail),
+            ],
+        ]
+        .concat()
+    });
+    printer.rows(
+        &[
+            "node", "kind", "member", "address", "services", "state", "detail",
+        ],
+        rows.collect(),
+    )
+}

@@ -1,0 +1,80 @@
+//! Fills a new or empty data directory with a restored store.
+//!
+//! The directory may be a mount point, so it is filled in place and never renamed. `IDENTITY` is written last: a
+//! server does not start on an interrupted restore.
+
+use std::fs::{self, DirBuilder};
+use std::os::unix::fs::DirBuilderExt;
+use std::path::Path;
+
+use quorate_server_base::failure::Failure;
+use quorate_store::snapshot::SnapshotSummary;
+
+use super::lock::Lock;
+use super::{Identity, STORE, first_content, identity, io_failure, rejected, sync};
+
+/// The store until it is complete.
+pub(super) const UNFINISHED: &str = "store.unfinished";
+
+/// Rejects a directory that holds anything but the remains of an interrupted start or restore.
+///
+/// # Errors
+/// It does, or cannot be read.
+pub fn require_empty(path: &Path) -> Result<(), Failure> {
+    match first_content(path, &[UNFINISHED])? {
+        None => Ok(()),
+        Some(name) => Err(rejected(
+            path,
+            format!(
+                "not empty (it contains '{}'); move its contents away, or choose another path with --data-dir",
+                name.display()
+            ),
+        )),
+    }
+}
+
+/// Has `fill` write a store into the directory that it is given, and makes that the store of a member with this
+/// identity.
+///
+/// # Errors
+/// The directory is not empty, in use or not writable, or `fill` fails.
+pub fn create(
+    path: &Path,
+    identity: Identity,
+    fill: impl FnOnce(&Path) -> Result<SnapshotSummary, Failure>,
+) -> Result<SnapshotSummary, Failure> {
+    let mut lock = Lock::acquire(path)?;
+    require_empty(path)?;
+    let filled = fill_locked(path, identity, fill)?;
+    lock.keep_directory();
+    Ok(filled)
+}
+
+/// As [`create`], in a directory that the caller has locked and that has no store.
+pub(super) fn fill_locked(
+    path: &Path,
+    mut identity: Identity,
+    fill: impl FnOnce(&Path) -> Result<SnapshotSummary, Failure>,
+) -> Result<SnapshotSummary, Failure> {
+    let failed = |error| io_failure(path, "write the restored store", &error);
+    let unfinished = path.join(UNFINISHED);
+    if unfinished.exists() {
+        fs::remove_dir_all(&unfinished).map_err(failed)?;
+    }
+    DirBuilder::new()
+        .mode(0o700)
+        .create(&unfinished)
+        .map_err(failed)?;
+    let filled = fill(&unfinished).inspect_err(|_| {
+        // The first error is the one to report, and the next restore removes what is left.
+        let _ = fs::remove_dir_all(&unfinished);
+    })?;
+    identity.recovered = true;
+    identity.restored_from = Some(filled.hash);
+    sync(&unfinished)
+        .and_then(|()| fs::rename(&unfinished, path.join(STORE)))
+        .and_then(|()| sync(path))
+        .and_then(|()| identity::write(path, &identity))
+        .map_err(failed)?;
+    Ok(filled)
+}

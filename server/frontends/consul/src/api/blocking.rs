@@ -1,0 +1,90 @@
+//! Blocking queries.
+//!
+//! The low 32 bits of an index are a checksum of the response, so every member gives the same index, also after a
+//! restart, and a query returns only when its own result changes. The bits above count the changes that the client has
+//! seen, so its index only grows.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::response::{IntoResponse, Response};
+use http::HeaderValue;
+use http::header::CONTENT_TYPE;
+use quorate_types::{Error, ErrorCode, input};
+use serde::Serialize;
+use tokio::time::{Instant, timeout_at};
+
+use super::Api;
+use super::error::{Rejection, invalid};
+use super::request::Query;
+use crate::service::{ServiceView, Subject};
+
+const DEFAULT_WAIT: Duration = Duration::from_secs(300);
+const MAX_WAIT: Duration = Duration::from_secs(600);
+/// Keeps an index within Java's `long`.
+const MAX_COUNT: u64 = i32::MAX as u64;
+
+type Render<'a> = dyn Fn(&[Arc<ServiceView>]) -> Result<Vec<u8>, Error> + Sync + 'a;
+
+pub(super) fn encode(document: &impl Serialize) -> Result<Vec<u8>, Error> {
+    serde_json::to_vec(document).map_err(|error| Error::new(ErrorCode::Internal, error.to_string()))
+}
+
+/// Responds with what `render` makes of the subject, once that differs from what the query's index stands for, or its
+/// wait is over. An incomplete view is waited out too.
+pub(super) async fn respond(
+    api: &Api,
+    query: &Query,
+    subject: Subject,
+    render: &Render<'_>,
+) -> Result<Response, Rejection> {
+    let known = query.get("index").map_or(Ok(0), str::parse::<u64>);
+    let known = known.map_err(|_| {
+        invalid("invalid index: pass the X-Consul-Index of the previous response, or 0")
+    })?;
+    let wait = query
+        .get("wait")
+        .map(|text| input::duration(text, None))
+        .transpose();
+    let wait = wait.map_err(|error| invalid(format!("invalid wait: {}", error.message())))?;
+    let wait = wait.filter(|wait| !wait.is_zero()).unwrap_or(DEFAULT_WAIT);
+    let deadline = Instant::now() + wait.min(MAX_WAIT);
+    let mut reader = api.consul.reader(&query.caller, subject)?;
+    let mut may_wait = known != 0;
+    loop {
+        match reader.read().await {
+            Ok(views) => {
+                let body = render(&views)?;
+                let index = next_index(known, crc32c::crc32c(&body));
+                if index != known || !may_wait {
+                    return Ok(with_index(index, body));
+                }
+            }
+            Err(error) if error.code() == ErrorCode::Unavailable && may_wait => {}
+            Err(error) => return Err(error.into()),
+        }
+        match timeout_at(deadline, Box::pin(reader.changed())).await {
+            Ok(changed) => may_wait = changed.map(|()| Instant::now() < deadline)?,
+            Err(_) => may_wait = false,
+        }
+    }
+}
+
+fn next_index(known: u64, checksum: u32) -> u64 {
+    let count = known >> 32;
+    if count > 0 && known as u32 == checksum {
+        return known;
+    }
+    ((count % MAX_COUNT + 1) << 32) | u64::from(checksum)
+}
+
+fn with_index(index: u64, body: Vec<u8>) -> Response {
+    let mut response = axum::body::Body::from(body).into_response();
+    let headers = response.headers_mut();
+    headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/json"));
+    headers.insert("x-consul-index", index.into());
+    // Clients discard a response that these call stale. A complete view does not depend on the Raft leader.
+    headers.insert("x-consul-knownleader", HeaderValue::from_static("true"));
+    headers.insert("x-consul-lastcontact", HeaderValue::from_static("0"));
+    response
+}

@@ -1,0 +1,113 @@
+//! The caller and the query parameters of a request. Unknown parameters are ignored, as in Consul.
+
+use axum::extract::FromRequestParts;
+use http::HeaderValue;
+use http::header::AUTHORIZATION;
+use http::request::Parts;
+use quorate_server_api::caller;
+use quorate_server_api::http::basic;
+use quorate_server_service::Caller;
+use quorate_types::{DEFAULT_NAMESPACE, Error, ServiceKey, input};
+
+use super::Api;
+use super::error::{Rejection, invalid};
+use crate::service::{Name, Subject};
+
+/// Ignoring one of these would return instances that the client has excluded.
+const UNSUPPORTED: [&str; 4] = ["filter", "node-meta", "peer", "sameness-group"];
+
+/// A request of a known caller.
+pub(super) struct Query {
+    pub(super) caller: Caller,
+    pub(super) namespace: String,
+    parameters: Vec<(String, String)>,
+}
+
+impl FromRequestParts<Api> for Query {
+    type Rejection = Rejection;
+
+    async fn from_request_parts(parts: &mut Parts, api: &Api) -> Result<Self, Rejection> {
+        let pairs = url::form_urlencoded::parse(parts.uri.query().unwrap_or_default().as_bytes());
+        let mut query = Self {
+            caller: Caller::default(),
+            namespace: String::new(),
+            parameters: pairs.into_owned().collect(),
+        };
+        let header = |name: &str| {
+            let text = str::from_utf8(parts.headers.get(name)?.as_bytes()).ok();
+            text.filter(|text| !text.is_empty())
+        };
+        let bearer = || header(AUTHORIZATION.as_str())?.strip_prefix("Bearer ");
+        let token = query
+            .get("token")
+            .or_else(|| header("x-consul-token"))
+            .or_else(bearer);
+        let mut caller = caller::from_headers(&parts.headers);
+        let login = match token.map(|token| token.split_once(':').ok_or(token)) {
+            None => basic(&parts.headers),
+            Some(Ok((user, password))) => Some((user.to_owned(), password.to_owned())),
+            Some(Err(token)) => {
+                let token = HeaderValue::from_str(token);
+                let token = token.map_err(|_| invalid("the token has a control character"))?;
+                caller.credentials.set_token(token);
+                None
+            }
+        };
+        query.caller = Box::pin(api.consul.identify(&caller, login)).await?;
+        let namespace = query.get("ns").or_else(|| header("x-consul-namespace"));
+        query.namespace = namespace.unwrap_or(DEFAULT_NAMESPACE).to_owned();
+        query.check(&api.datacenter)?;
+        Ok(query)
+    }
+}
+
+impl Query {
+    fn check(&self, datacenter: &str) -> Result<(), Error> {
+        self.service("any")?;
+        if let Some(name) = UNSUPPORTED.iter().find(|name| self.get(name).is_some()) {
+            return Err(invalid(format!(
+                "the parameter '{name}' is not supported; select instances with 'tag' and 'passing'"
+            )));
+        }
+        match self.get("dc") {
+            Some(other) if !other.eq_ignore_ascii_case(datacenter) => Err(invalid(format!(
+                "unknown datacenter {other:?}; use {datacenter:?}, or set the server's --consul-datacenter"
+            ))),
+            _ => Ok(()),
+        }
+    }
+
+    /// The values of a parameter that are not empty.
+    pub(super) fn all(&self, name: &'static str) -> impl Iterator<Item = &str> {
+        let given = self.parameters.iter();
+        given.filter_map(move |(key, value)| (key == name && !value.is_empty()).then_some(&**value))
+    }
+
+    pub(super) fn get(&self, name: &'static str) -> Option<&str> {
+        self.all(name).next()
+    }
+
+    /// A Boolean parameter, which is true if it has no value.
+    pub(super) fn flag(&self, name: &str) -> Result<Option<bool>, Error> {
+        let given = self.parameters.iter().find(|(key, _)| key == name);
+        let value = given.map(|(_, value)| match value.as_str() {
+            "" => Ok(true),
+            text => {
+                input::boolean(text).map_err(|_| invalid(format!("'{name}' must be true or false")))
+            }
+        });
+        value.transpose()
+    }
+
+    pub(super) fn service(&self, name: &str) -> Result<Subject, Error> {
+        ServiceKey::new(&self.namespace, name).map(Subject::Service)
+    }
+
+    pub(super) fn all_services(&self) -> Subject {
+        Subject::Namespace(self.namespace.clone())
+    }
+
+    pub(super) fn name(&self, id: &str) -> Name {
+        Name::new(&self.namespace, id)
+    }
+}

@@ -1,0 +1,85 @@
+//! Consul's catalog, health and agent API, on the addresses of `--listen-consul`.
+//!
+//! - `api`: the routes and their documents; `service`: the operations; `record`: a registration in an instance's metadata.
+
+mod api;
+mod methods;
+mod record;
+mod service;
+mod settings;
+
+use std::sync::atomic::Ordering;
+
+use clap::Arg;
+use quorate_server_api::{FrontEnd, Host, Methods, WriteMetrics};
+use quorate_server_base::extensions::Extensions;
+use quorate_server_base::failure::Failure;
+use quorate_server_config::{Config, FrontEndPort, FrontEndSettings};
+
+use self::service::ConsulService;
+use self::settings::ConsulArguments;
+
+/// In the ready file and the banner.
+const PORT: &str = "consul";
+/// The changes that wait for a quorum.
+const PENDING_DIRECTORY: &str = "consul-pending";
+
+/// Consul's HTTP API.
+#[derive(Default)]
+pub struct Consul(ConsulArguments);
+
+impl FrontEnd for Consul {
+    fn flags(&self) -> Vec<Arg> {
+        FrontEndSettings::flags_of::<ConsulArguments>()
+    }
+
+    fn methods(&self) -> Methods {
+        methods::METHODS
+    }
+
+    fn metrics(&self) -> Option<WriteMetrics> {
+        Some(|sheet| {
+            sheet.gauge(
+                "quorate_consul_pending_changes",
+                "Changes through Consul's API that only this member has, until a quorum stores them",
+                service::PENDING.load(Ordering::Relaxed),
+            )
+        })
+    }
+
+    fn directory(&self) -> Option<&'static str> {
+        Some(PENDING_DIRECTORY)
+    }
+
+    fn extend(&self, extensions: &mut Extensions) {
+        extensions.upkeep.push(record::upkeep);
+    }
+
+    fn bind(&mut self, config: &mut Config) -> Result<(), Failure> {
+        self.0 = config.front_ends.parse()?;
+        config.front_end_ports.push(FrontEndPort {
+            name: PORT,
+            purpose: "Consul clients",
+            flag: "--listen-consul",
+            addresses: self.0.listen_consul.clone(),
+        });
+        Ok(())
+    }
+
+    fn start(&mut self, host: &mut Host<'_>) -> Result<(), Failure> {
+        let pending = host.config.data_dir.join(PENDING_DIRECTORY);
+        let (consul, has_held_changes, task) =
+            ConsulService::open(host.service.clone(), host.server.clone(), pending)?;
+        let is_enabled = !self.0.listen_consul.is_empty();
+        // Acknowledged changes are stored even if this start has no --listen-consul.
+        if is_enabled || has_held_changes {
+            host.tasks.spawn(task);
+        }
+        if is_enabled {
+            let datacenter = self.0.consul_datacenter.as_deref().unwrap_or("dc1");
+            let routes = api::routes(consul, datacenter, &host.config.name, &host.browsers);
+            host.port_routes.push((PORT, routes));
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,173 @@
+//! An index of the Consul registrations in the catalog, and of the changes that wait for a quorum on this member.
+
+use std::collections::{BTreeMap, HashMap};
+use std::sync::Arc;
+
+use quorate_proto::v1;
+use quorate_server_catalog::{Catalog, catalog};
+use quorate_server_service::Permitted;
+use quorate_types::ServiceKey;
+
+use super::Registration;
+
+/// The ID of a service instance or of a check. Consul's requests name no service beside it.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(crate) struct Name {
+    pub(super) namespace: String,
+    pub(super) id: String,
+}
+
+impl Name {
+    pub(crate) fn new(namespace: &str, id: &str) -> Self {
+        Self {
+            namespace: namespace.to_owned(),
+            id: id.to_owned(),
+        }
+    }
+}
+
+/// A service's registrations, by ID.
+pub(super) type Registrations = Arc<BTreeMap<String, Arc<Registration>>>;
+
+#[derive(Default)]
+pub(super) struct Directory {
+    /// The version that is indexed.
+    pub(super) catalog: Catalog,
+    pub(super) overrides: Arc<Vec<v1::Override>>,
+    pub(super) by_service: BTreeMap<ServiceKey, Registrations>,
+    pub(super) by_id: HashMap<Name, Arc<Registration>>,
+    pub(super) by_check: HashMap<Name, Arc<Registration>>,
+    /// The changes that are not stored yet. The maps above include them.
+    pub(super) held: HashMap<Name, Held>,
+    /// What the catalog has under the IDs of those changes.
+    shadowed: HashMap<Name, Arc<Registration>>,
+}
+
+pub(super) struct Held {
+    pub user: Permitted,
+    /// When the client made it, in Unix ms.
+    pub at_ms: u64,
+    /// Whether it changes only the maintenance mode of a stored registration.
+    pub is_maintenance: bool,
+}
+
+/// A change that was made without a quorum.
+pub(super) struct HeldChange {
+    pub(super) name: Name,
+    /// `None` for a deregistration.
+    pub(super) new: Option<Arc<Registration>>,
+    pub(super) held: Held,
+}
+
+impl Held {
+    /// Whether a stored registration is this change, or a later one. Logs the latter.
+    fn yields_to(&self, stored: &Registration) -> bool {
+        if stored.record.changed_at_ms > self.at_ms {
+            let id = &stored.instance.id;
+            tracing::info!(
+                id,
+                "a later registration replaces a Consul change that was made without a quorum"
+            );
+        }
+        stored.record.changed_at_ms >= self.at_ms
+    }
+}
+
+impl Directory {
+    /// Takes in the changes up to a newer version. A removal leaves no time to compare with, so a held registration
+    /// wins over it: a dead instance fails its check, but a live one never registers again.
+    pub(super) fn follow(&mut self, now: Catalog) {
+        if now.version() == self.catalog.version() {
+            return;
+        }
+        let before = std::mem::replace(&mut self.catalog, now.clone());
+        if catalog::slots_or_overrides_changed(&before, &now) {
+            self.overrides = Arc::new(catalog::overrides(&now));
+        }
+        let mut added = Vec::new();
+        // Removals go first, because an ID can move to another service.
+        for [old, new] in catalog::changed_instances(&before, &now) {
+            if let Some(old) = old.and_then(Registration::of) {
+                let name = old.name();
+                if self.held.contains_key(&name) {
+                    self.shadowed.remove(&name);
+                } else {
+                    self.remove(&name);
+                }
+            }
+            added.extend(new.and_then(Registration::of));
+        }
+        for new in added.into_iter().map(Arc::new) {
+            match self.held.get(&new.name()) {
+                Some(held) if !held.yields_to(&new) => drop(self.shadowed.insert(new.name(), new)),
+                _ => self.insert(new),
+            }
+        }
+    }
+
+    /// The time of the last known change of an ID; 0 if there is none.
+    pub(super) fn changed_at_ms(&self, name: &Name) -> u64 {
+        let held = self.held.get(name).map(|held| held.at_ms);
+        let stored = || Some(self.by_id.get(name)?.record.changed_at_ms);
+        held.or_else(stored).unwrap_or(0)
+    }
+
+    /// Applies a change, unless the catalog has a later registration of its ID.
+    pub(super) fn hold(&mut self, HeldChange { name, new, held }: HeldChange) {
+        let stored = self.stored(&name);
+        if stored.as_ref().is_some_and(|one| held.yields_to(one)) {
+            return;
+        }
+        match new.map(Arc::unwrap_or_clone) {
+            Some(new) => self.insert(Arc::new(new.replacing(stored.as_deref()))),
+            None => self.remove(&name),
+        }
+        self.shadowed.extend(stored.map(|one| (name.clone(), one)));
+        self.held.insert(name, held);
+    }
+
+    fn insert(&mut self, new: Arc<Registration>) {
+        self.remove(&new.name());
+        let of_service = self.by_service.entry(new.service.clone()).or_default();
+        Arc::make_mut(of_service).insert(new.instance.id.clone(), Arc::clone(&new));
+        if let Some(check) = new.check_name() {
+            self.by_check.insert(check, Arc::clone(&new));
+        }
+        self.by_id.insert(new.name(), new);
+    }
+
+    fn remove(&mut self, name: &Name) {
+        self.held.remove(name);
+        self.shadowed.remove(name);
+        let Some(old) = self.by_id.remove(name) else {
+            return;
+        };
+        let is_own = |check: &Name| self.by_check.get(check) == Some(&old);
+        if let Some(check) = old.check_name().filter(is_own) {
+            self.by_check.remove(&check);
+        }
+        if let Some(of_service) = self.by_service.get_mut(&old.service) {
+            Arc::make_mut(of_service).remove(&name.id);
+            if of_service.is_empty() {
+                self.by_service.remove(&old.service);
+            }
+        }
+    }
+
+    /// Undoes a held change.
+    pub(super) fn release(&mut self, name: &Name) {
+        if self.held.contains_key(name) {
+            match self.stored(name) {
+                Some(stored) => self.insert(stored),
+                None => self.remove(name),
+            }
+        }
+    }
+
+    /// The catalog's registration with this ID.
+    pub(super) fn stored(&self, name: &Name) -> Option<Arc<Registration>> {
+        let is_held = self.held.contains_key(name);
+        let all = if is_held { &self.shadowed } else { &self.by_id };
+        all.get(name).cloned()
+    }
+}

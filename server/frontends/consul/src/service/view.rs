@@ -1,0 +1,146 @@
+//! A service as Consul's clients see it: its live instances, and the registrations whose instance is not live.
+
+use std::sync::Arc;
+
+use quorate_proto::v1::r#override::Effect;
+use quorate_proto::v1::{self, InstanceStatus};
+use quorate_server_base::address;
+use quorate_server_service::Permitted;
+use quorate_types::{Error, ErrorCode, ServiceKey, input};
+
+use super::State;
+use super::directory::Registrations;
+use crate::record::{CheckStatus, DEREGISTERED, Record, STATUS, tags};
+
+pub(crate) struct ServiceView {
+    pub(crate) key: ServiceKey,
+    /// Sorted by ID.
+    pub(crate) entries: Vec<Entry>,
+    pub(super) stamp: Stamp,
+}
+
+pub(crate) struct Entry {
+    /// After overrides.
+    pub(crate) instance: v1::Instance,
+    /// `None` unless it was registered through Consul's API.
+    pub(crate) record: Option<Record>,
+    pub(crate) tags: Vec<String>,
+    /// Of its check, whatever its maintenance mode.
+    pub(crate) status: CheckStatus,
+}
+
+/// Everything that a view is made from. Taking and comparing one costs the same for a service of any size.
+pub(super) struct Stamp {
+    revision: u64,
+    registrations: Option<Registrations>,
+    overrides: Arc<Vec<v1::Override>>,
+}
+
+impl PartialEq for Stamp {
+    fn eq(&self, other: &Self) -> bool {
+        let registrations = |stamp: &Self| stamp.registrations.as_ref().map(Arc::as_ptr);
+        self.revision == other.revision
+            && registrations(self) == registrations(other)
+            && Arc::ptr_eq(&self.overrides, &other.overrides)
+    }
+}
+
+impl State {
+    pub(super) async fn stamp(&self, user: &Permitted, key: &ServiceKey) -> Result<Stamp, Error> {
+        let revision = user.revision(key).await?.ok_or_else(incomplete)?;
+        let directory = self.directory();
+        Ok(Stamp {
+            revision,
+            registrations: directory.by_service.get(key).cloned(),
+            overrides: Arc::clone(&directory.overrides),
+        })
+    }
+}
+
+impl ServiceView {
+    /// `stamp` must be taken first, so that a change in between leaves it outdated.
+    pub(super) async fn read(
+        user: &Permitted,
+        key: &ServiceKey,
+        stamp: Stamp,
+    ) -> Result<Self, Error> {
+        let snapshot = user.discover(key).await?;
+        let snapshot = snapshot.filter(|snapshot| snapshot.complete);
+        let mut instances = snapshot.ok_or_else(incomplete)?.instances;
+        instances.sort_unstable_by(|a, b| a.id.cmp(&b.id));
+        // An instance whose TTL has lapsed, or that awaits its first probe, stays listed.
+        let mut absent: Vec<v1::Instance> = Vec::new();
+        for (id, one) in stamp.registrations.iter().flat_map(|all| all.iter()) {
+            if instances.binary_search_by(|live| live.id.cmp(id)).is_err() {
+                absent.push((&one.instance).into());
+            }
+        }
+        absent.retain(|one| !stamp.overrides.iter().any(|rule| hides(rule, key, one)));
+        instances.retain(|one| {
+            one.metadata
+                .get(STATUS)
+                .is_none_or(|status| status != DEREGISTERED)
+        });
+        if !absent.is_empty() {
+            instances.extend(absent);
+            instances.sort_by(|a, b| a.id.cmp(&b.id));
+        }
+        Ok(Self {
+            key: key.clone(),
+            entries: instances.into_iter().map(Entry::of).collect(),
+            stamp,
+        })
+    }
+}
+
+impl Entry {
+    fn of(instance: v1::Instance) -> Self {
+        let record = Record::of(&instance.metadata);
+        let is_unchecked = record.as_ref().is_some_and(|record| record.check.is_none());
+        let status = match CheckStatus::of(&instance.metadata) {
+            Some(CheckStatus::Warning) if record.is_some() => CheckStatus::Warning,
+            // Consul has no passing weight of 0, and most of its clients ignore weights.
+            _ if instance.weight == 0 => CheckStatus::Critical,
+            Some(reported) if record.is_some() => reported,
+            _ if is_unchecked || instance.status() == InstanceStatus::Up => CheckStatus::Passing,
+            _ => CheckStatus::Critical,
+        };
+        Self {
+            tags: tags(&instance.metadata),
+            instance,
+            record,
+            status,
+        }
+    }
+
+    /// The reason, if the instance is in maintenance mode.
+    pub(crate) fn maintenance(&self) -> Option<&str> {
+        self.record.as_ref()?.maintenance.as_deref()
+    }
+
+    pub(crate) fn is_passing(&self) -> bool {
+        self.status == CheckStatus::Passing && self.maintenance().is_none()
+    }
+}
+
+/// Whether an override takes an instance out of service. The registry decides that only for live instances.
+fn hides(rule: &v1::Override, key: &ServiceKey, instance: &v1::Instance) -> bool {
+    let fits = |wanted: &str, found: &str| wanted.is_empty() || wanted == found;
+    rule.effect == Some(Effect::OutOfService(true))
+        && rule.target.as_ref().is_some_and(|target| {
+            fits(&target.namespace, key.namespace())
+                && fits(&target.service, key.name())
+                && (fits(&target.id, &instance.id)
+                    || input::address(&target.id) == instance.address)
+                && fits(&target.host, address::split(&instance.address).0)
+                && fits(&target.zone, &instance.zone)
+        })
+}
+
+pub(super) fn incomplete() -> Error {
+    Error::new(
+        ErrorCode::Unavailable,
+        "this server's view is incomplete, because it is warming up or cannot reach a replica; try again, or use \
+         another server",
+    )
+}

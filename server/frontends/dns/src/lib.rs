@@ -1,0 +1,67 @@
+//! Services as DNS names, on the addresses of `--listen-dns`. `quorate_dns` has the names and the wire format.
+//!
+//! - `settings`: the flags; `listener`: the sockets and their threads; `responder`: the lookups; `metrics`.
+
+mod listener;
+mod metrics;
+mod responder;
+mod settings;
+
+use clap::Arg;
+use quorate_server_api::{FrontEnd, Host, WriteMetrics};
+use quorate_server_base::failure::{Failure, no_resources};
+use quorate_server_config::{Config, FrontEndSettings};
+
+use self::listener::{DnsSockets, DnsThreads};
+use self::responder::Responder;
+use self::settings::DnsArguments;
+
+/// The DNS front end.
+#[derive(Default)]
+pub struct Dns {
+    settings: DnsArguments,
+    sockets: DnsSockets,
+    threads: Option<DnsThreads>,
+}
+
+impl FrontEnd for Dns {
+    fn flags(&self) -> Vec<Arg> {
+        FrontEndSettings::flags_of::<DnsArguments>()
+    }
+
+    fn metrics(&self) -> Option<WriteMetrics> {
+        Some(metrics::write)
+    }
+
+    fn bind(&mut self, config: &mut Config) -> Result<(), Failure> {
+        self.settings = config.front_ends.parse()?;
+        self.sockets = DnsSockets::bind(self.settings.addresses())?;
+        Ok(())
+    }
+
+    fn start(&mut self, host: &mut Host<'_>) -> Result<(), Failure> {
+        if self.settings.is_unused() {
+            tracing::warn!(
+                "--dns-domain, --dns-user and --dns-ttl have no effect without --listen-dns"
+            );
+        }
+        let caller = host.server.caller_named(self.settings.user());
+        let responder = Responder::new(&self.settings, host.service.registry().clone(), caller);
+        let sockets = std::mem::take(&mut self.sockets);
+        let threads = sockets
+            .serve(
+                responder,
+                host.config.client_threads,
+                &host.connections,
+                host.may_serve.clone(),
+            )
+            .map_err(no_resources)?;
+        host.addresses.push(("dns", threads.addresses.clone()));
+        self.threads = Some(threads);
+        Ok(())
+    }
+
+    fn stop(&mut self) {
+        self.threads = None;
+    }
+}

@@ -1,0 +1,113 @@
+//! The state of the whole cluster: its members and findings, its slots, its busiest services, and the audit log.
+
+use axum::Json;
+use axum::extract::State;
+use axum::response::{IntoResponse, Response};
+use quorate_server_api::http::error::HttpError;
+use quorate_server_api::http::extract::{Asked, Known, NoQuery};
+use quorate_server_api::http::routing::Routes;
+use quorate_server_diagnosis::{ClusterReport, SlotReport};
+use quorate_server_service::{AuditFilter, AuditPage, Service, Top};
+use serde::Deserialize;
+use utoipa::IntoParams;
+use utoipa_axum::routes;
+
+use super::{fields, page};
+
+pub(super) fn routes() -> Routes<Service> {
+    vec![
+        routes!(get_cluster),
+        routes!(get_slots),
+        routes!(get_top),
+        routes!(list_audit_records),
+    ]
+}
+
+#[derive(Default, Deserialize, IntoParams)]
+#[serde(default, deny_unknown_fields)]
+#[into_params(parameter_in = Query)]
+struct TopParameters {
+    /// The length of each list: 10 by default, and at most 100.
+    #[serde(deserialize_with = "fields::count")]
+    limit: u32,
+}
+
+#[derive(Default, Deserialize, IntoParams)]
+#[serde(default, deny_unknown_fields)]
+#[into_params(parameter_in = Query)]
+struct AuditParameters {
+    /// Words that must all occur in a record's action, user, author or reason, in any case. At most 512 bytes.
+    search: String,
+    /// Only the changes of this authenticated user.
+    user: String,
+    /// The records on a page: 50 by default, and at most 200.
+    #[serde(deserialize_with = "fields::count")]
+    limit: u32,
+    /// The `next` of the previous page.
+    after: String,
+}
+
+/// Shows the members, and the findings of `quorate doctor`.
+///
+/// The server queries the other members and waits up to 1.5 s for them. For a second afterwards, all requests share the
+/// result. Any user may read it, and it needs no quorum.
+#[utoipa::path(get, path = "/v1/cluster", responses((status = 200, body = ClusterReport)))]
+async fn get_cluster(
+    State(service): State<Service>,
+    Known(caller): Known,
+    Asked(NoQuery {}): Asked<NoQuery>,
+) -> Result<Response, HttpError> {
+    let report = service.cluster_report(&caller).await?;
+    Ok(Json(&*report).into_response())
+}
+
+/// Shows the registry's slots on each node, and the moves in progress.
+///
+/// Any user may read it. The server responds from its own state.
+#[utoipa::path(get, path = "/v1/cluster/slots", responses((status = 200, body = SlotReport)))]
+async fn get_slots(
+    State(service): State<Service>,
+    Known(caller): Known,
+    Asked(NoQuery {}): Asked<NoQuery>,
+) -> Result<Response, HttpError> {
+    page::read(|| async { Ok(service.slot_report(&caller)?) }).await
+}
+
+/// Lists the busiest and the failing services of all namespaces.
+///
+/// It counts the services that the user may discover. The ranking is renewed once per report interval, and needs no
+/// quorum.
+#[utoipa::path(get, path = "/v1/top", params(TopParameters), responses((status = 200, body = Top)))]
+async fn get_top(
+    State(service): State<Service>,
+    Known(caller): Known,
+    Asked(parameters): Asked<TopParameters>,
+) -> Result<Json<Top>, HttpError> {
+    Ok(Json(service.top(&caller, parameters.limit).await?))
+}
+
+/// Lists the audit log, the newest change first.
+///
+/// It has the changes that any member took. It needs the role root, but no quorum.
+#[utoipa::path(get, path = "/v1/audit", params(AuditParameters), responses((status = 200, body = AuditPage)))]
+async fn list_audit_records(
+    State(service): State<Service>,
+    Known(caller): Known,
+    Asked(parameters): Asked<AuditParameters>,
+) -> Result<Response, HttpError> {
+    const MAX_SEARCH: usize = 512;
+    if parameters.search.len() > MAX_SEARCH {
+        let message = format!("'search' is longer than {MAX_SEARCH} bytes; use fewer words");
+        return Err(HttpError::invalid(message));
+    }
+    let after = Some(parameters.after.trim()).filter(|after| !after.is_empty());
+    let after = after.map(str::parse::<u64>).transpose();
+    let invalid = |_| HttpError::invalid("invalid 'after': pass the 'next' of the previous page");
+    let filter = AuditFilter {
+        after: after.map_err(invalid)?,
+        search: parameters.search,
+        user: parameters.user,
+        limit: page::size(parameters.limit),
+    };
+    page::read(|| async { Ok(service.audit_log(&caller, &filter).await?) }).await
+}

@@ -1,0 +1,209 @@
+//! The list of a service's instances, each with its state and the reasons for it.
+
+use std::collections::{BTreeMap, HashMap};
+
+use axum::extract::State;
+use axum::response::Response;
+use quorate_proto::v1;
+use quorate_server_api::http::error::HttpError;
+use quorate_server_api::http::extract::{Asked, Known, Names};
+use quorate_server_api::http::routing::Routes;
+use quorate_server_service::{
+    InstanceDetails, InstanceListing, InstanceQuery, InstanceState, Service, ServiceCounts,
+    ServiceHealth,
+};
+use quorate_traffic::view::{Ejection, Figures};
+use quorate_types::ServiceKey;
+use serde::{Deserialize, Serialize};
+use utoipa::{IntoParams, ToSchema};
+use utoipa_axum::routes;
+
+use super::overrides::Override;
+use super::persistent::Probe;
+use super::{given, rows_with_calls};
+use crate::http::json::Instance;
+use crate::http::{fields, page};
+
+pub(super) fn routes() -> Routes<Service> {
+    vec![routes!(list_instance_states)]
+}
+
+#[derive(Default, Deserialize, IntoParams)]
+#[serde(default, deny_unknown_fields)]
+#[into_params(parameter_in = Query)]
+struct Parameters {
+    /// Namespace of the service.
+    #[param(default = "default")]
+    namespace: String,
+    /// Up to 16 words that must all occur, in any ASCII case, in the ID, the address, or a label written as
+    /// `name=value`: the zone, the version or a metadata entry.
+    search: String,
+    /// Lists only the instance with this ID.
+    instance: String,
+    /// Lists only the instances in this state.
+    #[param(inline)]
+    state: Option<InstanceState>,
+    /// Lists only the instances in this zone.
+    zone: String,
+    /// Lists only the instances of this version.
+    version: String,
+    /// Size of the page, at most 200.
+    #[serde(deserialize_with = "fields::count")]
+    #[param(default = 50)]
+    limit: u32,
+    /// The `next` of the previous page.
+    after: String,
+}
+
+/// One page of a service's instances, in the order of their IDs. Health and counts are those of the whole service.
+#[derive(Serialize, ToSchema)]
+struct InventoryInstances {
+    instances: Vec<InventoryInstance>,
+    /// Number of instances that pass the filters, on all pages.
+    matching: usize,
+    health: ServiceHealth,
+    counts: ServiceCounts,
+    /// Number of instances in each state that occurs.
+    #[schema(value_type = BTreeMap<String, u32>)]
+    states: BTreeMap<InstanceState, u32>,
+    /// The first 100 zones that occur, by name.
+    zones: Vec<String>,
+    /// The first 100 versions that occur, by name.
+    versions: Vec<String>,
+    /// False while instances may be missing: after a server start, or while no replica can be reached.
+    complete: bool,
+    /// Pass it as `after` to get the next page. Omitted on the last one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    next: Option<String>,
+}
+
+/// An instance as it is registered, with what callers make of it.
+#[derive(Serialize, ToSchema)]
+struct InventoryInstance {
+    #[serde(flatten)]
+    instance: Instance,
+    state: InstanceState,
+    /// The weight after overrides.
+    effective_weight: u16,
+    #[schema(inline)]
+    owner: Owner,
+    /// The overrides that apply to it, the oldest first.
+    overrides: Vec<Override>,
+    /// Present while it is ejected for all callers.
+    #[schema(required)]
+    ejection: Option<Ejection>,
+    /// The probe of a persistent instance.
+    #[schema(required)]
+    probe: Option<Probe>,
+    #[schema(required)]
+    probe_failure: Option<ProbeFailure>,
+    /// The calls of the last six report intervals, without latency percentiles. Omitted if there were none, or the
+    /// statistics are unavailable.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    traffic: Option<Figures>,
+}
+
+/// What keeps the instance registered: an SDK's session, its own heartbeats, or a persistent definition.
+#[derive(Serialize, ToSchema)]
+#[serde(rename_all = "snake_case")]
+enum Owner {
+    Session,
+    Heartbeats,
+    Persistent,
+}
+
+/// The latest probe that failed.
+#[derive(Serialize, ToSchema)]
+struct ProbeFailure {
+    /// Milliseconds since the Unix epoch.
+    at_ms: u64,
+    /// Failures in a row until now; 0 if a later probe has passed.
+    consecutive: u32,
+    /// The error, and the start of the instance's response.
+    output: String,
+}
+
+/// Lists a service's instances with their state.
+///
+/// Includes those that are out of service, and persistent ones that are not registered yet. Needs the right to
+/// discover the service, and no quorum.
+#[utoipa::path(get, path = "/v1/inventory/services/{service}/instances", params(Parameters),
+    responses((status = 200, body = InventoryInstances)))]
+async fn list_instance_states(
+    State(service): State<Service>,
+    Known(caller): Known,
+    Names(name): Names<String>,
+    Asked(parameters): Asked<Parameters>,
+) -> Result<Response, HttpError> {
+    let key = ServiceKey::new(&parameters.namespace, &name)?;
+    page::check_search(&parameters.search)?;
+    page::read(|| async {
+        let query = InstanceQuery {
+            search: parameters.search.clone(),
+            id: given(parameters.instance.clone()),
+            state: parameters.state,
+            zone: given(parameters.zone.clone()),
+            version: given(parameters.version.clone()),
+            after: parameters.after.clone(),
+            limit: page::size(parameters.limit),
+            ..InstanceQuery::default()
+        };
+        let listing = service.instance_inventory(&caller, &key, query).await?;
+        Ok(InventoryInstances::from(listing))
+    })
+    .await
+}
+
+impl From<InstanceListing> for InventoryInstances {
+    fn from(listing: InstanceListing) -> Self {
+        let InstanceListing {
+            page,
+            counts,
+            mut ejections,
+            mut probe_failures,
+            traffic,
+        } = listing;
+        let rows = rows_with_calls(traffic).map(|row| (row.instance, row.figures));
+        let mut traffic: HashMap<_, _> = rows.collect();
+        let last = page.instances.last().filter(|_| page.more);
+        let next = last.map(|last| last.instance.id.clone());
+        let instance = |one: InstanceDetails| InventoryInstance {
+            ejection: ejections.remove(&one.instance.id).map(Into::into),
+            probe_failure: probe_failures.remove(&one.instance.id).map(Into::into),
+            traffic: traffic.remove(&one.instance.id),
+            instance: one.instance.into(),
+            state: one.state,
+            effective_weight: one.weight,
+            owner: match one.owner {
+                v1::InstanceOwner::Persistent => Owner::Persistent,
+                v1::InstanceOwner::Lease => Owner::Heartbeats,
+                v1::InstanceOwner::Session | v1::InstanceOwner::Unspecified => Owner::Session,
+            },
+            overrides: one.overrides.into_iter().filter_map(Override::of).collect(),
+            probe: one.probe.map(Into::into),
+        };
+        Self {
+            instances: page.instances.into_iter().map(instance).collect(),
+            matching: page.matching,
+            health: counts.health(),
+            counts,
+            states: page.states,
+            zones: page.zones,
+            versions: page.versions,
+            complete: page.complete,
+            next,
+        }
+    }
+}
+
+impl From<v1::ProbeFailure> for ProbeFailure {
+    fn from(wire: v1::ProbeFailure) -> Self {
+        Self {
+            at_ms: wire.at_ms,
+            consecutive: wire.consecutive,
+            output: wire.output,
+        }
+    }
+}

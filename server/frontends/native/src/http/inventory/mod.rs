@@ -1,0 +1,40 @@
+//! The registry for operators: services with their health, instances with their state, and the changes to them.
+//!
+//! - `services`, `instances`, `timeline`: the lists;
+//! - `overrides`, `persistent`: the changes; `change`: their dry runs and their response.
+
+mod change;
+mod instances;
+mod overrides;
+mod persistent;
+mod services;
+mod timeline;
+
+use quorate_proto::v1::TrafficResponse;
+use quorate_server_api::http::routing::Routes;
+use quorate_server_service::Service;
+use quorate_traffic::view::{Row, Traffic};
+
+pub(super) fn routes() -> Routes<Service> {
+    let modules = [
+        services::routes(),
+        instances::routes(),
+        timeline::routes(),
+        overrides::routes(),
+        persistent::routes(),
+    ];
+    modules.into_iter().flatten().collect()
+}
+
+/// An empty text is an absent one.
+fn given(text: String) -> Option<String> {
+    Some(text).filter(|text| !text.is_empty())
+}
+
+fn rows_with_calls(response: Option<TrafficResponse>) -> impl Iterator<Item = Row> {
+    let services = response
+        .into_iter()
+        .flat_map(|one| Traffic::from(one).services);
+    let rows = services.flat_map(|service| service.rows);
+    rows.filter(|row| row.figures.calls > 0)
+}

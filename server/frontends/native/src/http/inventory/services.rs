@@ -1,0 +1,140 @@
+//! The list of services with their health and traffic.
+
+use std::collections::BTreeSet;
+
+use axum::extract::State;
+use axum::response::Response;
+use quorate_server_api::http::error::HttpError;
+use quorate_server_api::http::extract::{Asked, Known};
+use quorate_server_api::http::routing::Routes;
+use quorate_server_service::{
+    ListedService, Service, ServiceCounts, ServiceFilter, ServiceHealth, ServiceTotals,
+};
+use quorate_traffic::view::Figures;
+use serde::{Deserialize, Serialize};
+use utoipa::{IntoParams, ToSchema};
+use utoipa_axum::routes;
+
+use crate::http::services::{SEPARATOR, after};
+use crate::http::{fields, page};
+
+pub(super) fn routes() -> Routes<Service> {
+    vec![routes!(list_service_health)]
+}
+
+#[derive(Default, Deserialize, IntoParams)]
+#[serde(default, deny_unknown_fields)]
+#[into_params(parameter_in = Query)]
+struct Parameters {
+    /// Namespace, or `*` for all.
+    #[param(default = "default")]
+    namespace: String,
+    /// Up to 16 words that must all occur in `namespace/name`, in any case.
+    search: String,
+    /// Lists only the services with this health. `unhealthy` is any but `healthy`.
+    #[param(inline)]
+    health: Option<HealthFilter>,
+    /// Size of the page, at most 200.
+    #[serde(deserialize_with = "fields::count")]
+    #[param(default = 50)]
+    limit: u32,
+    /// The `next` of the previous page.
+    after: String,
+}
+
+#[derive(Clone, Copy, Deserialize, ToSchema)]
+#[serde(rename_all = "snake_case")]
+enum HealthFilter {
+    Unhealthy,
+    Healthy,
+    Degraded,
+    Down,
+    Empty,
+}
+
+/// One page of services, in the order of their namespaces and names.
+#[derive(Serialize, ToSchema)]
+struct InventoryServices {
+    services: Vec<InventoryService>,
+    /// Number of services that pass the filters, on all pages.
+    matching: usize,
+    /// Counts the whole namespace, whatever `search` and `health` are.
+    totals: ServiceTotals,
+    /// All namespaces in which the caller may discover a service.
+    namespaces: BTreeSet<String>,
+    /// Pass it as `after` to get the next page. Omitted on the last one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    next: Option<String>,
+    /// Whether the caller's rights may hide some services.
+    filtered: bool,
+}
+
+/// A service with its health.
+#[derive(Serialize, ToSchema)]
+struct InventoryService {
+    namespace: String,
+    name: String,
+    health: ServiceHealth,
+    #[serde(flatten)]
+    counts: ServiceCounts,
+    /// The calls of the last six report intervals. Omitted if there were none, or the statistics are unavailable.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    traffic: Option<Figures>,
+}
+
+/// Lists services with their health and traffic.
+///
+/// Lists those that the caller may discover. The counts can be half a second old. Needs no quorum.
+#[utoipa::path(get, path = "/v1/inventory/services", params(Parameters),
+    responses((status = 200, body = InventoryServices)))]
+async fn list_service_health(
+    State(service): State<Service>,
+    Known(caller): Known,
+    Asked(parameters): Asked<Parameters>,
+) -> Result<Response, HttpError> {
+    use ServiceHealth::{Degraded, Down, Empty, Healthy};
+    page::check_search(&parameters.search)?;
+    let filter = ServiceFilter {
+        after: super::given(parameters.after).map(|text| after(&parameters.namespace, &text)),
+        namespace: parameters.namespace,
+        search: parameters.search,
+        health: match parameters.health {
+            None => &[],
+            Some(HealthFilter::Unhealthy) => &[Degraded, Down, Empty],
+            Some(HealthFilter::Healthy) => &[Healthy],
+            Some(HealthFilter::Degraded) => &[Degraded],
+            Some(HealthFilter::Down) => &[Down],
+            Some(HealthFilter::Empty) => &[Empty],
+        },
+        limit: page::size(parameters.limit),
+    };
+    page::read(|| async {
+        let listing = service.service_inventory(&caller, &filter).await?;
+        let last = listing.services.last().filter(|_| listing.more);
+        Ok(InventoryServices {
+            next: last
+                .map(|last| format!("{}{SEPARATOR}{}", last.key.namespace(), last.key.name())),
+            services: listing.services.into_iter().map(Into::into).collect(),
+            matching: listing.matching,
+            totals: listing.totals,
+            namespaces: listing.namespaces,
+            filtered: listing.filtered,
+        })
+    })
+    .await
+}
+
+impl From<ListedService> for InventoryService {
+    fn from(listed: ListedService) -> Self {
+        let row = super::rows_with_calls(listed.traffic).next();
+        Self {
+            namespace: listed.key.namespace().to_owned(),
+            name: listed.key.name().to_owned(),
+            health: listed.counts.health(),
+            counts: listed.counts,
+            traffic: row.map(|row| row.figures),
+        }
+    }
+}

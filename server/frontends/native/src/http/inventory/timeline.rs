@@ -1,0 +1,80 @@
+//! A service's timeline: why its instances came and went.
+
+use axum::extract::State;
+use axum::response::Response;
+use quorate_proto::{convert, v1};
+use quorate_server_api::http::error::HttpError;
+use quorate_server_api::http::extract::{Asked, InNamespace, Known, Names};
+use quorate_server_api::http::routing::Routes;
+use quorate_server_base::instance_event;
+use quorate_server_service::Service;
+use quorate_types::ServiceKey;
+use serde::Serialize;
+use utoipa::ToSchema;
+use utoipa_axum::routes;
+
+use crate::http::page;
+
+pub(super) fn routes() -> Routes<Service> {
+    vec![routes!(get_service_timeline)]
+}
+
+/// The latest events of a service.
+#[derive(Serialize, ToSchema)]
+struct Timeline {
+    /// At most 200, the newest first.
+    events: Vec<TimelineEvent>,
+}
+
+/// Something that happened to an instance, or to the whole service.
+#[derive(Serialize, ToSchema)]
+struct TimelineEvent {
+    /// Milliseconds since the Unix epoch.
+    at_ms: u64,
+    /// The instance's ID. Null if the event concerns the whole service.
+    #[schema(required)]
+    instance: Option<String>,
+    /// As in `quorate why`: `registered`, `replaced`, `removed`, `preserved`, `complete`, `slot_moved`, `overridden`
+    /// or `restored`.
+    event: &'static str,
+    /// The reason of a removal, such as `lease_expired`.
+    #[schema(required)]
+    reason: Option<&'static str>,
+    /// The event in words.
+    meaning: &'static str,
+}
+
+/// Lists why a service's instances came and went.
+///
+/// The replicas keep the last 32 events of a service in memory, and its removals for ten minutes. Needs the right to
+/// discover the service, and no quorum.
+#[utoipa::path(get, path = "/v1/inventory/services/{service}/timeline", params(InNamespace),
+    responses((status = 200, body = Timeline)))]
+async fn get_service_timeline(
+    State(service): State<Service>,
+    Known(caller): Known,
+    Names(name): Names<String>,
+    Asked(place): Asked<InNamespace>,
+) -> Result<Response, HttpError> {
+    let key = ServiceKey::new(&place.namespace, &name)?;
+    page::read(|| async {
+        let events = service.service_events(&caller, &key).await?;
+        let events = events.into_iter().rev().map(Into::into).collect();
+        Ok(Timeline { events })
+    })
+    .await
+}
+
+impl From<v1::RegistryEvent> for TimelineEvent {
+    fn from(wire: v1::RegistryEvent) -> Self {
+        let happened = wire.event.unwrap_or_default();
+        let (event, meaning) = instance_event::describe(&happened);
+        Self {
+            at_ms: happened.at_ms,
+            instance: super::given(wire.id),
+            event,
+            reason: convert::removal_reason(happened.reason).map(|reason| reason.name()),
+            meaning,
+        }
+    }
+}

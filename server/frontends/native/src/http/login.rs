@@ -1,0 +1,143 @@
+//! Logging in over HTTP, without a quorum: a token for programs, a cookie for a browser's `EventSource` and WebSocket.
+
+use std::sync::Arc;
+
+use axum::extract::State;
+use axum::response::{IntoResponse, Response};
+use axum::{Extension, Json};
+use http::{HeaderMap, Uri, header};
+use quorate_server_api::Scope;
+use quorate_server_api::caller::Calling;
+use quorate_server_api::http::BrowserPolicy;
+use quorate_server_api::http::credentials::{COOKIE, basic};
+use quorate_server_api::http::error::HttpError;
+use quorate_server_api::http::extract::{Asked, Given, NoQuery};
+use quorate_server_api::http::routing::Routes;
+use quorate_server_base::service_error::ServiceError;
+use quorate_server_service::Service;
+use quorate_types::ErrorCode;
+use serde::Serialize;
+use serde_json::{Map, Value};
+use utoipa::ToSchema;
+use utoipa_axum::routes;
+
+const EXPECTED: &str = "send {\"user\": \"NAME\", \"password\": \"PASSWORD\"}, optionally with \"cookie\": true, or use \
+                        Basic authentication as 'curl -u NAME -X POST' does";
+
+/// A user and a password. Both may be sent as Basic authentication instead, on this route only.
+#[derive(ToSchema)]
+#[serde(deny_unknown_fields)]
+struct LoginRequest {
+    #[schema(required = false)]
+    user: String,
+    #[schema(required = false, format = Password)]
+    password: String,
+    /// Set an HttpOnly cookie instead of returning the token.
+    #[schema(required = false)]
+    cookie: bool,
+}
+
+#[derive(Serialize, ToSchema)]
+struct LoginResponse {
+    user: String,
+    /// Absent if a cookie was set.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    token: Option<String>,
+    /// How long the token is valid. Each use extends a simple token, but not a JWT.
+    ttl_ms: u64,
+}
+
+#[derive(Serialize, ToSchema)]
+struct LoggedOut {}
+
+pub(super) fn routes() -> Routes<Service> {
+    vec![routes!(log_in), routes!(log_out)]
+}
+
+/// Exchanges a password for a token or a cookie.
+///
+/// Needs no quorum.
+#[utoipa::path(
+    post,
+    path = "/v1/login",
+    security(()),
+    request_body = Option<LoginRequest>,
+    responses((status = 200, body = LoginResponse)),
+)]
+async fn log_in(
+    State(service): State<Service>,
+    Extension(policy): Extension<Arc<BrowserPolicy>>,
+    Calling(caller): Calling,
+    Asked(NoQuery {}): Asked<NoQuery>,
+    uri: Uri,
+    headers: HeaderMap,
+    // Not a struct, because serde's errors quote values.
+    Given(body): Given<Value>,
+) -> Result<Response, HttpError> {
+    let form = match body {
+        Value::Object(fields) => form(fields, &headers),
+        _ => None,
+    };
+    let LoginRequest {
+        user,
+        password,
+        cookie,
+    } = form.ok_or_else(|| HttpError::invalid(format!("invalid login request: {EXPECTED}")))?;
+    if cookie {
+        policy.check_host(&uri, &headers)?;
+    }
+    let token = service.log_in(&caller, user.clone(), password).await;
+    let (token, ttl) = (token.map_err(failed)?, service.token_ttl());
+    // Without a lifetime of its own, because each use extends a simple token.
+    let cookie = cookie.then(|| set_cookie(&token, ""));
+    let response = LoginResponse {
+        user,
+        token: cookie.is_none().then_some(token),
+        ttl_ms: ttl.as_millis() as u64,
+    };
+    let no_store = [(header::CACHE_CONTROL, "no-store")];
+    Ok((no_store, cookie, Json(response)).into_response())
+}
+
+/// Deletes the login cookie.
+#[utoipa::path(post, path = "/v1/logout", security(()), responses((status = 200, body = LoggedOut)))]
+async fn log_out(Asked(NoQuery {}): Asked<NoQuery>) -> impl IntoResponse {
+    (set_cookie("", "; Max-Age=0"), Json(LoggedOut {}))
+}
+
+fn form(mut fields: Map<String, Value>, headers: &HeaderMap) -> Option<LoginRequest> {
+    let cookie = match fields.remove("cookie") {
+        Some(value) => value.as_bool()?,
+        None => false,
+    };
+    // `name` is what etcd's gateway takes.
+    let user = fields.remove("user").or_else(|| fields.remove("name"));
+    let (user, password) = match (user, fields.remove("password")) {
+        (Some(Value::String(user)), Some(Value::String(password))) => (user, password),
+        (None, None) => basic(headers)?,
+        _ => return None,
+    };
+    fields.is_empty().then_some(LoginRequest {
+        user,
+        password,
+        cookie,
+    })
+}
+
+fn set_cookie(token: &str, lifetime: &str) -> [(header::HeaderName, String); 1] {
+    let secure = if Scope::is_tls() { "; Secure" } else { "" };
+    let cookie = format!("{COOKIE}={token}; Path=/v1{lifetime}; HttpOnly; SameSite=Strict{secure}");
+    [(header::SET_COOKIE, cookie)]
+}
+
+pub(super) fn failed(status: ServiceError) -> HttpError {
+    let code = match status.code() {
+        ErrorCode::FailedPrecondition => ErrorCode::FailedPrecondition,
+        ErrorCode::ResourceExhausted => ErrorCode::ResourceExhausted,
+        ErrorCode::Unavailable => ErrorCode::Unavailable,
+        ErrorCode::Internal => ErrorCode::Internal,
+        _ => ErrorCode::Unauthenticated,
+    };
+    HttpError::new(code, status.message().trim_start_matches("etcdserver: "))
+}

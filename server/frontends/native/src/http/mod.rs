@@ -1,0 +1,88 @@
+//! The HTTP API below `/v1`: JSON on the client port, over the same operations as gRPC.
+//!
+//! - `login`: tokens and cookies; `fields`, `registration`: the accepted spellings;
+//! - `json`: the registry's documents; `index`: a reader's position in a service;
+//! - every other module has the routes of one subject, as a thin adapter over `Service` or `RegistryService`.
+
+mod alerts;
+
+mod cluster;
+
+mod edges;
+
+mod events;
+
+mod fields;
+mod index;
+mod instances;
+mod inventory;
+mod json;
+mod key_query;
+mod keys;
+mod locks;
+mod login;
+mod me;
+mod page;
+mod policies;
+mod prometheus;
+mod registration;
+mod roles;
+mod rollouts;
+
+mod services;
+#[cfg(test)]
+mod tests;
+mod traffic;
+mod users;
+mod websocket;
+
+use quorate_server_api::http::HttpApi;
+use quorate_server_api::http::routing::Group;
+use quorate_server_service::{RegistryService, Service};
+
+/// What the handlers share.
+#[derive(Clone)]
+struct Api {
+    registry: RegistryService,
+}
+
+impl AsRef<RegistryService> for Api {
+    fn as_ref(&self) -> &RegistryService {
+        &self.registry
+    }
+}
+
+/// The routes that need only the registry, and so never wait for a quorum.
+fn registry_groups() -> Vec<Group<Api>> {
+    vec![
+        Group::without_host_check("Services", services::routes()),
+        Group::without_host_check("Services", events::routes()),
+        Group::without_host_check("Instances", instances::routes()),
+        Group::without_host_check("Traffic", traffic::routes()),
+        Group::new("Traffic", edges::routes()),
+    ]
+}
+
+/// All other routes.
+fn groups() -> Vec<Group<Service>> {
+    vec![
+        Group::new("Cluster", cluster::routes()),
+        Group::new("Inventory", inventory::routes()),
+        Group::with_host_check_for_pages("Policies", policies::routes()),
+        Group::with_host_check_for_pages("Rollouts", rollouts::routes()),
+        Group::with_host_check_for_pages("Alerts", alerts::routes()),
+        Group::without_host_check("Services", prometheus::routes()),
+        Group::without_host_check("Login", login::routes()),
+        Group::new("Login", me::routes()),
+        Group::new("Keys", keys::routes()),
+        Group::new("Locks", locks::routes()),
+        Group::new("Access", users::routes()),
+        Group::new("Access", roles::routes()),
+    ]
+}
+
+pub(crate) fn add(service: &Service, api: &mut HttpApi) {
+    let registry = service.registry().clone();
+    api.add(registry_groups, &Api { registry });
+    api.add(groups, service);
+}

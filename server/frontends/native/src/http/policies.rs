@@ -1,0 +1,441 @@
+//! Traffic policies: the same calls as `quorate.v1.Policies`. A document is the request's body, as YAML or JSON.
+
+use axum::Json;
+use axum::extract::{DefaultBodyLimit, State};
+use axum::response::IntoResponse;
+use http::header::CONTENT_TYPE;
+use quorate_proto::v1;
+use quorate_server_api::budget;
+use quorate_server_api::http::error::HttpError;
+use quorate_server_api::http::extract::{Asked, InNamespace, Known, Names, Text};
+use quorate_server_api::http::routing::Routes;
+use quorate_server_base::policy_json;
+use quorate_server_base::policy_json::{
+    Policy, PolicyChanges, PolicyExplanation, PolicyRevision, PolicyStatus,
+};
+use quorate_server_service::{MAX_POLICY_FILE_BYTES, Service};
+use serde::{Deserialize, Serialize};
+use utoipa::{IntoParams, ToSchema};
+use utoipa_axum::router::UtoipaMethodRouterExt;
+use utoipa_axum::routes;
+
+use super::fields;
+use super::services::{SEPARATOR, key};
+
+type File = Text<MAX_POLICY_FILE_BYTES>;
+type Response<T> = Result<Json<T>, HttpError>;
+
+pub(super) fn routes() -> Routes<Service> {
+    let routes: Routes<Service> = vec![
+        routes!(list_policies, apply_policies),
+        routes!(get_policy, put_policy, delete_policy),
+        routes!(get_policy_history),
+        routes!(rollback_policy),
+        routes!(get_policy_status),
+        routes!(explain_call, explain_call_with_policy),
+        routes!(get_policy_schema),
+    ];
+    let limit = DefaultBodyLimit::max(MAX_POLICY_FILE_BYTES);
+    routes.into_iter().map(|one| one.layer(limit)).collect()
+}
+
+/// The parameters of a change.
+#[derive(Default, Deserialize, IntoParams)]
+#[serde(default, deny_unknown_fields)]
+#[into_params(parameter_in = Query)]
+struct Changing {
+    /// Namespace of the service.
+    #[param(default = "default")]
+    namespace: String,
+    /// Fail with 409 if a document has changed after this revision. With 0, none may exist.
+    if_revision: Option<u64>,
+    /// Change nothing, and estimate the effect on recent traffic.
+    #[serde(deserialize_with = "fields::boolean")]
+    dry_run: bool,
+    /// Make a revision even of an unchanged document, and drop a rollout's split.
+    #[serde(deserialize_with = "fields::boolean")]
+    force: bool,
+    /// Author, for the audit log. Not verified.
+    by: String,
+    /// Reason, for the audit log.
+    why: String,
+    /// Only for a rollback, which declares it.
+    #[param(ignore)]
+    to: Option<u64>,
+}
+
+impl Changing {
+    fn options(&mut self) -> Result<Option<v1::PolicyChangeOptions>, HttpError> {
+        if self.to.is_some() {
+            return Err(HttpError::invalid("only a rollback has the parameter 'to'"));
+        }
+        Ok(Some(v1::PolicyChangeOptions {
+            if_revision: self.if_revision,
+            dry_run: self.dry_run,
+            preview: self.dry_run,
+            force: self.force,
+            signature: Some(v1::Signature {
+                by: std::mem::take(&mut self.by),
+                why: std::mem::take(&mut self.why),
+                ..Default::default()
+            }),
+        }))
+    }
+
+    fn apply(
+        mut self,
+        service: Option<&str>,
+        text: String,
+    ) -> Result<v1::ApplyPolicyRequest, HttpError> {
+        Ok(v1::ApplyPolicyRequest {
+            text,
+            options: self.options()?,
+            service: service.map(|name| key(&self.namespace, name)),
+            namespace: self.namespace,
+        })
+    }
+}
+
+#[derive(Default, Deserialize, IntoParams)]
+#[serde(default, deny_unknown_fields)]
+#[into_params(parameter_in = Query)]
+struct Listing {
+    /// Namespace to list, or `*` for all namespaces.
+    #[param(default = "default")]
+    namespace: String,
+    /// Words that must all occur in `namespace/name`, in any case.
+    search: String,
+    /// Maximum number of policies to return.
+    #[param(default = 1000)]
+    #[serde(deserialize_with = "fields::count")]
+    limit: u32,
+    /// Pagination cursor: the `next` value of the previous page.
+    after: Option<String>,
+    /// Include `text` and `document`.
+    #[serde(deserialize_with = "fields::boolean")]
+    contents: bool,
+}
+
+#[derive(Default, Deserialize, IntoParams)]
+#[serde(default, deny_unknown_fields)]
+#[into_params(parameter_in = Query)]
+struct Reading {
+    /// Namespace of the service.
+    #[param(default = "default")]
+    namespace: String,
+    /// Return this revision, without the effective policy.
+    revision: u64,
+}
+
+/// One page of policies.
+#[derive(Serialize, ToSchema)]
+struct Policies {
+    policies: Vec<PolicyRevision>,
+    /// Pagination cursor, if there is another page.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    next: Option<String>,
+    /// The user may not discover every service, and sees only those that it may.
+    filtered: bool,
+}
+
+#[derive(Serialize, ToSchema)]
+struct PolicyHistory {
+    /// The newest first, without `text` and `document`.
+    revisions: Vec<PolicyRevision>,
+}
+
+/// The attributes of a call.
+#[derive(Default, Deserialize, IntoParams)]
+#[serde(default, deny_unknown_fields)]
+#[into_params(parameter_in = Query)]
+struct Calling {
+    /// Namespace of the service.
+    #[param(default = "default")]
+    namespace: String,
+    /// The calling service, as `NAMESPACE/NAME` or a name in the namespace.
+    caller: String,
+    /// The caller's zone.
+    zone: String,
+    /// The call's method.
+    method: String,
+    /// The call's path.
+    path: String,
+    /// `KEY=VALUE` pairs, separated by commas.
+    labels: String,
+    /// The call's `baggage` header, such as `lane=blue`.
+    baggage: String,
+}
+
+/// Stores all documents of a file at one revision, or none.
+///
+/// The body has YAML documents separated by `---`, a JSON document, or a JSON array of them; up to 256 KiB.
+/// `/v1/policy.schema.json` describes a document.
+#[utoipa::path(
+    post,
+    path = "/v1/policies",
+    params(Changing),
+    request_body(content = String, content_type = "application/yaml"),
+    responses((status = 200, body = PolicyChanges)),
+)]
+async fn apply_policies(
+    State(service): State<Service>,
+    Known(caller): Known,
+    Asked(changing): Asked<Changing>,
+    Text(text): File,
+) -> Response<PolicyChanges> {
+    changed(
+        service
+            .apply_policy(&caller, changing.apply(None, text)?)
+            .await?,
+    )
+}
+
+/// Stores one document.
+///
+/// The body is YAML or JSON, and its `service` must match the path. The service `*` is the namespace's defaults.
+#[utoipa::path(
+    put,
+    path = "/v1/policies/{service}",
+    params(Changing),
+    request_body(content = String, content_type = "application/yaml"),
+    responses((status = 200, body = PolicyChanges)),
+)]
+async fn put_policy(
+    State(service): State<Service>,
+    Known(caller): Known,
+    Names(name): Names<String>,
+    Asked(changing): Asked<Changing>,
+    Text(text): File,
+) -> Response<PolicyChanges> {
+    changed(
+        service
+            .apply_policy(&caller, changing.apply(Some(&name), text)?)
+            .await?,
+    )
+}
+
+/// Deletes a policy; its history stays.
+#[utoipa::path(
+    delete,
+    path = "/v1/policies/{service}",
+    params(Changing),
+    responses((status = 200, body = PolicyChanges)),
+)]
+async fn delete_policy(
+    State(service): State<Service>,
+    Known(caller): Known,
+    Names(name): Names<String>,
+    Asked(mut changing): Asked<Changing>,
+    Text(body): File,
+) -> Response<PolicyChanges> {
+    require_no_body(&body)?;
+    let request = v1::DeletePolicyRequest {
+        service: Some(key(&changing.namespace, &name)),
+        options: changing.options()?,
+    };
+    changed(service.delete_policy(&caller, request).await?)
+}
+
+/// Restores an earlier revision as a new one.
+#[utoipa::path(
+    post,
+    path = "/v1/policies/{service}/rollback",
+    params(
+        Changing,
+        ("to" = Option<u64>, Query, description = "The revision. By default, the newest one with other settings."),
+    ),
+    responses((status = 200, body = PolicyChanges)),
+)]
+async fn rollback_policy(
+    State(service): State<Service>,
+    Known(caller): Known,
+    Names(name): Names<String>,
+    Asked(mut changing): Asked<Changing>,
+    Text(body): File,
+) -> Response<PolicyChanges> {
+    require_no_body(&body)?;
+    let request = v1::RollbackPolicyRequest {
+        service: Some(key(&changing.namespace, &name)),
+        to_revision: changing.to.take().unwrap_or(0),
+        options: changing.options()?,
+    };
+    changed(service.rollback_policy(&caller, request).await?)
+}
+
+/// Options in a body must not be ignored: a rollback would restore another revision than the intended one.
+fn require_no_body(body: &str) -> Result<(), HttpError> {
+    match body.trim() {
+        "" | "{}" => Ok(()),
+        _ => Err(HttpError::invalid(
+            "this route takes no body; give its options as query parameters, such as ?why=TEXT",
+        )),
+    }
+}
+
+fn changed(outcome: v1::PolicyChanges) -> Response<PolicyChanges> {
+    Ok(Json(policy_json::changes(
+        &budget::written(outcome)?.send(),
+    )))
+}
+
+/// Lists policies, sorted by name.
+#[utoipa::path(get, path = "/v1/policies", params(Listing), responses((status = 200, body = Policies)))]
+async fn list_policies(
+    State(service): State<Service>,
+    Known(caller): Known,
+    Asked(listing): Asked<Listing>,
+) -> Response<Policies> {
+    super::page::check_search(&listing.search)?;
+    let request = v1::ListPoliciesRequest {
+        after: listing
+            .after
+            .map(|after| super::services::after(&listing.namespace, &after)),
+        namespace: listing.namespace,
+        limit: listing.limit,
+        contents: listing.contents,
+        deleted: false,
+    };
+    let search = || service.search_policies(&caller, request.clone(), listing.search.clone());
+    let page = budget::read(search).await?.send();
+    let last = page.policies.last().filter(|_| page.more);
+    let last = last.and_then(|last| last.service.as_ref());
+    Ok(Json(Policies {
+        policies: page.policies.iter().map(policy_json::revision).collect(),
+        next: last.map(|last| format!("{}{SEPARATOR}{}", last.namespace, last.name)),
+        filtered: page.filtered,
+    }))
+}
+
+/// Reads a policy.
+///
+/// The service `*` is the namespace's defaults.
+#[utoipa::path(get, path = "/v1/policies/{service}", params(Reading), responses((status = 200, body = Policy)))]
+async fn get_policy(
+    State(service): State<Service>,
+    Known(caller): Known,
+    Names(name): Names<String>,
+    Asked(reading): Asked<Reading>,
+) -> Response<Policy> {
+    let key = key(&reading.namespace, &name);
+    let request = v1::GetPolicyRequest {
+        service: Some(key.clone()),
+        revision: reading.revision,
+    };
+    let found = budget::read(|| service.get_policy(&caller, request.clone())).await?;
+    Ok(Json(policy_json::policy(&key, &found.send())))
+}
+
+/// Lists the revisions of a policy.
+#[utoipa::path(
+    get,
+    path = "/v1/policies/{service}/history",
+    params(InNamespace),
+    responses((status = 200, body = PolicyHistory)),
+)]
+async fn get_policy_history(
+    State(service): State<Service>,
+    Known(caller): Known,
+    Names(name): Names<String>,
+    Asked(InNamespace { namespace }): Asked<InNamespace>,
+) -> Response<PolicyHistory> {
+    let request = v1::PolicyHistoryRequest {
+        service: Some(key(&namespace, &name)),
+    };
+    let found = budget::read(|| service.policy_history(&caller, request.clone()))
+        .await?
+        .send();
+    let revisions = found.revisions.iter().map(policy_json::revision).collect();
+    Ok(Json(PolicyHistory { revisions }))
+}
+
+/// Counts the connected clients that have the policy in force, on all members.
+#[utoipa::path(
+    get,
+    path = "/v1/policies/{service}/status",
+    params(InNamespace),
+    responses((status = 200, body = PolicyStatus)),
+)]
+async fn get_policy_status(
+    State(service): State<Service>,
+    Known(caller): Known,
+    Names(name): Names<String>,
+    Asked(InNamespace { namespace }): Asked<InNamespace>,
+) -> Response<PolicyStatus> {
+    let key = key(&namespace, &name);
+    let request = v1::PolicyStatusRequest {
+        service: Some(key.clone()),
+    };
+    let found = budget::read(|| service.policy_status(&caller, request.clone())).await?;
+    Ok(Json(policy_json::status(&key, &found.send())))
+}
+
+/// Shows how one call is routed.
+#[utoipa::path(
+    get,
+    path = "/v1/policies/{service}/explain",
+    params(Calling),
+    responses((status = 200, body = PolicyExplanation)),
+)]
+async fn explain_call(
+    service: State<Service>,
+    caller: Known,
+    name: Names<String>,
+    call: Asked<Calling>,
+    file: File,
+) -> Response<PolicyExplanation> {
+    explain_call_with_policy(service, caller, name, call, file).await
+}
+
+/// Shows how one call would be routed under a document that is not stored.
+#[utoipa::path(
+    post,
+    path = "/v1/policies/{service}/explain",
+    params(Calling),
+    request_body(content = String, content_type = "application/yaml"),
+    responses((status = 200, body = PolicyExplanation)),
+)]
+async fn explain_call_with_policy(
+    State(service): State<Service>,
+    Known(caller): Known,
+    Names(name): Names<String>,
+    Asked(call): Asked<Calling>,
+    Text(text): File,
+) -> Response<PolicyExplanation> {
+    let label = |pair: &str| match pair.split_once('=') {
+        Some((key, value)) => Ok((key.trim().to_owned(), value.trim().to_owned())),
+        None => Err(HttpError::invalid(
+            "'labels' must be KEY=VALUE pairs, separated by commas",
+        )),
+    };
+    let labels = call
+        .labels
+        .split(',')
+        .filter(|pair| !pair.trim().is_empty());
+    let request = v1::ExplainPolicyRequest {
+        service: Some(key(&call.namespace, &name)),
+        labels: labels.map(label).collect::<Result<_, _>>()?,
+        caller: call.caller,
+        zone: call.zone,
+        method: call.method,
+        path: call.path,
+        baggage: call.baggage,
+        text,
+    };
+    let way = budget::read(|| service.explain_policy(&caller, request.clone())).await?;
+    Ok(Json(policy_json::explanation(way.send())))
+}
+
+/// Reads the JSON Schema of a policy document.
+#[utoipa::path(
+    get,
+    path = "/v1/policy.schema.json",
+    security(()),
+    responses((status = 200, content_type = "application/schema+json", body = Object)),
+)]
+async fn get_policy_schema() -> impl IntoResponse {
+    (
+        [(CONTENT_TYPE, "application/schema+json")],
+        quorate_policy::SCHEMA,
+    )
+}

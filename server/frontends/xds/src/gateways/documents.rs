@@ -1,0 +1,74 @@
+//! Gateway documents in the catalog: `gateway/NAMESPACE NAME` holds a `Gateway`.
+
+use prost::Message;
+use quorate_proto::log::Amendment;
+use quorate_server_catalog::catalog::{decode, document};
+use quorate_server_catalog::{Catalog, catalog};
+use quorate_types::{Error, ErrorCode, ServiceKey};
+use quorate_xds::gateway::Gateway;
+
+const GATEWAYS: &str = "gateway/";
+const MAX_GATEWAYS: usize = 1_000;
+const MAX_BYTES: usize = 16 << 20;
+
+fn name(key: &ServiceKey) -> String {
+    format!("{GATEWAYS}{} {}", key.namespace(), key.name())
+}
+
+pub(crate) fn get(catalog: &Catalog, key: &ServiceKey) -> Option<Gateway> {
+    let name = name(key);
+    decode(&name, catalog.get(&name)?)
+}
+
+/// As [`get`], with the error `NotFound`.
+pub(crate) fn require(catalog: &Catalog, key: &ServiceKey) -> Result<Gateway, Error> {
+    get(catalog, key).ok_or_else(|| {
+        let why =
+            format!("there is no gateway {key}; 'quorate gateway list' shows those that exist");
+        Error::new(ErrorCode::NotFound, why)
+    })
+}
+
+pub(crate) fn all(catalog: &Catalog) -> Vec<Gateway> {
+    catalog::all(catalog, GATEWAYS)
+}
+
+/// Whether a gateway differs between two versions.
+pub(crate) fn changed(before: &Catalog, now: &Catalog) -> bool {
+    let mut names = now.changed_since(before).into_iter();
+    names.any(|name| name.starts_with(GATEWAYS))
+}
+
+/// Stores a gateway. One that does not grow is never rejected.
+///
+/// # Errors
+/// `ResourceExhausted`.
+pub(crate) fn put(
+    catalog: &Catalog,
+    key: &ServiceKey,
+    gateway: &Gateway,
+) -> Result<Amendment, Error> {
+    let (name, (count, bytes)) = (name(key), catalog.usage(GATEWAYS));
+    let is_full = match catalog.get(&name) {
+        None => count >= MAX_GATEWAYS || bytes >= MAX_BYTES,
+        Some(old) => bytes >= MAX_BYTES && gateway.encoded_len() > old.len(),
+    };
+    if is_full {
+        let why = format!(
+            "gateway limit reached ({MAX_GATEWAYS} gateways or {} MiB); remove some with 'quorate gateway delete'",
+            MAX_BYTES >> 20
+        );
+        return Err(Error::new(ErrorCode::ResourceExhausted, why));
+    }
+    Ok(Amendment {
+        put: vec![document(name, gateway)],
+        ..catalog::unchanged(catalog)
+    })
+}
+
+pub(crate) fn delete(catalog: &Catalog, key: &ServiceKey) -> Amendment {
+    Amendment {
+        delete: vec![name(key)],
+        ..catalog::unchanged(catalog)
+    }
+}

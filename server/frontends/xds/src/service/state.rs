@@ -1,0 +1,87 @@
+//! A service at one moment, and its translations.
+
+use std::collections::HashMap;
+use std::net::SocketAddr;
+use std::sync::{Arc, OnceLock};
+
+use quorate_server_base::blocking::away;
+use quorate_server_base::service_error::ServiceError;
+use quorate_server_service::ServicePolicy;
+use quorate_types::{Instance, InstanceStatus, ServiceKey};
+use quorate_xds::Profile;
+use quorate_xds::stream::Translated;
+use tokio::sync::OnceCell;
+
+use super::metrics::METRICS;
+use super::shared::Shared;
+
+/// A service with more instances is translated on a blocking thread.
+const MAX_INLINE_INSTANCES: usize = 256;
+
+/// A translation that the first stream to need it makes, while the others wait.
+pub(super) type SharedTranslation = Arc<OnceCell<Arc<Translated>>>;
+
+pub(super) struct State {
+    service: ServiceKey,
+    pub(super) policy: Arc<ServicePolicy>,
+    instances: Vec<Arc<Instance>>,
+    /// How many instances take calls.
+    pub(super) serving: usize,
+    translations: Shared<Profile, OnceCell<Arc<Translated>>>,
+    /// Indices of `instances`, for load reports.
+    by_address: OnceLock<HashMap<SocketAddr, usize>>,
+}
+
+impl State {
+    pub(super) fn new(
+        service: ServiceKey,
+        policy: Arc<ServicePolicy>,
+        instances: Vec<Arc<Instance>>,
+    ) -> Self {
+        let is_serving = |one: &&Arc<Instance>| one.status == InstanceStatus::Up && one.weight > 0;
+        Self {
+            service,
+            policy,
+            serving: instances.iter().filter(is_serving).count(),
+            instances,
+            translations: Shared::default(),
+            by_address: OnceLock::new(),
+        }
+    }
+
+    /// The resources for one profile. Others get the same ones for as long as the [`SharedTranslation`] is kept.
+    pub(super) async fn translate(
+        self: &Arc<Self>,
+        profile: &Profile,
+    ) -> Result<(SharedTranslation, Arc<Translated>), ServiceError> {
+        let profile = profile.reduced(&self.policy.policy);
+        let shared = self.translations.get_or_default(profile.clone());
+        let making = shared.get_or_try_init(|| async {
+            if self.instances.len() <= MAX_INLINE_INSTANCES {
+                return Ok(self.translate_now(&profile));
+            }
+            let state = Arc::clone(self);
+            away(move || Ok(state.translate_now(&profile))).await
+        });
+        let translated = making.await?.clone();
+        Ok((shared, translated))
+    }
+
+    fn translate_now(&self, profile: &Profile) -> Arc<Translated> {
+        METRICS.translations.inc();
+        let instances: Vec<&Instance> = self.instances.iter().map(|one| &**one).collect();
+        let translation =
+            quorate_xds::translate(&self.service, &self.policy.policy, &instances, profile);
+        Arc::new(Translated::new(&self.service, translation))
+    }
+
+    /// The id of the instance at an address.
+    pub(super) fn id_at(&self, address: SocketAddr) -> Option<&str> {
+        let by_address = self.by_address.get_or_init(|| {
+            let all = self.instances.iter().enumerate();
+            all.filter_map(|(index, one)| Some((one.address.parse().ok()?, index)))
+                .collect()
+        });
+        Some(&self.instances[*by_address.get(&address)?].id)
+    }
+}

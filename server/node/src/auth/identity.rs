@@ -1,0 +1,130 @@
+//! What a request presents, and whom that proves.
+
+use std::fmt;
+use std::sync::Arc;
+
+use http::HeaderValue;
+use quorate_auth::{Actor, AuthError, AuthState};
+
+use super::tokens::Tokens;
+use crate::tls::UserCertificate;
+
+/// The authenticated sender of a request. Its rights are looked up anew for each check.
+#[derive(Clone, Debug, Default)]
+pub enum Identity {
+    #[default]
+    Anonymous,
+    Certificate(Arc<UserCertificate>),
+    Token {
+        user: Arc<str>,
+        /// Of the user's password, when the token was presented.
+        generation: u64,
+        /// The auth revision that a JWT names.
+        revision: Option<u64>,
+    },
+}
+
+impl Identity {
+    /// The sender that an [`actor`](Self::actor) recorded. An empty `user` is anonymous.
+    pub fn recorded(user: String, generation: u64, serial: Vec<u8>) -> Self {
+        match generation {
+            _ if user.is_empty() => Self::Anonymous,
+            0 => Self::Certificate(Arc::new(UserCertificate { user, serial })),
+            _ => Self::Token {
+                user: user.into(),
+                generation,
+                revision: None,
+            },
+        }
+    }
+
+    /// The user; `None` if the sender is anonymous.
+    pub fn name(&self) -> Option<&str> {
+        match self.actor() {
+            Actor::User { name, .. } => Some(name),
+            Actor::Anonymous | Actor::Server => None,
+        }
+    }
+
+    /// The sender as the log records it.
+    pub fn actor(&self) -> Actor<'_> {
+        match self {
+            Self::Anonymous => Actor::Anonymous,
+            Self::Certificate(certificate) => Actor::User {
+                name: &certificate.user,
+                generation: 0,
+                serial: &certificate.serial,
+            },
+            Self::Token {
+                user, generation, ..
+            } => Actor::User {
+                name: user,
+                generation: *generation,
+                serial: &[],
+            },
+        }
+    }
+
+    /// Whether it comes from a JWT of an earlier auth revision.
+    pub(super) fn predates(&self, state: &AuthState) -> bool {
+        matches!(self, Self::Token { revision: Some(revision), .. } if *revision < state.revision())
+    }
+}
+
+/// A request's token and certificate, not yet checked against the users.
+#[derive(Clone, Default)]
+pub struct Credentials {
+    token: Option<HeaderValue>,
+    /// The sender unless there is a token: a certificate's user, or whoever opened the stream.
+    known: Identity,
+}
+
+impl Credentials {
+    /// A token, bare or after `Bearer`. It takes precedence over a certificate, even if it is invalid.
+    pub fn set_token(&mut self, token: HeaderValue) {
+        self.token = Some(token).filter(|token| !token.is_empty());
+    }
+
+    pub fn has_token(&self) -> bool {
+        self.token.is_some()
+    }
+
+    /// A token is ignored while authentication is disabled.
+    pub(super) fn identify(
+        &self,
+        state: &AuthState,
+        tokens: &Tokens,
+    ) -> Result<Identity, AuthError> {
+        match &self.token {
+            Some(token) if state.is_enabled() => tokens.verify(state, bare(token.as_bytes())),
+            _ => Ok(self.known.clone()),
+        }
+    }
+}
+
+/// Credentials that do not expire.
+impl From<Identity> for Credentials {
+    fn from(mut known: Identity) -> Self {
+        if let Identity::Token { revision, .. } = &mut known {
+            *revision = None;
+        }
+        Self { token: None, known }
+    }
+}
+
+/// Leaves the token out.
+impl fmt::Debug for Credentials {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Credentials")
+            .field("known", &self.known)
+            .finish_non_exhaustive()
+    }
+}
+
+fn bare(value: &[u8]) -> &[u8] {
+    const SCHEME: &[u8] = b"bearer ";
+    match value.split_at_checked(SCHEME.len()) {
+        Some((scheme, token)) if scheme.eq_ignore_ascii_case(SCHEME) => token.trim_ascii(),
+        _ => value.trim_ascii(),
+    }
+}

@@ -1,0 +1,320 @@
+//! Finds out who sends a request, and checks its rights against this member's own copy of the users and roles.
+//!
+//! Nothing here waits for a quorum, and a check takes no lock. Writes are checked again when they are applied
+//! (`server/storage/store/src/authorize.rs`).
+//!
+//! - `identity`: what a request presents, and whom that proves;
+//! - `tokens`, `jwt`: issuing and verifying tokens; `token_cache`: those that were verified;
+//! - `passwords`: bcrypt on a small pool; `turns`: the queues that bound login attempts.
+
+mod identity;
+mod jwt;
+mod passwords;
+mod token_cache;
+mod tokens;
+mod turns;
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use arc_swap::ArcSwapOption;
+use futures::future::BoxFuture;
+use futures::stream::FuturesUnordered;
+use futures::{FutureExt, StreamExt};
+use quorate_auth::{AuthError, AuthState, Rights, ServiceRight};
+use quorate_server_base::authority::records::Revocations;
+use quorate_server_base::service_error::{ServiceError, denied};
+use quorate_server_config::AuthOptions;
+use quorate_store::AuthFeed;
+use tokio::sync::watch;
+
+pub use self::identity::{Credentials, Identity};
+pub use self::jwt::Jwt;
+use self::passwords::Passwords;
+pub use self::passwords::{LoginSource, imported_hash};
+use self::tokens::Tokens;
+pub use self::tokens::new_token_key;
+
+/// A member's authentication and authorization; cheap to clone.
+#[derive(Clone)]
+pub struct Auth(Arc<Inner>);
+
+struct Inner {
+    feed: AuthFeed,
+    /// False while the local copy may wrongly say that authentication is disabled.
+    has_copy: AtomicBool,
+    /// `None` unless the cluster has its own CA.
+    revocations: ArcSwapOption<Revocations>,
+    tokens: Tokens,
+    passwords: Passwords,
+}
+
+impl Auth {
+    /// Rejects every request until [`set_has_copy`](Self::set_has_copy).
+    ///
+    /// # Errors
+    /// The keys of `--auth-token` cannot be used.
+    pub fn new(feed: AuthFeed, cluster_id: u64, options: &AuthOptions) -> Result<Self, String> {
+        let jwt = options.jwt.as_ref().map(Jwt::load).transpose()?;
+        Ok(Self(Arc::new(Inner {
+            feed,
+            has_copy: AtomicBool::new(false),
+            revocations: ArcSwapOption::empty(),
+            tokens: Tokens::new(cluster_id, options.token_ttl, jwt),
+            passwords: Passwords::new(options.bcrypt_cost)?,
+        })))
+    }
+
+    /// For a cluster that has no users.
+    #[doc(hidden)]
+    pub fn disabled() -> Self {
+        let auth = Self::new(AuthFeed::default(), 0, &AuthOptions::default()).unwrap();
+        auth.set_has_copy();
+        auth
+    }
+
+    /// From now on, requests are judged by the local copy.
+    pub(crate) fn set_has_copy(&self) {
+        self.0.has_copy.store(true, Ordering::Release);
+        self.0.feed.signal();
+    }
+
+    /// Rejects these certificates too from now on. None is forgotten, so the order of concurrent calls does not matter.
+    pub fn revoke(&self, more: Revocations) {
+        self.0.revocations.rcu(|known| {
+            let all = known
+                .as_ref()
+                .map_or_else(|| more.clone(), |known| known.union(&more));
+            Some(Arc::new(all))
+        });
+        self.0.feed.signal();
+    }
+
+    pub(crate) async fn until_has_copy(&self) {
+        let mut changes = self.changes();
+        while !self.0.has_copy.load(Ordering::Acquire) {
+            // The sender lives as long as `self`.
+            let _ = changes.changed().await;
+        }
+    }
+
+    pub fn state(&self) -> Arc<AuthState> {
+        self.0.feed.state()
+    }
+
+    /// Also true while this member cannot know.
+    pub fn is_enabled(&self) -> bool {
+        self.with_state(|state| Ok(state.is_enabled()))
+            .unwrap_or(true)
+    }
+
+    /// Differs after every change of rights.
+    pub fn epoch(&self) -> u64 {
+        self.0.feed.epoch()
+    }
+
+    /// Signals after every change of rights. Subscribe first, then check.
+    pub fn changes(&self) -> watch::Receiver<()> {
+        self.0.feed.changes()
+    }
+
+    pub fn token_ttl(&self) -> Duration {
+        self.0.tokens.ttl()
+    }
+
+    /// Any user; while authentication is disabled, anybody.
+    pub fn require_user(&self, credentials: &Credentials) -> Result<Identity, AuthError> {
+        self.require(credentials, |_| true)
+    }
+
+    pub fn require_root(&self, credentials: &Credentials) -> Result<Identity, AuthError> {
+        self.require(credentials, |rights| rights.is_root())
+    }
+
+    pub fn require_service(
+        &self,
+        credentials: &Credentials,
+        namespace: &str,
+        name: &str,
+        right: ServiceRight,
+    ) -> Result<Identity, AuthError> {
+        self.require(credentials, |rights| rights.allows(namespace, name, right))
+    }
+
+    /// The sender, if its rights pass a check. Root passes without it.
+    pub fn require(
+        &self,
+        credentials: &Credentials,
+        is_allowed: impl FnOnce(&Rights<'_>) -> bool,
+    ) -> Result<Identity, AuthError> {
+        self.admit(credentials, |_, _| false, is_allowed)
+    }
+
+    /// As [`require`](Self::require), for keys: as in etcd, a JWT must be as new as the last change of any user or role.
+    pub fn require_keys(
+        &self,
+        credentials: &Credentials,
+        is_allowed: impl FnOnce(&Rights<'_>) -> bool,
+    ) -> Result<Identity, AuthError> {
+        self.admit(credentials, Identity::predates, is_allowed)
+    }
+
+    fn admit(
+        &self,
+        credentials: &Credentials,
+        is_outdated: impl FnOnce(&Identity, &AuthState) -> bool,
+        is_allowed: impl FnOnce(&Rights<'_>) -> bool,
+    ) -> Result<Identity, AuthError> {
+        self.with_state(|state| {
+            let identity = credentials.identify(state, &self.0.tokens)?;
+            if is_outdated(&identity, state) {
+                return Err(AuthError::OldRevision);
+            }
+            self.check(state, &identity, is_allowed)?;
+            Ok(identity)
+        })
+    }
+
+    /// Checks a known sender against the newest state.
+    pub fn recheck(
+        &self,
+        identity: &Identity,
+        is_allowed: impl FnOnce(&Rights<'_>) -> bool,
+    ) -> Result<(), AuthError> {
+        self.with_state(|state| self.check(state, identity, is_allowed))
+    }
+
+    /// Looks at a known sender's newest rights.
+    ///
+    /// # Errors
+    /// The user was deleted or has a new password, or the sender is anonymous and authentication is enabled by now.
+    pub fn with_rights<T>(
+        &self,
+        identity: &Identity,
+        look: impl FnOnce(&Rights<'_>) -> T,
+    ) -> Result<T, AuthError> {
+        self.with_state(|state| Ok(look(&self.rights(state, identity)?)))
+    }
+
+    /// Resolves when the sender is no longer valid, or its rights no longer pass a check. Polling it is cheap.
+    pub fn lost(
+        &self,
+        identity: Identity,
+        holds: impl Fn(&Rights<'_>) -> bool + Send + 'static,
+    ) -> BoxFuture<'static, AuthError> {
+        let (auth, mut changes) = (self.clone(), self.changes());
+        let lost = async move {
+            loop {
+                if let Err(error) = auth.recheck(&identity, &holds) {
+                    return error;
+                }
+                // The sender lives as long as `auth`.
+                let _ = changes.changed().await;
+            }
+        };
+        // In this set it is polled only when it is woken: polling the signal takes a lock that all streams share.
+        let mut set = FuturesUnordered::from_iter([tokio::task::unconstrained(lost)]);
+        async move { set.select_next_some().await }.boxed()
+    }
+
+    /// Checks a password against the local copy, and returns a token.
+    pub async fn log_in(
+        &self,
+        source: LoginSource,
+        name: String,
+        password: String,
+    ) -> Result<String, ServiceError> {
+        let state = self.verify_password(source, &name, password).await?;
+        self.0.tokens.issue(&state, &name)
+    }
+
+    /// Checks a password against the local copy, for a protocol that sends it with every request.
+    pub async fn check_password(
+        &self,
+        source: LoginSource,
+        name: String,
+        password: String,
+    ) -> Result<Identity, ServiceError> {
+        let state = self.verify_password(source, &name, password).await?;
+        let user = state.user(&name);
+        Ok(Identity::Token {
+            generation: user
+                .ok_or_else(|| denied(AuthError::AuthFailed))?
+                .generation(),
+            user: name.into(),
+            revision: None,
+        })
+    }
+
+    /// Returns a state in which the password is the user's.
+    async fn verify_password(
+        &self,
+        source: LoginSource,
+        name: &str,
+        password: String,
+    ) -> Result<Arc<AuthState>, ServiceError> {
+        let stored_hash = |state: &AuthState| {
+            if !state.is_enabled() {
+                return Err(AuthError::NotEnabled);
+            }
+            let user = state.user(name).filter(|user| user.has_password());
+            Ok(user.map(|user| user.password_hash().to_owned()))
+        };
+        let hash = self.with_state(stored_hash).map_err(denied)?;
+        let passwords = &self.0.passwords;
+        let is_right = passwords
+            .verify(source, name, password, hash.clone())
+            .await?;
+        // The password may have changed meanwhile.
+        let state = self.state();
+        if !is_right || stored_hash(&state).map_err(denied)? != hash {
+            return Err(denied(AuthError::AuthFailed));
+        }
+        Ok(state)
+    }
+
+    /// The bcrypt hash of a new password.
+    pub async fn hash_password(&self, password: String) -> Result<String, ServiceError> {
+        self.0.passwords.hash(password).await
+    }
+
+    fn with_state<T>(
+        &self,
+        look: impl FnOnce(&AuthState) -> Result<T, AuthError>,
+    ) -> Result<T, AuthError> {
+        if !self.0.has_copy.load(Ordering::Acquire) {
+            return Err(AuthError::NotReady);
+        }
+        self.0.feed.with(look)
+    }
+
+    fn check(
+        &self,
+        state: &AuthState,
+        identity: &Identity,
+        is_allowed: impl FnOnce(&Rights<'_>) -> bool,
+    ) -> Result<(), AuthError> {
+        let rights = self.rights(state, identity)?;
+        if rights.is_root() || is_allowed(&rights) {
+            return Ok(());
+        }
+        Err(AuthError::PermissionDenied)
+    }
+
+    fn rights<'a>(
+        &self,
+        state: &'a AuthState,
+        identity: &Identity,
+    ) -> Result<Rights<'a>, AuthError> {
+        if let Identity::Certificate(certificate) = identity
+            && let Some(revocations) = &*self.0.revocations.load()
+            && state.user(&certificate.user).is_none_or(|user| {
+                revocations.contains(&certificate.user, user.created(), &certificate.serial)
+            })
+        {
+            return Err(AuthError::CertificateRevoked);
+        }
+        state.rights(identity.actor())
+    }
+}

@@ -1,0 +1,178 @@
+//! Issues and verifies tokens.
+//!
+//! A simple token is `USER.EXPIRY.MAC`. The HMAC-SHA-256 has the cluster's replicated key, and also covers the cluster
+//! id and the user's current password hash and generation. So every member accepts it, without a quorum and after a
+//! restart, until the password changes or authentication is disabled. It holds no rights.
+
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+use base64::Engine as _;
+use base64::prelude::BASE64_URL_SAFE_NO_PAD as BASE64;
+use quorate_auth::{AuthError, AuthState, User};
+use quorate_server_base::service_error::{ServiceError, denied};
+use ring::hmac;
+use ring::rand::{SecureRandom as _, SystemRandom};
+
+use super::token_cache::{TokenCache, Verified};
+use super::{Identity, Jwt};
+
+/// A longer token is invalid.
+const MAX_TOKEN_BYTES: usize = 8 << 10;
+
+pub(super) struct Tokens {
+    cluster_id: u64,
+    simple_ttl: Duration,
+    /// Replaces simple tokens.
+    jwt: Option<Jwt>,
+    cache: TokenCache,
+}
+
+impl Tokens {
+    pub(super) fn new(cluster_id: u64, simple_ttl: Duration, jwt: Option<Jwt>) -> Self {
+        Self {
+            cluster_id,
+            simple_ttl,
+            jwt,
+            cache: TokenCache::default(),
+        }
+    }
+
+    pub(super) fn ttl(&self) -> Duration {
+        self.jwt.as_ref().map_or(self.simple_ttl, Jwt::ttl)
+    }
+
+    /// A token for a user whose password was checked.
+    pub(super) fn issue(&self, state: &AuthState, name: &str) -> Result<String, ServiceError> {
+        let expiry = unix_ms().saturating_add(millis(self.ttl()));
+        if let Some(jwt) = &self.jwt {
+            return jwt.sign(name, state.revision(), expiry / 1_000);
+        }
+        let (Some(key), Some(user)) = (state.token_key(), state.user(name)) else {
+            return Err(denied(AuthError::AuthFailed));
+        };
+        let claims = format!("{}.{expiry}", BASE64.encode(name));
+        let key = hmac::Key::new(hmac::HMAC_SHA256, key);
+        let mac = hmac::sign(&key, &self.signed(&claims, user));
+        Ok(format!("{claims}.{}", BASE64.encode(mac)))
+    }
+
+    /// The sender that a token proves. Only its first use at this member costs a signature check.
+    pub(super) fn verify(&self, state: &AuthState, token: &[u8]) -> Result<Identity, AuthError> {
+        let key = state.token_key().ok_or(AuthError::NotEnabled)?;
+        let now = unix_ms();
+        if let Some(identity) = self.cache.get(token, key, now) {
+            return Ok(identity);
+        }
+        let text = str::from_utf8(token).ok();
+        let text = text.filter(|text| text.len() <= MAX_TOKEN_BYTES);
+        let text = text.ok_or(AuthError::InvalidToken)?;
+        let verified = match &self.jwt {
+            Some(jwt) => verify_jwt(jwt, state, text)?,
+            None => {
+                let verified = self.verify_simple(state, key, text, now);
+                verified.ok_or(AuthError::InvalidToken)?
+            }
+        };
+        let identity = verified.identity.clone();
+        self.cache.insert(token, key, verified, now);
+        Ok(identity)
+    }
+
+    fn verify_simple(
+        &self,
+        state: &AuthState,
+        key: &[u8],
+        token: &str,
+        now: u64,
+    ) -> Option<Verified> {
+        let (claims, mac) = token.rsplit_once('.')?;
+        let (name, expiry) = claims.split_once('.')?;
+        let name = String::from_utf8(BASE64.decode(name).ok()?).ok()?;
+        // Without a password's hash, the key alone would make a token, and every snapshot has the key.
+        let user = state.user(&name).filter(|user| user.has_password())?;
+        let key = hmac::Key::new(hmac::HMAC_SHA256, key);
+        hmac::verify(&key, &self.signed(claims, user), &BASE64.decode(mac).ok()?).ok()?;
+        let idle_ms = millis(self.simple_ttl);
+        (now < expiry.parse().ok()?).then(|| Verified {
+            identity: Identity::Token {
+                user: name.into(),
+                generation: user.generation(),
+                revision: None,
+            },
+            valid_until: now.saturating_add(idle_ms),
+            idle_ms,
+        })
+    }
+
+    fn signed(&self, claims: &str, user: &User) -> Vec<u8> {
+        let (cluster, hash) = (self.cluster_id, user.password_hash());
+        format!("{cluster} {} {hash} {claims}", user.generation()).into_bytes()
+    }
+}
+
+fn verify_jwt(jwt: &Jwt, state: &AuthState, token: &str) -> Result<Verified, AuthError> {
+    let claims = jwt.verify(token).ok_or(AuthError::InvalidToken)?;
+    let revision = claims.revision as u64;
+    let generation = match state.user(&claims.username) {
+        Some(user) if revision >= user.generation() => user.generation(),
+        None if revision >= state.revision() => return Err(AuthError::PermissionDenied),
+        _ => return Err(AuthError::OldRevision),
+    };
+    Ok(Verified {
+        identity: Identity::Token {
+            user: claims.username.into(),
+            generation,
+            revision: Some(revision),
+        },
+        valid_until: claims.exp.map_or(u64::MAX, |exp| (exp * 1_000.0) as u64),
+        idle_ms: 0,
+    })
+}
+
+/// The key with which a cluster signs its tokens.
+pub fn new_token_key() -> Result<Vec<u8>, ServiceError> {
+    let mut key = vec![0; 32];
+    let filled = SystemRandom::new().fill(&mut key);
+    filled.map_err(|_| ServiceError::internal("the system's random number generator failed"))?;
+    Ok(key)
+}
+
+fn millis(duration: Duration) -> u64 {
+    u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
+}
+
+fn unix_ms() -> u64 {
+    millis(
+        SystemTime::now()
+            .duration_since(UNIX_EPOCH)
+            .unwrap_or_default(),
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use quorate_auth::{Change, ROOT};
+    use quorate_proto::log::{UserPassword, UserRole};
+
+    use super::*;
+
+    #[test]
+    fn the_key_alone_makes_no_token_for_a_user_without_a_password() {
+        for (hash, is_valid) in [("", false), ("hash", true)] {
+            let (user, role) = (ROOT.to_owned(), ROOT.to_owned());
+            let changes = [
+                Change::AddUser(UserPassword {
+                    user: user.clone(),
+                    password_hash: hash.to_owned(),
+                }),
+                Change::GrantRole(UserRole { user, role }),
+                Change::Enable(vec![1; 32]),
+            ];
+            let apply = |state: AuthState, change| state.apply(change).unwrap().0;
+            let state = changes.into_iter().fold(AuthState::default(), apply);
+            let tokens = Tokens::new(1, Duration::from_secs(300), None);
+            let token = tokens.issue(&state, ROOT).unwrap();
+            assert_eq!(tokens.verify(&state, token.as_bytes()).is_ok(), is_valid);
+        }
+    }
+}

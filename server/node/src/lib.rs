@@ -1,0 +1,14 @@
+//! One member of a cluster: its state, its connections to the other members, and its background loops.
+//!
+//! - `member`: the Raft node, the store, leases and traffic statistics; `executor`: batches proposals;
+//! - `peers`: member-to-member traffic; `tls`: the certificates and handshakes of its ports;
+//! - `auth`: passwords, tokens, and the checks that the service makes with them; `tasks`: background loops.
+
+#![allow(missing_docs, reason = "only the server's own crates use this one")]
+
+pub mod auth;
+pub mod executor;
+pub mod member;
+pub mod peers;
+pub mod tasks;
+pub mod tls;

@@ -1,0 +1,142 @@
+//! What this member reports about itself, and the reports that it collects from the others.
+
+use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+
+use futures::future::join_all;
+use quorate_proto::etcdserverpb::{AlarmMember, StatusResponse};
+use quorate_proto::v1::{Done, MemberReport, MemberStatus, Refusal, RefusalReason};
+use quorate_raft::{PeerAnswer, PeerRequest};
+use quorate_server_base::blocking::away;
+use quorate_server_base::service_error::no_leader;
+use quorate_server_base::standby_lag::Lag;
+use quorate_server_base::version::ETCD_VERSION;
+
+use super::Member;
+use super::quota::Space;
+
+/// An empty store is reported as one page: etcd's tools divide by the size.
+const MIN_DB_SIZE: u64 = 4096;
+
+impl Member {
+    /// This member's state, as etcd reports it.
+    pub fn status(&self) -> StatusResponse {
+        let node = self.node().status();
+        let in_use = Space::of(self).used().max(MIN_DB_SIZE);
+        // Not the file's length, which grows in large steps: etcd's tools take the difference of the two sizes for what
+        // a defragmentation would free, and compare this one with the quota.
+        let size = in_use.saturating_add(self.store().reclaimable_bytes());
+        let own = node.members.iter().find(|known| known.id == node.member_id);
+        // Raft remembers the last leader until another is elected, which never happens without a quorum.
+        let leader = node.leader.filter(|_| self.has_leader());
+        let mut errors = Vec::new();
+        if leader.is_none() {
+            errors.push(no_leader().message().to_owned());
+        }
+        errors.extend(self.store().alarms().iter().map(alarm_text));
+        StatusResponse {
+            header: Some(self.header()),
+            version: ETCD_VERSION.to_owned(),
+            db_size: i64::try_from(size).unwrap_or(i64::MAX),
+            leader: leader.unwrap_or(0),
+            raft_index: node.committed,
+            raft_term: node.term,
+            raft_applied_index: node.applied,
+            errors,
+            db_size_in_use: i64::try_from(in_use).unwrap_or(i64::MAX),
+            is_learner: own.is_some_and(|known| known.is_learner),
+            storage_version: self.etcd_cluster_version().to_owned(),
+            db_size_quota: i64::try_from(self.options().quota_bytes).unwrap_or(i64::MAX),
+            downgrade_info: Some(self.downgrade_info()),
+        }
+    }
+
+    /// This member's report. It queries the disk, so it is not built on the thread that sends heartbeats.
+    pub(crate) async fn answer_report(&self) -> PeerAnswer {
+        let member = self.clone();
+        match away(move || Ok(member.report())).await {
+            Ok(report) => PeerAnswer::Report(Box::new(report)),
+            Err(status) => PeerAnswer::Refused(Refusal {
+                reason: RefusalReason::Stopped.into(),
+                message: status.message().to_owned(),
+            }),
+        }
+    }
+
+    fn report(&self) -> MemberReport {
+        let auth = self.auth_state();
+        let fsyncs = self.node().recent_fsyncs().into_iter();
+        MemberReport {
+            version: env!("CARGO_PKG_VERSION").to_owned(),
+            commit: quorate_server_base::commit::get().map(str::to_owned),
+            certificates: self.options().tls.certificates(),
+            listeners: self.options().tls.listeners.clone(),
+            status: Some(self.status()),
+            disk_free_bytes: Space::of(self).disk_free,
+            auto_compaction: self.options().auto_compaction,
+            fsync_micros: fsyncs.map(|time| time.as_micros() as u64).collect(),
+            unix_ms: unix_ms(),
+            auth_enabled: auth.is_enabled(),
+            auth_revision: auth.revision(),
+            file_bytes: self.store().size_bytes(),
+            standby_lag_ms: Lag::of(&self.standby_status()).map(|lag| (lag.seconds * 1e3) as u64),
+        }
+    }
+
+    /// Queries every member, voting or not, and waits at most `timeout` for them.
+    pub async fn member_statuses(&self, timeout: Duration) -> Vec<MemberStatus> {
+        let members = self.node().status().members.into_iter();
+        join_all(members.map(|known| async move {
+            let mut status = MemberStatus {
+                id: known.id,
+                name: known.member.name,
+                peer_urls: known.member.peer_urls,
+                client_urls: known.member.client_urls,
+                is_learner: known.is_learner,
+                ..MemberStatus::default()
+            };
+            let (sent, sent_ms) = (Instant::now(), unix_ms());
+            let queried = tokio::time::timeout(timeout, self.query_report(known.id)).await;
+            let late = |_| Err(format!("no response within {} ms", timeout.as_millis()));
+            match queried.unwrap_or_else(late) {
+                Ok(report) => {
+                    status.responded = true;
+                    status.round_trip_ms = sent.elapsed().as_millis() as u32;
+                    let midpoint = sent_ms + i64::from(status.round_trip_ms / 2);
+                    let offset = |report: &MemberReport| report.unix_ms.saturating_sub(midpoint);
+                    status.clock_offset_ms = report.as_ref().map_or(0, offset);
+                    status.report = report;
+                }
+                Err(error) => status.error = error,
+            }
+            status
+        }))
+        .await
+    }
+
+    /// `None` if the member responds, but is of a release without reports.
+    async fn query_report(&self, id: u64) -> Result<Option<MemberReport>, String> {
+        let answer = if id == self.options().member_id {
+            self.answer_report().await
+        } else {
+            let call = self.peers().call(id, PeerRequest::Report(Done {}));
+            call.await.map_err(|error| error.to_string())?
+        };
+        match answer {
+            PeerAnswer::Report(report) => Ok(Some(*report)),
+            PeerAnswer::Refused(refusal) if refusal.reason() == RefusalReason::Invalid => Ok(None),
+            PeerAnswer::Refused(refusal) => Err(refusal.message),
+            _ => Err("the member sent a response of the wrong type".to_owned()),
+        }
+    }
+}
+
+/// An alarm as etcd lists it among a member's errors.
+fn alarm_text(alarm: &AlarmMember) -> String {
+    let kind = alarm.alarm().as_str_name();
+    format!("memberID:{} alarm:{kind}", alarm.member_id)
+}
+
+fn unix_ms() -> i64 {
+    let now = SystemTime::now().duration_since(UNIX_EPOCH);
+    now.map_or(0, |now| now.as_millis() as i64)
+}

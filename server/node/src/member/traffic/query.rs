@@ -1,0 +1,129 @@
+//! Sends a query to the replicas of the slots that it concerns.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use futures::future::join_all;
+use quorate_proto::v1::{ServiceStatistics, TrafficQuery, TrafficResponse, TrafficSlotQuery};
+use quorate_raft::{PeerAnswer, PeerRequest};
+use quorate_traffic::{Gather, Period, Query, service_key, traffic_name};
+use quorate_types::{Error, ServiceKey};
+
+use super::Traffic;
+
+/// How long a replica may take before the next one is queried.
+const REPLICA_TIMEOUT: Duration = Duration::from_secs(2);
+
+impl Traffic {
+    /// One page of a query.
+    pub async fn query(&self, query: TrafficQuery) -> Result<TrafficResponse, Error> {
+        self.query_where(query, |_| true).await
+    }
+
+    /// One page of the services that are visible. It is empty only at the end, and its `next` names no hidden service.
+    pub async fn query_where(
+        &self,
+        mut query: TrafficQuery,
+        is_visible: impl Fn(&ServiceKey) -> bool,
+    ) -> Result<TrafficResponse, Error> {
+        let limit = Query::new(query.clone())?.limit();
+        loop {
+            let mut page = Box::pin(self.page(Query::new(query.clone())?)).await?;
+            page.services.retain(|one| {
+                service_key(one.service.as_ref()).is_some_and(|key| is_visible(&key))
+            });
+            let is_cut = page.services.len() > limit;
+            page.services.truncate(limit);
+            match (page.services.last(), page.next.take()) {
+                // Hidden services are skipped in the largest pages, however small the requested one is.
+                (None, Some(next)) => (query.after, query.limit) = (Some(next), u32::MAX),
+                (last, next) => {
+                    let last = last.filter(|_| is_cut || next.is_some());
+                    page.next = last.and_then(|last| last.service.clone());
+                    page.interval_ms = self.interval().as_millis() as u32;
+                    return Ok(page);
+                }
+            }
+        }
+    }
+
+    /// One service's trusted reports by caller, route and subset, and whether calls of that period may be missing.
+    pub(crate) async fn recent(
+        &self,
+        service: &ServiceKey,
+        period: Period,
+    ) -> Result<(ServiceStatistics, bool), Error> {
+        let (window_ms, since_ms) = match period {
+            Period::Last(window) => (window.as_millis() as u64, 0),
+            Period::Since(time) => (0, time),
+        };
+        let query = TrafficQuery {
+            namespace: service.namespace().to_owned(),
+            service: service.name().to_owned(),
+            by_caller: true,
+            by_route: true,
+            by_subset: true,
+            trusted_only: true,
+            window_ms,
+            since_ms,
+            ..TrafficQuery::default()
+        };
+        let mut page = self.query(query).await?;
+        let statistics = match page.services.pop() {
+            Some(statistics) => statistics,
+            None => ServiceStatistics {
+                service: Some(traffic_name(service)),
+                ejections: self.ejections(service.clone()).await,
+                ..ServiceStatistics::default()
+            },
+        };
+        Ok((statistics, !page.partial.is_empty()))
+    }
+
+    /// Some slots by the node that is their replica of a rank. The primary has rank 0.
+    pub(crate) fn by_replica(
+        &self,
+        slots: impl Iterator<Item = u32>,
+        rank: usize,
+    ) -> BTreeMap<u64, Vec<u32>> {
+        let mut nodes: BTreeMap<u64, Vec<u32>> = BTreeMap::new();
+        for slot in slots {
+            if let Some(node) = self.0.registry.replicas(slot as u16).get(rank) {
+                nodes.entry(*node).or_default().push(slot);
+            }
+        }
+        nodes
+    }
+
+    async fn page(&self, query: Query) -> Result<TrafficResponse, Error> {
+        let (mut gather, mut silent) = (Gather::new(&query), Vec::new());
+        for rank in 0.. {
+            let mut nodes = self.by_replica(gather.incomplete(), rank);
+            if nodes.is_empty() {
+                break;
+            }
+            // A node is a replica of some rank for many slots, and must cost only one timeout.
+            nodes.retain(|node, _| !silent.contains(node));
+            let calls = nodes.iter().map(|(node, slots)| {
+                let request = PeerRequest::TrafficQuery(Box::new(TrafficSlotQuery {
+                    query: Some(query.wire().clone()),
+                    slots: slots.clone(),
+                }));
+                self.call(*node, request, REPLICA_TIMEOUT)
+            });
+            let answers = join_all(calls.collect::<Vec<_>>()).await;
+            for ((node, slots), answer) in nodes.iter().zip(answers) {
+                match answer {
+                    Some(PeerAnswer::TrafficAnswer(answer)) => gather.add(slots, answer),
+                    _ => silent.push(*node),
+                }
+            }
+        }
+        let mut page = gather.finish()?;
+        if self.is_cut_off() {
+            let why = "this server reaches fewer than half of the members, so the calls of their clients are missing";
+            page.partial.push(why.to_owned());
+        }
+        Ok(page)
+    }
+}

@@ -1,0 +1,164 @@
+//! The leader sends the stored alerts to each receiver, and stores that the receiver has accepted them.
+//!
+//! Receivers have independent loops, so one that hangs delays no other. Nothing is queued: each round sends the
+//! difference between the catalog and what the receiver has accepted.
+
+use std::time::Duration;
+
+use futures::future::join_all;
+use quorate_proto::v1::Alert;
+use quorate_server_base::clock::now_ms;
+use quorate_server_base::receivers::{Kind, PostError, Receiver};
+use quorate_server_catalog::alerts;
+use quorate_store::Catalog;
+use tokio::time::Instant;
+
+use super::leading;
+use crate::member::Member;
+
+/// The longest time between two rounds, and the first pause after a failure.
+const MAX_TICK: Duration = Duration::from_secs(1);
+const MAX_PAUSE: Duration = Duration::from_secs(60);
+/// Alertmanager resolves an alert that was not repeated for its `resolve_timeout`, 5 minutes by default.
+const ALERTMANAGER_REPEAT: Duration = Duration::from_secs(60);
+
+/// Runs until this future is dropped.
+pub async fn deliver(member: Member) {
+    let receivers = member.options().receivers.all.clone();
+    let deliveries = receivers.into_iter().map(|receiver| Delivery {
+        member: member.clone(),
+        receiver,
+        unrecorded: Vec::new(),
+        refreshed: None,
+        idle: None,
+    });
+    join_all(Vec::from_iter(deliveries.map(Delivery::run))).await;
+}
+
+struct Delivery {
+    member: Member,
+    receiver: Receiver,
+    /// Accepted by the receiver, but not yet recorded in the catalog.
+    unrecorded: Vec<Alert>,
+    /// When an Alertmanager last got all firing alerts from this member.
+    refreshed: Option<Instant>,
+    /// The version of the catalog in which nothing was due, and when that was.
+    idle: Option<(u64, Instant)>,
+}
+
+impl Delivery {
+    async fn run(mut self) {
+        let tick = self.member.traffic().interval().min(MAX_TICK);
+        let (mut pause, mut last_term) = (tick, None);
+        loop {
+            tokio::time::sleep(pause).await;
+            let term = leading::term(&self.member);
+            // A new leader skips a round, in which its predecessor can record its last delivery.
+            let is_in_charge = std::mem::replace(&mut last_term, term) == term && term.is_some();
+            match Box::pin(self.round(is_in_charge)).await {
+                Ok(()) => pause = tick,
+                Err(why) => {
+                    pause = MAX_PAUSE.min(pause * 2);
+                    tracing::warn!(receiver = ?self.receiver, why, retry_in = ?pause, "cannot deliver alerts");
+                }
+            }
+        }
+    }
+
+    async fn round(&mut self, is_in_charge: bool) -> Result<(), String> {
+        self.record().await?;
+        if !is_in_charge {
+            return Ok(());
+        }
+        let repeat = self.member.options().receivers.repeat;
+        let refresh = repeat.map_or(ALERTMANAGER_REPEAT, |repeat| {
+            repeat.min(ALERTMANAGER_REPEAT)
+        });
+        let is_webhook = self.receiver.kind == Kind::Webhook;
+        let refreshes = !is_webhook && self.refreshed.is_none_or(|last| last.elapsed() >= refresh);
+        // Repeats to an Alertmanager are harmless and frequent, so they are not recorded.
+        let (id, repeat) = (self.receiver.id, repeat.filter(|_| is_webhook));
+        let is_due = |alert: &Alert| quorate_alert::is_due(alert, id, repeat, now_ms());
+        let pending = |member: &Member| {
+            let mut all = alerts::all(&member.catalog());
+            all.retain(|alert| is_due(alert) || (refreshes && alert.ends_at_ms == 0));
+            all
+        };
+        // Decoding every alert in every round would delay the other tasks of this thread.
+        let version = self.member.catalog().version();
+        if self
+            .idle
+            .is_some_and(|(seen, at)| seen == version && at.elapsed() < refresh / 4)
+        {
+            return Ok(());
+        }
+        if pending(&self.member).is_empty() {
+            self.idle = Some((version, Instant::now()));
+            return Ok(());
+        }
+        // Only the newest catalog shows what another leader has sent.
+        if self.member.read_barrier().await.is_err() {
+            return Ok(());
+        }
+        let (pending, source) = (pending(&self.member), self.member.options().alert_source());
+        let groups = pending.chunk_by(|one, next| one.name == next.name);
+        let batches: Vec<&[Alert]> = groups
+            .flat_map(|group| group.chunks(alerts::BATCH))
+            .collect();
+        let mut rejection = None;
+        for batch in batches {
+            if leading::term(&self.member).is_none() {
+                return Ok(());
+            }
+            let receivers = &self.member.options().receivers;
+            match receivers.post(&self.receiver, &source, batch).await {
+                Ok(()) => {}
+                // It may accept the other batches.
+                Err(error @ PostError::Rejected(_)) => {
+                    rejection = Some(error);
+                    continue;
+                }
+                Err(error) => return Err(error.to_string()),
+            }
+            self.unrecorded = batch
+                .iter()
+                .filter(|alert| is_due(alert))
+                .cloned()
+                .collect();
+            self.record().await?;
+        }
+        if let Some(error) = rejection {
+            return Err(error.to_string());
+        }
+        if refreshes {
+            self.refreshed = Some(Instant::now());
+        }
+        Ok(())
+    }
+
+    /// Also after this member has lost the leadership, so that its successor does not send the alerts again.
+    async fn record(&mut self) -> Result<(), String> {
+        if self.unrecorded.is_empty() {
+            return Ok(());
+        }
+        let configured = self.member.options().receivers.ids();
+        let change = |catalog: &Catalog| {
+            let marked = self.unrecorded.iter().filter_map(|sent| {
+                let mut stored = alerts::current(catalog, sent)?;
+                quorate_alert::mark_delivered(
+                    &mut stored,
+                    sent,
+                    self.receiver.id,
+                    &configured,
+                    now_ms(),
+                );
+                Some(stored)
+            });
+            Ok(Some(alerts::change(catalog, &Vec::from_iter(marked), &[])))
+        };
+        let recorded = leading::amend(&self.member, change).await;
+        recorded.map_err(|error| format!("cannot record a delivery: {error}"))?;
+        self.unrecorded.clear();
+        Ok(())
+    }
+}

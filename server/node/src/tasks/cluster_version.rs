@@ -1,0 +1,80 @@
+//! Raises the cluster version on the leader, and adopts it on every member.
+
+use std::time::Duration;
+
+use quorate_server_base::failure::Failure;
+use quorate_server_base::version;
+use quorate_server_data_dir::DataDir;
+
+use crate::member::{Member, versions};
+
+/// The pause between attempts starts short, so that a new cluster gets its version at once, and doubles.
+const MIN_PAUSE: Duration = Duration::from_millis(10);
+const MAX_PAUSE: Duration = Duration::from_secs(1);
+
+/// Raises the version whenever this member leads and all members allow it. Returns at the newest supported one.
+pub async fn raise(member: Member) {
+    let mut pause = MIN_PAUSE;
+    let mut logged = String::new();
+    let (held, current) = (
+        member.options().max_cluster_version,
+        member.options().cluster_version.get(),
+    );
+    if held < current {
+        tracing::warn!(
+            "--max-cluster-version {held} has no effect, because the cluster is already at version {current}"
+        );
+    }
+    loop {
+        if versions::has_record_of(&member.catalog(), version::SUPPORTED) {
+            return;
+        }
+        let current = versions::recorded(&member.catalog());
+        let next = current.saturating_add(1).min(version::SUPPORTED);
+        if member.node().is_leader() {
+            let members = member.member_versions().await;
+            let waiting = versions::obstacles(&members, next);
+            let is_allowed = |version: &u32| versions::obstacles(&members, *version).is_empty();
+            if let Some(version) = (next..=version::SUPPORTED).rfind(is_allowed) {
+                if let Err(status) = member.raise_cluster_version(version).await {
+                    tracing::debug!(%status, "cannot raise the cluster version; will retry");
+                }
+            } else if pause == MAX_PAUSE && waiting != logged {
+                tracing::info!("the cluster version stays at {current}: {waiting}");
+                logged = waiting;
+            }
+        }
+        tokio::time::sleep(pause).await;
+        pause = (pause * 2).min(MAX_PAUSE);
+    }
+}
+
+/// Adopts the version in the catalog. The data directory records it first, so that an older binary refuses to start.
+///
+/// # Errors
+/// The version is newer than this binary, or the directory cannot be written.
+pub fn adopt(member: &Member, data_dir: &DataDir) -> Result<(), Failure> {
+    let recorded = versions::recorded(&member.catalog());
+    let known = &member.options().cluster_version;
+    if recorded > known.get() {
+        data_dir.record_cluster_version(recorded)?;
+        version::check_supported(recorded).map_err(|why| data_dir.rejected(why))?;
+        known.raise(recorded);
+        tracing::info!(
+            "the cluster version is now {recorded}; releases that do not support it can no longer run in this cluster"
+        );
+    }
+    Ok(())
+}
+
+/// Adopts every new version; returns only if the member must stop.
+pub async fn follow(member: &Member, data_dir: &DataDir) -> Failure {
+    let mut changes = member.store().catalog();
+    changes.mark_changed();
+    while changes.changed().await.is_ok() {
+        if let Err(failure) = adopt(member, data_dir) {
+            return failure;
+        }
+    }
+    std::future::pending().await
+}

@@ -1,0 +1,228 @@
+//! Persistent instances: whoever leads the slot of one is its client. It registers the instance, keeps it alive and
+//! probes it; when another node leads, that goes on where this one stopped.
+//!
+//! So what there is needs a quorum to change, and how it is does not.
+
+use std::collections::{BTreeMap, HashMap};
+use std::sync::Arc;
+use std::time::Duration;
+
+use quorate_proto::{convert, v1};
+use quorate_registry::{Definitions, Registry};
+use quorate_server_base::extensions::Extensions;
+use quorate_server_base::probe;
+use quorate_server_base::probe::{Lane, Pool, Verdict};
+use quorate_server_catalog::catalog;
+use quorate_store::Catalog;
+use quorate_types::ServiceKey;
+use tokio::sync::watch;
+use tokio::time::{Instant, MissedTickBehavior, sleep, timeout_at};
+use tokio_util::task::AbortOnDropHandle;
+
+use crate::member::Member;
+
+/// How soon it is noticed that this node leads other slots.
+const LOOK: Duration = Duration::from_millis(500);
+/// Seconds between two registrations of an instance.
+const REFRESH_SECONDS: u64 = 5;
+/// Far longer than a change of leaders takes.
+const TTL_MS: u32 = 30_000;
+
+/// Service and id.
+type Name = (ServiceKey, String);
+
+/// The persistent instances of one slot. Each has a task while this node leads the slot.
+#[derive(Default)]
+struct Slot {
+    is_led: bool,
+    instances: BTreeMap<Name, (v1::PersistentInstance, Option<AbortOnDropHandle<()>>)>,
+}
+
+/// What the tasks of all instances share.
+struct Shared {
+    registry: Registry,
+    probes: Pool,
+    connector: quorate_tls::Connector,
+    extensions: Extensions,
+    started: Instant,
+}
+
+/// The definitions in this member's catalog.
+struct Stored(watch::Receiver<Catalog>);
+
+impl Definitions for Stored {
+    fn get(&self, service: &ServiceKey, id: &str) -> Option<v1::PersistentInstance> {
+        catalog::persistent_instance(&self.0.borrow(), service, id)
+    }
+
+    fn find(
+        &self,
+        namespace: &str,
+        service: Option<&str>,
+        wanted: &dyn Fn(&v1::Instance) -> bool,
+        limit: usize,
+    ) -> Vec<v1::PersistentInstance> {
+        // A borrow would hold up the applier for the whole search.
+        let snapshot = self.0.borrow().clone();
+        catalog::find_persistent_instances(&snapshot, (namespace, service), wanted, limit)
+    }
+}
+
+/// Gives the registry the definitions at once. Keeps those of the slots that this node leads, until the future is dropped.
+pub fn keep(member: Member, registry: Registry) -> impl Future<Output = ()> {
+    registry.set_definitions(Stored(member.store().catalog()));
+    follow_definitions(member, registry)
+}
+
+async fn follow_definitions(member: Member, registry: Registry) {
+    // What is on the disk may have been deleted since. Without a quorum it has to do.
+    drop(member.read_barrier().await);
+    let shared = Arc::new(Shared {
+        registry,
+        probes: Pool::new(member.options().limits.probes),
+        connector: member.options().tls.to_probes.clone(),
+        extensions: member.options().extensions.clone(),
+        started: Instant::now(),
+    });
+    let mut changes = member.store().catalog();
+    changes.mark_changed();
+    let mut ticks = tokio::time::interval(LOOK);
+    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let mut slots: HashMap<u16, Slot> = HashMap::new();
+    let mut known = Catalog::default();
+    loop {
+        tokio::select! {
+            Ok(()) = changes.changed() => {
+                let before = std::mem::replace(&mut known, member.catalog());
+                for [old, new] in catalog::changed_instances(&before, &known) {
+                    if let Some(name) = new.as_ref().or(old.as_ref()).and_then(name) {
+                        let slot = slots.entry(name.0.slot().number()).or_default();
+                        slot.set(name, new, &shared).await;
+                    }
+                }
+            }
+            _ = ticks.tick() => slots.values_mut().for_each(|slot| slot.follow_leadership(&shared)),
+        }
+    }
+}
+
+impl Slot {
+    /// Adds or replaces an instance, or removes it.
+    async fn set(&mut self, name: Name, new: Option<v1::PersistentInstance>, shared: &Arc<Shared>) {
+        self.instances.remove(&name);
+        if let Some(new) = new {
+            let task = self.is_led.then(|| spawn(shared, &name, &new));
+            self.instances.insert(name, (new, task));
+            self.follow_leadership(shared);
+        } else if shared.registry.leads(&name.0) {
+            let request = v1::DeregisterRequest {
+                service: Some((&name.0).into()),
+                id: name.1,
+            };
+            // If that fails, it goes at its TTL.
+            drop(shared.registry.deregister(&request).await);
+        }
+    }
+
+    /// Starts or stops all tasks if this node has gained or lost the slot.
+    fn follow_leadership(&mut self, shared: &Arc<Shared>) {
+        let any = self.instances.keys().next();
+        let is_led = any.is_some_and(|(service, _)| shared.registry.leads(service));
+        if std::mem::replace(&mut self.is_led, is_led) != is_led {
+            for (name, (one, task)) in &mut self.instances {
+                *task = is_led.then(|| spawn(shared, name, one));
+            }
+        }
+    }
+}
+
+fn spawn(shared: &Arc<Shared>, name: &Name, one: &v1::PersistentInstance) -> AbortOnDropHandle<()> {
+    AbortOnDropHandle::new(tokio::spawn(keep_one(
+        shared.clone(),
+        name.clone(),
+        one.clone(),
+    )))
+}
+
+fn name(one: &v1::PersistentInstance) -> Option<Name> {
+    Some((
+        convert::service_key(one.service.as_ref()).ok()?,
+        one.instance.as_ref()?.id.clone(),
+    ))
+}
+
+async fn keep_one(shared: Arc<Shared>, (key, id): Name, one: v1::PersistentInstance) {
+    use v1::InstanceStatus::{Down, Up};
+    let registry = &shared.registry;
+    let instance = one.instance.unwrap_or_default();
+    let mut extensions = shared.extensions.upkeep.iter();
+    let upkeep = extensions.find_map(|of| of(&instance)).unwrap_or_default();
+    if upkeep.has_heartbeats {
+        return;
+    }
+    let is_replaced = async || {
+        let Some(marker) = upkeep.replaced_key else {
+            return false;
+        };
+        let live = registry.instance(&key, &id).await;
+        live.is_some_and(|live| live.metadata.get(marker) == Some(&instance.revision.to_string()))
+    };
+    let target = upkeep.probe_target.as_ref().unwrap_or(&instance.address);
+    let probe = one.probe.filter(|_| !upkeep.is_probe_paused);
+    let known = match probe {
+        Some(_) => registry
+            .instance(&key, &id)
+            .await
+            .map(|known| known.status()),
+        None => Some(instance.status()),
+    };
+    let (verdicts, mut status) = watch::channel(known);
+    let probing = async {
+        let Some(probe) = &probe else { return };
+        let interval = Duration::from_millis(probe.interval_ms.into());
+        let mut verdict = Verdict::new(known.map(|status| status == Up));
+        let mut lane = Lane::default();
+        let mut log = registry.probe_log(&key, &id);
+        loop {
+            let start = || probe::run(probe, target, &shared.connector);
+            let result = shared.probes.run(&mut lane, start).await;
+            let result = result.map_err(|error| probe::output(&error));
+            match &result {
+                Ok(()) => log.passed(),
+                Err(output) => log.failed(output.clone()),
+            }
+            if verdict.turns(result.is_ok(), probe) {
+                verdicts.send_replace(Some(if result.is_ok() { Up } else { Down }));
+                match result {
+                    Ok(()) => tracing::info!(service = %key, id, "a persistent instance is up"),
+                    Err(why) => {
+                        tracing::warn!(service = %key, id, %why, "a persistent instance is down")
+                    }
+                }
+            }
+            // Those that began together drift apart.
+            sleep(interval.mul_f64(0.9 + fastrand::f64() / 5.0)).await;
+        }
+    };
+    let registering = async {
+        loop {
+            let now = *status.borrow_and_update();
+            if let Some(status) = now
+                && !is_replaced().await
+            {
+                let instance = v1::Instance {
+                    status: status.into(),
+                    ttl_ms: TTL_MS,
+                    ..instance.clone()
+                };
+                if let Err(error) = registry.register_persistent(&key, instance).await {
+                    tracing::warn!(service = %key, id, %error, "cannot register a persistent instance");
+                }
+            }
+            // On whole seconds, so that the thread wakes once for many instances.
+            let next = Duration::from_secs(shared.started.elapsed().as_secs() + REFRESH_SECONDS);
+            drop(timeout_at(shared.started + next, status.changed()).await);
+        }
+    };
+    tokio::join!(probing, registering);
+}

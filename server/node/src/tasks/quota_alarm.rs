@@ -1,0 +1,80 @@
+//! Watches over the space this member has, and tells all members when it has none left, and when it has again: as
+//! [`Space`] says, through the log. Logs a warning before that.
+
+use std::time::{Duration, Instant};
+
+use quorate_auth::Actor;
+use quorate_proto::etcdserverpb::alarm_request::AlarmAction;
+use quorate_proto::etcdserverpb::{AlarmRequest, AlarmType};
+use quorate_server_base::quota::QUOTA_ADVICE;
+
+use crate::member::Member;
+use crate::member::quota::{Shortage, Space};
+
+/// How often to look: what is written in between goes beyond the quota.
+const EVERY: Duration = Duration::from_millis(250);
+/// The least time between two warnings that the quota is near.
+const WARNING_INTERVAL: Duration = Duration::from_secs(600);
+/// Under `quorate etcd`, how long the alarm stays once there is space. etcd's procedure ends with `alarm disarm`, and
+/// scripts expect that to find the alarm.
+const DISARM_GRACE: Duration = Duration::from_secs(10);
+
+/// Watches until this future is dropped.
+pub async fn keep(member: Member) {
+    let member_id = member.options().member_id;
+    let mut warned: Option<Instant> = None;
+    // The stored bytes when the alarm was last seen on; `None` once they have grown without it.
+    let mut stored_under_alarm = None;
+    let mut last_short = Instant::now();
+    loop {
+        tokio::time::sleep(EVERY).await;
+        let store = member.store();
+        let is_on = store
+            .alarms()
+            .iter()
+            .any(|known| known.member_id == member_id && known.alarm() == AlarmType::Nospace);
+        let space = Space::of(&member);
+        if space.is_near_quota() && warned.is_none_or(|at| at.elapsed() >= WARNING_INTERVAL) {
+            warned = Some(Instant::now());
+            tracing::warn!(
+                used = space.used(),
+                quota = space.quota,
+                "the store uses 75% or more of its quota; {QUOTA_ADVICE}"
+            );
+        }
+        let shortage = space.shortage(is_on);
+        if shortage.is_some() {
+            last_short = Instant::now();
+        }
+        // As in etcd, a disarmed alarm returns only with the next write. A full disk does not wait for that.
+        let is_disarmed = !is_on
+            && matches!(shortage, Some(Shortage::Quota { .. }))
+            && stored_under_alarm.is_some_and(|before| space.stored <= before);
+        stored_under_alarm = (is_on || is_disarmed).then_some(space.stored);
+        let awaits_disarm =
+            is_on && member.options().etcd.awaits_disarm && last_short.elapsed() < DISARM_GRACE;
+        if shortage.is_some() == is_on || is_disarmed || awaits_disarm {
+            continue;
+        }
+        let action = match shortage {
+            Some(_) => AlarmAction::Activate,
+            None => AlarmAction::Deactivate,
+        };
+        let request = AlarmRequest {
+            action: action.into(),
+            member_id,
+            alarm: AlarmType::Nospace.into(),
+        };
+        match (member.alarm(Actor::Server, request).await, shortage) {
+            (Ok(_), Some(why)) => {
+                stored_under_alarm = Some(store.stored_bytes());
+                tracing::warn!(%why, "NOSPACE alarm raised: writes that add data are rejected");
+            }
+            (Ok(_), None) => tracing::info!("NOSPACE alarm cleared: all writes are accepted again"),
+            // Without a leader nothing is written anyway.
+            (Err(status), _) => {
+                tracing::debug!(%status, "cannot update the NOSPACE alarm; will retry")
+            }
+        }
+    }
+}

@@ -1,0 +1,131 @@
+//! The leader looks at each rollout once per report interval, and stores its transitions.
+
+use std::collections::HashMap;
+
+use futures::{StreamExt as _, stream};
+use quorate_proto::v1::{Rollout, RolloutState};
+use quorate_registry::Registry;
+use quorate_rollout::{Canary, Outcome};
+use quorate_server_base::clock::now_ms;
+use quorate_server_catalog::rollouts;
+use quorate_types::{Error, ServiceKey};
+
+use super::leading;
+use crate::member::Member;
+
+/// Rollouts that are looked at concurrently, so that an unreachable replica does not delay the others.
+const CONCURRENCY: usize = 32;
+/// A canary has vanished when it is missing at so many looks in a row.
+const MAX_ABSENCES: u32 = 3;
+/// For how long a rollout is kept after its split has left the policy.
+const RETENTION_MS: u64 = 24 * 3_600_000;
+
+/// Runs until this future is dropped.
+pub async fn advance(member: Member, registry: Registry) {
+    let (mut last_term, mut since_ms) = (None, 0);
+    let mut absences = HashMap::<ServiceKey, u32>::new();
+    loop {
+        tokio::time::sleep(member.traffic().interval()).await;
+        let term = leading::term(&member);
+        if std::mem::replace(&mut last_term, term) != term {
+            since_ms = now_ms();
+            absences.clear();
+        }
+        if term.is_none() {
+            continue;
+        }
+        let all = Vec::from_iter(rollouts::all(&member.catalog()));
+        let looks = all.into_iter().map(|(service, rollout)| {
+            let absent = absences.get(&service).copied().unwrap_or(0);
+            look(
+                member.clone(),
+                registry.clone(),
+                service,
+                rollout,
+                absent,
+                since_ms,
+            )
+        });
+        let looks = stream::iter(Vec::from_iter(looks)).buffer_unordered(CONCURRENCY);
+        absences = looks
+            .collect::<Vec<_>>()
+            .await
+            .into_iter()
+            .flatten()
+            .collect();
+    }
+}
+
+/// Returns the service and its count of absences while the canary is missing.
+async fn look(
+    member: Member,
+    registry: Registry,
+    service: ServiceKey,
+    rollout: Rollout,
+    absences: u32,
+    since_ms: u64,
+) -> Option<(ServiceKey, u32)> {
+    let mut is_missing = false;
+    let looked = async {
+        if let Some(next) = rollouts::released(&member.catalog(), &service, &rollout, now_ms()) {
+            return store(&member, &service, &rollout, Some(next)).await;
+        }
+        if !quorate_rollout::is_active(&rollout) {
+            let ended_ms = rollout.events.last().map_or(0, |event| event.at_ms);
+            if rollout.percent.is_none() && now_ms().saturating_sub(ended_ms) > RETENTION_MS {
+                store(&member, &service, &rollout, None).await?;
+            }
+            return Ok(());
+        }
+        let mut observation = Box::pin(member.observe(&registry, &service, &rollout)).await?;
+        observation.looking_since_ms = since_ms;
+        is_missing = observation.canary == Canary::Missing;
+        if is_missing && absences + 1 >= MAX_ABSENCES {
+            observation.canary = Canary::Vanished;
+        }
+        match quorate_rollout::look(&rollout, &observation, now_ms()) {
+            Outcome::Changed(next) => store(&member, &service, &rollout, Some(next)).await,
+            Outcome::Waiting(_) => Ok(()),
+        }
+    };
+    if let Err(error) = looked.await {
+        tracing::warn!(%service, %error, "cannot judge or update a rollout; will retry");
+    }
+    is_missing.then_some((service, absences + 1))
+}
+
+/// Replaces or deletes a rollout, unless an operator or a change of policy has come first.
+async fn store(
+    member: &Member,
+    service: &ServiceKey,
+    before: &Rollout,
+    next: Option<Rollout>,
+) -> Result<(), Error> {
+    let has_split = next.as_ref().is_some_and(|next| next.percent.is_some());
+    let is_stored = leading::amend(member, |catalog| {
+        if rollouts::stored(catalog, service).as_ref() != Some(before)
+            || (has_split && rollouts::released(catalog, service, before, 0).is_some())
+        {
+            return Ok(None);
+        }
+        match &next {
+            Some(next) => rollouts::put(catalog, service, next).map(Some),
+            None => Ok(Some(rollouts::delete(catalog, service))),
+        }
+    });
+    if is_stored.await?
+        && let Some(event) = next.as_ref().and_then(|next| next.events.last())
+    {
+        let (percent, reason) = (event.percent, &event.reason);
+        match event.state() {
+            RolloutState::RolledBack if has_split => {
+                tracing::warn!(%service, reason, "rollout rolled back")
+            }
+            state => {
+                let state = quorate_rollout::state_name(state);
+                tracing::info!(%service, state, percent, reason, "rollout updated");
+            }
+        }
+    }
+    Ok(())
+}

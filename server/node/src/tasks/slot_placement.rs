@@ -1,0 +1,71 @@
+//! Between the two planes: the registry goes by what is agreed on, and whoever leads agrees on the next slot table.
+
+use std::time::Duration;
+
+use quorate_registry::{Planner, Registry};
+use quorate_server_catalog::catalog;
+use quorate_store::Catalog;
+
+use crate::member::Member;
+
+/// Between two steps.
+const EVERY: Duration = Duration::from_millis(250);
+
+/// Gives the registry what is agreed on.
+pub fn hand_over(catalog: &Catalog, registry: &Registry) {
+    if let Some(table) = catalog::slot_table(catalog) {
+        registry.adopt(table);
+    }
+    registry.set_overrides(catalog::overrides(catalog));
+}
+
+/// Does that with every change, until this future is dropped.
+pub async fn follow(member: Member, registry: Registry) {
+    let mut changes = member.store().catalog();
+    changes.mark_changed();
+    let mut before = None;
+    while changes.changed().await.is_ok() {
+        registry.set_upgraded(member.is_upgraded());
+        let (catalog, registry) = (member.catalog(), registry.clone());
+        let before = before.replace(catalog.clone());
+        if before.is_some_and(|before| !catalog::slots_or_overrides_changed(&before, &catalog)) {
+            continue;
+        }
+        // It may look at a million instances. It fails only when this process ends.
+        drop(tokio::task::spawn_blocking(move || hand_over(&catalog, &registry)).await);
+    }
+}
+
+/// Brings the slots to where they belong whenever this member leads, until this future is dropped.
+pub async fn plan(member: Member, registry: Registry, mut planner: Planner) {
+    loop {
+        tokio::time::sleep(EVERY).await;
+        if !member.node().is_leader() {
+            continue;
+        }
+        let (catalog, members) = (member.catalog(), registry.members());
+        // Whoever is missing would be taken for removed.
+        let agreed = member.node().status().members;
+        if !agreed
+            .iter()
+            .map(|one| one.id)
+            .eq(members.iter().map(|one| one.id))
+        {
+            continue;
+        }
+        let Some(next) = planner.next(catalog::slot_table(&catalog).as_ref(), &members) else {
+            continue;
+        };
+        match member.amend(catalog::set_slot_table(&catalog, &next)).await {
+            Ok(true) if members.len() > 1 => tracing::info!(
+                epoch = next.epoch,
+                slots_to_move = next.unsettled,
+                "slot table updated"
+            ),
+            Ok(_) => {}
+            Err(status) => {
+                tracing::debug!(%status, "cannot commit the next slot table; will retry")
+            }
+        }
+    }
+}

@@ -1,0 +1,256 @@
+//! The server's side of a handshake, with the current contents of a port's files.
+
+use std::io;
+use std::net::IpAddr;
+use std::path::Path;
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+use quorate_server_base::certificate::Certificate;
+use quorate_server_base::revocation::{Revocable, Revocations};
+use quorate_server_config::PortTls;
+use quorate_tls::Reloading;
+use quorate_types::{Error, ErrorCode};
+use rustls::pki_types::CertificateDer;
+use rustls::server::danger::ClientCertVerifier;
+use rustls::server::{StoresServerSessions, WebPkiClientVerifier};
+use rustls::sign::{CertifiedKey, SingleCertAndKey};
+use rustls::{AlertDescription, ServerConfig};
+use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt};
+use tokio_rustls::TlsAcceptor;
+use tokio_rustls::server::TlsStream;
+
+use super::failures::Failures;
+use super::protocol::Protocol;
+use super::verifier::Verifier;
+use super::{Session, Side, UserCertificate, source};
+
+/// How long the names of a member are resolved while plaintext is allowed: well below the dialler's timeout.
+const LENIENT_LOOKUP_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// Accepts the TLS connections of the client port or the peer port.
+#[derive(Debug)]
+pub struct Acceptor {
+    pub(super) side: Side,
+    pub(super) settings: Arc<PortTls>,
+    pub(super) identity: Reloading<CertifiedKey>,
+    pub(super) authorities: Option<Reloading<Authorities>>,
+    pub(super) revocations: Option<Arc<Revocations>>,
+    pub(super) failures: Failures,
+    protocol: Protocol,
+}
+
+/// The contents of a CA file.
+#[derive(Debug)]
+pub(super) struct Authorities {
+    pub(super) certificates: Vec<CertificateDer<'static>>,
+    verifier: Arc<dyn ClientCertVerifier>,
+}
+
+/// A connection after its handshake.
+pub struct Handshake<S> {
+    pub stream: Revocable<TlsStream<S>>,
+    /// The error says why the connection must not be served, for the other side to read.
+    pub session: Result<Session, String>,
+}
+
+impl Acceptor {
+    pub(super) fn new(
+        side: Side,
+        settings: &PortTls,
+        identity: Reloading<CertifiedKey>,
+        protocol: Protocol,
+    ) -> Result<Self, Error> {
+        Ok(Self {
+            side,
+            settings: Arc::new(settings.clone()),
+            identity,
+            authorities: settings.ca.as_deref().map(Authorities::load).transpose()?,
+            revocations: settings.crl.as_deref().map(Revocations::load).transpose()?,
+            failures: Failures::default(),
+            protocol,
+        })
+    }
+
+    /// Whether every TLS connection needs a certificate.
+    pub(super) fn requires_certificate(&self) -> bool {
+        self.authorities.is_some() && !self.settings.cert_optional
+    }
+
+    /// Counts and logs a connection that is not served.
+    pub fn rejected(&self, from: IpAddr, why: &str) {
+        self.failures.record(self.side.name(), from, why);
+    }
+
+    /// Shakes hands, without a timeout. A failure is logged. `allows_plaintext` says so of the address.
+    pub async fn accept<S: AsyncRead + AsyncWrite + Unpin>(
+        &self,
+        socket: S,
+        from: IpAddr,
+        allows_plaintext: bool,
+    ) -> Option<Handshake<S>> {
+        let verifier = self.authorities.as_ref().map(|authorities| {
+            Arc::new(Verifier {
+                chains: Arc::clone(&authorities.get().verifier),
+                side: self.side,
+                settings: Arc::clone(&self.settings),
+                revocations: self.revocations.clone(),
+                rejection: OnceLock::new(),
+            })
+        });
+        let config = self.config(verifier.clone());
+        let config = config.inspect_err(|error| self.rejected(from, &error.to_string()));
+        let accepting = TlsAcceptor::from(Arc::new(config.ok()?)).accept(socket);
+        let stream = match accepting.into_fallible().await {
+            Ok(stream) => stream,
+            Err((error, mut socket)) => {
+                let rejection = verifier.and_then(|verifier| verifier.rejection.get().cloned());
+                self.rejected(from, &rejection.unwrap_or_else(|| self.explain(&error)));
+                // Closing with unread data would reset the connection, and lose the alert.
+                drop(socket.shutdown().await);
+                return None;
+            }
+        };
+        let leaf = chain(&stream)
+            .first()
+            .and_then(|der| Certificate::parse(der));
+        let not_after = leaf.as_ref().map(|leaf| leaf.not_after);
+        let not_after = not_after.filter(|_| self.settings.closes_at_expiry);
+        let session = self.session(leaf, from);
+        let session = if allows_plaintext {
+            // The dialler's handshake has succeeded, so it would not try plaintext, and might lose the quorum.
+            let late = |_| {
+                Err(format!(
+                    "the names of the certificate from {from} do not resolve in time"
+                ))
+            };
+            let session = tokio::time::timeout(LENIENT_LOOKUP_TIMEOUT, session).await;
+            session.unwrap_or_else(late).or_else(|why| {
+                self.failures.tolerate(from, &why);
+                Ok(Session::default())
+            })
+        } else {
+            session.await
+        };
+        Some(Handshake {
+            session: session.inspect_err(|why| self.rejected(from, why)),
+            stream: Revocable::new(stream, self.revocations.as_deref(), chain).until(not_after),
+        })
+    }
+
+    fn config(&self, verifier: Option<Arc<Verifier>>) -> Result<ServerConfig, rustls::Error> {
+        let builder = ServerConfig::builder_with_provider(Arc::clone(&self.protocol.provider))
+            .with_protocol_versions(self.protocol.versions)?;
+        let builder = match verifier {
+            Some(verifier) => builder.with_client_cert_verifier(verifier),
+            None => builder.with_no_client_auth(),
+        };
+        let mut config =
+            builder.with_cert_resolver(Arc::new(SingleCertAndKey::from(self.identity.get())));
+        config.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec(), b"http/1.0".to_vec()];
+        config.session_storage = Arc::new(NoResumption);
+        config.send_tls13_tickets = 1;
+        Ok(config)
+    }
+
+    async fn session(&self, leaf: Option<Certificate>, from: IpAddr) -> Result<Session, String> {
+        let Some(leaf) = leaf else {
+            return Ok(Session::default());
+        };
+        let settings = &self.settings;
+        let checks_source =
+            self.side == Side::Peer && !settings.skip_san && settings.uri_prefix.is_none();
+        if checks_source && !source::matches(&leaf, from).await {
+            return Err(format!(
+                "TLS: the member connects from {from}, but its certificate is for {}; add that address to the \
+                 certificate, or set --peer-skip-client-san-verification on the other members",
+                leaf.hosts()
+            ));
+        }
+        let is_user =
+            self.side == Side::Client && settings.cert_auth && !leaf.common_name.is_empty();
+        Ok(Session {
+            certificate: is_user.then(|| {
+                Arc::new(UserCertificate {
+                    user: leaf.common_name,
+                    serial: leaf.id.serial,
+                })
+            }),
+        })
+    }
+
+    /// The cause of a failed handshake, for this server's operator.
+    fn explain(&self, error: &io::Error) -> String {
+        let prefix = self.side.flag_prefix();
+        match error.get_ref().and_then(|inner| inner.downcast_ref()) {
+            Some(rustls::Error::NoCertificatesPresented) => {
+                format!("it sent no certificate from a CA in --{prefix}trusted-ca-file")
+            }
+            Some(rustls::Error::AlertReceived(AlertDescription::CertificateExpired)) => {
+                format!(
+                    "it takes this server's certificate for expired; renew --{prefix}cert-file, or correct the clock"
+                )
+            }
+            Some(rustls::Error::AlertReceived(
+                alert @ (AlertDescription::UnknownCA
+                | AlertDescription::BadCertificate
+                | AlertDescription::CertificateUnknown
+                | AlertDescription::DecryptError),
+            )) => format!(
+                "it does not accept this server's certificate ({alert:?}); it must trust the issuer of \
+                 --{prefix}cert-file, and connect to one of the names in it"
+            ),
+            Some(rustls::Error::PeerIncompatible(detail)) => format!(
+                "it offers no TLS version or cipher suite that this server accepts ({detail:?}); check \
+                 --tls-min-version, --tls-max-version and --cipher-suites"
+            ),
+            _ => format!("the TLS handshake failed: {error}"),
+        }
+    }
+}
+
+fn chain<S>(stream: &TlsStream<S>) -> &[CertificateDer<'static>] {
+    stream.get_ref().1.peer_certificates().unwrap_or_default()
+}
+
+impl Authorities {
+    fn load(path: &Path) -> Result<Reloading<Self>, Error> {
+        let owned = path.to_owned();
+        Reloading::new(&[path], move || {
+            let (roots, certificates) = quorate_tls::read_roots(&owned)?;
+            let builder =
+                WebPkiClientVerifier::builder_with_provider(roots.into(), quorate_tls::provider());
+            let verifier = builder.build().map_err(|error| {
+                let message = format!("the CA file {} is unusable: {error}", owned.display());
+                Error::new(ErrorCode::InvalidArgument, message)
+            })?;
+            Ok(Self {
+                certificates,
+                verifier,
+            })
+        })
+    }
+}
+
+/// Never resumes a session, so that every connection meets the current CAs and revocation list. A ticket is still
+/// sent: in TLS 1.3 it is the first sign to a client that its certificate was accepted.
+#[derive(Debug)]
+struct NoResumption;
+
+impl StoresServerSessions for NoResumption {
+    fn put(&self, _key: Vec<u8>, _value: Vec<u8>) -> bool {
+        true
+    }
+
+    fn get(&self, _key: &[u8]) -> Option<Vec<u8>> {
+        None
+    }
+
+    fn take(&self, _key: &[u8]) -> Option<Vec<u8>> {
+        None
+    }
+
+    fn can_cache(&self) -> bool {
+        false
+    }
+}

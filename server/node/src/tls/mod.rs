@@ -1,0 +1,101 @@
+//! The server's TLS: what its ports accept, and how it dials other members and probe targets.
+//!
+//! - `setup`: from the settings to the loaded files, with the checks and warnings of the start;
+//! - `acceptor`, `verifier`, `source`: a handshake, and who is admitted; `failures`: the log of those who are not;
+//! - `revocation`: CRLs; `protocol`: versions and cipher suites; `self_signed`: auto-TLS;
+//! - `certificate`: the fields of a certificate; `status`: expiry and reload errors, for metrics and `doctor`.
+
+mod acceptor;
+
+mod failures;
+mod protocol;
+
+mod self_signed;
+mod setup;
+mod source;
+mod status;
+mod verifier;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use quorate_proto::v1::ListenerStatus;
+use quorate_server_base::dial::Outgoing;
+use quorate_tls::Connector;
+
+pub use self::acceptor::{Acceptor, Handshake};
+
+/// How soon a changed file is noticed without a new connection.
+const REFRESH_INTERVAL: Duration = Duration::from_secs(1);
+
+/// All of a server's TLS. The default has none.
+#[derive(Debug, Default)]
+pub struct Tls {
+    /// Also for metrics.
+    pub client: Option<Arc<Acceptor>>,
+    pub peer: Option<Arc<Acceptor>>,
+    /// For dialling other members.
+    pub to_peers: Option<Outgoing>,
+    /// For the probes of persistent instances.
+    pub(crate) to_probes: Connector,
+    pub(crate) listeners: Vec<ListenerStatus>,
+    unsaved: Vec<self_signed::Unsaved>,
+}
+
+/// What a handshake has established about the other side.
+#[derive(Clone, Debug, Default)]
+pub struct Session {
+    /// Set under `--client-cert-auth`, if the verified certificate has a common name.
+    pub certificate: Option<Arc<UserCertificate>>,
+}
+
+/// A verified client certificate that stands for a user.
+#[derive(Debug)]
+pub struct UserCertificate {
+    /// The common name; never empty.
+    pub(crate) user: String,
+    /// Big-endian, without leading zeros.
+    pub(crate) serial: Vec<u8>,
+}
+
+/// Which of the two sets of flags a port has.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Side {
+    Client,
+    Peer,
+}
+
+impl Side {
+    fn name(self) -> &'static str {
+        match self {
+            Self::Client => "client",
+            Self::Peer => "peer",
+        }
+    }
+
+    /// As in `--cert-file` and `--peer-cert-file`.
+    fn flag_prefix(self) -> &'static str {
+        match self {
+            Self::Client => "",
+            Self::Peer => "peer-",
+        }
+    }
+}
+
+impl Tls {
+    fn acceptors(&self) -> impl Iterator<Item = &Acceptor> {
+        self.client.iter().chain(&self.peer).map(Arc::as_ref)
+    }
+
+    /// Follows the files, so that a bad one is logged and a revocation takes effect without a new connection.
+    pub async fn refresh(self: Arc<Self>) {
+        while !self.files().is_empty() {
+            let dialled = self.to_peers.iter().map(|to| &to.revocations);
+            let accepted = self.client.iter().map(|port| &port.revocations);
+            for revocations in dialled.chain(accepted).flatten() {
+                revocations.enforce();
+            }
+            tokio::time::sleep(REFRESH_INTERVAL).await;
+        }
+    }
+}

@@ -1,0 +1,160 @@
+//! How a member comes to its cluster: from the flags of its first start to its identity.
+//!
+//! Founders derive ids as etcd derives them, so that all come to the same ones without asking each other. Who comes
+//! later asks those that are there ([`joining`]). Founders that the flags don't name are found by DNS ([`srv`]), or by
+//! a list that another cluster keeps ([`gathering`]). With [`automatic`], the other servers' state decides between
+//! founding and joining. A join token is first exchanged for a certificate ([`enrollment`]).
+
+pub(crate) mod automatic;
+pub(crate) mod enrollment;
+mod gathering;
+pub(crate) mod joining;
+pub(crate) mod proxy;
+pub(crate) mod restart;
+mod srv;
+
+use quorate_raft::{Founding, Node};
+use quorate_server_base::voters;
+use quorate_server_config::{Config, InitialClusterState, PeerUrl, Role};
+use quorate_server_data_dir::{Identity, InitialCluster, Origin};
+
+use self::gathering::Place;
+
+/// The identity of a member whose data directory is empty, and which the others reach at `own`.
+///
+/// # Errors
+/// One sentence.
+pub(crate) async fn identity(
+    config: &Config,
+    initial: Option<&InitialCluster>,
+    own: &[String],
+) -> Result<Identity, String> {
+    if !config.join.is_empty() {
+        return joining::identity(&config.join, own).await;
+    }
+    if let Some(initial) = initial {
+        return found(initial, config).await;
+    }
+    let proxied = Box::pin(proxy::discover(config, own)).await?;
+    if !proxied.is_empty() {
+        return join_discovered(&proxied, own).await;
+    }
+    if let Some(discovery) = &config.discovery_v2 {
+        return match gathering::v2::gather(discovery, &config.name, Some(own)).await? {
+            Place::Founder(cluster) => found(&cluster, config).await,
+            Place::Surplus(_) if discovery.fallback.role().is_none() => Err(
+                "the cluster of --discovery already has all its initial members; join it with --join, or set \
+                 --discovery-fallback to proxy"
+                    .to_owned(),
+            ),
+            Place::Surplus(founders) => join_discovered(&founders, own).await,
+        };
+    }
+    if let Some(discovery) = &config.discovery_srv {
+        let cluster = srv::cluster(discovery, own, &config.initial_cluster_token).await?;
+        return found(&cluster, config).await;
+    }
+    if let Some(discovery) = &config.discovery {
+        return match gathering::gather(discovery, &config.name, own).await? {
+            Place::Founder(cluster) => found(&cluster, config).await,
+            Place::Surplus(_) if discovery.fallback.role().is_none() => Err(format!(
+                "the cluster for discovery token '{}' already has all its initial members; join it with --join, \
+                 or set --discovery-fallback to learner or proxy",
+                discovery.token
+            )),
+            Place::Surplus(founders) => join_discovered(&founders, own).await,
+        };
+    }
+    refuse_idle_founder(config.role)?;
+    if let Some(advice) = voters::advice(1) {
+        tracing::warn!("{advice}");
+    }
+    Ok(Identity::random())
+}
+
+/// The identity of this member, if it may take it: it has not run before, and the listed members that are
+/// running are in the same cluster.
+///
+/// # Errors
+/// One sentence.
+async fn found(cluster: &InitialCluster, config: &Config) -> Result<Identity, String> {
+    if config.initial_cluster_state == InitialClusterState::Existing {
+        return joining::identify_oneself(cluster).await;
+    }
+    refuse_idle_founder(config.role)?;
+    for (url, known) in cluster.ask_others().await {
+        if known.cluster_id != cluster.cluster_id {
+            return Err(format!(
+                "the directory is empty and --initial-cluster would bootstrap a new cluster, but {url} already \
+                     runs in cluster {:016x}; check --data-dir. To add this member to that cluster, remove any old \
+                     entry with 'quorate member remove' and start with --join instead",
+                known.cluster_id
+            ));
+        }
+        if cluster.has_started(&known) {
+            return Err(format!(
+                "the directory is empty, but {url} reports that member '{}' has already been started, and a \
+                     member that lost its log cannot safely vote again; check --data-dir or, if the data is lost, \
+                     run 'quorate member remove' and start with --join instead",
+                config.name
+            ));
+        }
+    }
+    Ok(cluster.identity())
+}
+
+/// An identity in the cluster of discovered members.
+async fn join_discovered(members: &[PeerUrl], own: &[String]) -> Result<Identity, String> {
+    let identity = joining::identity(members, own).await?;
+    // The list may be gone when it starts again, before it was added.
+    let contacts = members.iter().map(ToString::to_string).collect();
+    Ok(identity.with_contacts(contacts))
+}
+
+/// What a member is, by its flags and how it came to its cluster.
+pub(crate) fn role(config: &Config, identity: &Identity) -> Role {
+    let fallback = config
+        .discovery
+        .as_ref()
+        .map(|discovery| discovery.fallback);
+    let fallback = fallback.or(config.discovery_v2.as_ref().map(|v2| v2.fallback));
+    let is_surplus = identity.origin() == Origin::Joined && config.etcd.proxy.is_none();
+    let role = fallback.and_then(|fallback| fallback.role());
+    role.filter(|_| is_surplus).unwrap_or(config.role)
+}
+
+/// Has a member added to the cluster it came to later, unless it is there. Without anybody to ask, somebody else does
+/// that.
+///
+/// # Errors
+/// One sentence.
+pub(crate) async fn join(node: &Node, config: &Config, identity: &Identity) -> Result<(), String> {
+    let noted = identity.contacts().iter();
+    let noted = noted.filter_map(|url| url.parse::<PeerUrl>().ok());
+    let members: Vec<PeerUrl> = config.join.iter().cloned().chain(noted).collect();
+    if members.is_empty() {
+        return Ok(());
+    }
+    joining::join(node, config, &members).await
+}
+
+/// Who founds a cluster decides in it.
+fn refuse_idle_founder(role: Role) -> Result<(), String> {
+    if role == Role::Voter {
+        return Ok(());
+    }
+    Err(
+        "cannot bootstrap a cluster with a non-voting member; remove --role and include voter in --roles, or use \
+         --join to join an existing cluster"
+            .to_owned(),
+    )
+}
+
+/// How the cluster of a member begins, if it has no log yet.
+pub(crate) fn founding(identity: &Identity) -> Founding {
+    match identity.origin() {
+        Origin::Alone => Founding::Alone,
+        Origin::Together(founders) => Founding::Together(founders),
+        Origin::Joined => Founding::Joins,
+    }
+}

@@ -1,0 +1,121 @@
+//! Redeems a join token for a member's first certificate.
+//!
+//! The server fetches the CA over a connection that it cannot verify yet, and compares it with the token's pin. It
+//! sends the secret only on a second connection, whose certificate is a member's of that CA.
+
+use std::time::Duration;
+
+use quorate_proto::v1::certificates_client::CertificatesClient;
+use quorate_proto::v1::{EnrollRequest, EnrollResponse, TrustBundleRequest};
+use quorate_server_base::authority::certificate::Fields;
+use quorate_server_base::authority::{JoinToken, MEMBER_URI_PREFIX, certificate};
+use quorate_server_base::dial::dial;
+use quorate_tls::{ClientOptions, Connector};
+use secrecy::ExposeSecret as _;
+use tokio::time::{Instant, timeout};
+use tonic::{Code, Status};
+
+/// How long members that are down, or have no quorum, are waited for.
+const PATIENCE: Duration = Duration::from_secs(10);
+const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(8);
+const RETRY_INTERVAL: Duration = Duration::from_millis(200);
+
+/// Why one address gave no certificate.
+enum Failed {
+    /// A verified member has rejected the request.
+    Rejected(String),
+    /// The server is not of the token's cluster.
+    Foreign,
+    Unavailable(String),
+}
+
+/// Tries the token's addresses in turn.
+///
+/// # Errors
+/// One sentence.
+pub(crate) async fn enroll(
+    token: &JoinToken,
+    name: &str,
+    csr: Vec<u8>,
+) -> Result<EnrollResponse, String> {
+    let request = EnrollRequest {
+        token_id: token.id.clone(),
+        secret: token.secret.expose_secret().to_vec(),
+        role: token.role.clone(),
+        csr,
+        name: name.to_owned(),
+    };
+    let deadline = Instant::now() + PATIENCE;
+    tracing::info!(addresses = ?token.addresses, "redeeming the join token");
+    loop {
+        let (mut reasons, mut may_change) = (Vec::new(), false);
+        for address in &token.addresses {
+            let late = Failed::Unavailable("no response".to_owned());
+            let attempt = timeout(ATTEMPT_TIMEOUT, attempt(address, token, request.clone()));
+            match attempt.await.unwrap_or(Err(late)) {
+                Ok(response) => return Ok(response),
+                Err(Failed::Rejected(why)) => return Err(why),
+                Err(Failed::Foreign) => reasons.push(format!(
+                    "{address} does not have the token's CA, so it is of another cluster or the CA was replaced"
+                )),
+                Err(Failed::Unavailable(why)) => {
+                    may_change = true;
+                    reasons.push(format!("{address}: {why}"));
+                }
+            }
+        }
+        if !may_change || Instant::now() > deadline {
+            return Err(format!(
+                "cannot join with the token: {}; check that the cluster has a quorum and that its client ports are \
+                 reachable, or create a new token with 'quorate token create'",
+                reasons.join("; ")
+            ));
+        }
+        tokio::time::sleep(RETRY_INTERVAL).await;
+    }
+}
+
+async fn attempt(
+    address: &str,
+    token: &JoinToken,
+    request: EnrollRequest,
+) -> Result<EnrollResponse, Failed> {
+    let unavailable = |status: Status| Failed::Unavailable(status.message().to_owned());
+    let connect = async |tls: &Connector| {
+        let channel = dial(address, Some(tls), |endpoint| endpoint).await;
+        channel
+            .map(CertificatesClient::new)
+            .map_err(Failed::Unavailable)
+    };
+    let unverified = Connector::new(&ClientOptions {
+        insecure_skip_verify: true,
+        ..ClientOptions::default()
+    });
+    let unverified = unverified.map_err(|error| Failed::Rejected(error.to_string()))?;
+    let mut stranger = connect(&unverified).await?;
+    let bundle = match stranger.trust_bundle(TrustBundleRequest {}).await {
+        Ok(bundle) => bundle.into_inner(),
+        Err(status)
+            if matches!(
+                status.code(),
+                Code::FailedPrecondition | Code::Unimplemented
+            ) =>
+        {
+            return Err(Failed::Foreign);
+        }
+        Err(status) => return Err(unavailable(status)),
+    };
+    let ca = bundle.certificates.get(bundle.signer as usize);
+    let ca = ca.filter(|der| Fields::of(der).is_ok_and(|ca| ca.pin == token.pin));
+    let ca = certificate::pem([ca.ok_or(Failed::Foreign)?]);
+    let pinned = unverified.with_ca_pem(ca.as_bytes());
+    let pinned = pinned.map_err(|_| Failed::Foreign)?;
+    let mut member = connect(&pinned.with_server_uri_prefix(MEMBER_URI_PREFIX)).await?;
+    match member.enroll(request).await {
+        Ok(response) => Ok(response.into_inner()),
+        Err(status) if matches!(status.code(), Code::Unauthenticated | Code::InvalidArgument) => {
+            Err(Failed::Rejected(status.message().to_owned()))
+        }
+        Err(status) => Err(unavailable(status)),
+    }
+}

@@ -1,0 +1,178 @@
+//! A server from its start to its end.
+//!
+//! Order of the start: addresses (nothing is touched if one is taken), data directory, state and
+//! log, client threads, the comparison with the other members' histories, the cluster to join, and last the ready
+//! file. The end goes the other way round. In a cluster, ready means that it serves; whether there is a leader is
+//! for the others to say too.
+
+#![allow(missing_docs, reason = "only the server's own crates use this one")]
+
+mod advertised;
+mod automatic;
+mod banner;
+mod bootstrap;
+mod etcd_import;
+mod etcd_start;
+mod history_check;
+mod listener;
+pub mod log_output;
+pub mod logging;
+mod monitoring;
+mod options;
+mod ready_file;
+mod rebuild;
+mod secure;
+mod server;
+mod service_manager;
+mod signals;
+mod state;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use quorate_server_api::{FrontEnd, Methods, request_metrics};
+use quorate_server_base::failure::{Exit, Failure, no_resources};
+use quorate_server_config::{Config, InitialClusterState};
+use quorate_server_data_dir::{DataDir, InitialCluster};
+use quorate_server_node::auth::Jwt;
+
+use self::ready_file::ReadyFile;
+use self::server::Server;
+use self::signals::StopSignals;
+use crate::bootstrap::{joining, restart};
+use crate::listener::Listeners;
+
+/// How long abandoned lock tickets may take to be given up at the end, and work on the disk that nobody waits for.
+const CHORES_WITHIN: Duration = Duration::from_secs(2);
+
+/// Sets the labels of the request metrics. A server does so at its start.
+pub fn label_requests(front_ends: &[Box<dyn FrontEnd>]) {
+    let methods = front_ends.iter().map(|one| one.methods());
+    let methods: Vec<Methods> = methods.chain([monitoring::METHODS]).collect();
+    request_metrics::label(methods);
+}
+
+/// Runs a server with these front ends until it is asked to stop.
+///
+/// # Errors
+/// When it cannot start, or cannot go on.
+pub fn run(mut config: Config, mut front_ends: Vec<Box<dyn FrontEnd>>) -> Result<(), Failure> {
+    bootstrap::proxy::configure(&mut config);
+    secure::decide(&mut config)?;
+    let initial = if config.from_etcd {
+        etcd_start::check_certificates_as_etcd(&mut config);
+        etcd_start::initial_cluster(&mut config)
+    } else {
+        InitialCluster::of(&config)
+    };
+    let initial = initial.map_err(|contradiction| Failure::new(Exit::Usage, contradiction))?;
+    // Before anything is written.
+    match config.auth.jwt.as_ref().map(Jwt::load) {
+        Some(Err(why)) if config.is_lenient() => {
+            tracing::warn!("ignoring --auth-token, so no JWT is accepted: {why}");
+            config.auth.jwt = None;
+        }
+        Some(Err(why)) => return Err(Failure::new(Exit::Usage, why)),
+        Some(Ok(_)) | None => {}
+    }
+    label_requests(&front_ends);
+    for front_end in &mut front_ends {
+        front_end.bind(&mut config)?;
+    }
+    config.settle_schemes();
+    let listeners = Listeners::bind(&mut config)?;
+    advertised::derive_peer_urls(&mut config, &listeners.addresses);
+    // Everything that serves neither clients nor members runs here, on this thread.
+    let background = tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .build()
+        .map_err(no_resources)?;
+    let prepare = |config| secure::prepare(config, &listeners.addresses, &background);
+    let prepared = config.secure.enabled.then(|| prepare(&mut config));
+    let (renewal, _undo) = prepared.transpose()?.unzip();
+    let listeners = listeners.secure(&config)?;
+    if config.from_etcd {
+        etcd_import::run(&config, &background)?;
+    }
+    let found = || {
+        if config.force_new_cluster {
+            return Err("--force-new-cluster requires existing data, but the directory is new; check --data-dir, or \
+                        remove the flag".to_owned());
+        }
+        let own = advertised::peer_urls(&config, &listeners.addresses);
+        joining::refuse_local(&config.join, &own)?;
+        background.block_on(bootstrap::identity(&config, initial.as_ref(), &own))
+    };
+    let (mut data_dir, signals) = if config.from_etcd {
+        (DataDir::open_beside_others(&config.data_dir, found)?, None)
+    } else if config.join_or_bootstrap.is_empty() || config.force_new_cluster {
+        (DataDir::open(&config.data_dir, found)?, None)
+    } else {
+        let (data_dir, signals) =
+            automatic::open(&mut config, &listeners, &front_ends, &background)?;
+        (data_dir, Some(signals))
+    };
+    if !config.force_new_cluster {
+        data_dir.require_not_rejected()?;
+    }
+    if data_dir.used_before() {
+        background.block_on(check_cluster_flags(&config, initial.as_ref(), &data_dir))?;
+    }
+    data_dir.place_wal(config.etcd.wal_dir.as_deref())?;
+    let saved = listeners.tls.save_self_signed();
+    saved.map_err(|error| {
+        data_dir.rejected(format!("cannot save a self-signed certificate: {error}"))
+    })?;
+    let ready_file = ReadyFile::prepare(config.ready_file.clone())?;
+    // Last, because it cannot be undone.
+    if config.force_new_cluster {
+        background.block_on(rebuild::decide(&mut data_dir))?;
+        data_dir.clear_rejection()?;
+    }
+    let data_dir = Arc::new(data_dir);
+    config.role = bootstrap::role(&config, data_dir.identity());
+    let ended = background.block_on(async {
+        let signals = signals.map_or_else(StopSignals::catch, Ok);
+        let signals = signals.map_err(no_resources)?;
+        let addresses = listeners.addresses.clone();
+        let server = Server::start(&config, listeners, front_ends, &data_dir, renewal).await?;
+        let opening = server.open(&config, &addresses, &data_dir, &ready_file);
+        let end = server.until_end(signals, &data_dir);
+        let ended = tokio::select! {
+            // First: a member that was removed can't join either, and this says why.
+            biased;
+            end = end => end,
+            failed = opening => failed.map(|never| match never {}),
+        };
+        ended.inspect_err(|_| server.member.node().abort())?;
+        server.drain(config.drain_timeout).await
+    });
+    // Dropped, it would wait for whoever still reads everything there is, to hash it.
+    background.shutdown_timeout(CHORES_WITHIN);
+    ended
+}
+
+/// Rejects a used data directory if the flags name another cluster than its own.
+async fn check_cluster_flags(
+    config: &Config,
+    initial: Option<&InitialCluster>,
+    data_dir: &DataDir,
+) -> Result<(), Failure> {
+    let identity = data_dir.identity();
+    // The id is derived from the member's own address and the token, so it survives changes to the rest of the list.
+    if let Some(initial) = initial
+        && initial.member_id != identity.member_id.0
+        && config.initial_cluster_state != InitialClusterState::Existing
+    {
+        let known = state::recorded_members(data_dir)?;
+        match restart::check_initial_cluster(initial, identity, &known) {
+            Err(why) if config.from_etcd => etcd_start::ignore(config, &why),
+            checked => checked.map_err(|why| data_dir.rejected(why))?,
+        }
+    }
+    if !config.force_new_cluster {
+        let checked = restart::check_join(&config.join, identity).await;
+        checked.map_err(|why| data_dir.rejected(why))?;
+    }
+    Ok(())
+}

@@ -1,0 +1,84 @@
+//! The HTTP endpoints for monitoring, under etcd's paths: metrics, health checks, and descriptions of the member.
+
+pub(crate) mod grpc_health;
+mod health;
+mod info;
+mod methods;
+mod metrics;
+pub(crate) mod peer_port;
+
+use std::sync::Arc;
+
+use axum::Router;
+use axum::extract::State;
+use axum::response::IntoResponse;
+use axum::routing::get;
+use quorate_registry::Registry;
+use quorate_server_api::WriteMetrics;
+use quorate_server_api::connection_limit::ConnectionLimit;
+use quorate_server_config::Config;
+use quorate_server_node::auth::Auth;
+use quorate_server_node::member::Member;
+use quorate_server_node::peers::PeerLinks;
+
+pub(crate) use self::methods::METHODS;
+
+/// What there is to know of this server.
+#[derive(Clone)]
+struct Watched {
+    member: Member,
+    registry: Registry,
+    auth: Auth,
+    links: Arc<PeerLinks>,
+    connections: Arc<ConnectionLimit>,
+    /// False for data nodes, session nodes and proxies, which are ready without a vote.
+    may_vote: bool,
+    has_grpc_histograms: bool,
+    front_ends: Arc<[WriteMetrics]>,
+}
+
+/// The paths, for a listener's routes.
+pub(crate) fn router(
+    config: &Config,
+    member: &Member,
+    registry: &Registry,
+    auth: &Auth,
+    links: Arc<PeerLinks>,
+    connections: Arc<ConnectionLimit>,
+    front_ends: Arc<[WriteMetrics]>,
+) -> Router {
+    Router::new()
+        .route("/metrics", get(metrics::metrics))
+        .route("/health", get(health::health))
+        .route("/livez", get(health::livez))
+        .route("/readyz", get(health::readyz))
+        .route("/readyz/registry", get(health::readyz_registry))
+        .route("/livez/{check}", get(health::livez_check))
+        .route("/readyz/{check}", get(health::readyz_check))
+        .route("/version", get(version))
+        .route("/debug/vars", get(variables))
+        .with_state(Watched {
+            member: member.clone(),
+            registry: registry.clone(),
+            auth: auth.clone(),
+            links,
+            connections,
+            front_ends,
+            may_vote: config.role.may_vote(),
+            has_grpc_histograms: config.etcd.extensive_metrics || !config.from_etcd,
+        })
+}
+
+/// The response to any other path on an address of `--listen-metrics-urls`.
+pub(crate) async fn not_found() -> (http::StatusCode, &'static str) {
+    let text = "this port serves only /metrics, /health, /livez, /readyz, /version and /debug/vars; use the client port\n";
+    (http::StatusCode::NOT_FOUND, text)
+}
+
+async fn version(State(watched): State<Watched>) -> impl IntoResponse {
+    info::version(&watched.member)
+}
+
+async fn variables(State(watched): State<Watched>) -> impl IntoResponse {
+    info::variables(&watched.member)
+}

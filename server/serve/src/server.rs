@@ -1,0 +1,455 @@
+//! A running server: starts its parts, reports readiness, and drains.
+
+use std::convert::Infallible;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::FutureExt as _;
+use quorate_raft::{ConsensusThread, Peers};
+use quorate_registry::{Planner, Registry, SystemClock};
+use quorate_server_api::connection_limit::ConnectionLimit;
+use quorate_server_api::http::HttpApi;
+use quorate_server_api::{BrowserPolicy, Budget, FrontEnd, Host, Origins, Router};
+use quorate_server_base::failure::{Exit, Failure, no_resources};
+use quorate_server_config as config;
+use quorate_server_config::{Config, Transport};
+use quorate_server_data_dir::{DataDir, Origin};
+use quorate_server_node::auth::Auth;
+use quorate_server_node::member::Member;
+use quorate_server_node::member::traffic::Traffic;
+use quorate_server_node::peers;
+use quorate_server_node::peers::{Admission, Party, PeerLinks};
+use quorate_server_node::tasks::{
+    alert_delivery, alert_rules, auth_copy, cluster_version, compaction, corruption_check,
+    credentials, lease_expiry, peer_address, persistent_instances, policy_delivery, quota_alarm,
+    registry_expiry, registry_replication, registry_rights, rollouts, slot_placement, traffic,
+    v2_upkeep, voter_warning,
+};
+use quorate_server_service::Service;
+use tokio::task::JoinSet;
+use tokio_util::sync::CancellationToken;
+use tonic::service::Routes;
+use tonic_health::ServingStatus;
+use tonic_health::server::HealthReporter;
+
+use super::options::{client_limits, member_options, registry_options};
+use super::ready_file::{Ready, ReadyFile};
+use super::signals::StopSignals;
+use super::{CHORES_WITHIN, advertised, banner, history_check, service_manager, state};
+use crate::listener::client_threads::ClientThreads;
+use crate::listener::{self, Addresses, Listeners, descriptors};
+use crate::{bootstrap, monitoring};
+
+/// Over how long clients spread their return after a drain notice.
+const RECONNECT_WITHIN: Duration = Duration::from_secs(2);
+/// How long handing the leadership over may take at the end. It takes a few syncs of the disk.
+const HANDED_OVER_WITHIN: Duration = Duration::from_secs(3);
+
+const LEADER_POLL_INTERVAL: Duration = Duration::from_millis(20);
+
+/// A server that answers.
+pub(super) struct Server {
+    pub(super) member: Member,
+    auth: Auth,
+    /// Cancelled once clients may connect, which under `--secure` is when authentication is enabled.
+    secured: CancellationToken,
+    admission: Arc<Admission>,
+    registry: Registry,
+    health: HealthReporter,
+    threads: ClientThreads,
+    front_ends: Vec<Box<dyn FrontEnd>>,
+    /// Of the sockets that front ends serve themselves.
+    addresses: Vec<(&'static str, Vec<SocketAddr>)>,
+    accepting: listener::Accepting,
+    /// Watching over time: leases, history, and the registry's sessions.
+    keepers: JoinSet<()>,
+    stopping: CancellationToken,
+}
+
+impl Server {
+    /// Recovers what is stored and starts every part.
+    pub(super) async fn start(
+        config: &Config,
+        mut listeners: Listeners,
+        mut front_ends: Vec<Box<dyn FrontEnd>>,
+        data_dir: &Arc<DataDir>,
+        renewal: Option<credentials::Renewal>,
+    ) -> Result<Self, Failure> {
+        let stopping = CancellationToken::new();
+        let options = member_options(config, &listeners, &front_ends, data_dir);
+        let party = Party::of(&options);
+        let thread = ConsensusThread::start().map_err(no_resources)?;
+        let peers_runtime = thread.runtime().clone();
+        let admission = Admission::new(party.clone());
+        let links = PeerLinks::new(party, Arc::clone(&admission), peers_runtime.clone());
+        let links = Arc::new(links);
+        let peers: Arc<dyn Peers> = links.clone();
+        let (store, node) = {
+            let (data_dir, options) = (Arc::clone(data_dir), options.clone());
+            let peers = Arc::clone(&peers);
+            tokio::task::spawn_blocking(move || state::open(&data_dir, &options, peers, thread))
+                .await
+                .map_err(|error| Failure::new(Exit::Failed, error))??
+        };
+        let identity = data_dir.identity();
+        admission.attach(
+            node.history(),
+            identity.created_ms,
+            identity.restored_from,
+            data_dir.peer_marks(),
+        );
+        let is_alone = matches!(&node.status().members[..], [_]);
+        let registry = Registry::new(
+            registry_options(config, &options, data_dir, is_alone),
+            Arc::new(SystemClock::new()),
+        );
+        let (id, interval) = (options.member_id, config.traffic_interval);
+        let traffic = Traffic::new(id, interval, &registry, Arc::clone(&peers));
+        let member = Member::new(
+            node,
+            store,
+            peers,
+            traffic.clone(),
+            options,
+            stopping.clone(),
+        );
+        cluster_version::adopt(&member, data_dir)?;
+        let auth = Auth::new(
+            member.store().auth().clone(),
+            identity.cluster_id.0,
+            &config.auth,
+        )
+        .map_err(|why| Failure::new(Exit::Usage, why))?;
+        let mut keepers = JoinSet::new();
+        keepers.spawn(history_check::admit(member.clone(), Arc::clone(&admission)));
+        keepers.spawn(auth_copy::await_copy(
+            member.clone(),
+            Arc::clone(&admission),
+            auth.clone(),
+            identity.origin() == Origin::Joined,
+            config.auth.is_expected,
+        ));
+        keepers.spawn(history_check::save_marks(
+            member.clone(),
+            Arc::clone(&admission),
+            Arc::clone(data_dir),
+        ));
+        keepers.spawn(registry_replication::replicate(
+            member.clone(),
+            registry.clone(),
+        ));
+        // Before any client is answered.
+        slot_placement::hand_over(&member.catalog(), &registry);
+        keepers.spawn(slot_placement::follow(member.clone(), registry.clone()));
+        keepers.spawn(policy_delivery::follow(&member, registry.clone()));
+        keepers.spawn(persistent_instances::keep(member.clone(), registry.clone()));
+        let planner = Planner::new(config.slot_moves, config.data_node_patience);
+        keepers.spawn(slot_placement::plan(
+            member.clone(),
+            registry.clone(),
+            planner,
+        ));
+        keepers.spawn(cluster_version::raise(member.clone()));
+        keepers.spawn(lease_expiry::keep(member.clone()));
+        keepers.spawn(v2_upkeep::keep(member.clone()));
+        keepers.spawn(traffic::exchange(traffic.clone(), registry.clone()));
+        keepers.spawn(traffic::fetch_history(traffic));
+        keepers.spawn(registry_expiry::sweep(registry.clone()));
+        keepers.spawn(Box::pin(rollouts::advance(
+            member.clone(),
+            registry.clone(),
+        )));
+        keepers.spawn(Box::pin(alert_rules::evaluate(
+            member.clone(),
+            registry.clone(),
+        )));
+        keepers.spawn(alert_delivery::deliver(member.clone()));
+        keepers.spawn(voter_warning::watch(member.clone()));
+        let listening = listeners.addresses.peers.clone();
+        keepers.spawn(peer_address::warn_if_changed(member.clone(), listening));
+        keepers.spawn(Arc::clone(&listeners.tls).refresh());
+        if config.peer_transport() == Transport::Tls {
+            keepers.spawn(peer_address::record_tls(member.clone()));
+        }
+        let secured = CancellationToken::new();
+        match renewal {
+            Some(renewal) => {
+                let keeping =
+                    credentials::keep(member.clone(), auth.clone(), renewal, secured.clone());
+                keepers.spawn(Box::pin(keeping));
+            }
+            None => secured.cancel(),
+        }
+        keepers.spawn(quota_alarm::keep(member.clone()));
+        if let Some(interval) = config.corruption_check_interval {
+            let comparing =
+                corruption_check::compare_members(member.clone(), Arc::clone(&admission), interval);
+            keepers.spawn(comparing);
+        }
+        if let Some(retention) = config.auto_compaction {
+            keepers.spawn(compaction::compact(member.clone(), retention));
+        }
+
+        keepers.spawn(registry_rights::enforce(auth.clone(), registry.clone()));
+
+        let health = HealthReporter::new();
+        keepers.spawn(monitoring::grpc_health::report_registry(
+            health.clone(),
+            member.clone(),
+            registry.clone(),
+        ));
+        let base = Routes::new(monitoring::grpc_health::service(&health, &stopping));
+        let origins = Origins::new(config.cors.iter().map(config::Origin::header));
+        let urls = &member.options().client_urls;
+        let browsers = Arc::new(BrowserPolicy::new(origins, &config.host_whitelist, urls));
+        let connections = descriptors::connections(config.max_connections, config.client_threads);
+        let connections = ConnectionLimit::new(connections);
+        let monitoring = monitoring::router(
+            config,
+            &member,
+            &registry,
+            &auth,
+            Arc::clone(&links),
+            Arc::clone(&connections),
+            front_ends.iter().filter_map(|one| one.metrics()).collect(),
+        );
+        let monitored = base.clone().into_axum_router().merge(monitoring);
+        let only_monitoring = monitored.clone().fallback(monitoring::not_found).into();
+        let (service, server) = Service::new(
+            member.clone(),
+            registry.clone(),
+            auth.clone(),
+            Arc::clone(&links),
+        );
+        let trusted = corruption_check::until_trusted(member.clone(), Arc::clone(&admission));
+        let may_serve = futures::future::join(trusted, secured.clone().cancelled_owned());
+        let budget = Budget::new(service.max_response_bytes());
+        let mut host = Host {
+            config,
+            service,
+            server,
+            connections: Arc::clone(&connections),
+            may_serve: may_serve.map(drop).boxed().shared(),
+            tasks: &mut keepers,
+            router: Router::before(Routes::default(), budget, Arc::clone(&browsers)),
+            routes: monitored.into(),
+            http: HttpApi::new(&browsers),
+            port_routes: Vec::new(),
+            addresses: Vec::new(),
+            browsers,
+        };
+        for front_end in &mut front_ends {
+            front_end.start(&mut host)?;
+        }
+        let client_routes = host.router.with_others(host.http.merge(host.routes));
+        for (name, routes) in host.port_routes {
+            listeners
+                .front_end_routes
+                .push((name, client_routes.only(routes)));
+        }
+        let addresses = host.addresses;
+        let threads = ClientThreads::start(
+            client_limits(config),
+            connections,
+            &client_routes,
+            &stopping,
+        )
+        .map_err(no_resources)?;
+        let peer_routes = peers::server::routes(
+            base,
+            member.clone(),
+            registry.clone(),
+            Arc::clone(&admission),
+            links,
+        );
+        let peer_routes =
+            monitoring::peer_port::with_http(peer_routes, &member, &config.host_whitelist);
+        if let Some(threshold) = config.etcd.slow_request {
+            quorate_server_api::request_metrics::slow::warn_above(threshold);
+        }
+        let trusted = corruption_check::until_trusted(member.clone(), Arc::clone(&admission));
+        let trusted = auth_copy::briefly_after(trusted, auth.clone());
+        let accepting = listeners.accept(
+            trusted,
+            secured.clone(),
+            &threads.dealer(),
+            client_routes.only(only_monitoring),
+            peer_routes,
+            &peers_runtime,
+        )?;
+        Ok(Self {
+            member,
+            auth,
+            secured,
+            admission,
+            registry,
+            health,
+            threads,
+            front_ends,
+            addresses,
+            accepting,
+            keepers,
+            stopping,
+        })
+    }
+
+    /// Comes to the cluster it is to join, and says that it answers, to programs and to people. Returns only if that
+    /// fails.
+    pub(super) async fn open(
+        &self,
+        config: &Config,
+        addresses: &Addresses,
+        data_dir: &DataDir,
+        ready_file: &ReadyFile,
+    ) -> Result<Infallible, Failure> {
+        self.admission.until_open().await;
+        let identity = data_dir.identity();
+        if identity.origin() == Origin::Joined {
+            let joined = bootstrap::join(self.member.node(), config, identity).await;
+            joined.map_err(|why| Failure::new(Exit::Failed, why))?;
+        }
+        auth_copy::before_ready(&self.auth).await;
+        self.secured.cancelled().await;
+        check_advertised(&self.member, config);
+        for warning in self
+            .member
+            .options()
+            .tls
+            .exposure_warnings(self.auth.is_enabled())
+        {
+            tracing::warn!("{warning}");
+        }
+        for (port, addresses) in config.front_end_ports.iter().zip(&addresses.front_ends) {
+            if !addresses.is_empty() {
+                tracing::info!(?addresses, "listening for {}", port.purpose);
+            }
+        }
+        let own = self
+            .addresses
+            .iter()
+            .map(|(name, addresses)| (*name, &addresses[..]));
+        let ports = config.front_end_ports.iter().zip(&addresses.front_ends);
+        let mut front_ends: Vec<_> = own
+            .chain(ports.map(|(port, addresses)| (port.name, &addresses[..])))
+            .collect();
+        front_ends.retain(|(_, addresses)| !addresses.is_empty());
+        ready_file.write(&Ready {
+            pid: std::process::id(),
+            client: &addresses.clients,
+            peer: &addresses.peers,
+            metrics: &addresses.metrics,
+            front_ends: front_ends.iter().copied().collect(),
+            identity,
+        })?;
+        service_manager::notify(service_manager::READY);
+        // Programs that start etcd send their first request after the next line.
+        if config.from_etcd && !self.member.catch_up().await {
+            tracing::info!("waiting for a leader");
+            while !self.member.catch_up().await {
+                tokio::time::sleep(LEADER_POLL_INTERVAL).await;
+            }
+        }
+        tracing::info!(
+            cluster = %identity.cluster_id,
+            member = %identity.member_id,
+            clients = ?addresses.clients,
+            peers = ?addresses.peers,
+            data = %data_dir.path().display(),
+            "ready to serve client requests"
+        );
+        banner::print(config, &addresses.clients, &addresses.peers, &front_ends);
+        std::future::pending().await
+    }
+
+    /// Returns when it is to drain and end: at a signal, or when it is a member no longer.
+    pub(super) async fn until_end(
+        &self,
+        mut signals: StopSignals,
+        data_dir: &DataDir,
+    ) -> Result<(), Failure> {
+        tokio::select! {
+            (name, _) = signals.next() => {
+                tracing::info!("{name}, draining");
+                service_manager::notify(service_manager::STOPPING);
+                tokio::spawn(signals.exit_at_next());
+                Ok(())
+            }
+            () = self.member.node().removed() => {
+                let id = data_dir.identity().member_id;
+                tracing::warn!(member = %id, "this member was removed from the cluster and stops permanently");
+                if let Err(error) = data_dir.mark_removed() {
+                    tracing::warn!(%error, "cannot record the removal in the data directory; the next start will learn it from the other members");
+                }
+                Ok(())
+            }
+            why = self.admission.until_rejected() => {
+                // Before the disk is waited for.
+                self.member.node().abort();
+                Err(data_dir.mark_rejected(&why))
+            }
+            fault = self.member.node().fatal() => {
+                // What is on the disk is no longer known. The next start recovers from it.
+                Err(state::failure(data_dir.path(), fault.code(), &fault))
+            }
+            failure = cluster_version::follow(&self.member, data_dir) => Err(failure),
+            doubted = corruption_check::is_doubted(&self.member) => Err(doubted),
+        }
+    }
+
+    /// Ends in order: the leadership first, then newcomers, then who waits, then who is being answered, then the log.
+    pub(super) async fn drain(mut self, drain_timeout: Duration) -> Result<(), Failure> {
+        self.member.draining().cancel();
+        set_health(&self.health, ServingStatus::NotServing).await;
+        let handed_over = self.member.node().hand_over();
+        if tokio::time::timeout(HANDED_OVER_WITHIN, handed_over)
+            .await
+            .is_err()
+        {
+            tracing::warn!(
+                "leadership transfer timed out; the other members will hold an election"
+            );
+        }
+        self.front_ends.iter_mut().for_each(|one| one.stop());
+        self.accepting.stop().await;
+        self.registry
+            .drain(RECONNECT_WITHIN, "the server is stopping");
+        self.registry.stop();
+        self.stopping.cancel();
+        let threads = self.threads;
+        tokio::task::spawn_blocking(move || threads.join())
+            .await
+            .map_err(|error| Failure::new(Exit::Failed, error))?;
+        self.member
+            .finish_chores(CHORES_WITHIN.min(drain_timeout))
+            .await;
+        self.keepers.shutdown().await;
+        self.member.node().shutdown().await;
+        Ok(())
+    }
+}
+
+/// Warns about this member's published addresses, if others cannot connect to them.
+fn check_advertised(member: &Member, config: &Config) {
+    let status = member.node().status();
+    let options = member.options();
+    // The others dial what the membership records, whatever the flags say now.
+    let own = status
+        .members
+        .iter()
+        .find(|known| known.id == status.member_id);
+    let own = own.map_or(&options.peer_urls, |own| &own.member.peer_urls);
+    let all = status
+        .members
+        .iter()
+        .flat_map(|known| known.member.peer_urls.clone());
+    let warnings = advertised::warnings(&options.client_urls, own, &all.collect::<Vec<_>>());
+    let unnamed = options.tls.name_warning(&options.client_urls);
+    for warning in warnings.into_iter().chain(unnamed) {
+        tracing::warn!("{}", config.etcd.spelling.apply(&warning));
+    }
+}
+
+async fn set_health(health: &HealthReporter, status: ServingStatus) {
+    health.set_service_status("", status).await;
+}

@@ -1,0 +1,124 @@
+//! Opening what is stored: the state, then the log on top of it.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::sync::Arc;
+
+use quorate_raft::{ConsensusThread, Member as NodeMember, Node, NodeConfig, Peers, RaftFault};
+use quorate_server_base::failure::{Exit, Failure};
+use quorate_server_data_dir::{DataDir, Origin};
+use quorate_server_node::member::MemberOptions;
+use quorate_store::{Store, StoreFault, StoreOptions};
+use quorate_types::ErrorCode;
+
+use crate::bootstrap;
+
+/// Recovers, or founds, what a data directory holds. Blocks for as long as that takes.
+///
+/// # Errors
+/// When it cannot be read or written, or is damaged.
+pub(super) fn open(
+    data_dir: &DataDir,
+    options: &MemberOptions,
+    peers: Arc<dyn Peers>,
+    thread: ConsensusThread,
+) -> Result<(Store, Node), Failure> {
+    let directory = data_dir.store();
+    data_dir
+        .create_private_parts()
+        .map_err(|error| failure(data_dir.path(), ErrorCode::Io, &error))?;
+    let store_options = StoreOptions {
+        max_txn_ops: options.max_txn_ops,
+        most_answer_bytes: options.max_answer_bytes,
+        lease_extension: 2 * options.timing.election,
+        ..StoreOptions::default()
+    };
+    let store = Store::open(&directory, store_options)
+        .map_err(|fault| store_failure(data_dir.path(), &fault))?;
+    let member = NodeMember {
+        name: options.name.clone(),
+        peer_urls: options.peer_urls.clone(),
+        client_urls: options.client_urls.clone(),
+        suffrage: options.suffrage,
+    };
+    let mut config = NodeConfig::new(
+        options.cluster_id,
+        options.member_id,
+        member,
+        data_dir.wal(),
+    );
+    config.founding = bootstrap::founding(data_dir.identity());
+    config.timing = options.timing.clone();
+    config.lease_reads = options.lease_reads;
+    config.limits.learners = config
+        .limits
+        .learners
+        .max(options.etcd.max_learners.unwrap_or(0));
+    config.promotes = options.auto_promote;
+    if let Some(bytes) = test_segment_bytes(options.max_request_bytes) {
+        config.wal.segment_bytes = bytes.min(config.wal.segment_bytes);
+    }
+    if let Some(lost) = data_dir.identity().lost() {
+        quorate_raft::rebuild_alone(&config, lost, &store)
+            .map_err(|fault| node_failure(data_dir.path(), &fault))?;
+        data_dir.settle()?;
+    }
+    let node = Node::start(config, store.clone(), peers, thread)
+        .map_err(|fault| node_failure(data_dir.path(), &fault))?;
+    data_dir.mark_started()?;
+    Ok((store, node))
+}
+
+/// The size of log segments that a test asks for, raised so that the largest entry fits. A start writes a whole segment
+/// of zeros, on the disk that other tests' servers wait for.
+fn test_segment_bytes(max_request_bytes: usize) -> Option<u32> {
+    let wanted: usize = std::env::var("QUORATE_TEST_LOG_SEGMENT_BYTES")
+        .ok()?
+        .parse()
+        .ok()?;
+    let bytes = wanted.max(max_request_bytes + (2 << 20));
+    u32::try_from(bytes.checked_next_multiple_of(4096)?).ok()
+}
+
+/// The members as of the store's last checkpoint, or the initial ones if there is none. Changes no data.
+///
+/// # Errors
+/// When the store cannot be read.
+pub(super) fn recorded_members(data_dir: &DataDir) -> Result<BTreeMap<u64, NodeMember>, Failure> {
+    let mut known = BTreeMap::new();
+    if data_dir.store().exists() {
+        let mark = Store::durable_mark_in(&data_dir.store())
+            .map_err(|fault| store_failure(data_dir.path(), &fault))?;
+        known = quorate_raft::members_in(&mark)
+            .map_err(|fault| node_failure(data_dir.path(), &fault))?;
+    }
+    Ok(match data_dir.identity().origin() {
+        Origin::Together(founders) if known.is_empty() => founders,
+        _ => known,
+    })
+}
+
+fn store_failure(path: &Path, fault: &StoreFault) -> Failure {
+    failure(path, fault.error_code(), fault)
+}
+
+fn node_failure(path: &Path, fault: &RaftFault) -> Failure {
+    failure(path, fault.code(), fault)
+}
+
+/// What went wrong with stored data, where it is, and what to do.
+pub(super) fn failure(path: &Path, code: ErrorCode, what: &dyn std::fmt::Display) -> Failure {
+    let exit = match code {
+        ErrorCode::Io | ErrorCode::Corrupt => Exit::Storage,
+        ErrorCode::FailedPrecondition => Exit::DataDirectory,
+        _ => Exit::Failed,
+    };
+    Failure::new(
+        exit,
+        format!(
+            "data directory {}: {what}; {}",
+            path.display(),
+            code.next_step()
+        ),
+    )
+}

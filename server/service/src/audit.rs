@@ -1,0 +1,141 @@
+//! Records administrative and auth changes in the audit log, with their authenticated user.
+//!
+//! The registry's admin changes carry their record in the same log entry (`admin`). Other changes cannot, so their
+//! record is written first: then no cancelled call, crash or removal of this member leaves a change without one.
+
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+use prost::Message;
+use quorate_proto::log::{Amendment, Document};
+use quorate_proto::v1;
+use quorate_server_base::printable::printable;
+use quorate_server_base::service_error::{ServiceError, from_error};
+use quorate_server_catalog::catalog;
+use quorate_server_node::member::Member;
+use quorate_store::Catalog;
+use quorate_types::ErrorCode;
+
+use super::registry_admission::User;
+use super::{Caller, Service};
+
+/// How long a change waits for its record. It must remain possible to repair a cluster that takes no writes.
+const RECORD_TIMEOUT: Duration = Duration::from_secs(2);
+/// Of an action, and of the reason of its failure, in characters.
+const MAX_TEXT: usize = 512;
+
+impl Service {
+    /// Makes a change that the caller was admitted to, and records it. `action` must hold no secret.
+    pub(super) async fn audited<T>(
+        &self,
+        caller: &Caller,
+        action: String,
+        change: impl Future<Output = Result<T, ServiceError>>,
+    ) -> Result<T, ServiceError> {
+        self.audited_as(caller, action, None, change).await
+    }
+
+    /// As [`audited`](Self::audited), with the author and the reason that the client has given.
+    pub(super) async fn audited_as<T>(
+        &self,
+        caller: &Caller,
+        action: String,
+        signature: Option<v1::Signature>,
+        change: impl Future<Output = Result<T, ServiceError>>,
+    ) -> Result<T, ServiceError> {
+        let (admin, user) = self.admit_operator(caller).map_err(from_error)?;
+        let member = &admin.member;
+        let (action, signature) = (printable(&action, MAX_TEXT), signed(signature, &user));
+        catalog::check_signature(&signature).map_err(from_error)?;
+        log(&action, &signature);
+        let name = append(member, &action, &signature).await;
+        let result = change.await;
+        let failure = result.as_ref().err().map(outcome);
+        if let Some(outcome) = failure {
+            let action = format!("{action} ({outcome})");
+            log(&action, &signature);
+            if let Some(name) = name {
+                replace(member, name, action, signature).await;
+            }
+        } else if name.is_none() && append(member, &action, &signature).await.is_none() {
+            tracing::warn!(action, "cannot write a change to the audit log");
+        }
+        result
+    }
+
+    /// As [`audited`](Self::audited) while authentication is on. While it is off, there is no user to record.
+    pub(super) async fn audited_if_enabled<T>(
+        &self,
+        caller: &Caller,
+        action: String,
+        change: impl Future<Output = Result<T, ServiceError>>,
+    ) -> Result<T, ServiceError> {
+        if !self.auth().is_enabled() {
+            return change.await;
+        }
+        self.audited(caller, action, change).await
+    }
+}
+
+/// The client's own words, with the time and the user, which it cannot choose.
+pub(super) fn signed(signature: Option<v1::Signature>, user: &User) -> v1::Signature {
+    let now = SystemTime::now().duration_since(UNIX_EPOCH);
+    v1::Signature {
+        at_ms: now.unwrap_or_default().as_millis() as u64,
+        user: user.identity().name().unwrap_or_default().to_owned(),
+        ..signature.unwrap_or_default()
+    }
+}
+
+/// Writes a record to the process log, which is not bounded and needs no quorum.
+pub(super) fn log(action: &str, signature: &v1::Signature) {
+    tracing::info!(user = ?signature.user, ?action, "audit");
+}
+
+fn outcome(status: &ServiceError) -> String {
+    let word = match status.code() {
+        ErrorCode::Unavailable | ErrorCode::Timeout => "outcome unknown",
+        _ => "failed",
+    };
+    format!("{word}: {}", printable(status.message(), MAX_TEXT))
+}
+
+/// Returns the name of the new record, if it was written.
+async fn append(member: &Member, action: &str, signature: &v1::Signature) -> Option<String> {
+    let written = amend(member, |catalog| {
+        let nothing = catalog::unchanged(catalog);
+        catalog::audited(catalog, nothing, action.to_owned(), signature).ok()
+    });
+    Some(written.await?.put.pop()?.name)
+}
+
+/// Replaces a record, unless newer ones have pushed it out.
+async fn replace(member: &Member, name: String, action: String, signature: v1::Signature) {
+    let signature = Some(signature);
+    let content = v1::AuditRecord { signature, action }.encode_to_vec();
+    let document = Document { name, content };
+    let written = amend(member, |catalog| {
+        catalog.get(&document.name).map(|_| Amendment {
+            version: catalog.version(),
+            put: vec![document.clone()],
+            delete: Vec::new(),
+        })
+    });
+    written.await;
+}
+
+/// Returns the amendment that took effect.
+async fn amend(
+    member: &Member,
+    change: impl Fn(&Catalog) -> Option<Amendment>,
+) -> Option<Amendment> {
+    let attempts = async {
+        while member.has_leader() {
+            let amendment = change(&member.catalog())?;
+            if member.amend(amendment.clone()).await.ok()? {
+                return Some(amendment);
+            }
+        }
+        None
+    };
+    tokio::time::timeout(RECORD_TIMEOUT, attempts).await.ok()?
+}

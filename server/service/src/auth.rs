@@ -1,0 +1,259 @@
+//! `etcdserverpb.Auth`: logins, users, roles and their permissions on keys.
+
+use std::sync::Arc;
+
+use quorate_auth::{AuthError, AuthState, Change, ROOT, Rights};
+use quorate_proto::authpb::{Permission, permission};
+use quorate_proto::etcdserverpb as pb;
+use quorate_proto::log::{RoleKeys, UserPassword, UserRole};
+use quorate_server_base::service_error::{ServiceError, denied, from_code, from_error};
+use quorate_server_node::auth::{imported_hash, new_token_key};
+use quorate_types::ErrorCode;
+
+use super::{Caller, Service};
+
+/// Defines operations that only turn their request into a change.
+macro_rules! changes {
+    ($($name:ident($request:ident: $kind:ident) -> $response:ident = $change:expr;)*) => {$(
+        pub async fn $name(&self, caller: &Caller, $request: pb::$kind) -> Result<pb::$response, ServiceError> {
+            self.change_auth(caller, $change).await?;
+            Ok(pb::$response { header: self.header() })
+        }
+    )*};
+}
+
+impl Service {
+    /// Makes and audits a change for root.
+    pub(super) async fn change_auth(
+        &self,
+        caller: &Caller,
+        change: Change,
+    ) -> Result<(), ServiceError> {
+        let (member, identity) = self.admit_root(caller).await?;
+        quorate_auth::validate(&change).map_err(from_error)?;
+        member.require_auth_version().await?;
+        let action = quorate_auth::describe(&change);
+        let changing = member.change_auth(identity.actor(), change);
+        self.audited(caller, action, changing).await
+    }
+
+    changes! {
+        auth_enable(_request: AuthEnableRequest) -> AuthEnableResponse = Change::Enable(new_token_key()?);
+        user_delete(request: AuthUserDeleteRequest) -> AuthUserDeleteResponse = Change::DeleteUser(request.name);
+        user_grant_role(request: AuthUserGrantRoleRequest) -> AuthUserGrantRoleResponse =
+            Change::GrantRole(UserRole { user: request.user, role: request.role });
+        user_revoke_role(request: AuthUserRevokeRoleRequest) -> AuthUserRevokeRoleResponse =
+            Change::RevokeRole(UserRole { user: request.name, role: request.role });
+        role_add(request: AuthRoleAddRequest) -> AuthRoleAddResponse = Change::AddRole(request.name);
+        role_delete(request: AuthRoleDeleteRequest) -> AuthRoleDeleteResponse = Change::DeleteRole(request.role);
+        role_grant_permission(request: AuthRoleGrantPermissionRequest) -> AuthRoleGrantPermissionResponse =
+            Change::GrantKeys(RoleKeys { role: request.name, permission: request.perm });
+        role_revoke_permission(request: AuthRoleRevokePermissionRequest) -> AuthRoleRevokePermissionResponse =
+            Change::RevokeKeys(RoleKeys {
+                role: request.role,
+                permission: Some(Permission { perm_type: 0, key: request.key, range_end: request.range_end }),
+            });
+    }
+
+    pub async fn auth_disable(
+        &self,
+        caller: &Caller,
+        _request: pb::AuthDisableRequest,
+    ) -> Result<pb::AuthDisableResponse, ServiceError> {
+        let (member, _) = self.admit_root(caller).await?;
+        if quorate_server_base::authority::records::has_authority(&member.catalog()) {
+            let why = "authentication cannot be disabled, because the cluster runs with --secure";
+            return Err(from_code(ErrorCode::FailedPrecondition, why));
+        }
+        self.change_auth(caller, Change::Disable(true)).await?;
+        let header = self.header();
+        Ok(pb::AuthDisableResponse { header })
+    }
+
+    pub async fn user_add(
+        &self,
+        caller: &Caller,
+        request: pb::AuthUserAddRequest,
+    ) -> Result<pb::AuthUserAddResponse, ServiceError> {
+        let password_hash = if request.options.is_some_and(|options| options.no_password) {
+            String::new()
+        } else {
+            self.new_hash(caller, request.password, &request.hashed_password)
+                .await?
+        };
+        let user = request.name;
+        let change = Change::AddUser(UserPassword {
+            user,
+            password_hash,
+        });
+        self.change_auth(caller, change).await?;
+        let header = self.header();
+        Ok(pb::AuthUserAddResponse { header })
+    }
+
+    pub async fn user_change_password(
+        &self,
+        caller: &Caller,
+        request: pb::AuthUserChangePasswordRequest,
+    ) -> Result<pb::AuthUserChangePasswordResponse, ServiceError> {
+        let password_hash = match (&*request.password, &*request.hashed_password) {
+            // As in etcd, no login succeeds afterwards.
+            ("", "") => String::new(),
+            _ => {
+                self.new_hash(caller, request.password, &request.hashed_password)
+                    .await?
+            }
+        };
+        let user = request.name;
+        let change = Change::ChangePassword(UserPassword {
+            user,
+            password_hash,
+        });
+        self.change_auth(caller, change).await?;
+        let header = self.header();
+        Ok(pb::AuthUserChangePasswordResponse { header })
+    }
+
+    /// Only root can make this member compute one.
+    async fn new_hash(
+        &self,
+        caller: &Caller,
+        password: String,
+        hashed: &str,
+    ) -> Result<String, ServiceError> {
+        self.admit_root(caller).await?;
+        match hashed {
+            "" => self.auth().hash_password(password).await,
+            hashed => imported_hash(hashed),
+        }
+    }
+
+    /// Checks a password against this member's own copy, and returns a token. It needs no quorum.
+    pub async fn log_in(
+        &self,
+        caller: &Caller,
+        name: String,
+        password: String,
+    ) -> Result<String, ServiceError> {
+        // The user may have been added through another member a moment ago.
+        let is_current = self.catch_up().await;
+        let token = self
+            .auth()
+            .log_in(caller.login_source, name, password)
+            .await;
+        token.map_err(|error| if is_current { error } else { error.stale() })
+    }
+
+    /// Needs a quorum, as in etcd, unless the caller accepts the local copy.
+    pub async fn authenticate(
+        &self,
+        caller: &Caller,
+        request: pb::AuthenticateRequest,
+    ) -> Result<pb::AuthenticateResponse, ServiceError> {
+        let pb::AuthenticateRequest { name, password } = request;
+        let token = if caller.wants_local_login {
+            self.log_in(caller, name, password).await?
+        } else {
+            self.admit_anyone(caller)?.read_barrier().await?;
+            self.auth()
+                .log_in(caller.login_source, name, password)
+                .await?
+        };
+        let header = self.header();
+        Ok(pb::AuthenticateResponse { header, token })
+    }
+
+    pub async fn auth_status(
+        &self,
+        caller: &Caller,
+        _request: pb::AuthStatusRequest,
+    ) -> Result<pb::AuthStatusResponse, ServiceError> {
+        let member = self.admit_anyone(caller)?;
+        member.read_barrier().await?;
+        let state = member.auth_state();
+        Ok(pb::AuthStatusResponse {
+            header: self.header(),
+            enabled: state.is_enabled(),
+            auth_revision: state.revision(),
+        })
+    }
+
+    /// For root, and for the user itself.
+    pub async fn user_get(
+        &self,
+        caller: &Caller,
+        request: pb::AuthUserGetRequest,
+    ) -> Result<pb::AuthUserGetResponse, ServiceError> {
+        let (_, identity) = self.admit_user(caller).await?;
+        let is_own = identity.name() == Some(&request.name);
+        let state = self.read_auth(caller, |_| is_own).await?;
+        let user = state
+            .user(&request.name)
+            .ok_or_else(|| denied(AuthError::UserNotFound))?;
+        Ok(pb::AuthUserGetResponse {
+            header: self.header(),
+            roles: user.roles().to_vec(),
+        })
+    }
+
+    pub async fn user_list(
+        &self,
+        caller: &Caller,
+        _request: pb::AuthUserListRequest,
+    ) -> Result<pb::AuthUserListResponse, ServiceError> {
+        let state = self.read_auth(caller, |_| false).await?;
+        Ok(pb::AuthUserListResponse {
+            header: self.header(),
+            users: state.user_names().map(str::to_owned).collect(),
+        })
+    }
+
+    /// For root, and for users who have the role.
+    pub async fn role_get(
+        &self,
+        caller: &Caller,
+        request: pb::AuthRoleGetRequest,
+    ) -> Result<pb::AuthRoleGetResponse, ServiceError> {
+        let state = self
+            .read_auth(caller, |rights| rights.has_role(&request.role))
+            .await?;
+        let role = state
+            .role(&request.role)
+            .ok_or_else(|| denied(AuthError::RoleNotFound))?;
+        let perm = match &*request.role {
+            ROOT => vec![Permission {
+                perm_type: permission::Type::Readwrite.into(),
+                key: Vec::new(),
+                range_end: vec![0],
+            }],
+            _ => role.keys().to_vec(),
+        };
+        let header = self.header();
+        Ok(pb::AuthRoleGetResponse { header, perm })
+    }
+
+    pub async fn role_list(
+        &self,
+        caller: &Caller,
+        _request: pb::AuthRoleListRequest,
+    ) -> Result<pb::AuthRoleListResponse, ServiceError> {
+        let state = self.read_auth(caller, |_| false).await?;
+        Ok(pb::AuthRoleListResponse {
+            header: self.header(),
+            roles: state.role_names().map(str::to_owned).collect(),
+        })
+    }
+
+    /// A linearizable read of the users and roles, for root and for a user who passes the check.
+    async fn read_auth(
+        &self,
+        caller: &Caller,
+        is_allowed: impl Fn(&Rights<'_>) -> bool,
+    ) -> Result<Arc<AuthState>, ServiceError> {
+        let (member, identity) = self.admit_if(caller, &is_allowed).await?;
+        member.read_barrier().await?;
+        let state = member.auth_state();
+        self.auth().recheck(&identity, is_allowed).map_err(denied)?;
+        Ok(state)
+    }
+}

@@ -1,0 +1,91 @@
+//! Derives a service's health from the numbers of its instances.
+
+use std::collections::BTreeMap;
+
+use quorate_registry::InstanceState;
+use serde::Serialize;
+use utoipa::ToSchema;
+
+/// `healthy`: every instance in service is up. `degraded`: some are not up, or are ejected. `down`: none is up
+/// with a weight above 0.
+/// `empty`: none is registered, though the service has subscribers or lost its last instance recently.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, ToSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum ServiceHealth {
+    Healthy,
+    Degraded,
+    Down,
+    Empty,
+}
+
+/// The numbers of a service's instances.
+#[derive(Clone, Copy, Debug, Default, Serialize, ToSchema)]
+pub struct ServiceCounts {
+    /// Registered.
+    pub(super) instances: u32,
+    /// In service, with the status `up` and a weight above 0.
+    pub(super) up: u32,
+    /// In service, with the status `up` and the weight 0.
+    pub(super) zero_weight: u32,
+    /// Hidden from callers by an override.
+    pub(super) out_of_service: u32,
+    /// Ejected for all callers.
+    pub(super) ejected: u32,
+}
+
+/// The numbers of services by health, and the sums of their instances.
+#[derive(Debug, Default, Serialize, ToSchema)]
+pub struct ServiceTotals {
+    services: u32,
+    healthy: u32,
+    degraded: u32,
+    down: u32,
+    empty: u32,
+    #[serde(flatten)]
+    counts: ServiceCounts,
+}
+
+impl ServiceCounts {
+    pub(super) fn of_states(states: &BTreeMap<InstanceState, u32>) -> Self {
+        use InstanceState::{Ejected, OutOfService, Pending, Suspect, Up, ZeroWeight};
+        let count = |state| states.get(&state).copied().unwrap_or(0);
+        Self {
+            instances: states.values().sum::<u32>() - count(Pending),
+            up: [Up, Suspect, Ejected].map(count).iter().sum(),
+            zero_weight: count(ZeroWeight),
+            out_of_service: count(OutOfService),
+            ejected: count(Ejected),
+        }
+    }
+
+    pub fn health(self) -> ServiceHealth {
+        if self.instances == 0 {
+            ServiceHealth::Empty
+        } else if self.up == 0 {
+            ServiceHealth::Down
+        } else if self.ejected > 0
+            || self.up + self.zero_weight + self.out_of_service < self.instances
+        {
+            ServiceHealth::Degraded
+        } else {
+            ServiceHealth::Healthy
+        }
+    }
+}
+
+impl ServiceTotals {
+    pub(super) fn add(&mut self, service: ServiceCounts) {
+        self.services += 1;
+        *match service.health() {
+            ServiceHealth::Healthy => &mut self.healthy,
+            ServiceHealth::Degraded => &mut self.degraded,
+            ServiceHealth::Down => &mut self.down,
+            ServiceHealth::Empty => &mut self.empty,
+        } += 1;
+        self.counts.instances += service.instances;
+        self.counts.up += service.up;
+        self.counts.zero_weight += service.zero_weight;
+        self.counts.out_of_service += service.out_of_service;
+        self.counts.ejected += service.ejected;
+    }
+}

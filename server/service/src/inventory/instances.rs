@@ -1,0 +1,134 @@
+//! Lists one service's instances and events, with what only other members know of them.
+
+use std::collections::{BTreeSet, HashMap};
+use std::time::Duration;
+
+use futures::future::{join, join_all};
+use quorate_auth::ServiceRight::Discover;
+use quorate_proto::v1;
+use quorate_registry::{InstancePage, InstanceQuery};
+use quorate_server_base::blocking::away;
+use quorate_server_base::service_error::{ServiceError, from_error};
+use quorate_server_base::version;
+use quorate_types::{Error, ErrorCode, ServiceKey};
+use tokio::time::timeout;
+
+use super::{ServiceCounts, TRAFFIC_TIMEOUT};
+use crate::admin::Admin;
+use crate::{Caller, Service};
+
+/// A response goes without the part of a member that takes longer.
+const MEMBER_TIMEOUT: Duration = Duration::from_secs(1);
+
+pub struct InstanceListing {
+    pub page: InstancePage,
+    pub counts: ServiceCounts,
+    /// Both by instance id.
+    pub ejections: HashMap<String, v1::FleetEjection>,
+    pub probe_failures: HashMap<String, v1::ProbeFailure>,
+    /// By instance, of the whole service.
+    pub traffic: Option<v1::TrafficResponse>,
+}
+
+impl Service {
+    /// One page of a service's instances.
+    pub async fn instance_inventory(
+        &self,
+        caller: &Caller,
+        key: &ServiceKey,
+        mut query: InstanceQuery,
+    ) -> Result<InstanceListing, ServiceError> {
+        let admin = self.admit_inspection(caller, key)?;
+        let request = || v1::RegistryInspect {
+            service: Some(key.into()),
+            ..Default::default()
+        };
+        let owners = admin.registry.owners(key).await.map_err(from_error)?;
+        let suspects = v1::RegistryInspect {
+            suspects: true,
+            ..request()
+        };
+        let suspects = inspect(admin, owners, &suspects).await.into_iter();
+        let suspects = suspects.flat_map(|one| one.suspects);
+        query.suspects = suspects.map(String::into_bytes).collect();
+        let ejections = admin.member.traffic().ejections(key.clone()).await;
+        query.ejected = ejections.iter().map(|one| one.id.clone().into()).collect();
+
+        let (registry, service) = (admin.registry.clone(), key.clone());
+        let page = away(move || Ok(registry.instances(&service, &query))).await?;
+        let (mut probers, mut probes) = (BTreeSet::new(), request());
+        for one in page.instances.iter().filter(|one| one.probe.is_some()) {
+            probers.insert(one.owner_member_id);
+            probes.probed.push(one.instance.id.clone());
+        }
+        let by_instance = v1::TrafficQuery {
+            namespace: key.namespace().to_owned(),
+            service: key.name().to_owned(),
+            by_instance: true,
+            ..Default::default()
+        };
+        let traffic = timeout(TRAFFIC_TIMEOUT, admin.member.traffic().query(by_instance));
+        let (failures, traffic) = join(inspect(admin, probers, &probes), traffic).await;
+        let failures = failures.into_iter();
+        let ejections = ejections.into_iter().map(|one| (one.id.clone(), one));
+        Ok(InstanceListing {
+            counts: ServiceCounts::of_states(&page.states),
+            page,
+            ejections: ejections.collect(),
+            probe_failures: failures.flat_map(|one| one.probe_failures).collect(),
+            traffic: traffic.ok().and_then(Result::ok),
+        })
+    }
+
+    /// A service's latest events, the oldest first, from the replica that remembers most.
+    pub async fn service_events(
+        &self,
+        caller: &Caller,
+        key: &ServiceKey,
+    ) -> Result<Vec<v1::RegistryEvent>, ServiceError> {
+        let admin = self.admit_inspection(caller, key)?;
+        let request = v1::RegistryInspect {
+            service: Some(key.into()),
+            events: true,
+            ..Default::default()
+        };
+        let replicas = admin.registry.replicas(key.slot().number());
+        let responses = inspect(admin, replicas.into_iter().collect(), &request).await;
+        let events = responses.into_iter().map(|one| one.events);
+        events.max_by_key(Vec::len).ok_or_else(|| {
+            let why = if admin.may_inspect() {
+                format!("no replica of service {key} responds; check the data nodes with 'quorate status'")
+            } else {
+                "reading events from other data nodes needs cluster version 4; upgrade all members".to_owned()
+            };
+            from_error(Error::new(ErrorCode::Unavailable, why))
+        })
+    }
+
+    fn admit_inspection(&self, caller: &Caller, key: &ServiceKey) -> Result<&Admin, ServiceError> {
+        self.admit_anyone(caller)?;
+        let (admin, user) = self.admit_operator(caller).map_err(from_error)?;
+        user.require(key, Discover).map_err(from_error)?;
+        Ok(admin)
+    }
+}
+
+impl Admin {
+    /// Whether all members know the requests for inspections and previews.
+    pub(crate) fn may_inspect(&self) -> bool {
+        self.member.options().cluster_version.get() >= version::INSPECTION
+    }
+}
+
+/// The responses that arrive in time, in the order of the members' ids.
+async fn inspect(
+    admin: &Admin,
+    mut members: BTreeSet<u64>,
+    request: &v1::RegistryInspect,
+) -> Vec<v1::RegistryInspected> {
+    members.retain(|id| admin.may_inspect() || *id == admin.member.options().member_id);
+    let call = |id| timeout(MEMBER_TIMEOUT, admin.registry.inspect(id, request.clone()));
+    let calls: Vec<_> = members.into_iter().map(call).collect();
+    let responses = join_all(calls).await.into_iter();
+    responses.flatten().flatten().collect()
+}

@@ -1,0 +1,17 @@
+//! The registry as an operator sees it. Nothing here waits for a quorum.
+//!
+//! - `health`: what counts as healthy; `services`: all services; `instances`: one service's instances and events.
+
+mod health;
+mod instances;
+mod services;
+
+use std::time::Duration;
+
+pub use self::health::{ServiceCounts, ServiceHealth, ServiceTotals};
+pub use self::instances::InstanceListing;
+pub(super) use self::services::Census;
+pub use self::services::{ListedService, ServiceFilter};
+
+/// A page is returned without the traffic that has not arrived by then.
+const TRAFFIC_TIMEOUT: Duration = Duration::from_secs(1);

@@ -1,0 +1,93 @@
+//! Every operation that a client can request, written once for all front ends.
+//!
+//! An operation is a method of [`Service`] or [`RegistryService`] that takes a [`Caller`]. It gets the member or the
+//! registry from `admission` or `registry_admission`, where requests are checked. Neither leaves this crate, and no
+//! front end depends on the crates that define them.
+//!
+//! - `kv`, `range_stream`, `watch`, `lease`, `lock`, `election`, `cluster`, `maintenance`, `auth`: etcd's operations;
+//! - `v2`: those of etcd's v2 API; `identify`: the callers of protocols without a login;
+//! - `registry`, `session`: registration and discovery; `admin`: operators' changes to the registry;
+//! - `complete`: reads that fail while the view is incomplete; `spellings`: services by name in any letter case;
+//! - `inventory`: services and instances with their health; `overrides`: those in force, and dry runs of changes;
+//! - `browse`: keys, locks, users and roles for operators;
+//! - `policies`: traffic policies;
+//! - `access`: rights on services; `audit`, `audit_log`: the record of who changed what; `standby`: mirrors and promotion;
+//! - `traffic`, `top`: queries of traffic statistics; the busiest and the failing services;
+//! - `diagnosis`: the cluster's state and findings; `recent`: shares a costly result among requests;
+//! - `rollouts`, `alerts`: canary rollouts; the list of alerts, and a test of their delivery;
+//! - `permitted`: the checked access to the registry from which a front end builds operations of its own;
+//! - `wait_queue`, `key_events`: the queue behind locks and elections.
+
+#![allow(missing_docs, reason = "only the server's own crates use this one")]
+
+mod access;
+mod admin;
+mod admission;
+mod alerts;
+mod audit;
+mod audit_log;
+mod auth;
+pub mod browse;
+mod caller;
+mod certificates;
+mod cluster;
+mod complete;
+
+mod diagnosis;
+mod election;
+
+mod identify;
+mod inventory;
+mod key_events;
+mod kv;
+mod lease;
+mod lock;
+mod maintenance;
+mod overrides;
+mod permitted;
+mod policies;
+mod range_stream;
+mod recent;
+mod registry;
+mod registry_admission;
+mod rollouts;
+mod session;
+mod spellings;
+mod standby;
+mod top;
+mod traffic;
+mod v2;
+mod wait_queue;
+mod watch;
+
+use futures::Stream;
+use futures::stream::BoxStream;
+pub use quorate_registry::{
+    Consumer, Feed, FeedEvent, InstanceDetails, InstanceQuery, InstanceState, ServicePolicy,
+    ServiceWatch as RegistryWatch,
+};
+use quorate_server_base::service_error::ServiceError;
+
+pub use self::admission::Service;
+pub use self::audit_log::{AuditFilter, AuditPage};
+pub use self::caller::Caller;
+pub use self::complete::ServiceVersion;
+pub use self::inventory::{
+    InstanceListing, ListedService, ServiceCounts, ServiceFilter, ServiceHealth, ServiceTotals,
+};
+pub use self::overrides::RegistryChange;
+pub use self::permitted::{Permitted, Trusted};
+pub use self::policies::MAX_POLICY_FILE_BYTES;
+pub use self::registry::ServiceWatch;
+pub use self::registry_admission::{ALL_NAMESPACES, RegistryService, User};
+pub use self::spellings::Spellings;
+pub use self::top::Top;
+pub use self::v2::{V2Cluster, V2Failure, V2Position, V2Service};
+
+/// The decoded requests of a stream, from any protocol.
+pub trait Requests<T>: Stream<Item = Result<T, ServiceError>> + Unpin + Send + 'static {}
+
+impl<T, S: Stream<Item = Result<T, ServiceError>> + Unpin + Send + 'static> Requests<T> for S {}
+
+/// The responses of a stream. An error ends it: an API must not poll further.
+pub(crate) type Responses<T> = BoxStream<'static, Result<T, ServiceError>>;

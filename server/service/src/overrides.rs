@@ -1,0 +1,133 @@
+//! Lists the overrides in force, and makes or dry-runs a change of an override or a persistent instance.
+
+use quorate_auth::ServiceRight::Operate;
+use quorate_proto::log::Amendment;
+use quorate_proto::v1::decision::What;
+use quorate_proto::{convert, v1};
+use quorate_server_base::blocking::away;
+use quorate_server_base::service_error::{ServiceError, from_error};
+use quorate_server_catalog::catalog;
+use quorate_store::Catalog;
+use quorate_types::Error;
+use tokio::runtime::Handle;
+
+use super::admin::{Admin, scope_of_change, scope_of_target};
+use super::registry_admission::{overlap, scope_of};
+use super::{Caller, Service, audit};
+
+/// An operator's change of the registry.
+pub enum RegistryChange {
+    Decision(What),
+    /// Clears the override with this one's target and kind of effect, and leaves the target's others.
+    ClearOverride(v1::Override),
+}
+
+impl RegistryChange {
+    fn scope(&self) -> v1::ServiceScope {
+        match self {
+            Self::Decision(what) => scope_of_change(what),
+            Self::ClearOverride(like) => scope_of_target(like.target.as_ref()),
+        }
+    }
+
+    fn amendment(
+        &self,
+        admin: &Admin,
+        catalog: &Catalog,
+        signature: &v1::Signature,
+    ) -> Result<Amendment, Error> {
+        let max_instances = admin.member.options().limits.persistent_instances;
+        match self {
+            Self::Decision(what) => {
+                catalog::decide(catalog, what.clone(), signature, max_instances)
+            }
+            Self::ClearOverride(like) => catalog::clear_override(catalog, like, signature),
+        }
+    }
+
+    fn check_version(&self, admin: &Admin) -> Result<(), ServiceError> {
+        let version = admin.member.options().cluster_version.get();
+        match self {
+            Self::Decision(what) => quorate_server_base::probe::check_version(what, version),
+            Self::ClearOverride(_) => Ok(()),
+        }
+    }
+}
+
+impl Service {
+    /// The numbered overrides that can apply in a namespace, or to one of its services; the oldest first. Also returns
+    /// whether the caller's rights hide some.
+    pub fn overrides_in(
+        &self,
+        caller: &Caller,
+        namespace: &str,
+        service: &str,
+    ) -> Result<(Vec<(u64, v1::Override)>, bool), ServiceError> {
+        let member = self.admit_anyone(caller)?;
+        let (_, user) = self.admit_operator(caller).map_err(from_error)?;
+        let filtered = user.admit_listing(namespace).map_err(from_error)?;
+        let wanted = v1::ServiceScope {
+            prefix: service.is_empty(),
+            ..scope_of(namespace, service)
+        };
+        let mut overrides = catalog::numbered_overrides(&member.catalog());
+        overrides.retain(|(_, one)| {
+            let scope = scope_of_target(one.target.as_ref());
+            overlap(&scope, &wanted) && user.may_discover_some(&scope)
+        });
+        Ok((overrides, filtered))
+    }
+
+    /// Makes a change, and records it in the audit log.
+    pub async fn change_registry(
+        &self,
+        caller: &Caller,
+        change: &RegistryChange,
+        signature: Option<v1::Signature>,
+    ) -> Result<(), ServiceError> {
+        let (admin, user) = self.admit_operator(caller).map_err(from_error)?;
+        change.check_version(admin)?;
+        let signature = audit::signed(signature, &user);
+        let amendment = |catalog: &Catalog| change.amendment(admin, catalog, &signature);
+        admin.amend(&user, change.scope(), amendment).await
+    }
+
+    /// Checks a change as [`change_registry`](Self::change_registry) does, and counts its effect on each service that
+    /// it concerns. Needs no quorum.
+    pub async fn preview_registry_change(
+        &self,
+        caller: &Caller,
+        change: &RegistryChange,
+        signature: Option<v1::Signature>,
+    ) -> Result<Vec<v1::RegistryEffect>, ServiceError> {
+        let catalog = self.admit_anyone(caller)?.catalog();
+        let (admin, user) = self.admit_operator(caller).map_err(from_error)?;
+        user.require_all(&change.scope(), Operate)
+            .map_err(from_error)?;
+        change.check_version(admin)?;
+        let amendment = change.amendment(admin, &catalog, &audit::signed(signature, &user));
+        let amendment = amendment.map_err(from_error)?;
+        let (service, id, new) = match change {
+            RegistryChange::Decision(What::PutInstance(put)) => {
+                let new = convert::instance(put.instance.clone()).map_err(from_error)?;
+                (&put.service, new.id.clone(), Some(new))
+            }
+            RegistryChange::Decision(What::DeleteInstance(old)) => {
+                (&old.service, old.id.clone(), None)
+            }
+            _ => {
+                let changed = catalog::changed_overrides(&catalog, &amendment);
+                let (registry, may_ask) = (admin.registry.clone(), admin.may_inspect());
+                // A host or a zone is looked for among all instances.
+                return away(move || {
+                    let preview = registry.preview_overrides(changed, may_ask);
+                    Handle::current().block_on(preview).map_err(from_error)
+                })
+                .await;
+            }
+        };
+        let key = convert::service_key(service.as_ref()).map_err(from_error)?;
+        let effect = admin.registry.preview_instance(&key, &id, new).await;
+        Ok(vec![effect.map_err(from_error)?])
+    }
+}

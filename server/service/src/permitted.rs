@@ -1,0 +1,341 @@
+//! The access to the registry from which a front end builds operations of its own.
+//!
+//! A [`Permitted`] comes only from [`Service::permit`](crate::Service::permit), and each of its methods checks the right
+//! that it needs. So a handler that skips a check has nothing to call. A front end's background tasks and shared caches
+//! use the [`Trusted`] that it gets at its start.
+
+use std::net::IpAddr;
+use std::ops::Deref;
+use std::sync::Arc;
+use std::time::Duration;
+
+use quorate_auth::ServiceRight::{self, Discover, Operate, Register};
+use quorate_auth::{Actor, AuthError};
+use quorate_proto::log::Amendment;
+use quorate_proto::v1::decision::What;
+use quorate_proto::{convert, v1};
+use quorate_registry::{Consumer, Feed, ServiceWatch};
+use quorate_server_base::address;
+use quorate_server_base::service_error::ServiceError;
+use quorate_server_catalog::catalog;
+use quorate_server_node::auth::{Auth, Identity};
+use quorate_server_node::member::Member;
+use quorate_server_node::peers::PeerLinks;
+use quorate_store::Catalog;
+use quorate_traffic::Source;
+use quorate_types::{Error, ErrorCode, ServiceKey};
+use tokio::sync::watch;
+use tokio_util::sync::CancellationToken;
+
+use crate::admin::Admin;
+use crate::registry_admission::scope_of;
+use crate::{Caller, User, audit};
+
+/// An authenticated user's access, or anybody's while authentication is off. Each check reads the newest rights.
+#[derive(Clone)]
+pub struct Permitted {
+    admin: Arc<Admin>,
+    /// `None` for the server itself.
+    user: Option<User>,
+}
+
+/// The server's own access: every right, and the catalog as a whole.
+#[derive(Clone)]
+pub struct Trusted {
+    permitted: Permitted,
+    auth: Auth,
+    links: Arc<PeerLinks>,
+}
+
+/// The user and its rights.
+impl Permitted {
+    pub(crate) fn of_user(admin: Arc<Admin>, user: User) -> Self {
+        let user = Some(user);
+        Self { admin, user }
+    }
+
+    /// `None` while authentication is off.
+    pub fn name(&self) -> Option<&str> {
+        self.user.as_ref()?.identity().name()
+    }
+
+    /// The user without its credentials, for [`Trusted::recorded`].
+    pub fn actor(&self) -> Actor<'_> {
+        let user = self.user.as_ref();
+        user.map_or(Actor::Server, |user| user.identity().actor())
+    }
+
+    /// Fails if the user was deleted or has a new password, or is anonymous and authentication is now enabled.
+    pub fn check_credentials(&self) -> Result<(), Error> {
+        self.user.iter().try_for_each(User::check_credentials)
+    }
+
+    pub fn require(&self, service: &ServiceKey, right: ServiceRight) -> Result<(), Error> {
+        self.user
+            .iter()
+            .try_for_each(|user| user.require(service, right))
+    }
+
+    /// As [`require`](Self::require), and also in this very version of the catalog.
+    pub fn require_in(
+        &self,
+        catalog: &Catalog,
+        service: &ServiceKey,
+        right: ServiceRight,
+    ) -> Result<(), Error> {
+        let Some(user) = &self.user else {
+            return Ok(());
+        };
+        user.require(service, right)?;
+        let rights = catalog.auth().rights(user.identity().actor())?;
+        if rights.allows(service.namespace(), service.name(), right) {
+            return Ok(());
+        }
+        Err(AuthError::PermissionDenied.into())
+    }
+
+    /// Whether a listing of a namespace, or of all (`*`), must be filtered.
+    ///
+    /// # Errors
+    /// `PermissionDenied` if nothing could be left of it.
+    pub fn admit_listing(&self, namespace: &str) -> Result<bool, Error> {
+        let user = self.user.as_ref();
+        user.map_or(Ok(false), |user| user.admit_listing(namespace))
+    }
+}
+
+/// Live instances. Nothing here needs a quorum.
+impl Permitted {
+    /// Changes with a service's instances and overrides; `None` while this member's view of it is incomplete.
+    pub async fn revision(&self, service: &ServiceKey) -> Result<Option<u64>, Error> {
+        self.require(service, Discover)?;
+        self.admin.registry.revision(service).await
+    }
+
+    pub async fn discover(
+        &self,
+        service: &ServiceKey,
+    ) -> Result<Option<v1::ServiceSnapshot>, Error> {
+        self.require(service, Discover)?;
+        let request = v1::DiscoverRequest {
+            service: Some(service.into()),
+            selector: String::new(),
+        };
+        Ok(self.admin.registry.discover(&request).await?.snapshot)
+    }
+
+    /// Subscribes to a service. The right is checked only now, so check it again before passing a change on.
+    pub fn watch(&self, service: &ServiceKey) -> Result<ServiceWatch, Error> {
+        self.require(service, Discover)?;
+        self.admin.registry.watch(&v1::WatchServiceRequest {
+            service: Some(service.into()),
+            ..Default::default()
+        })
+    }
+
+    /// As [`watch`](Self::watch), with the service's policy and ejections.
+    pub fn feed(&self, service: &ServiceKey) -> Result<Feed, Error> {
+        self.require(service, Discover)?;
+        self.admin.registry.feed(service)
+    }
+
+    /// A live instance, for a user who may register it.
+    pub async fn instance(&self, service: &ServiceKey, id: &str) -> Option<v1::Instance> {
+        self.require(service, Register).ok()?;
+        self.admin.registry.instance(service, id).await
+    }
+
+    /// Registers or renews the live instance of a persistent one.
+    pub async fn register_persistent(
+        &self,
+        service: &ServiceKey,
+        instance: v1::Instance,
+    ) -> Result<(), Error> {
+        self.require(service, Register)?;
+        let registered = self.admin.registry.register_persistent(service, instance);
+        registered.await.map(drop)
+    }
+
+    pub async fn deregister(&self, request: &v1::DeregisterRequest) -> Result<(), Error> {
+        self.require(&convert::service_key(request.service.as_ref())?, Register)?;
+        self.admin.registry.deregister(request).await.map(drop)
+    }
+
+    /// A client that counts as a subscriber in the call graph, and in the status of a policy.
+    pub fn consumer(
+        &self,
+        name: &str,
+        source: Option<IpAddr>,
+        caller: Option<ServiceKey>,
+    ) -> Consumer {
+        self.admin.registry.consumer(name, source, caller)
+    }
+
+    /// Adds a client's calls to the traffic statistics, as far as the user's rights go.
+    pub fn report_calls(
+        &self,
+        client_id: &str,
+        caller: Option<&ServiceKey>,
+        report: v1::TrafficReport,
+    ) {
+        self.admin.member.traffic().report_calls(
+            Source::new(self.name().unwrap_or_default(), client_id, 0),
+            caller,
+            report,
+            |service| self.require(service, Discover).is_ok(),
+            |service| self.require(service, Register).is_ok(),
+        );
+    }
+}
+
+/// Changes of the catalog, which need a quorum.
+impl Permitted {
+    /// Removes one persistent instance and stores another; `false` if the catalog is no longer at this version. Like any
+    /// registration, it leaves no audit record: a few deployments would push out the operators' records.
+    pub async fn replace_persistent(
+        &self,
+        catalog: &Catalog,
+        old: Option<v1::DeregisterRequest>,
+        new: Option<v1::PersistentInstance>,
+    ) -> Result<bool, ServiceError> {
+        let max_instances = self.admin.member.options().limits.persistent_instances;
+        let decide = |service: Option<v1::ServiceKey>, what| {
+            // The users and roles are in the catalog too, so the amendment fails if a right has changed since.
+            self.require_in(catalog, &convert::service_key(service.as_ref())?, Register)?;
+            catalog::decide(catalog, what, &v1::Signature::default(), max_instances)
+        };
+        let mut all = catalog::unchanged(catalog);
+        // In each decision, the instance's document comes before those of the audit log.
+        if let Some(old) = old {
+            let removal = decide(old.service.clone(), What::DeleteInstance(old))?;
+            all.delete.extend(removal.delete.into_iter().take(1));
+        }
+        if let Some(new) = new {
+            let addition = decide(new.service.clone(), What::PutInstance(new))?;
+            all.put.extend(addition.put.into_iter().take(1));
+        }
+        self.admin.member.amend(all).await
+    }
+
+    /// Commits the amendment that `plan` derives from the newest catalog, together with its audit record. The user must
+    /// have the right to operate the service `name`.
+    pub async fn amend<T>(
+        &self,
+        name: &ServiceKey,
+        action: &str,
+        signature: v1::Signature,
+        plan: impl Fn(&Catalog) -> Result<(Option<Amendment>, T), Error>,
+    ) -> Result<T, ServiceError> {
+        let no_user = || Error::new(ErrorCode::Internal, "an audited change needs a user");
+        let user = self.user.as_ref().ok_or_else(no_user)?;
+        user.require(name, Operate)?;
+        let signature = audit::signed(Some(signature), user);
+        let audited = |catalog: &Catalog| {
+            let (amendment, result) = plan(catalog)?;
+            let amendment =
+                amendment.map(|one| catalog::audited(catalog, one, action.to_owned(), &signature));
+            Ok((amendment.transpose()?, result))
+        };
+        let amend = |catalog: Catalog| std::future::ready(audited(&catalog));
+        let scope = scope_of(name.namespace(), name.name());
+        self.admin.amend_all(user, vec![scope], amend).await
+    }
+}
+
+/// The state of the cluster, which any user may know.
+impl Permitted {
+    pub fn has_leader(&self) -> bool {
+        self.admin.member.has_leader()
+    }
+
+    /// Waits until this member has every change that was acknowledged before this call.
+    pub async fn read_barrier(&self) -> Result<(), ServiceError> {
+        self.admin.member.read_barrier().await
+    }
+
+    pub fn cluster_version(&self) -> u32 {
+        self.admin.member.options().cluster_version.get()
+    }
+
+    /// Fails unless the cluster has at least this version. `feature` is a plural noun for the message.
+    pub async fn require_version(&self, version: u32, feature: &str) -> Result<(), ServiceError> {
+        self.admin.member.require_version(version, feature).await
+    }
+
+    pub fn is_on_one_host(&self) -> bool {
+        let members = self.admin.member.node().status().members;
+        let mut urls = members.iter().flat_map(|one| &one.member.peer_urls);
+        members.len() == 1 || urls.all(|url| address::is_local(url))
+    }
+
+    /// How often clients report their calls.
+    pub fn traffic_interval(&self) -> Duration {
+        self.admin.member.traffic().interval()
+    }
+
+    /// Cancelled when this member shuts down.
+    pub fn stopping(&self) -> CancellationToken {
+        self.admin.member.stopping()
+    }
+}
+
+impl Trusted {
+    pub(crate) fn new(admin: Arc<Admin>, auth: Auth, links: Arc<PeerLinks>) -> Self {
+        let permitted = Permitted { admin, user: None };
+        Self {
+            permitted,
+            auth,
+            links,
+        }
+    }
+
+    pub(crate) fn member_and_links(&self) -> (Member, Arc<PeerLinks>) {
+        (self.admin.member.clone(), Arc::clone(&self.links))
+    }
+
+    /// This member's copy of the catalog.
+    pub fn catalog(&self) -> Catalog {
+        self.admin.member.catalog()
+    }
+
+    pub fn catalog_changes(&self) -> watch::Receiver<Catalog> {
+        self.admin.member.store().catalog()
+    }
+
+    pub async fn list_services(
+        &self,
+        request: &v1::ListServicesRequest,
+    ) -> Result<v1::ListServicesResponse, Error> {
+        self.admin.registry.list_services(request).await
+    }
+
+    /// Whether this member knows the services of every slot.
+    pub fn is_listing_complete(&self) -> bool {
+        self.admin.registry.is_listing_complete()
+    }
+
+    /// The access of the user that an [`actor`](Permitted::actor) recorded. An empty `user` is anonymous.
+    pub fn recorded(&self, user: String, generation: u64, serial: Vec<u8>) -> Permitted {
+        let user = User::known(&self.auth, Identity::recorded(user, generation, serial));
+        Permitted::of_user(Arc::clone(&self.admin), user)
+    }
+
+    /// The caller that stands for all clients of a protocol without credentials: a user that the operator has named.
+    pub fn caller_named(&self, user: Option<&str>) -> Caller {
+        // Generation 0 matches every password of the user, as a certificate's does.
+        let identity = user.map_or(Identity::Anonymous, |user| Identity::Token {
+            user: user.into(),
+            generation: 0,
+            revision: None,
+        });
+        Caller::default().pinned(identity)
+    }
+}
+
+impl Deref for Trusted {
+    type Target = Permitted;
+
+    fn deref(&self) -> &Permitted {
+        &self.permitted
+    }
+}

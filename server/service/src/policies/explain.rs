@@ -1,0 +1,184 @@
+//! Follows one call through a policy, with the router that the SDKs run.
+
+use std::collections::HashMap;
+
+use quorate_policy::router::{Origin, Preview};
+use quorate_policy::{Call, LimitKind, Policy, Scope, parse_service, qualified_name};
+use quorate_proto::v1;
+use quorate_server_base::blocking::away;
+use quorate_server_base::service_error::{ServiceError, from_error};
+use quorate_server_catalog::policies;
+use quorate_server_catalog::policies::{Draft, Edit};
+use quorate_types::{Error, ErrorCode, Instance, ServiceKey};
+
+use super::{instances, preview, read_file};
+use crate::{Caller, Service};
+
+/// The addresses that are listed for a destination.
+const MAX_ADDRESSES: usize = 10;
+
+impl Service {
+    pub async fn explain_policy(
+        &self,
+        caller: &Caller,
+        mut request: v1::ExplainPolicyRequest,
+    ) -> Result<v1::ExplainPolicyResponse, ServiceError> {
+        let key = request.service.as_ref();
+        let (admin, user, scope) = self.admit_policy_reader(caller, key).await?;
+        let Scope::Service(service) = scope.clone() else {
+            let why = "a call goes to one service; name it in the place of '*'";
+            return Err(from_error(Error::new(ErrorCode::InvalidArgument, why)));
+        };
+        if !request.caller.is_empty() {
+            let name = parse_service(&request.caller, service.namespace());
+            request.caller = qualified_name(&name.map_err(from_error)?);
+        }
+        let catalog = admin.member.catalog();
+        let mut draft = Draft::new(&catalog);
+        let mut revision = draft.version(&scope).0;
+        if !request.text.is_empty() {
+            let (text, namespace) = (
+                std::mem::take(&mut request.text),
+                service.namespace().to_owned(),
+            );
+            let edit = Edit {
+                source: read_file(admin, &user, text, namespace, Some(scope.clone()))
+                    .await?
+                    .pop(),
+                scope: scope.clone(),
+                action: String::new(),
+            };
+            let options = v1::PolicyChangeOptions {
+                dry_run: true,
+                ..Default::default()
+            };
+            let plan = move || policies::plan(&catalog, &[edit], &options).map_err(from_error);
+            draft = away(plan).await?.after;
+            revision = 0;
+        }
+        let instances = instances(admin, &service).await?;
+        let ejected = preview::ejected(admin, &service).await;
+        let extensions = admin.member.options().extensions.explain.clone();
+        away(move || {
+            let policy = preview::policy_of(&draft, &scope)?;
+            let mut explained = explain(&service, &policy, &instances, &ejected, &request);
+            for steps in extensions {
+                explained.steps.extend(steps(&service, &policy, &instances));
+            }
+            Ok(v1::ExplainPolicyResponse {
+                revision,
+                ..explained
+            })
+        })
+        .await
+    }
+}
+
+fn explain(
+    service: &ServiceKey,
+    policy: &Policy,
+    instances: &[Instance],
+    ejected: &[String],
+    request: &v1::ExplainPolicyRequest,
+) -> v1::ExplainPolicyResponse {
+    let call = Call::new()
+        .caller(&request.caller)
+        .method(&request.method)
+        .path(&request.path)
+        .labels(&request.labels)
+        .baggage(&request.baggage);
+    let origin = Origin {
+        caller: call.get_caller(),
+        zone: Some(&*request.zone).filter(|zone| !zone.is_empty()),
+    };
+    let way = Preview::new(service, policy, origin, instances, ejected).explain(&call);
+    let step = |stage: &str, text| v1::PolicyStep {
+        stage: stage.to_owned(),
+        text,
+    };
+    let mut steps: Vec<_> = way
+        .steps
+        .into_iter()
+        .map(|one| step(one.stage, one.text))
+        .collect();
+    if *policy == Policy::default() {
+        steps.insert(0, step("route", "the service has no policy".to_owned()));
+    }
+    let (admitted, verdict) = admission(policy, call.get_caller());
+    steps.push(step("callers", verdict));
+    for limit in policy
+        .limits
+        .iter()
+        .filter(|limit| admitted && limit.condition.matches(&call))
+    {
+        let bound = match limit.kind {
+            LimitKind::Rate {
+                per_second,
+                fleet: true,
+                ..
+            } => format!("{} in the whole fleet", rate_text(per_second)),
+            LimitKind::Rate { per_second, .. } => {
+                format!("{} in each provider process", rate_text(per_second))
+            }
+            LimitKind::Concurrency(calls) => {
+                format!("{calls} concurrent calls in each provider process")
+            }
+        };
+        let each = if limit.per.is_some() {
+            ", for each key"
+        } else {
+            ""
+        };
+        steps.push(step(
+            "limits",
+            format!("limit {} applies: {bound}{each}", limit.name),
+        ));
+    }
+
+    let addresses: HashMap<_, _> = instances
+        .iter()
+        .map(|one| (&one.id, &one.address))
+        .collect();
+    let lane = way.destinations.iter().find_map(|one| one.lane.clone());
+    let destinations = way.destinations.into_iter().map(|one| {
+        let listed = one.instances.iter().take(MAX_ADDRESSES);
+        v1::PolicyDestination {
+            addresses: listed
+                .filter_map(|id| addresses.get(id).copied().cloned())
+                .collect(),
+            instances: one.instances.len() as u32,
+            subset: one.subset.unwrap_or_default(),
+            share: one.share,
+        }
+    });
+    v1::ExplainPolicyResponse {
+        revision: 0,
+        steps,
+        route: way.route.unwrap_or_default(),
+        lane: lane.unwrap_or_default(),
+        destinations: destinations.collect(),
+        admitted,
+    }
+}
+
+/// A rate in the shortest period that has a whole call.
+fn rate_text(per_second: f64) -> String {
+    let mut periods = [(1.0, "s"), (60.0, "min"), (3_600.0, "h")].into_iter();
+    let (seconds, unit): (f64, &str) = periods
+        .find(|(seconds, _)| per_second * seconds > 0.999)
+        .unwrap_or((86_400.0, "d"));
+    format!("{}/{unit}", (per_second * seconds * 100.0).round() / 100.0)
+}
+
+/// Whether the caller lists let a caller in, and that as a sentence.
+fn admission(policy: &Policy, caller: Option<&str>) -> (bool, String) {
+    let name = caller.unwrap_or("an unnamed caller");
+    match (policy.callers.permits(caller), policy.callers.audit) {
+        (true, _) => (true, format!("the provider admits {name}")),
+        (false, true) => (
+            true,
+            format!("the caller lists exclude {name}, but in audit mode they only count the call"),
+        ),
+        (false, false) => (false, format!("the provider denies {name}")),
+    }
+}

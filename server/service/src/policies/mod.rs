@@ -1,0 +1,226 @@
+//! `quorate.v1.Policies`. Changes need a quorum; reads use this member's copy if there is none.
+//!
+//! `read`: documents, their history, and who has them in force; `explain`: the way of one call; `preview`: what a
+//! change would do to recent traffic.
+
+mod explain;
+
+mod preview;
+mod read;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use quorate_auth::{ServiceRight, all_services};
+use quorate_policy::Scope;
+use quorate_proto::{convert, v1};
+use quorate_server_base::blocking::away;
+use quorate_server_base::service_error::{ServiceError, from_error};
+use quorate_server_base::version;
+use quorate_server_catalog::policies;
+pub use quorate_server_catalog::policies::file::MAX_FILE_BYTES as MAX_POLICY_FILE_BYTES;
+use quorate_server_catalog::policies::file::Source;
+use quorate_server_catalog::policies::{Draft, Edit, file};
+use quorate_store::Catalog;
+use quorate_types::{Error, ErrorCode, Instance, ServiceKey};
+
+use super::admin::Admin;
+use super::registry_admission::{ALL_NAMESPACES, scope_of};
+use super::{Caller, Service, User, audit};
+
+/// How long the response to a change that is made waits for its preview.
+const PREVIEW_TIMEOUT: Duration = Duration::from_secs(2);
+
+impl Service {
+    pub async fn apply_policy(
+        &self,
+        caller: &Caller,
+        request: v1::ApplyPolicyRequest,
+    ) -> Result<v1::PolicyChanges, ServiceError> {
+        let (admin, user) = self.admit_policies(caller).await?;
+        // The text of a user without any right is not parsed.
+        user.admit_listing(ALL_NAMESPACES).map_err(from_error)?;
+        let only = request
+            .service
+            .as_ref()
+            .map(|key| policies::scope_of(Some(key)));
+        let only = only.transpose().map_err(from_error)?;
+        let sources = read_file(admin, &user, request.text, request.namespace, only).await?;
+        let edit = |source: Source| Edit {
+            scope: source.document.scope().clone(),
+            source: Some(source),
+            action: "apply".to_owned(),
+        };
+        let edits: Vec<Edit> = sources.into_iter().map(edit).collect();
+        let scopes = edits.iter().map(|edit| edit.scope.clone()).collect();
+        change(admin, &user, scopes, request.options, move |_| {
+            Ok(edits.clone())
+        })
+        .await
+    }
+
+    pub async fn delete_policy(
+        &self,
+        caller: &Caller,
+        request: v1::DeletePolicyRequest,
+    ) -> Result<v1::PolicyChanges, ServiceError> {
+        let (admin, user) = self.admit_policies(caller).await?;
+        let edit = Edit {
+            scope: policies::scope_of(request.service.as_ref()).map_err(from_error)?,
+            source: None,
+            action: "delete".to_owned(),
+        };
+        let scopes = vec![edit.scope.clone()];
+        change(admin, &user, scopes, request.options, move |_| {
+            Ok(vec![edit.clone()])
+        })
+        .await
+    }
+
+    pub async fn rollback_policy(
+        &self,
+        caller: &Caller,
+        request: v1::RollbackPolicyRequest,
+    ) -> Result<v1::PolicyChanges, ServiceError> {
+        let (admin, user) = self.admit_policies(caller).await?;
+        let scope = policies::scope_of(request.service.as_ref()).map_err(from_error)?;
+        let (scopes, revision) = (vec![scope.clone()], request.to_revision);
+        let edits =
+            move |catalog: &Catalog| Ok(vec![policies::rollback(catalog, &scope, revision)?]);
+        change(admin, &user, scopes, request.options, edits).await
+    }
+
+    /// Admits any user, and waits briefly for the newest policies and rights. The operation checks each scope.
+    async fn admit_policies(&self, caller: &Caller) -> Result<(&Admin, User), ServiceError> {
+        self.admit_anyone(caller)?;
+        let admitted = self.admit_operator(caller).map_err(from_error)?;
+        self.catch_up().await;
+        Ok(admitted)
+    }
+
+    /// Admits a user who may discover all services of a scope.
+    async fn admit_policy_reader(
+        &self,
+        caller: &Caller,
+        key: Option<&v1::ServiceKey>,
+    ) -> Result<(&Admin, User, Scope), ServiceError> {
+        let (admin, user) = self.admit_policies(caller).await?;
+        let scope = policies::scope_of(key).map_err(from_error)?;
+        require_discover(&user, &scope).map_err(from_error)?;
+        Ok((admin, user, scope))
+    }
+}
+
+/// Makes, or only plans, the edits that `edits` derives from the newest catalog.
+async fn change(
+    admin: &Admin,
+    user: &User,
+    scopes: Vec<Scope>,
+    options: Option<v1::PolicyChangeOptions>,
+    edits: impl Fn(&Catalog) -> Result<Vec<Edit>, Error> + Send + Sync + 'static,
+) -> Result<v1::PolicyChanges, ServiceError> {
+    let mut options = options.unwrap_or_default();
+    options.signature = Some(audit::signed(options.signature.take(), user));
+    let (is_dry_run, wants_preview) = (options.dry_run, options.preview);
+    let planner =
+        Arc::new(move |catalog: &Catalog| policies::plan(catalog, &edits(catalog)?, &options));
+    // New defaults are validated against every document of their namespace, which can take long.
+    let plan = |catalog: Catalog| {
+        let planner = Arc::clone(&planner);
+        away(move || planner(&catalog).map_err(from_error))
+    };
+    if is_dry_run {
+        for scope in &scopes {
+            require_discover(user, scope).map_err(from_error)?;
+        }
+        let planned = plan(admin.member.catalog()).await?;
+        let mut outcome = planned.outcome;
+        if wants_preview {
+            preview::add(admin, planned.after, true, &mut outcome).await?;
+        }
+        return Ok(outcome);
+    }
+    let scopes: Vec<_> = scopes.iter().map(services_of).collect();
+    for scope in &scopes {
+        user.require_all(scope, ServiceRight::Operate)
+            .map_err(from_error)?;
+    }
+    let member = &admin.member;
+    member
+        .require_version(version::POLICIES, "traffic policies")
+        .await?;
+    let amend = |catalog| {
+        let planned = plan(catalog);
+        async move {
+            planned
+                .await
+                .map(|plan| (plan.amendment, (plan.outcome, plan.after)))
+        }
+    };
+    let (mut outcome, after) = admin.amend_all(user, scopes, amend).await?;
+    if wants_preview {
+        // The change is made, so a failure of the preview must not look like its failure.
+        let mut previewed = outcome.clone();
+        let adding = preview::add(admin, after, false, &mut previewed);
+        drop(tokio::time::timeout(PREVIEW_TIMEOUT, adding).await);
+        outcome.previews = previewed.previews;
+    }
+    Ok(outcome)
+}
+
+/// Validates a file against the stored defaults. With `only`, it must be one document for that scope.
+async fn read_file(
+    admin: &Admin,
+    user: &User,
+    text: String,
+    namespace: String,
+    only: Option<Scope>,
+) -> Result<Vec<Source>, ServiceError> {
+    let (stored, user) = (Draft::new(&admin.member.catalog()), user.clone());
+    // Error messages quote names from the defaults.
+    let defaults = move |namespace: &str| {
+        let is_visible = user.may_discover_some(&all_services(namespace));
+        let scope = is_visible.then(|| Scope::Namespace(namespace.to_owned()))?;
+        stored.document(&scope).ok()?
+    };
+    let sources = away(move || file::read(&text, &namespace, defaults).map_err(from_error)).await?;
+    if let Some(only) = only
+        && let Some(other) = sources.iter().find(|one| *one.document.scope() != only)
+    {
+        let why = format!(
+            "service: the document is for {}, but the request is for {only}",
+            other.document.scope()
+        );
+        return Err(from_error(Error::new(ErrorCode::InvalidArgument, why)));
+    }
+    Ok(sources)
+}
+
+fn require_discover(user: &User, scope: &Scope) -> Result<(), Error> {
+    user.require_all(&services_of(scope), ServiceRight::Discover)
+}
+
+/// The services on which a policy's user needs a right.
+fn services_of(scope: &Scope) -> v1::ServiceScope {
+    match scope {
+        Scope::Service(key) => scope_of(key.namespace(), key.name()),
+        Scope::Namespace(namespace) => all_services(namespace),
+    }
+}
+
+/// A service's instances as its callers see them.
+async fn instances(admin: &Admin, service: &ServiceKey) -> Result<Vec<Instance>, ServiceError> {
+    let request = v1::DiscoverRequest {
+        service: Some(service.into()),
+        selector: String::new(),
+    };
+    let found = admin
+        .registry
+        .discover(&request)
+        .await
+        .map_err(from_error)?;
+    let all = found.snapshot.unwrap_or_default().instances.into_iter();
+    Ok(all
+        .filter_map(|one| convert::instance(Some(one)).ok())
+        .collect())
+}

@@ -1,0 +1,137 @@
+//! The registry's single requests. They never wait for a quorum; their rules live in `quorate_registry`.
+
+mod reachable;
+
+use std::time::Duration;
+
+use futures::FutureExt;
+use futures::future::{BoxFuture, Fuse};
+use quorate_auth::ServiceRight::{Discover, Register};
+use quorate_proto::{convert, v1};
+use quorate_types::{Error, ServiceKey};
+
+use super::{Caller, RegistryService, audit};
+
+/// How long an explanation waits for the nodes that own its instances. It is returned without their part after that.
+const OWNER_TIMEOUT: Duration = Duration::from_secs(1);
+
+impl RegistryService {
+    pub async fn register(
+        &self,
+        caller: &Caller,
+        mut request: v1::RegisterRequest,
+    ) -> Result<v1::RegisterResponse, Error> {
+        let registry = self.admit(caller, request.service.as_ref(), Register)?;
+        if let Some(instance) = &mut request.instance {
+            reachable::correct(instance, caller.source);
+        }
+        registry.register(request).await
+    }
+
+    pub async fn deregister(
+        &self,
+        caller: &Caller,
+        request: v1::DeregisterRequest,
+    ) -> Result<v1::DeregisterResponse, Error> {
+        let registry = self.admit(caller, request.service.as_ref(), Register)?;
+        let user = self.user(caller)?;
+        let response = registry.deregister(&request).await?;
+        // Only the removal of a session's instance has a warning. The replicated log would need a quorum.
+        if !response.warning.is_empty() && user.identity().name().is_some() {
+            let service = convert::service_key(request.service.as_ref())?;
+            let action = format!("deregister instance {} of {service}", request.id);
+            audit::log(&action, &audit::signed(None, &user));
+        }
+        Ok(response)
+    }
+
+    pub async fn heartbeat(
+        &self,
+        caller: &Caller,
+        request: v1::HeartbeatRequest,
+    ) -> Result<v1::HeartbeatResponse, Error> {
+        let registry = self.admit(caller, request.service.as_ref(), Register)?;
+        registry.heartbeat(&request).await
+    }
+
+    pub async fn discover(
+        &self,
+        caller: &Caller,
+        request: v1::DiscoverRequest,
+    ) -> Result<v1::DiscoverResponse, Error> {
+        let registry = self.admit(caller, request.service.as_ref(), Discover)?;
+        registry.discover(&request).await
+    }
+
+    pub async fn list_services(
+        &self,
+        caller: &Caller,
+        request: v1::ListServicesRequest,
+    ) -> Result<v1::ListServicesResponse, Error> {
+        let (registry, user) = self.admit_user(caller)?;
+        if user.admit_listing(&request.namespace)? {
+            let is_visible = |service: Option<&v1::ServiceKey>| user.may_discover(service);
+            return registry.list_services_where(request, is_visible).await;
+        }
+        registry.list_services(&request).await
+    }
+
+    pub async fn explain(
+        &self,
+        caller: &Caller,
+        request: v1::ExplainRequest,
+    ) -> Result<v1::ExplainResponse, Error> {
+        let (registry, user) = self.admit_user(caller)?;
+        let mut response = if !request.service.is_empty() {
+            let service = ServiceKey::new(&request.namespace, &request.service)?;
+            user.require(&service, Discover)?;
+            registry.explain(&request).await?
+        } else if user.admit_listing(&request.namespace)? {
+            let is_visible = |service: Option<&v1::ServiceKey>| user.may_discover(service);
+            registry.explain_where(&request, is_visible).await?
+        } else {
+            registry.explain(&request).await?
+        };
+        let asking = registry.ask_owners(&mut response.stories);
+        drop(tokio::time::timeout(OWNER_TIMEOUT, asking).await);
+        let (traffic, _) = self.admit_traffic(caller)?;
+        for story in &mut response.stories {
+            let service = convert::service_key(story.service.as_ref())?;
+            let mut ejections = traffic.ejections(service).await.into_iter();
+            story.ejection = ejections.find(|ejection| ejection.id == story.id);
+        }
+        Ok(response)
+    }
+
+    /// Subscribes to one service.
+    pub fn watch(
+        &self,
+        caller: &Caller,
+        request: &v1::WatchServiceRequest,
+    ) -> Result<ServiceWatch, Error> {
+        let (registry, user) = self.admit_user(caller)?;
+        let service = convert::service_key(request.service.as_ref())?;
+        user.require(&service, Discover)?;
+        Ok(ServiceWatch {
+            watch: registry.watch(request)?,
+            denied: user.loses_discovery(service).fuse(),
+        })
+    }
+}
+
+/// A subscription to one service, for as long as its user may discover it.
+pub struct ServiceWatch {
+    watch: quorate_registry::ServiceWatch,
+    denied: Fuse<BoxFuture<'static, Error>>,
+}
+
+impl ServiceWatch {
+    /// The next snapshot or delta. Safe to cancel. An error ends the subscription: do not call this again.
+    pub async fn next(&mut self) -> Result<v1::WatchServiceResponse, Error> {
+        tokio::select! {
+            biased;
+            error = &mut self.denied => Err(error),
+            response = self.watch.next() => response,
+        }
+    }
+}

@@ -1,0 +1,103 @@
+//! A client's registry session: opens it, hands it the client's commands, and streams its events back.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::stream::{self, StreamExt, TryStreamExt};
+use quorate_proto::v1;
+use quorate_registry::Session;
+use quorate_server_base::service_error::{ServiceError, from_error};
+use quorate_types::{Error, ErrorCode};
+use tokio_util::task::AbortOnDropHandle;
+
+use super::{Caller, RegistryService, Requests, Responses};
+
+impl RegistryService {
+    /// Serves a session stream, whose first request must arrive within `open_timeout`.
+    pub fn session(
+        &self,
+        caller: Caller,
+        requests: impl Requests<v1::SessionRequest>,
+        open_timeout: Duration,
+    ) -> Responses<v1::SessionResponse> {
+        // A stranger is not waited for.
+        let caller = match self.pin(caller) {
+            Ok(caller) => caller,
+            Err(error) => return stream::iter([Err(self.status(error))]).boxed(),
+        };
+        // The stream exists before the first request: some clients wait for the response headers before they send.
+        let opening = converse(self.clone(), caller, requests, open_timeout);
+        stream::once(opening).try_flatten().boxed()
+    }
+}
+
+/// An open session, both ways.
+struct Conversation {
+    session: Arc<Session>,
+    /// Hears the client, however slowly it reads: else a large answer on its way would keep its
+    /// signs of life from being heard.
+    _reader: AbortOnDropHandle<()>,
+}
+
+/// Waits for the client to open its session; the rest of the stream is what it is told.
+async fn converse(
+    service: RegistryService,
+    caller: Caller,
+    mut requests: impl Requests<v1::SessionRequest>,
+    open_within: Duration,
+) -> Result<Responses<v1::SessionResponse>, ServiceError> {
+    let Ok(first) = tokio::time::timeout(open_within, requests.try_next()).await else {
+        return Err(from_error(Error::new(
+            ErrorCode::Timeout,
+            format!("no command arrived within {open_within:?}; the first command must be Open"),
+        )));
+    };
+    let Some(first) = first? else {
+        return Ok(stream::empty().boxed());
+    };
+    let (registry, user) = service.admit_user(&caller).map_err(from_error)?;
+    let session = match registry.open_as(service.session_rights(user), first) {
+        Ok(session) => Arc::new(session),
+        Err(error) => {
+            let referral = registry.referral().into_iter().map(Ok);
+            return Ok(stream::iter(referral.chain([Err(from_error(error))])).boxed());
+        }
+    };
+    if let Some(source) = caller.source {
+        session.set_source(source);
+    }
+    let reader = tokio::spawn(listen(session.clone(), requests));
+    let conversation = Conversation {
+        session,
+        _reader: AbortOnDropHandle::new(reader),
+    };
+    let responses = stream::unfold(Some(conversation), |conversation| async {
+        let conversation = conversation?;
+        match conversation.session.next().await {
+            Ok(response) => Some((Ok(response), Some(conversation))),
+            Err(end) => end.error().map(|error| (Err(from_error(error)), None)),
+        }
+    });
+    Ok(responses.boxed())
+}
+
+/// Hands over what the client says, as fast as it reads the answers. When it stops saying
+/// anything the connection is detached: only Close ends a session.
+async fn listen(session: Arc<Session>, mut requests: impl Requests<v1::SessionRequest>) {
+    loop {
+        session.ready().await;
+        match requests.try_next().await {
+            Ok(Some(request)) => {
+                if session.handle(request).is_err() {
+                    return; // Its `next` says why.
+                }
+            }
+            Ok(None) => break,
+            Err(status) => {
+                tracing::debug!(session = session.id(), %status, "session connection lost");
+                break;
+            }
+        }
+    }
+    session.detach();
+}

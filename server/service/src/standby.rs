@@ -1,0 +1,127 @@
+//! `quorate.v1.Standby`: the standby state, and the writes of a mirror.
+
+use quorate_proto::etcdserverpb::{RangeRequest, RangeResponse};
+use quorate_proto::v1;
+use quorate_proto::v1::standby_change::Change;
+use quorate_server_base::blocking::away;
+use quorate_server_base::service_error::{ServiceError, from_error, refused};
+use quorate_server_catalog::{catalog, policies};
+use quorate_store::EtcdError;
+
+use super::{Caller, Service};
+
+/// How often a change of the registry is tried while other changes of the catalog come first.
+const ATTEMPTS: usize = 32;
+
+impl Service {
+    pub async fn standby_status(
+        &self,
+        caller: &Caller,
+        request: v1::StandbyStatusRequest,
+    ) -> Result<v1::StandbyStatusResponse, ServiceError> {
+        let (member, _) = self.admit_user(caller).await?;
+        if !request.serializable {
+            member.require_quorum().await?;
+        }
+        Ok(member.standby_status())
+    }
+
+    pub async fn standby_demote(
+        &self,
+        caller: &Caller,
+        request: v1::DemoteRequest,
+    ) -> Result<v1::StandbyStatusResponse, ServiceError> {
+        let action = "demote the cluster to a standby".to_owned();
+        self.change_standby(caller, Change::Demote(true), action, request.signature)
+            .await
+    }
+
+    pub async fn standby_promote(
+        &self,
+        caller: &Caller,
+        request: v1::PromoteRequest,
+    ) -> Result<v1::StandbyStatusResponse, ServiceError> {
+        let promotion = request.promotion.unwrap_or_default();
+        let bump = promotion.bump;
+        let action = format!("promote the standby, raising its revision by {bump}");
+        let change = Change::Promote(promotion);
+        self.change_standby(caller, change, action, request.signature)
+            .await
+    }
+
+    pub async fn mirror_attach(
+        &self,
+        caller: &Caller,
+        request: v1::MirrorAttachRequest,
+    ) -> Result<v1::StandbyStatusResponse, ServiceError> {
+        let (member, _) = self.admit_root(caller).await?;
+        let catalog = member.catalog();
+        // The store checks the keys and leases.
+        if !catalog.is_standby() && catalog::has_registry_data(&catalog) {
+            return Err(refused(EtcdError::NotStandby));
+        }
+        let action = format!("attach a mirror of cluster {:x}", request.source_cluster_id);
+        self.change_standby(caller, Change::Attach(request), action, None)
+            .await
+    }
+
+    pub async fn mirror_write(
+        &self,
+        caller: &Caller,
+        request: v1::MirrorWriteRequest,
+    ) -> Result<v1::MirrorWriteResponse, ServiceError> {
+        let (member, identity) = self.admit_if(caller, |rights| rights.is_root()).await?;
+        let change = Change::Write(request);
+        member.change_standby(identity.actor(), change).await?;
+        Ok(v1::MirrorWriteResponse {})
+    }
+
+    pub async fn mirror_registry(
+        &self,
+        caller: &Caller,
+        request: v1::MirrorRegistryRequest,
+    ) -> Result<v1::MirrorWriteResponse, ServiceError> {
+        let (member, identity) = self.admit_root(caller).await?;
+        let max_instances = member.options().limits.persistent_instances;
+        for _ in 0..ATTEMPTS {
+            // The amendment is for this version of the catalog, so it fails after a promotion.
+            let catalog = member.catalog();
+            catalog.check_mirror(request.mirror).map_err(refused)?;
+            let amendment = catalog::mirror(&catalog, &request, max_instances)
+                .and_then(|amendment| policies::mirror(&catalog, &request, amendment));
+            let (by, amendment) = (identity.actor(), amendment.map_err(from_error)?);
+            if member.amend_for(by, Vec::new(), amendment).await? {
+                return Ok(v1::MirrorWriteResponse {});
+            }
+        }
+        Err(refused(EtcdError::StandbyMoved))
+    }
+
+    pub async fn mirror_range(
+        &self,
+        caller: &Caller,
+        request: RangeRequest,
+    ) -> Result<RangeResponse, ServiceError> {
+        let (member, _) = self.admit_root(caller).await?;
+        member.require_quorum().await?;
+        let store = member.store().clone();
+        let mut response = away(move || store.range_of_copy(&request).map_err(refused)).await?;
+        member.complete(&mut response.header);
+        Ok(response)
+    }
+
+    async fn change_standby(
+        &self,
+        caller: &Caller,
+        change: Change,
+        action: String,
+        signature: Option<v1::Signature>,
+    ) -> Result<v1::StandbyStatusResponse, ServiceError> {
+        let (member, identity) = self.admit_root(caller).await?;
+        let mut signatures = signature.iter();
+        (signatures.try_for_each(catalog::check_signature)).map_err(from_error)?;
+        let change = member.change_standby(identity.actor(), change);
+        Box::pin(self.audited_as(caller, action, signature, change)).await?;
+        Ok(member.standby_status())
+    }
+}

@@ -1,0 +1,141 @@
+//! The busiest and the failing services of all namespaces.
+//!
+//! Ranking needs every service's statistics from the data nodes, so all callers share one ranking per report interval.
+
+use std::time::Duration;
+
+use quorate_proto::v1;
+use quorate_server_base::service_error::{ServiceError, from_error};
+use quorate_server_node::member::Member;
+use quorate_traffic::view;
+use serde::Serialize;
+use tokio::time::{Instant, timeout_at};
+use utoipa::ToSchema;
+
+use super::registry_admission::ALL_NAMESPACES;
+use super::{Caller, Service};
+
+const DEFAULT_LIMIT: usize = 10;
+const MAX_LIMIT: usize = 100;
+/// For all pages together. It leaves time to pass over one replica that hangs.
+const RANKING_TIMEOUT: Duration = Duration::from_secs(4);
+
+/// The services with the most calls and with the most errors, over the last six report intervals.
+#[derive(Debug, Serialize, ToSchema)]
+pub struct Top {
+    /// By falling rate.
+    busiest: Vec<TopService>,
+    /// The services of which at least 5% of the calls failed, by falling error ratio.
+    failing: Vec<TopService>,
+    /// The number of failing services, whatever the limit.
+    failing_total: usize,
+    /// The number of services that had calls.
+    total: usize,
+    /// The calls per second of all of them.
+    rate: f64,
+    /// Why calls may be missing, for people. Empty if the result is complete.
+    partial: Vec<String>,
+    /// The user may not discover every service, and only those that it may are counted.
+    filtered: bool,
+}
+
+/// The calls to one service.
+#[derive(Clone, Debug, Serialize, ToSchema)]
+struct TopService {
+    namespace: String,
+    name: String,
+    /// Calls per second.
+    rate: f64,
+    /// From 0 to 1.
+    error_ratio: f64,
+    /// Null if no call reported a latency.
+    #[schema(required)]
+    p99_ms: Option<f64>,
+}
+
+/// Every service that had calls, by falling rate.
+pub(super) struct Ranking {
+    services: Vec<TopService>,
+    partial: Vec<String>,
+}
+
+impl Service {
+    /// `limit` applies to each list; 0 is the default.
+    pub async fn top(&self, caller: &Caller, limit: u32) -> Result<Top, ServiceError> {
+        let member = self.admit_anyone(caller)?;
+        let (admin, user) = self.admit_operator(caller).map_err(from_error)?;
+        let filtered = user.admit_listing(ALL_NAMESPACES).map_err(from_error)?;
+        let (interval, ranking) = (member.traffic().interval(), Box::pin(rank(member.clone())));
+        let ranking = admin.ranking.get(interval, ranking).await?;
+        let is_visible = |one: &&TopService| {
+            let key = || v1::ServiceKey {
+                namespace: one.namespace.clone(),
+                name: one.name.clone(),
+            };
+            !filtered || user.may_discover(Some(&key()))
+        };
+        let visible = Vec::from_iter(ranking.services.iter().filter(is_visible));
+        let mut failing = visible.clone();
+        failing.retain(|one| one.error_ratio >= view::FAILING_RATIO);
+        failing.sort_by(|one, other| other.error_ratio.total_cmp(&one.error_ratio));
+        let limit = match limit {
+            0 => DEFAULT_LIMIT,
+            limit => MAX_LIMIT.min(limit as usize),
+        };
+        let first = |all: &[&TopService]| Vec::from_iter(all.iter().copied().take(limit).cloned());
+        Ok(Top {
+            busiest: first(&visible),
+            failing: first(&failing),
+            failing_total: failing.len(),
+            total: visible.len(),
+            rate: visible.iter().fold(0.0, |sum, one| sum + one.rate),
+            partial: ranking.partial.clone(),
+            filtered,
+        })
+    }
+}
+
+async fn rank(member: Member) -> Ranking {
+    let deadline = Instant::now() + RANKING_TIMEOUT;
+    let (mut services, mut partial) = (Vec::<TopService>::new(), Vec::new());
+    let mut query = v1::TrafficQuery {
+        namespace: ALL_NAMESPACES.to_owned(),
+        limit: u32::MAX,
+        ..v1::TrafficQuery::default()
+    };
+    loop {
+        let page = timeout_at(deadline, member.traffic().query(query.clone())).await;
+        let page = page.map_err(|_| format!("the data nodes took more than {RANKING_TIMEOUT:?}"));
+        let mut page = match page.and_then(|page| page.map_err(|error| error.message().to_owned()))
+        {
+            Ok(page) => page,
+            Err(why) => {
+                partial.push(why);
+                break;
+            }
+        };
+        query.after = page.next.take();
+        partial.append(&mut page.partial);
+        let called = view::Traffic::from(page).services.into_iter();
+        services.extend(called.filter_map(summarize));
+        if query.after.is_none() {
+            break;
+        }
+    }
+    services.sort_by(|one, other| other.rate.total_cmp(&one.rate));
+    partial.sort();
+    partial.dedup();
+    Ranking { services, partial }
+}
+
+/// An ungrouped query has one row for each service.
+fn summarize(service: view::Service) -> Option<TopService> {
+    let figures = &service.rows.first()?.figures;
+    (figures.calls > 0).then(|| TopService {
+        namespace: service.namespace,
+        name: service.name,
+        rate: figures.rate,
+        error_ratio: figures.error_ratio.unwrap_or(0.0),
+        p99_ms: figures.p99_ms,
+    })
+}
