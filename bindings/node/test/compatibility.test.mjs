@@ -10,20 +10,8 @@ import { clientInterceptor, registerResolver } from 'quorate/grpc';
 import { middleware } from 'quorate/http';
 import { interceptor } from 'quorate/undici';
 import { Agent, interceptors, request, Headers as UndiciHeaders } from 'undici';
-import {
-  adapters,
-  apply,
-  client,
-  grpcInstance,
-  httpInstance,
-  listen,
-  open,
-  Shop,
-  stub,
-  unary,
-  until,
-} from './governance.mjs';
-import { name } from './server.mjs';
+import { adapters, apply, client, grpcInstance, httpInstance, listen, open, Shop, stub, unary } from './governance.mjs';
+import { name, until } from './server.mjs';
 
 const { DEADLINE_EXCEEDED, INTERNAL, UNAVAILABLE } = grpc.status;
 const replying = (text) => (_, reply) => reply(null, text);

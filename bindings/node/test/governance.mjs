@@ -6,14 +6,13 @@ import { readFileSync } from 'node:fs';
 import { createServer } from 'node:http';
 import { join } from 'node:path';
 import { after } from 'node:test';
-import { setTimeout } from 'node:timers/promises';
 import * as grpc from '@grpc/grpc-js';
 import { Client } from 'quorate';
 import { createFetch } from 'quorate/fetch';
 import { clientInterceptor, registerResolver } from 'quorate/grpc';
 import { interceptor } from 'quorate/undici';
 import { Agent, request } from 'undici';
-import { name, SOON, server } from './server.mjs';
+import { name, server, until } from './server.mjs';
 
 const { address, directory } = await server();
 const cleanups = [];
@@ -27,15 +26,6 @@ export function open(options) {
 
 /** The client of most tests. It calls as `default/web`. */
 export const client = open({ caller: 'web', algorithm: 'weighted_round_robin' });
-
-/** Polls a state that has no event. */
-export async function until(condition) {
-  const deadline = Date.now() + SOON;
-  while (!(await condition())) {
-    assert.ok(Date.now() < deadline, `never true: ${condition}`);
-    await setTimeout(5);
-  }
-}
 
 /** Applies a policy, and waits until the clients have it. */
 export async function apply(service, policy, clients = [client]) {

@@ -5,8 +5,8 @@ import { test } from 'node:test';
 import * as grpc from '@grpc/grpc-js';
 import { callContext, currentLane } from 'quorate';
 import { serverInterceptor } from 'quorate/grpc';
-import { apply, certificate, client, grpcInstance, stub, unary, until, versions } from './governance.mjs';
-import { name } from './server.mjs';
+import { apply, certificate, client, grpcInstance, stub, unary, versions } from './governance.mjs';
+import { name, until } from './server.mjs';
 
 const { CANCELLED, DEADLINE_EXCEEDED, INTERNAL, PERMISSION_DENIED, RESOURCE_EXHAUSTED, UNAVAILABLE } = grpc.status;
 const replying = (text) => (_, reply) => reply(null, text);

@@ -15,8 +15,8 @@ import { middleware as fastifyMiddleware } from 'quorate/fastify';
 import { middleware } from 'quorate/http';
 import { interceptor } from 'quorate/undici';
 import { Agent, request } from 'undici';
-import { adapters, apply, certificate, client, httpInstance, listen, open, register, until } from './governance.mjs';
-import { name } from './server.mjs';
+import { adapters, apply, certificate, client, httpInstance, listen, open, register } from './governance.mjs';
+import { name, until } from './server.mjs';
 
 /** For each framework, a server whose handler reads the body and then responds with what `handle` returns. */
 const frameworks = {

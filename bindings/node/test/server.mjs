@@ -1,14 +1,19 @@
 // A real server for a test file, and programs that use it.
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { existsSync, mkdtempSync, openSync, readFileSync, rmSync, watch } from 'node:fs';
+import { existsSync, mkdtempSync, openSync, readFileSync, rmSync } from 'node:fs';
+import { get } from 'node:http';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
+import { text } from 'node:stream/consumers';
 import { after } from 'node:test';
+import { setTimeout as sleep } from 'node:timers/promises';
 
 const ROOT = join(import.meta.dirname, '../../..');
 const BINARY = process.env.QUORATE_BINARY ?? join(ROOT, 'target/debug/quorate');
+// The runner kills a test file that exceeds its time limit, and no hook runs. On Linux the kernel then kills the server.
+const DIES_WITH_PARENT = existsSync('/usr/bin/setpriv') ? ['/usr/bin/setpriv', '--pdeathsig', 'KILL', '--'] : [];
 
 /** Milliseconds any one step may take: long, as the machine may be busy. */
 export const SOON = 30_000;
@@ -23,19 +28,22 @@ export class Server {
     const ready = join(this.directory, 'ready.json');
     rmSync(ready, { force: true });
     const log = openSync(join(this.directory, 'server.log'), 'a');
-    this.process = spawn(
-      BINARY,
-      ['serve', '--data-dir', join(this.directory, 'data'), '--listen-client', this.address].concat(
-        ['--listen-peer', '127.0.0.1:0', '--ready-file', ready],
-      ),
-      { stdio: ['ignore', 'ignore', log] },
-    );
-    const failed = once(this.process, 'exit').then(() => {
-      throw new Error(`the server ended: ${readFileSync(join(this.directory, 'server.log'), 'utf8')}`);
+    const [program, ...args] = [
+      ...DIES_WITH_PARENT,
+      ...[BINARY, 'serve', '--data-dir', join(this.directory, 'data'), '--ready-file', ready],
+      ...['--listen-client', this.address, '--listen-peer', '127.0.0.1:0'],
+    ];
+    // Without the variable, each start writes 64 MiB of zeros.
+    const env = { ...process.env, QUORATE_TEST_LOG_SEGMENT_BYTES: '1048576' };
+    this.process = spawn(program, args, { env, stdio: ['ignore', 'ignore', log] });
+    await until(() => {
+      if (this.process.exitCode !== null || this.process.signalCode !== null) {
+        throw new Error(`the server ended: ${readFileSync(join(this.directory, 'server.log'), 'utf8')}`);
+      }
+      if (!existsSync(ready)) return false;
+      [this.address] = JSON.parse(readFileSync(ready, 'utf8')).client;
+      return isSettled(this.address);
     });
-    failed.catch(() => {});
-    await within(Promise.race([appears(this.directory, ready), failed]), 'the server starts');
-    [this.address] = JSON.parse(readFileSync(ready, 'utf8')).client;
     return this;
   }
 
@@ -53,13 +61,24 @@ export class Server {
   }
 }
 
-/** Until a file is there; it is written under another name and moved. */
-async function appears(directory, path) {
-  const watcher = watch(directory);
-  try {
-    while (!existsSync(path)) await once(watcher, 'change');
-  } finally {
-    watcher.close();
+/** Whether a server has its first slot table and its highest cluster version, which follow its first election. */
+async function isSettled(address) {
+  const metrics = await new Promise((resolve, reject) => {
+    // Not `fetch`, whose global dispatcher and idle connections are the adapter tests' concern.
+    get(`http://${address}/metrics`, { agent: false }, (response) => resolve(text(response))).on('error', reject);
+  });
+  const number = (pattern, absent) => Number(pattern.exec(metrics)?.[1] ?? absent);
+  // Release 6ea089f reports no cluster version.
+  const supported = number(/max_cluster_version="(\d+)"/, 1);
+  return number(/^quorate_registry_table_epoch (\d+)$/m, 0) > 0 && number(/^quorate_cluster_version (\d+)$/m, 1) >= supported;
+}
+
+/** Polls a state that has no event. */
+export async function until(condition) {
+  const deadline = performance.now() + SOON;
+  for (let pause = 5; !(await condition()); pause = Math.min(2 * pause, 50)) {
+    if (performance.now() > deadline) throw new Error(`never true: ${condition}`);
+    await sleep(pause);
   }
 }
 
