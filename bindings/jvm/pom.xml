@@ -92,6 +92,8 @@
         <configuration>
           <!-- As JVM_SHORT_LIVED in jvm.mk. -->
           <argLine>-XX:TieredStopAtLevel=1 -XX:+UseSerialGC -Xms512m -XX:MetaspaceSize=256m</argLine>
+          <!-- JUnit's timeout only interrupts a test, which does not end a hang in native code. -->
+          <forkedProcessTimeoutInSeconds>900</forkedProcessTimeoutInSeconds>
           <systemPropertyVariables>
             <quorate.server>${quorate.server}</quorate.server>
             <quorate.library>${quorate.library}</quorate.library>

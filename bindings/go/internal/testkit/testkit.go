@@ -50,10 +50,8 @@ func Equal[T comparable](t testing.TB, what string, got, want T) {
 // Eventually polls a condition.
 func Eventually(t testing.TB, what string, holds func() bool) {
 	t.Helper()
-	for deadline := time.Now().Add(time.Minute); !holds(); time.Sleep(2 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatalf("timed out waiting until %s", what)
-		}
+	if !testserver.Poll(holds) {
+		t.Fatalf("timed out waiting until %s", what)
 	}
 }
 

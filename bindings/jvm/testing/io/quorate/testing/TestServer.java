@@ -5,8 +5,12 @@ import static java.nio.charset.StandardCharsets.UTF_8;
 import io.quorate.ClientBuilder;
 import io.quorate.QuorateClient;
 import java.io.IOException;
+import java.io.InputStream;
 import java.io.UncheckedIOException;
 import java.lang.ProcessBuilder.Redirect;
+import java.net.Proxy;
+import java.net.URI;
+import java.net.URLConnection;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.time.Duration;
@@ -45,6 +49,8 @@ public final class TestServer implements AutoCloseable {
             "--data-dir=" + directory.resolve("data"),
             "--ready-file=" + ready);
     serve.command().addAll(List.of(flags));
+    // Without this variable, each start writes 64 MiB of zeros.
+    serve.environment().put("QUORATE_TEST_LOG_SEGMENT_BYTES", "1048576");
     process = serve.redirectOutput(Redirect.DISCARD).redirectError(log.toFile()).start();
     Runtime.getRuntime().addShutdownHook(new Thread(this::close));
     eventually(() -> Files.exists(ready) || !process.isAlive());
@@ -53,6 +59,32 @@ public final class TestServer implements AutoCloseable {
       throw new AssertionError("the server did not start:\n" + Files.readString(log));
     }
     address = client.group(1);
+    eventually(this::isSettled);
+  }
+
+  /** Whether the first slot table and the highest cluster version have been committed. */
+  private boolean isSettled() {
+    String metrics;
+    try {
+      URI uri = URI.create("http://" + address + "/metrics");
+      URLConnection connection = uri.toURL().openConnection(Proxy.NO_PROXY);
+      connection.setRequestProperty("Connection", "close");
+      connection.setReadTimeout((int) TIMEOUT.toMillis());
+      try (InputStream body = connection.getInputStream()) {
+        metrics = new String(body.readAllBytes(), UTF_8);
+      }
+    } catch (IOException e) {
+      throw new UncheckedIOException(e);
+    }
+    long epoch = numberAfter("\nquorate_registry_table_epoch ", metrics);
+    long version = numberAfter("\nquorate_cluster_version ", metrics);
+    return epoch > 0 && version >= numberAfter("max_cluster_version=\"", metrics);
+  }
+
+  /** Zero if absent: release 6ea089f reports no cluster version. */
+  private static long numberAfter(String prefix, String metrics) {
+    Matcher found = Pattern.compile(Pattern.quote(prefix) + "(\\d+)").matcher(metrics);
+    return found.find() ? Long.parseLong(found.group(1)) : 0;
   }
 
   /** The server that all tests of this JVM share; they keep apart by {@link #unique} names. */
@@ -80,11 +112,11 @@ public final class TestServer implements AutoCloseable {
   /** Polls a condition that has no event to wait for. */
   public static void eventually(BooleanSupplier condition) {
     long deadline = System.nanoTime() + TIMEOUT.toNanos();
-    while (!condition.getAsBoolean()) {
+    for (long pause = 2; !condition.getAsBoolean(); pause = Math.min(2 * pause, 50)) {
       if (System.nanoTime() - deadline > 0) {
         throw new AssertionError("the condition did not hold within " + TIMEOUT);
       }
-      LockSupport.parkNanos(2_000_000);
+      LockSupport.parkNanos(pause * 1_000_000);
     }
   }
 
