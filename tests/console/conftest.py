@@ -7,20 +7,11 @@ import pytest
 import quorate
 from browser import launch, new_page
 from console_support import FAST, LAPTOP, PASSWORD, PHONE, Traffic, secure, token
-from fixtures import module_servers, servers
 from playwright.sync_api import expect, sync_playwright
-from servers import TIMEOUT, Servers
-
-__all__ = ["module_servers", "servers"]
+from servers import TIMEOUT
 
 expect.set_options(timeout=30_000)
 numbers = itertools.count(100)
-
-
-@pytest.fixture(scope="session")
-def session_servers(tmp_path_factory):
-    with Servers(tmp_path_factory.mktemp("servers")) as owner:
-        yield owner
 
 
 @pytest.fixture(scope="session")

@@ -4,11 +4,15 @@ import contextlib
 import json
 import queue
 import subprocess
+import sys
 import threading
 import time
 from collections.abc import Callable
 from pathlib import Path
 from typing import Any
+
+sys.path.append(str(Path(__file__).resolve().parents[1] / "harness"))
+from servers import Servers  # noqa: E402
 
 # As long as anything takes on a busy machine, in seconds.
 PATIENCE = 60.0
@@ -135,40 +139,21 @@ class Server:
 
     def __init__(self, binary: str, directory: Path) -> None:
         self.binary = binary
-        self.directory = directory
-        self.address = "127.0.0.1:0"
-        self.process: subprocess.Popen[bytes] | None = None
+        # Never closed: the ports stay reserved until the demo exits, and the demo deletes the directory.
+        self.servers = Servers(directory)
+        self.member = self.servers.member("serve", binary=[Path(binary).absolute()], data=directory / "data")
+        self.address: str = self.member.client
 
     @property
     def console(self) -> str:
         return f"http://{self.address}/ui/"
 
     def start(self, traffic_interval: str = "200ms") -> None:
-        ready = self.directory / "ready.json"
-        ready.unlink(missing_ok=True)
-        log = self.directory / "server.log"
-        with log.open("ab") as errors:
-            self.process = subprocess.Popen(
-                [
-                    self.binary,
-                    "serve",
-                    *("--data-dir", str(self.directory / "data")),
-                    *("--listen-client", self.address),
-                    *("--listen-peer", "127.0.0.1:0"),
-                    *("--ready-file", str(ready)),
-                    *("--traffic-interval", traffic_interval),
-                ],
-                stdin=subprocess.DEVNULL,
-                stdout=subprocess.DEVNULL,
-                stderr=errors,
-            )
-        deadline = time.monotonic() + PATIENCE
-        # It appears by a rename, whole; nothing but looking tells when.
-        while not ready.exists():
-            if self.process.poll() is not None or time.monotonic() > deadline:
-                raise Failed(f"the server did not start: {log.read_text(errors='replace')[-2000:]}")
-            time.sleep(0.005)
-        self.address = json.loads(ready.read_text())["client"][0]
+        self.member.env = {"QUORATE_TRAFFIC_INTERVAL": traffic_interval}
+        try:
+            self.member.start().wait()
+        except AssertionError as error:
+            raise Failed(f"the server did not start: {error}\n{self.member.output()[-2000:]}") from None
 
     def command(self, *arguments: str, stdin: str = "", exit_codes: tuple[int, ...] = (0,)) -> str:
         """Runs a client command of `quorate` against it, and returns the output."""
@@ -183,7 +168,4 @@ class Server:
 
     def kill(self) -> None:
         """Ends it with SIGKILL."""
-        if self.process is not None:
-            self.process.kill()
-            self.process.wait()
-            self.process = None
+        self.member.kill()

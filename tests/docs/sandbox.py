@@ -4,6 +4,7 @@ import contextlib
 import os
 import re
 import select
+import shlex
 import shutil
 import signal
 import socket
@@ -11,9 +12,10 @@ import subprocess
 import sys
 from pathlib import Path
 
+import servers
 from pages import ROOT
 
-BINARY = Path(os.environ.get("QUORATE_BINARY", ROOT / "target/debug/quorate")).resolve()
+BINARY = Path(servers.QUORATE).resolve()
 #: Seconds that one block may take.
 TIMEOUT = 60
 PORT = re.compile(r"(?:(?:127|10)\.0\.0\.\d+|0\.0\.0\.0|localhost):(\d{4,5})\b")
@@ -33,11 +35,9 @@ case "$*" in *--endpoints*) ;; *)
 esac
 """
 # The trap ends a block at its first failing command, and unlike `set -e` it keeps the shell.
-PRELUDE = """
+PRELUDE = f"""
 trap 'return 2>/dev/null' ERR
-ready() {
-  for address; do until curl -sfo /dev/null "http://$address/readyz"; do sleep 0.02; done; done
-}
+ready() {{ {shlex.join([sys.executable, "-S", servers.__file__])} "$@"; }}
 """
 
 
@@ -92,6 +92,7 @@ class Sandbox:
             for name, value in os.environ.items()
             if not re.match(r"QUORATE_|ETCD|.*_proxy$", name, re.IGNORECASE)
         }
+        environment |= servers.SMALL_LOG
         environment["PATH"] = f"{tools}:{Path(sys.executable).parent}:{os.environ['PATH']}"
         (directory / "node_modules").mkdir()
         for package in [ROOT / "bindings/node", *ROOT.glob("bindings/node/node_modules/*")]:
@@ -129,7 +130,7 @@ class Sandbox:
                     os.kill(process, signal.SIGKILL)
         self.shell.communicate()
         self.addresses.close()
-        shutil.rmtree(self.work)  # Each server preallocates 64 MiB of log.
+        shutil.rmtree(self.work)
 
     def _processes(self) -> list[int]:
         """The live processes of the shell's session."""

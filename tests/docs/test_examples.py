@@ -32,6 +32,8 @@ def test_shell(page, tmp_path):
     run_shell([each for each in examples(page) if not each.is_program], tmp_path)
 
 
+# The first program of a language waits for the compilation of all the others.
+@pytest.mark.timeout(1800)
 @pytest.mark.parametrize("program", list(programs()))
 def test_program(program, tmp_path, batch):
     run_program(program, tmp_path, batch)

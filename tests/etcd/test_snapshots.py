@@ -87,7 +87,7 @@ def test_etcd_mode_sends_etcds_format_to_etcdctl_unless_an_upgrade_is_held(serve
     for member in members:
         member.command += ["--initial-cluster", cluster, "--initial-cluster-token=mixed"]
         member.start()
-    server = members[0].wait()
+    server = members[0].wait(version=3 if is_native else None)
     server.etcdctl("snapshot", "save", tmp_path / "etcdctl.db")
     server.quorate("snapshot", "save", tmp_path / "native.db")
     assert (tmp_path / "etcdctl.db").read_bytes().startswith(b"quorsnap") == is_native

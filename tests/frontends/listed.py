@@ -1,6 +1,5 @@
 """What the tests of DNS and of Prometheus' discovery share: registering over HTTP, users, and the guides' blocks."""
 
-import json
 import re
 
 import requests
@@ -11,22 +10,11 @@ PASSWORD = "password"
 
 def start(servers, *flags):
     """A server that serves DNS on a port of its own choice, which is `server.dns` as (host, port)."""
-    return with_dns(member(servers, *flags).start().wait())
-
-
-def member(servers, *flags):
-    server = servers.member("serve", "--listen-dns", "127.0.0.1:0", "--bcrypt-cost", 4, *flags)
-    server.ready_file = server.log.with_suffix(".json")
-    server.command += ["--ready-file", str(server.ready_file)]
-    return server
+    return with_dns(servers.member("serve", "--listen-dns", "127.0.0.1:0", "--bcrypt-cost", 4, *flags).start())
 
 
 def with_dns(server):
-    def ready():
-        fields = server.ready_file.exists() and json.loads(server.ready_file.read_text())
-        return fields and fields["pid"] == server.process.pid and fields
-
-    host, port = server.until("the ready file appears", ready)["dns"][0].split(":")
+    host, port = server.wait().ready()["dns"][0].split(":")
     server.dns = (host, int(port))
     return server
 

@@ -79,12 +79,10 @@ def test_only_an_operator_may_have_another_host_probed(agent, servers):
 
 
 def test_an_address_has_the_client_ports_tls_unless_it_says_http(servers):
-    ready, plain, secure = servers.directory / "ready.json", servers.address(), servers.address()
+    plain, secure = servers.address(), servers.address()
     context = ssl.create_default_context()
     context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
     flags = ["--auto-tls", "--listen-consul", f"http://{plain},{secure}", "--consul-datacenter", "fra"]
-    servers.start("serve", *flags, "--ready-file", ready, context=context)
-    until("the ready file is there", ready.exists)
-    assert json.loads(ready.read_text())["consul"] == [plain, secure]
+    assert servers.start("serve", *flags, context=context).ready()["consul"] == [plain, secure]
     for url, is_served in [(f"http://{plain}", True), (f"https://{secure}", True), (f"http://{secure}", False)]:
         assert (fetch(f"{url}/v1/catalog/datacenters", context=context) == (200, '["fra"]')) == is_served

@@ -253,8 +253,6 @@ def test_an_incomplete_view_is_a_failure_not_a_shorter_list(servers):
 def test_a_node_without_replicas_responds_without_a_quorum(servers):
     voter, doomed = servers.cluster("serve", 2)
     node = listed.start(servers, "--join", voter.peer, "--roles", "session", "--max-services-per-namespace", 5)
-    # Every member holds all slots until the first slot table is committed, which needs the quorum.
-    until("the node has a slot table", lambda: metric(node, "quorate_registry_table_epoch") > 0)
     until("the node holds no slot", lambda: metric(node, "quorate_registry_slots_held") == 0)
     register(voter, "web", "10.0.0.1:80")
     register(voter, "Orders", "10.0.0.2:80")

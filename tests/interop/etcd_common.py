@@ -17,6 +17,9 @@ from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
+sys.path.append(str(Path(__file__).resolve().parents[1] / "harness"))
+from servers import SMALL_LOG  # noqa: E402
+
 KNOWN_FAILURES = Path(__file__).with_name("etcd_known_failures.txt")
 # The PID namespace ends the servers that a crashed test leaves behind.
 ISOLATED = ["unshare", "--map-root-user", "--net", "--pid", "--fork", "--kill-child"]
@@ -61,7 +64,9 @@ def run_test(arguments, test):
         Path(directory, "fixtures").symlink_to(arguments.etcd_dir / "fixtures")
         for tool in ("etcdctl", "etcdutl"):
             (work / tool).symlink_to(arguments.etcd_dir / tool)
-        (work / "etcd").write_text(f'#!/bin/sh\nexec {shlex.quote(str(arguments.quorate))} etcd "$@"\n')
+        # etcd's tests choose the environment of their servers.
+        variables = " ".join(f"{name}={value}" for name, value in SMALL_LOG.items())
+        (work / "etcd").write_text(f'#!/bin/sh\n{variables} exec {shlex.quote(str(arguments.quorate))} etcd "$@"\n')
         (work / "etcd").chmod(0o755)
         command = [arguments.etcd_dir / "common.test", "-bin-dir", work, "-test.v", "-test.timeout", TEST_TIMEOUT]
         done = subprocess.run(

@@ -9,8 +9,11 @@ import pytest
 from native import unpack
 
 
-def pytest_configure(config):
-    config.addinivalue_line("markers", "full: needs the optimized packages or target/tools; not part of `make test`")
+def pytest_collection_modifyitems(items):
+    for item in items:
+        if item.get_closest_marker("full"):
+            # Some of these compile the server or an SDK from source.
+            item.add_marker(pytest.mark.timeout(2 * 3600))
 
 
 @pytest.fixture(scope="session")

@@ -7,10 +7,10 @@ import re
 import shutil
 import subprocess
 import sys
-import time
 from pathlib import Path
 
 import kubelet
+from servers import until
 
 TIMEOUT = 240
 TOKEN = "test-token"
@@ -92,17 +92,13 @@ class Kubernetes:
 
     def until(self, condition):
         """Waits until a function returns something true instead of failing an assertion, and returns that."""
-        deadline = time.monotonic() + TIMEOUT
-        while True:
-            assert self.process.poll() is None, (self.directory / "node.log").read_text()
-            try:
-                result = condition()
-                assert result, f"{condition} returned {result!r}"
-                return result
-            except AssertionError:
-                if time.monotonic() > deadline:
-                    raise
-            time.sleep(0.25)
+
+        def checked():
+            if self.process.poll() is not None:
+                raise RuntimeError((self.directory / "node.log").read_text())
+            return condition()
+
+        return until(f"{condition} holds", checked, TIMEOUT, ignoring=AssertionError)
 
 
 class Release:

@@ -1,12 +1,11 @@
 """What the tests of the server binary and of the C and Rust SDKs share: commands, archives and a running server."""
 
 import contextlib
-import json
 import re
 import subprocess
 import urllib.request
 
-from sdk_user import wait_until
+from servers import temporary_servers
 
 
 def run(*command, timeout=300, **options):
@@ -27,17 +26,10 @@ def unpack(archive, directory):
 @contextlib.contextmanager
 def serving(command, directory):
     """Runs a server with its data in `directory`, and yields its address. It is killed at the end."""
-    ready, log = directory / "ready.json", directory / "server.log"
-    ready.unlink(missing_ok=True)
-    flags = ["--data-dir", directory / "data", "--ready-file", ready]
-    flags += ["--listen-client", "127.0.0.1:0", "--listen-peer", "127.0.0.1:0"]
-    with log.open("ab") as output, subprocess.Popen([*command, "serve", *flags], stderr=output, env={}) as server:
-        try:
-            wait_until(lambda: ready.exists() or server.poll() is not None)
-            assert ready.exists(), log.read_text()
-            yield json.loads(ready.read_text())["client"][0]
-        finally:
-            server.kill()
+    with temporary_servers() as servers:
+        server = servers.member("serve", binary=command, data=directory / "data")
+        server.inherited = {}
+        yield server.start().wait().client
 
 
 def assert_serves_console(address):

@@ -3,7 +3,8 @@
 import os
 import signal
 import subprocess
-import time
+
+from servers import until
 
 #: Seconds that anything may take, also emulated on a busy machine.
 TIMEOUT = 120
@@ -26,14 +27,8 @@ def terminate(process):
 
 def until_success(attempt):
     """Repeats a function that runs a command until the command succeeds, and returns its output."""
-    deadline = time.monotonic() + TIMEOUT
-    while True:
-        try:
-            return attempt()
-        except subprocess.CalledProcessError:
-            if time.monotonic() > deadline:
-                raise
-            time.sleep(0.1)
+    # In a list, because empty output is a success too.
+    return until("the command succeeds", lambda: [attempt()], TIMEOUT, ignoring=subprocess.CalledProcessError)[0]
 
 
 class PrivateMachine:

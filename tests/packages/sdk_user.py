@@ -1,13 +1,13 @@
 """A user of the SDKs' packages: a directory outside the checkout, and the commands that they run in it."""
 
 import contextlib
-import json
 import os
 import select
 import subprocess
 import sys
-import time
 from pathlib import Path
+
+from servers import temporary_servers, until
 
 REPOSITORY = Path(__file__).resolve().parents[2]
 sys.path.append(str(REPOSITORY / "tests/docs"))
@@ -67,13 +67,10 @@ class User:
     @contextlib.contextmanager
     def serve(self, *quorate):
         """Runs `quorate serve` on free ports, and yields its process and its ready file's content."""
-        ready = self.directory / "ready.json"
-        ready.unlink(missing_ok=True)
-        ports = ("--listen-client", "127.0.0.1:0", "--listen-peer", "127.0.0.1:0")
-        with self.start(*quorate, "serve", *ports, "--ready-file", ready) as server:
-            wait_until(lambda: ready.exists() or server.poll() is not None)
-            yield server, json.loads(ready.read_text())
-        self.run("rm", "-r", "quorate.data")
+        with temporary_servers() as servers:
+            server = servers.member("serve", binary=quorate)
+            server.inherited, server.cwd = self.environment, self.directory
+            yield server.start().wait().process, server.ready()
 
     def run_first_example(self, page, interpreter, quorate):
         """Runs a page's first Python or JavaScript program against a new server, and checks its output."""
@@ -108,15 +105,8 @@ class User:
             kill(program.pid)
             assert select.select([server], [], [], TIMEOUT)[0], "the server outlived the program"
             os.close(server)
-            wait_until(lambda: not self.leftovers())
+            until("its directory is gone", lambda: not self.leftovers(), TIMEOUT)
 
     def leftovers(self):
         """The directories of throwaway servers."""
         return list(self.temporary.glob("quorate-*"))
-
-
-def wait_until(condition):
-    deadline = time.monotonic() + TIMEOUT
-    while not condition():
-        assert time.monotonic() < deadline, "timed out"
-        time.sleep(0.01)

@@ -9,10 +9,8 @@ import json
 import math
 import platform
 import re
-import socket
 import subprocess
 import tarfile
-import time
 import urllib.error
 import urllib.parse
 import urllib.request
@@ -20,6 +18,7 @@ from pathlib import Path
 from types import SimpleNamespace
 
 import pytest
+from servers import until
 
 pytestmark = pytest.mark.full
 
@@ -40,28 +39,8 @@ def fetch(url, method="GET"):
 
 
 def eventually(check):
-    deadline = time.monotonic() + TIMEOUT
-    while True:
-        try:
-            return check()
-        except (AssertionError, OSError):
-            if time.monotonic() > deadline:
-                raise
-            time.sleep(0.2)
-
-
-def reserve_address(stack):
-    """A bound socket keeps its port from others, while a server with SO_REUSEADDR can still listen on it."""
-    reserved = stack.enter_context(socket.socket())
-    reserved.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-    reserved.bind(("127.0.0.1", 0))
-    return f"127.0.0.1:{reserved.getsockname()[1]}"
-
-
-def spawn(stack, command, **options):
-    process = stack.enter_context(subprocess.Popen(command, **options))
-    stack.callback(process.kill)
-    return process
+    """Waits until a function passes its assertions."""
+    until("the check passes", lambda: check() or True, TIMEOUT, ignoring=(AssertionError, OSError))
 
 
 @pytest.fixture(scope="module")
@@ -75,19 +54,12 @@ def server(artifact, tmp_path_factory):
 
 
 @pytest.fixture
-def cluster(server, user_environment, tmp_path):
+def cluster(server, user_environment, servers):
     """Three members. `load()` sends each a write, an invalid request, and a registration that has a subscriber."""
     with contextlib.ExitStack() as stack:
-        peers = {name: reserve_address(stack) for name in "abc"}
-        clients = {name: reserve_address(stack) for name in "abc"}
-        initial = ",".join(f"{name}={address}" for name, address in peers.items())
-        processes = {}
-        for name in peers:
-            flags = ["--name", name, "--data-dir", tmp_path / name, "--initial-cluster", initial]
-            flags += ["--listen-client", clients[name], "--listen-peer", peers[name]]
-            processes[name] = spawn(stack, [server, "serve", *flags], env=user_environment)
+        members = dict(zip("abc", servers.cluster("serve", 3, binary=[server]), strict=True))
+        clients = {name: member.client for name, member in members.items()}
         for address in clients.values():
-            eventually(lambda address=address: fetch(f"http://{address}/readyz"))
             stack.enter_context(request(f"http://{address}/v1/services/web/events"))
         ports = itertools.count(1024)
 
@@ -99,11 +71,11 @@ def cluster(server, user_environment, tmp_path):
                 with pytest.raises(urllib.error.HTTPError):
                     fetch(f"http://{address}/v1/services/web?unknown=1")
 
-        yield SimpleNamespace(clients=clients, processes=processes, load=load)
+        yield SimpleNamespace(clients=clients, processes=members, load=load)
 
 
 @pytest.fixture
-def prometheus(cluster, tool, tmp_path):
+def prometheus(cluster, tool, servers, tmp_path):
     """Calls the HTTP API of a Prometheus that scrapes the cluster and evaluates the rules."""
     configuration = {
         "global": {"scrape_interval": "1s", "evaluation_interval": "1s"},
@@ -111,16 +83,15 @@ def prometheus(cluster, tool, tmp_path):
         "scrape_configs": [{"job_name": "quorate", "static_configs": [{"targets": list(cluster.clients.values())}]}],
     }
     (tmp_path / "prometheus.yml").write_text(json.dumps(configuration))
-    with contextlib.ExitStack() as stack:
-        address = reserve_address(stack)
-        flags = ["--config.file=prometheus.yml", "--storage.tsdb.path=tsdb", f"--web.listen-address={address}"]
-        spawn(stack, [tool("prometheus"), *flags], cwd=tmp_path)
-        eventually(lambda: fetch(f"http://{address}/-/ready"))
+    address = servers.address()
+    flags = ["--config.file=prometheus.yml", "--storage.tsdb.path=tsdb", f"--web.listen-address={address}"]
+    servers.spawn("prometheus", tool("prometheus"), *flags)
+    eventually(lambda: fetch(f"http://{address}/-/ready"))
 
-        def call(endpoint, **parameters):
-            return json.loads(fetch(f"http://{address}/api/v1/{endpoint}?{urllib.parse.urlencode(parameters)}"))["data"]
+    def call(endpoint, **parameters):
+        return json.loads(fetch(f"http://{address}/api/v1/{endpoint}?{urllib.parse.urlencode(parameters)}"))["data"]
 
-        yield call
+    return call
 
 
 @pytest.mark.parametrize("arguments", ["check rules --lint-fatal alerts.yml", "test rules alerts.test.yml"])

@@ -5,37 +5,27 @@ import dataclasses
 import json
 import os
 import socket
+import ssl
 import subprocess
-import tempfile
-import time
 from pathlib import Path
 from unittest import mock
 
 import quorate
-
-ROOT = Path(__file__).parents[2]
-QUORATE = os.environ.get("QUORATE_BINARY", str(ROOT / "target/debug/quorate"))
-ETCDCTL = str(ROOT / ".venv/etcdctl")
-TIMEOUT = 60
+from servers import ETCDCTL, QUORATE, TIMEOUT, temporary_servers
 
 
 @contextlib.contextmanager
-def serving(data, *flags, peer="127.0.0.1:0"):
+def serving(data, *flags, peer=None, quorum=True, tls=False):
     """Yields the client address of a server, and then kills it: its log keeps entries that no checkpoint has."""
-    with tempfile.TemporaryDirectory() as scratch:
-        ready = Path(scratch, "ready.json")
-        listen = ["--listen-client", "127.0.0.1:0", "--listen-peer", peer]
-        command = [QUORATE, "serve", "--data-dir", data, "--ready-file", ready, *listen, *flags]
-        with subprocess.Popen(command, stdout=subprocess.DEVNULL) as server:
-            try:
-                deadline = time.monotonic() + TIMEOUT
-                while not ready.exists():
-                    assert server.poll() is None, f"the server exited with {server.returncode}"
-                    assert time.monotonic() < deadline, "the server is not ready"
-                    time.sleep(0.01)
-                yield json.loads(ready.read_text())["client"][0]
-            finally:
-                server.kill()
+    context = None
+    if tls:
+        # Only for the readiness probe, before a restored or new directory has a CA file.
+        context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+        context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
+    with temporary_servers() as servers:
+        scheme = "https" if tls else "http"
+        server = servers.member("serve", *flags, data=Path(data).absolute(), peer=peer, scheme=scheme)
+        yield server.start().wait(context, quorum=quorum).client
 
 
 def run(*command, stdin=""):

@@ -1,6 +1,7 @@
 """Stored Consul registrations open with their tags, weights, checks and maintenance mode.
 
-To write a release's fixture: QUORATE_BINARY=RELEASED_SERVER python test_consul_data.py consul/NAME.tar.xz
+To write a release's fixture:
+QUORATE_BINARY=RELEASED_SERVER PYTHONPATH=../harness python test_consul_data.py consul/NAME.tar.xz
 """
 
 import contextlib

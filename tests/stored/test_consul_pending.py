@@ -1,18 +1,19 @@
 """Consul changes that waited for a quorum are stored by a later release, and a damaged one stops the start.
 
 To write a release's fixture:
-QUORATE_BINARY=RELEASED_SERVER PYTHONPATH=../etcd:../frontends python test_consul_pending.py consul-pending/NAME.tar.xz
+QUORATE_BINARY=RELEASED_SERVER PYTHONPATH=../harness:../frontends \\
+    python test_consul_pending.py consul-pending/NAME.tar.xz
 """
 
 import subprocess
 import sys
 import tarfile
 import tempfile
-import time
 from pathlib import Path
 
 import pytest
 from observe import QUORATE, TIMEOUT, cli, serving
+from servers import Servers, until
 from test_consul_data import consul_client
 
 ARCHIVES = sorted(Path(__file__).parent.glob("consul-pending/*.tar.xz"))
@@ -26,17 +27,10 @@ def data(request, tmp_path):
     return tmp_path / "data"
 
 
-def wait_until(check):
-    deadline = time.monotonic() + TIMEOUT
-    while not check():
-        assert time.monotonic() < deadline
-        time.sleep(0.02)
-
-
 def test_the_changes_are_stored_when_the_member_recovers_the_cluster(data):
     (data / "consul-pending/.quorate-0123").write_text("an interrupted write")
     with serving(data, "--force-new-cluster") as address:
-        wait_until(lambda: not any((data / "consul-pending").iterdir()))
+        until("the files are gone", lambda: not any((data / "consul-pending").iterdir()))
         found = {one["id"]: one for one in cli(address, "persistent", "list")}
     assert {name: one["address"] for name, one in found.items()} == {
         "paused": "127.0.0.1:1",
@@ -48,7 +42,7 @@ def test_the_changes_are_stored_when_the_member_recovers_the_cluster(data):
 
 def test_the_changes_stay_in_force_while_they_cannot_be_stored(data):
     with consul_client(data, "--force-new-cluster", "--max-persistent-instances", "2") as client:
-        wait_until(lambda: len(list((data / "consul-pending").iterdir())) < 4)
+        until("some changes are stored", lambda: len(list((data / "consul-pending").iterdir())) < 4)
         client.agent.check.ttl_pass("service:new")
         services = [entry["Service"] for entry in client.health.service("web", index="1", passing=True)[1]]
     assert [(one["ID"], one["Port"], one["Tags"]) for one in services] == [("moved", 2, []), ("new", 3, ["b", "a"])]
@@ -70,7 +64,6 @@ def test_a_file_that_cannot_be_read_is_named_and_kept(data, offset, code, why):
 
 def write_changes(output, scratch):
     from consul_support import agents
-    from servers import Servers, until
 
     with Servers(scratch) as servers:
         one, *others = agents(servers, 3, "--registry-warm-up", "1s")

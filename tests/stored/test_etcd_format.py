@@ -1,22 +1,22 @@
 """Snapshots that a release wrote in etcd's format restore whole, and a directory that it imported from etcd opens.
 
-To write a release's fixture: QUORATE_BINARY=RELEASED_SERVER python test_etcd_format.py etcd-format/NAME.tar.xz
+To write a release's fixture:
+QUORATE_BINARY=RELEASED_SERVER PYTHONPATH=../harness python test_etcd_format.py etcd-format/NAME.tar.xz
 It converts the snapshots of the cluster-version-3 archives, so those say what to expect.
 """
 
 import json
 import os
 import shutil
-import subprocess
 import sys
 import tarfile
 import tempfile
-import time
 from pathlib import Path
 
 import observe
 import pytest
-from observe import QUORATE, ROOT, cli, run, serving
+from observe import QUORATE, cli, run, serving
+from servers import ROOT, temporary_servers
 from test_secure_data import check
 
 HERE = Path(__file__).parent.absolute()
@@ -30,20 +30,17 @@ def unpack(*archives):
             archive.extractall()
 
 
-def restored(file):
+def restored(file, **options):
     run(QUORATE, "snapshot", "restore", file, "--data-dir", f"{file}.restored")
-    return serving(f"{file}.restored")
+    return serving(f"{file}.restored", **options)
 
 
 def write_imported():
     run(ROOT / ".venv/etcdutl", "snapshot", "restore", "single.etcd.db", "--data-dir", "imported")
-    listen = ["--listen-client-urls=http://127.0.0.1:0", "--listen-peer-urls=http://127.0.0.1:0"]
-    command = [QUORATE, "etcd", "--data-dir=imported", "--advertise-client-urls=http://127.0.0.1:0", *listen]
-    with subprocess.Popen(command) as server:
-        while not list(Path("imported").glob("wal/*.wal")):
-            assert server.poll() is None
-            time.sleep(0.1)
-        server.terminate()
+    with temporary_servers() as servers:
+        server = servers.member("quorate-etcd", data=Path("imported").absolute()).start()
+        server.until("it has a log", lambda: list(Path("imported").glob("wal/*.wal")))
+        server.stop()
     # Mostly zeros, and read only by the import.
     shutil.rmtree("imported/member/wal")
 
@@ -58,7 +55,7 @@ def write(target):
             cli(address, "snapshot", "save", "secured.etcd.db", "--format=etcd")
         shutil.rmtree("snapshot.db.restored")
         unpack(HERE / "secure/cluster-version-3.tar.xz")
-        with restored("snapshot.db") as address:
+        with restored("snapshot.db", tls=True) as address:
             cli(address, "snapshot", "save", "ca.etcd.db", "--format=etcd", "--credentials=admin.pem")
         write_imported()
         with tarfile.open(target, "w:xz") as archive:
@@ -86,7 +83,7 @@ def test_users_roles_and_rights_on_services_are_restored(expected):
 @pytest.mark.usefixtures("expected")
 def test_the_ca_and_its_revocations_are_restored():
     unpack(HERE / "secure/cluster-version-3.tar.xz")
-    with restored("ca.etcd.db") as address:
+    with restored("ca.etcd.db", tls=True) as address:
         check(address)
 
 

@@ -1,6 +1,7 @@
 """Stored gateway documents open unchanged, from a directory and from a snapshot.
 
-To write a release's fixture: QUORATE_BINARY=RELEASED_SERVER python test_gateway_data.py gateways/NAME.tar.xz
+To write a release's fixture:
+QUORATE_BINARY=RELEASED_SERVER PYTHONPATH=../harness python test_gateway_data.py gateways/NAME.tar.xz
 """
 
 import json

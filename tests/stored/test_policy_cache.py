@@ -1,7 +1,7 @@
 """A cached policy is in force with no server: its routes for picks, and its caller lists for admit.
 
 To write a release's fixture:
-QUORATE_BINARY=RELEASED_SERVER RELEASED_PYTHON test_policy_cache.py policy-cache/NAME.tar.xz
+QUORATE_BINARY=RELEASED_SERVER PYTHONPATH=../harness RELEASED_PYTHON test_policy_cache.py policy-cache/NAME.tar.xz
 """
 
 import json

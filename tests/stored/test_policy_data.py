@@ -1,6 +1,7 @@
 """Policies and their history open from a data directory and from a snapshot.
 
-To write a release's fixture: QUORATE_BINARY=RELEASED_SERVER python test_policy_data.py policies/NAME.tar.xz
+To write a release's fixture:
+QUORATE_BINARY=RELEASED_SERVER PYTHONPATH=../harness python test_policy_data.py policies/NAME.tar.xz
 """
 
 import json

@@ -1,6 +1,7 @@
 """Stored rollouts, their splits and alerts open unchanged, from a directory and from a snapshot.
 
-To write a release's fixture: QUORATE_BINARY=RELEASED_SERVER python test_rollout_data.py rollouts/NAME.tar.xz
+To write a release's fixture:
+QUORATE_BINARY=RELEASED_SERVER PYTHONPATH=../harness python test_rollout_data.py rollouts/NAME.tar.xz
 """
 
 import json
@@ -8,12 +9,12 @@ import os
 import sys
 import tarfile
 import tempfile
-import time
 from pathlib import Path
 
 import observe
 import pytest
 from observe import cli, serving
+from servers import until
 
 ARCHIVES = sorted(Path(__file__).parent.glob("rollouts/*.tar.xz"))
 POLICY = """
@@ -48,13 +49,11 @@ def write_rollout():
     with serving("data", "--traffic-interval", "100ms") as address:
         Path("policy.yaml").write_text(POLICY)
         cli(address, "persistent", "add", "shop", "127.0.0.1:2", "--zone", "b")
-        while not cli(address, "instances", "shop"):
-            time.sleep(0.1)
+        until("the instance is listed", lambda: cli(address, "instances", "shop"))
         cli(address, "policy", "apply", "policy.yaml")
         for action in ("start", "promote", "pause"):
             cli(address, "rollout", action, "shop", "--by", "ci", "--why", "release 2")
-        while not cli(address, "alerts"):
-            time.sleep(0.1)
+        until("an alert fires", lambda: cli(address, "alerts"))
         cli(address, "snapshot", "save", "backup.db")
         return describe(address)
 

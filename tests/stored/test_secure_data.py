@@ -1,6 +1,7 @@
 """A secure cluster's directory and snapshot open with their CA, certificates, revocations and tokens.
 
-To write a release's fixture: QUORATE_BINARY=RELEASED_SERVER python test_secure_data.py secure/NAME.tar.xz
+To write a release's fixture:
+QUORATE_BINARY=RELEASED_SERVER PYTHONPATH=../harness python test_secure_data.py secure/NAME.tar.xz
 Its certificates are valid for ten years, and protect nothing else.
 """
 
@@ -21,7 +22,7 @@ HOLDERS = {"admin.pem": "--for-user=root", "kept.pem": "--service=shop", "revoke
 def write(target):
     with tempfile.TemporaryDirectory() as directory:
         os.chdir(directory)
-        with serving("single", "--secure") as address:
+        with serving("single", "--secure", tls=True) as address:
             root = ["--credentials", "single/root.pem"]
             for file, holder in HOLDERS.items():
                 cli(address, "cert", "issue", holder, "--ttl=3650d", "--out", file, *root)
@@ -49,11 +50,11 @@ def test_a_secure_directory_and_its_snapshot_open(path, tmp_path, monkeypatch):
     with tarfile.open(path) as archive:
         archive.extraction_filter = getattr(tarfile, "data_filter", None)
         archive.extractall()
-    with serving("single") as address:
+    with serving("single", tls=True) as address:
         check(address)
         cli(address, "token", "revoke", Path("token-id").read_text(), "--credentials", "admin.pem")
     run(QUORATE, "snapshot", "restore", "snapshot.db", "--data-dir", "restored")
-    with serving("restored") as address:
+    with serving("restored", tls=True) as address:
         check(address)
 
 

@@ -1,6 +1,7 @@
 """A standby's directory and snapshot open as a standby, with the mirror's position.
 
-To write a release's fixture: QUORATE_BINARY=RELEASED_SERVER python test_standby_data.py standby/NAME.tar.xz
+To write a release's fixture:
+QUORATE_BINARY=RELEASED_SERVER PYTHONPATH=../harness python test_standby_data.py standby/NAME.tar.xz
 """
 
 import json

@@ -1,7 +1,6 @@
 """What a release has stored opens, whole, in this build. Each archive holds what its release read from the data."""
 
 import json
-import signal
 import subprocess
 import tarfile
 from pathlib import Path
@@ -12,14 +11,6 @@ from observe import serving
 
 ARCHIVES = sorted(Path(__file__).parent.glob("*.tar.xz"))
 assert ARCHIVES
-
-
-@pytest.fixture(autouse=True)
-def time_limit():
-    signal.signal(signal.SIGALRM, lambda *_: pytest.fail("the test timed out"))
-    signal.alarm(300)
-    yield
-    signal.alarm(0)
 
 
 @pytest.fixture(params=ARCHIVES, ids=lambda archive: archive.name)
@@ -45,7 +36,7 @@ def test_a_single_members_directory_opens_and_takes_writes(expected):
 @pytest.mark.parametrize("member", ["initial", "joined"])
 def test_a_cluster_members_directory_opens(expected, member):
     # The other members are down, so only a new cluster can commit the end of the log.
-    with serving(member, "--name", member) as address:
+    with serving(member, "--name", member, quorum=False) as address:
         assert observe.identity(address) == expected[member]["identity"]
         assert observe.catalog(address) == expected[member]["contents"]["catalog"]
     with serving(member, "--name", member, "--force-new-cluster") as address:

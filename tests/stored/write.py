@@ -1,6 +1,7 @@
 """Writes a release's fixture: data directories, a snapshot, a client cache, and what they hold.
 
-usage: QUORATE_BINARY=RELEASED_SERVER unshare -rn sh -c 'ip link set lo up; RELEASED_PYTHON write.py NAME.tar.xz'
+usage: QUORATE_BINARY=RELEASED_SERVER PYTHONPATH=../harness \\
+    unshare -rn sh -c 'ip link set lo up; RELEASED_PYTHON write.py NAME.tar.xz'
 
 RELEASED_PYTHON is an interpreter with the release's SDK. Members record each other's addresses, and will dial them
 when a test opens their directories. The network namespace lets them use ports on which nothing listens elsewhere.
@@ -13,12 +14,12 @@ import subprocess
 import sys
 import tarfile
 import tempfile
-import time
 from pathlib import Path
 
 import observe
 import quorate
 from observe import cli, etcdctl, serving
+from servers import until
 
 PEERS = {"initial": "127.0.0.1:1", "other": "127.0.0.1:2", "joined": "127.0.0.1:3"}
 YEAR = str(365 * 24 * 3600)
@@ -82,7 +83,7 @@ def write_cluster():
         addresses = {}
         for name, peer in PEERS.items():
             flags = ["--join", PEERS["initial"]] if name == "joined" else initial
-            addresses[name] = servers.enter_context(serving(name, "--name", name, *flags, peer=peer))
+            addresses[name] = servers.enter_context(serving(name, "--name", name, *flags, peer=peer, quorum=False))
         fill(addresses["initial"])
         for address in addresses.values():
             cli(address, "defrag")
@@ -123,8 +124,7 @@ def write_cache():
         ]
         with quorate.Client(address, cache_dir="cache") as consumer:
             view = consumer.discover("shop")
-            while not any(Path("cache").rglob("*.view")):
-                time.sleep(0.01)
+            until("the view is cached", lambda: any(Path("cache").rglob("*.view")))
         return observe.instances(view)
 
 

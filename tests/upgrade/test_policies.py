@@ -3,7 +3,6 @@
 This file runs with the release's SDK. QUORATE_PYTHON names an interpreter that has the new one.
 """
 
-import contextlib
 import json
 import os
 import subprocess
@@ -11,9 +10,12 @@ from collections import Counter
 
 import pytest
 import quorate
-from test_rolling_upgrade import NEW, OLD, TIMEOUT, Member, until
+from releases import NEW, OLD, start
+from servers import TIMEOUT, until
 
 STABLE, CANARY = "192.0.2.1:80", "192.0.2.2:80"
+#: False for release 6ea089f.
+HAS_POLICIES = hasattr(quorate.Client, "policy")
 
 # Uses everything that needs a newer server, and prints what came of it.
 NEW_PROGRAM = """
@@ -30,9 +32,8 @@ with quorate.Client(sys.argv[1], zone="a", request_timeout=60) as client:
 
 
 @pytest.fixture
-def member(tmp_path):
-    with contextlib.ExitStack() as cleanup:
-        yield Member("one", tmp_path, cleanup)
+def member(servers):
+    return servers.member("serve")
 
 
 def apply(member, canary):
@@ -48,8 +49,7 @@ def apply(member, canary):
         "callers": {"allow": ["nobody"]},
         "limits": [{"name": "total", "rate": "1/s", "scope": "fleet"}],
     }
-    command = [NEW, "policy", "apply", "-", "--endpoints", member.client]
-    until("the policy is applied", lambda: subprocess.run(command, input=json.dumps(policy), text=True).returncode == 0)
+    member.quorate("policy", "apply", "-", stdin=json.dumps(policy))
 
 
 def picked(client):
@@ -60,9 +60,9 @@ def picked(client):
     return set(counts)
 
 
+@pytest.mark.skipif(HAS_POLICIES, reason="that release has policies")
 def test_the_released_sdk_keeps_working_and_ignores_a_policy(member):
-    member.start(NEW)
-    until("the server is ready", member.is_ready)
+    start(member, NEW).wait()
     apply(member, canary=0)
     with quorate.Client(member.client, request_timeout=TIMEOUT, algorithm="weighted_round_robin") as client:
         _stable = client.register("shop", STABLE, version="1")
@@ -75,12 +75,28 @@ def test_the_released_sdk_keeps_working_and_ignores_a_policy(member):
         assert client.metrics()["sessions_opened"] == 1
 
 
+@pytest.mark.skipif(not HAS_POLICIES, reason="that release has no policies")
+def test_a_policy_outlives_the_upgrade_and_the_released_sdk_follows_it(member):
+    start(member, OLD).wait()
+    apply(member, canary=0)
+    with quorate.Client(member.client, request_timeout=TIMEOUT, algorithm="weighted_round_robin") as client:
+        _registrations = client.register("shop", STABLE, version="1"), client.register("shop", CANARY, version="2")
+        until("both instances are listed", lambda: len(client.discover("shop").instances) == 2)
+        assert picked(client) == {STABLE}
+        assert member.stop() == 0
+        start(member, NEW).wait()
+        with quorate.Client(member.client, request_timeout=TIMEOUT, algorithm="weighted_round_robin") as fresh:
+            until("both instances are back", lambda: len(fresh.discover("shop").instances) == 2)
+            assert picked(fresh) == {STABLE}
+        apply(member, canary=100)
+        until("only the canary is picked", lambda: picked(client) == {CANARY})
+
+
 def test_the_new_sdk_works_against_the_released_server(member):
-    member.start(OLD)
-    until("the server is ready", member.is_ready)
+    start(member, OLD).wait()
     with quorate.Client(member.client, request_timeout=TIMEOUT) as client:
         _stable = client.register("shop", STABLE)
-        # Waiting for a policy that this server never sends would take longer.
+        # Waiting for a policy that release 6ea089f never sends would take longer.
         command = [os.environ["QUORATE_PYTHON"], "-c", NEW_PROGRAM, member.client]
         output = subprocess.run(command, stdout=subprocess.PIPE, timeout=40, check=True).stdout
     expected = {"address": STABLE, "subset": None, "policy": None, "caller": "default/web", "sessions": 1}

@@ -1,94 +1,54 @@
 """Replaces the members of a released cluster one at a time, under load from the released SDK, and then enables auth.
 
-`make upgrade-test` runs this with the release's Python SDK, and names the release's server in QUORATE_RELEASED and
-etcdctl in QUORATE_ETCDCTL.
+`make upgrade-test` runs this with the release's Python SDK, and names the release's server in QUORATE_RELEASED.
+Release 6ea089f has cluster version 1, without users. Release b491792 has version 4.
 """
 
 import contextlib
 import itertools
 import json
-import os
-import socket
-import subprocess
 import threading
-import time
-import urllib.request
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 import quorate
+from releases import NEW, OLD, start, supported
+from servers import TIMEOUT, run, until
 
-OLD = os.environ["QUORATE_RELEASED"]
-NEW = os.environ["QUORATE_BINARY"]
-ETCDCTL = os.environ["QUORATE_ETCDCTL"]
-#: The cluster version that the new server supports.
-LATEST = 4
 ROOT, READER = "root:root-password", "reader:reader-password"
-HOLD = ["--max-cluster-version", "1"]
-TIMEOUT = 60
 INSTANCES = {f"192.0.2.{number}:80" for number in range(1, 51)}
 
 
-def until(what, check):
-    deadline = time.monotonic() + TIMEOUT
-    while not check():
-        assert time.monotonic() < deadline, f"timed out waiting until {what}"
-        time.sleep(0.05)
+def etcdctl(member, *arguments):
+    """The output of a command, or its error, which starts with `Error:`."""
+    done = member.etcdctl(*arguments, check=False)
+    return done.stderr[done.stderr.index("Error:") :] if done.returncode else done.stdout
 
 
-class Member:
-    def __init__(self, name, directory, cleanup):
-        self.name, self.directory, self.process = name, directory, None
-        self.log = directory / f"{name}.log"
-        self.client, self.peer = (self.reserve(cleanup) for _ in range(2))
-        self.cluster_flags = []
-        cleanup.callback(lambda: self.process and (self.process.kill(), self.process.wait()))
+def versions(*members):
+    """The cluster version, and by name the version that each member supports."""
+    endpoints = ",".join(member.client for member in members)
+    rows = json.loads(run(NEW, "cluster-version", "--endpoints", endpoints, "--output", "json").stdout)
+    return rows[0]["cluster_version"], {row["name"]: row["supported"] for row in rows}
 
-    @staticmethod
-    def reserve(cleanup):
-        """An address that stays ours while the member is down: the socket is bound, but does not listen."""
-        held = cleanup.enter_context(socket.socket())
-        held.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-        held.bind(("127.0.0.1", 0))
-        return f"127.0.0.1:{held.getsockname()[1]}"
 
-    def start(self, binary, *flags):
-        command = [binary, "serve", "--name", self.name, "--data-dir", self.directory / self.name]
-        command += ["--listen-client", self.client, "--listen-peer", self.peer, *self.cluster_flags, *flags]
-        with self.log.open("w") as log:
-            self.process = subprocess.Popen(command, stdout=log, stderr=log)
+def reports(member):
+    """By name, the members that `quorate status` shows as up, and whether it knows their release."""
+    rows = json.loads(run(NEW, "status", "--endpoints", member.client, "--output", "json").stdout)
+    members = (rows[0]["cluster"] or {}).get("members", [])
+    return {row["name"]: bool(row["quorate_version"]) for row in members if row["state"] == "up"}
 
-    def stop(self):
-        self.process.terminate()
-        assert self.process.wait(TIMEOUT) == 0, self.log.read_text()
 
-    def is_ready(self):
-        assert self.process.poll() is None, self.log.read_text()
-        with contextlib.suppress(OSError), urllib.request.urlopen(f"http://{self.client}/readyz", timeout=5):
-            return True
-        return False
+def released_cluster(servers):
+    members = [servers.member("serve", name=name) for name in ("one", "two", "three")]
+    for member in members:
+        member.command += ["--initial-cluster", ",".join(f"{each.name}={each.peer}" for each in members)]
+        start(member, OLD)
+    return [member.wait() for member in members]
 
-    def etcdctl(self, *arguments):
-        """The output of a command, or its error, which starts with `Error:`."""
-        timeouts = [f"--{name}-timeout={TIMEOUT}s" for name in ("dial", "command")]
-        done = subprocess.run(
-            [ETCDCTL, "--endpoints", self.client, *timeouts, *arguments], capture_output=True, text=True
-        )
-        return done.stderr[done.stderr.index("Error:") :] if done.returncode else done.stdout
 
-    def versions(self, *tried_first):
-        """The cluster version, and by name the version that each member supports."""
-        endpoints = ",".join(member.client for member in (*tried_first, self))
-        command = [NEW, "cluster-version", "--endpoints", endpoints, "--output", "json"]
-        rows = json.loads(subprocess.run(command, stdout=subprocess.PIPE, timeout=TIMEOUT, check=True).stdout)
-        return rows[0]["cluster_version"], {row["name"]: row["supported"] for row in rows}
-
-    def reports(self):
-        """By name, the members that `quorate status` shows as up, and whether it knows their release."""
-        command = [NEW, "status", "--endpoints", self.client, "--output", "json"]
-        rows = json.loads(subprocess.run(command, stdout=subprocess.PIPE, timeout=TIMEOUT, check=True).stdout)
-        members = (rows[0]["cluster"] or {}).get("members", [])
-        return {row["name"]: bool(row["quorate_version"]) for row in members if row["state"] == "up"}
+def stop(member):
+    assert member.stop() == 0, member.output()
 
 
 class Load:
@@ -159,48 +119,49 @@ def cleanup():
         yield stack
 
 
-def test_three_members_are_replaced_under_load_and_one_goes_back_first(tmp_path, cleanup):
-    members = one, two, three = [Member(name, tmp_path, cleanup) for name in ("one", "two", "three")]
-    for member in members:
-        member.cluster_flags = ["--initial-cluster", ",".join(f"{each.name}={each.peer}" for each in members)]
-        member.start(OLD)
-    until("the cluster is ready", lambda: all(member.is_ready() for member in members))
+def test_three_members_are_replaced_under_load_and_one_goes_back_first(servers, cleanup):
+    members = one, two, three = released_cluster(servers)
+    old = supported(one)
     load = Load([member.client for member in members], cleanup)
 
     def replace(member, binary, *flags):
-        member.stop()
-        member.start(binary, *flags)
-        until(f"{member.name} is ready", member.is_ready)
+        stop(member)
+        start(member, binary, *flags).wait(version=old)
         load.continues()
 
     load.continues()
-    replace(one, NEW, *HOLD)
+    replace(one, NEW, "--max-cluster-version", old)
+    latest = supported(one)
     replace(two, NEW)
-    assert one.versions(three) == (1, {"one": LATEST, "two": LATEST, "three": 1})
-    for change in (["user", "add", ROOT], ["role", "add", "root"], ["auth", "enable"]):
-        assert "cluster version" in one.etcdctl(*change)
-    shown = {"one": True, "two": True, "three": False}
-    until("status works through either release", lambda: one.reports() == three.reports() == shown)
+    assert versions(three, one) == (old, {"one": latest, "two": latest, "three": old})
+    if old == 1:
+        for change in (["user", "add", ROOT], ["role", "add", "root"], ["auth", "enable"]):
+            assert "cluster version" in etcdctl(one, *change)
+    shown = {"one": True, "two": True, "three": old > 1}
+    until("status works through either release", lambda: reports(one) == reports(three) == shown)
     replace(three, NEW)
-    until("the leader has seen the hold", lambda: any("holds it with" in each.log.read_text() for each in members))
+    if old < latest:
+        until("the leader has seen the hold", lambda: any("holds it with" in each.output() for each in members))
     replace(two, OLD)
-    assert one.versions() == (1, {"one": LATEST, "two": 1, "three": LATEST})
+    assert versions(one) == (old, {"one": latest, "two": old, "three": latest})
     replace(two, NEW)
     replace(one, NEW)
-    until("the version has risen", lambda: all(member.versions()[0] == LATEST for member in members))
+    until("the version has risen", lambda: all(versions(member)[0] == latest for member in members))
     load.continues()
 
-    # Now the release can neither come back nor join, and its attempts do no harm.
-    three.stop()
-    three.start(OLD)
-    assert three.process.wait(TIMEOUT) != 0
-    assert "format" in three.log.read_text()
-    three.start(NEW)
-    until("three is ready", three.is_ready)
-    late = Member("late", tmp_path, cleanup)
-    late.start(OLD, "--join", one.peer)
-    until("the release is rejected", lambda: "too old for this cluster's version" in late.log.read_text())
-    assert set(one.versions()[1]) == {"one", "two", "three"}
+    if old < latest:
+        # Now the release can neither come back nor join, and its attempts do no harm.
+        stop(three)
+        assert start(three, OLD).process.wait(TIMEOUT) != 0
+        assert "format" in three.output()
+        start(three, NEW).wait()
+        late = start(servers.member("serve", name="late"), OLD, "--join", one.peer)
+        until("the release is rejected", lambda: "too old for this cluster's version" in late.output())
+        assert set(versions(one)[1]) == {"one", "two", "three"}
+    else:
+        # The version has not changed, so the way back stays open without a hold.
+        replace(three, OLD)
+        replace(three, NEW)
     load.continues()
     load.stop()
 
@@ -216,7 +177,25 @@ def test_three_members_are_replaced_under_load_and_one_goes_back_first(tmp_path,
     enable_auth_and_restart(members)
 
 
-def enable_auth_and_restart(members):
+def test_users_of_the_release_are_enforced_throughout_an_upgrade(servers):
+    members = released_cluster(servers)
+    old = supported(members[0])
+    if old == 1:
+        pytest.skip("that release has no users")
+    etcdctl(members[0], "put", "key/a0", "0")
+    enable_auth(members[0])
+    for member in members:
+        stop(member)
+        start(member, NEW).wait(version=old)
+        for each in members:
+            assert_enforced(each)
+    with quorate.Client(
+        members[0].client, user="reader", password="reader-password", request_timeout=TIMEOUT
+    ) as client:
+        assert client.get("key/a0").value == b"0"
+
+
+def enable_auth(member):
     for change in (
         f"user add {ROOT}",
         "user grant-role root root",
@@ -226,26 +205,28 @@ def enable_auth_and_restart(members):
         "user grant-role reader reader",
         "auth enable",
     ):
-        assert not members[0].etcdctl(*change.split()).startswith("Error:")
+        assert not etcdctl(member, *change.split()).startswith("Error:")
 
-    def assert_enforced(member):
-        assert member.etcdctl("--user", READER, "get", "key/a0") == "key/a0\n0\n"
-        assert "permission denied" in member.etcdctl("--user", READER, "get", "counter")
-        assert "authentication failed" in member.etcdctl("--user", "reader:wrong", "get", "key/a0")
-        assert member.etcdctl("--user", ROOT, "user", "list").split() == ["reader", "root"]
-        # The released SDK cannot log in.
-        with quorate.Client(member.client) as client, pytest.raises(quorate.QuorateError, match="user name is empty"):
-            client.get("key/a0")
 
+def assert_enforced(member):
+    assert etcdctl(member, "--user", READER, "get", "key/a0") == "key/a0\n0\n"
+    assert "permission denied" in etcdctl(member, "--user", READER, "get", "counter")
+    assert "authentication failed" in etcdctl(member, "--user", "reader:wrong", "get", "key/a0")
+    assert etcdctl(member, "--user", ROOT, "user", "list").split() == ["reader", "root"]
+    # The SDK of release 6ea089f cannot log in.
+    with quorate.Client(member.client) as client, pytest.raises(quorate.QuorateError, match="user name is empty"):
+        client.get("key/a0")
+
+
+def enable_auth_and_restart(members):
+    enable_auth(members[0])
     for member in members:
         assert_enforced(member)
     # One member starts from its checkpoint, and the others replay their logs.
-    members[0].stop()
+    stop(members[0])
     for member in members:
-        member.process.kill()
-        member.process.wait()
+        member.kill()
     for member in members:
-        member.start(NEW)
+        start(member, NEW)
     for member in members:
-        until(f"{member.name} is ready", member.is_ready)
-        assert_enforced(member)
+        assert_enforced(member.wait())

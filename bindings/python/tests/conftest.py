@@ -1,89 +1,35 @@
-"""A real server for the tests, and a limit on how long each may take."""
+"""A real server for the tests, and programs that use it."""
 
 from __future__ import annotations
 
 import itertools
-import json
-import os
-import signal
 import socket
 import subprocess
 import sys
-import time
 from collections.abc import Callable, Iterator
-from pathlib import Path
-from types import FrameType
 
 import pytest
 import quorate
-
-ROOT = Path(__file__).parents[3]
-BINARY = Path(os.environ.get("QUORATE_BINARY", ROOT / "target/debug/quorate"))
-#: Seconds a test may take.
-LIMIT = 60
+from servers import Server, Servers
 
 _numbers = itertools.count()
 
 
-class Server:
-    """A server process that can be killed and started again at the same address."""
-
-    def __init__(self, directory: Path) -> None:
-        self.directory = directory
-        self.address = "127.0.0.1:0"
-        self.process: subprocess.Popen[bytes] | None = None
-
-    def start(self) -> None:
-        ready = self.directory / "ready.json"
-        ready.unlink(missing_ok=True)
-        with (self.directory / "server.log").open("ab") as log:
-            self.process = subprocess.Popen(
-                [
-                    str(BINARY),
-                    "serve",
-                    *("--data-dir", str(self.directory / "data")),
-                    *("--listen-client", self.address),
-                    *("--listen-peer", "127.0.0.1:0"),
-                    *("--ready-file", str(ready)),
-                ],
-                stdout=subprocess.DEVNULL,
-                stderr=log,
-            )
-        deadline = time.monotonic() + 30
-        while not ready.exists():
-            if self.process.poll() is not None or time.monotonic() > deadline:
-                raise RuntimeError((self.directory / "server.log").read_text()[-2000:])
-            time.sleep(0.005)
-        self.address = json.loads(ready.read_text())["client"][0]
-
-    def kill(self) -> None:
-        if self.process is not None:
-            self.process.kill()
-            self.process.wait()
-            self.process = None
-
-
 @pytest.fixture(scope="session")
-def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Server]:
+def server(session_servers: Servers) -> Server:
     """The server all tests share; they keep apart by names."""
-    server = Server(tmp_path_factory.mktemp("server"))
-    server.start()
-    yield server
-    server.kill()
+    return session_servers.start("serve")
 
 
 @pytest.fixture
-def own_server(tmp_path: Path) -> Iterator[Server]:
+def own_server(servers: Servers) -> Server:
     """A server to be killed by the test."""
-    server = Server(tmp_path)
-    server.start()
-    yield server
-    server.kill()
+    return servers.start("serve")
 
 
 @pytest.fixture
 def client(server: Server) -> Iterator[quorate.Client]:
-    with quorate.Client(server.address) as client:
+    with quorate.Client(server.client) as client:
         yield client
 
 
@@ -99,19 +45,6 @@ def nowhere() -> Iterator[str]:
     with socket.socket() as bound:
         bound.bind(("127.0.0.1", 0))
         yield f"127.0.0.1:{bound.getsockname()[1]}"
-
-
-@pytest.fixture(autouse=True)
-def limit() -> Iterator[None]:
-    """Ends a test that hangs: every blocking call lets signals through."""
-
-    def ring(signum: int, frame: FrameType | None) -> None:
-        raise AssertionError(f"the test takes more than {LIMIT} s")
-
-    signal.signal(signal.SIGALRM, ring)
-    signal.alarm(LIMIT)
-    yield
-    signal.alarm(0)
 
 
 #: As from a terminal: a shell starts jobs in the background with Ctrl-C ignored, and they pass it on.

@@ -9,8 +9,8 @@ import threading
 import pytest
 import quorate
 from quorate import AsyncClient
+from servers import until
 from test_fork import in_child
-from test_recipes import until
 
 DOCUMENT = {"hosts": ["a", {"port": 1}], "big": 2**70, "none": None}
 
@@ -64,7 +64,7 @@ def test_a_validator_keeps_the_last_good_values(client, name, validator, message
     client.put(f"{name}/port", "80")
     with client.config(name, validator=validator) as config:
         client.put(f"{name}/port", "eighty")
-        until(lambda: config.rejection)
+        until("the value is rejected", lambda: config.rejection)
         assert message in config.rejection.message and config["port"] == b"80"
 
         with pytest.raises(quorate.FailedPreconditionError, match=message) as caught:
@@ -72,7 +72,7 @@ def test_a_validator_keeps_the_last_good_values(client, name, validator, message
         assert isinstance(caught.value.__cause__, ValueError)
 
         client.put(f"{name}/port", "81")
-        until(lambda: config["port"] == b"81")
+        until("the value arrives", lambda: config["port"] == b"81")
 
 
 def test_an_async_validator_is_an_error(client, name):
@@ -95,7 +95,7 @@ def test_the_thread_ends_with_the_last_reference(client, name):
 
 
 def test_updates_outlast_the_event_loop(server, client, name):
-    other = AsyncClient(server.address)
+    other = AsyncClient(server.client)
 
     async def load():
         return await other.config(name)
@@ -106,7 +106,7 @@ def test_updates_outlast_the_event_loop(server, client, name):
 
     config = asyncio.run(load())
     client.put(f"{name}/key", "value")
-    until(lambda: "key" in config)
+    until("the key arrives", lambda: "key" in config)
     assert asyncio.run(first_change()) == {"key": b"value"}
     assert (config["key"], config.freshness.state) == (b"value", "stale")
 
@@ -122,4 +122,4 @@ def test_a_forked_child_cannot_read_values_that_no_longer_update(client, name):
 
         in_child(child)
         client.put(f"{name}/key", "value")
-        until(lambda: "key" in config)
+        until("the key arrives", lambda: "key" in config)

@@ -6,7 +6,7 @@ from collections import Counter
 
 import pytest
 import quorate
-from conftest import Server
+from servers import Server
 from quorate import AsyncClient, Client, Instance, Outcome
 
 
@@ -25,7 +25,7 @@ def test_register_and_discover(client: Client, server: Server, name: str) -> Non
         assert (registration.id, registration.service) == ("one", name)
         assert (registration.namespace, registration.address) == ("default", "127.0.0.1:81")
         assert registration.evicted is None
-        with Client(server.address) as other:
+        with Client(server.client) as other:
             view = other.discover(name)
             assert view.service == name and view.namespace == "default"
             assert view.freshness.state == "live" and view.freshness.complete
@@ -75,7 +75,7 @@ def test_a_watch_sees_what_comes_and_goes(client: Client, server: Server, name: 
     events = client.watch_service(name)
     first = next(events)
     assert first.kind == "snapshot" and first.view.instances == first.added == ()
-    with Client(server.address) as other:
+    with Client(server.client) as other:
         kept = other.register(name, "127.0.0.1:81")
         event = next(events)
         assert event.kind == "changed"
@@ -88,7 +88,7 @@ def test_a_watch_sees_what_comes_and_goes(client: Client, server: Server, name: 
 
 
 def test_services_and_namespaces(client: Client, server: Server, name: str) -> None:
-    with Client(server.address, namespace="elsewhere") as other:
+    with Client(server.client, namespace="elsewhere") as other:
         with other.register(name, "127.0.0.1:81"):
             assert client.discover(name).instances == ()
             assert len(other.discover(name).instances) == 1
@@ -224,7 +224,7 @@ def test_threads_pick_at_once(static: Client) -> None:
 
 def test_asyncio(server: Server, name: str) -> None:
     async def main() -> None:
-        async with AsyncClient(server.address) as client, AsyncClient(server.address) as other:
+        async with AsyncClient(server.client) as client, AsyncClient(server.client) as other:
             events = other.watch_service(name)
             assert (await anext(events)).kind == "snapshot"
             async with client.register(name, "127.0.0.1:81", metadata={"a": "b"}) as registration:
@@ -257,7 +257,7 @@ def test_waiting_for_an_eviction_ends(server: Server, client: Client, name: str)
     assert registration.wait_evicted() is None
 
     async def main() -> None:
-        async with AsyncClient(server.address) as client:
+        async with AsyncClient(server.client) as client:
             registration = await client.register(name, "127.0.0.1:81")
             waiting = asyncio.create_task(registration.wait_evicted())
             await registration.deregister()
@@ -267,12 +267,12 @@ def test_waiting_for_an_eviction_ends(server: Server, client: Client, name: str)
 
 
 def test_a_selector_leaves_the_other_instances_at_the_server(server: Server, name: str) -> None:
-    with Client(server.address, selectors={name: "zone=a,subset=2"}, majority=True) as client:
+    with Client(server.client, selectors={name: "zone=a,subset=2"}, majority=True) as client:
         kept = [client.register(name, f"h:{n}", zone="ab"[n % 2]) for n in range(1, 7)]
         assert [one.zone for one in client.discover(name).instances] == ["a", "a"]
         del kept
     with pytest.raises(quorate.InvalidArgumentError):
-        Client(server.address, selectors={name: "zones=a"})
+        Client(server.client, selectors={name: "zones=a"})
 
 
 def test_a_check_sets_the_status(client: Client, name: str) -> None:
@@ -294,7 +294,7 @@ def test_a_check_may_be_awaited(server: Server, name: str) -> None:
         return False
 
     async def main() -> None:
-        async with AsyncClient(server.address) as client:
+        async with AsyncClient(server.client) as client:
             registration = await client.register(name, "h:1")
             registration.check(unwell)
             async for event in client.watch_service(name):

@@ -10,7 +10,8 @@ import time
 from collections.abc import Callable
 
 import pytest
-from conftest import Program, Server
+from conftest import Program
+from servers import Server
 from quorate import Client
 
 START = """
@@ -85,7 +86,7 @@ def test_exit_with(
     source = START + ENDINGS[what] + "\nprint('ending', flush=True)"
 
     def end(held: str) -> float:
-        ended = program(source, server.address, held)
+        ended = program(source, server.client, held)
         assert ended.line() == "ending"
         began = time.monotonic()
         code, _, errors = ended.end()
@@ -100,7 +101,7 @@ def test_the_server_need_not_be_there(
 ) -> None:
     held = ENDINGS["a held lock"] + "\n" + ENDINGS["a registration"]
     ended = program(
-        START + held + "\nprint('held', flush=True); sys.stdin.readline()", own_server.address, name
+        START + held + "\nprint('held', flush=True); sys.stdin.readline()", own_server.client, name
     )
     assert ended.line() == "held"
     own_server.kill()
@@ -113,7 +114,7 @@ def test_sigterm_is_left_as_it_was(
 ) -> None:
     ended = program(
         START + "client.connected(); print('ready', flush=True); time.sleep(60)",
-        server.address,
+        server.client,
         name,
     )
     assert ended.line() == "ready"
@@ -147,7 +148,7 @@ def test_sigterm_gives_everything_up_if_that_is_wanted(
             + "\n"
             + ENDINGS["a registration"]
             + "\nprint('ready', flush=True); quorate.Client(address).lock(name).acquire()",
-            server.address,
+            server.client,
             held,
         )
         assert ended.line() == "ready"
@@ -172,7 +173,7 @@ def test_clients_after_the_end_are_refused(
         "    except quorate.ClosedError as error:\n"
         "        print(error.code, flush=True)\n"
         "atexit.register(late)\n" + START,
-        server.address,
+        server.client,
         name,
     )
     assert ended.line() == "closed"

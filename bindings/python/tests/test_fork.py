@@ -17,7 +17,7 @@ from pathlib import Path
 
 import pytest
 import quorate
-from conftest import Server
+from servers import Server
 from quorate import AsyncClient, Client
 
 
@@ -39,7 +39,7 @@ def in_child(what: Callable[[], None]) -> None:
 
 
 def test_the_child_is_told_by_every_handle(server: Server, name: str) -> None:
-    client = Client(server.address)
+    client = Client(server.client)
     guard = client.lock(name).acquire()
     leadership = client.election(name + "e").campaign("me")
     lease = client.lease(5)
@@ -93,7 +93,7 @@ def test_the_child_is_told_by_every_handle(server: Server, name: str) -> None:
 
 
 def test_the_parent_keeps_what_it_holds(server: Server, name: str) -> None:
-    with Client(server.address) as client, Client(server.address) as other:
+    with Client(server.client) as client, Client(server.client) as other:
         guard = client.lock(name, ttl=2).acquire()
         leadership = client.election(name + "e", ttl=2).campaign("me")
         registration = client.register(name, "127.0.0.1:81", ttl=2)
@@ -122,8 +122,8 @@ def test_the_parent_keeps_what_it_holds(server: Server, name: str) -> None:
 
 
 def test_leaving_the_parents_blocks_in_the_child_is_harmless(server: Server, name: str) -> None:
-    with Client(server.address) as other:
-        with Client(server.address) as client:
+    with Client(server.client) as other:
+        with Client(server.client) as client:
             with client.lock(name), client.watch(name), client.register(name, "127.0.0.1:81"):
                 child = os.fork()
             if child == 0:
@@ -134,11 +134,11 @@ def test_leaving_the_parents_blocks_in_the_child_is_harmless(server: Server, nam
 
 
 def test_the_child_opens_clients_of_its_own(server: Server, name: str) -> None:
-    client = Client(server.address)
+    client = Client(server.client)
     client.put(name, "parent")
 
     def child() -> None:
-        with Client(server.address) as mine:
+        with Client(server.client) as mine:
             found = mine.get(name)
             assert found is not None and found.value == b"parent"
             with mine.lock(name) as guard:
@@ -146,13 +146,13 @@ def test_the_child_opens_clients_of_its_own(server: Server, name: str) -> None:
             in_child(grandchild)
 
         async def main() -> None:
-            async with AsyncClient(server.address) as mine:
+            async with AsyncClient(server.client) as mine:
                 await mine.put(name, "child")
 
         asyncio.run(main())
 
     def grandchild() -> None:
-        with Client(server.address) as mine:
+        with Client(server.client) as mine:
             assert mine.get(name) is not None
 
     in_child(child)
@@ -162,7 +162,7 @@ def test_the_child_opens_clients_of_its_own(server: Server, name: str) -> None:
 
 def test_forks_while_threads_are_busy(server: Server, name: str) -> None:
     """Locks that other threads hold at the moment of the fork must not hang the child."""
-    client = Client(server.address)
+    client = Client(server.client)
     client.register(name, "127.0.0.1:81")
     stop = threading.Event()
 
@@ -178,7 +178,7 @@ def test_forks_while_threads_are_busy(server: Server, name: str) -> None:
     def child() -> None:
         with pytest.raises(quorate.ForkedClientError):
             client.get(name)
-        with Client(server.address) as mine:
+        with Client(server.client) as mine:
             mine.put(name, "y")
 
     try:
@@ -216,19 +216,19 @@ def use_global(name: str) -> str:
 
 def test_multiprocessing_fork(server: Server, name: str) -> None:
     global _inherited
-    with Client(server.address) as client:
+    with Client(server.client) as client:
         client.put(name, "parent")
         _inherited = client
         guard = client.lock(name).acquire()
         with multiprocessing.get_context("fork").Pool(2) as pool:
             assert pool.apply(use_global, (name,)) == "forked"
-            assert pool.apply(use_own, (server.address, name)) == b"parent"
+            assert pool.apply(use_own, (server.client, name)) == b"parent"
         assert not guard.is_lost
         guard.unlock()
 
 
 def test_multiprocessing_spawn(server: Server, name: str) -> None:
-    with Client(server.address) as client:
+    with Client(server.client) as client:
         client.put(name, "parent")
         process = subprocess.run(
             [
@@ -241,7 +241,7 @@ def test_multiprocessing_spawn(server: Server, name: str) -> None:
                 "    with multiprocessing.get_context('spawn').Pool(1) as pool:\n"
                 "        print(pool.apply(use_own, tuple(sys.argv[2:])))\n",
                 str(Path(__file__).parent),
-                server.address,
+                server.client,
                 name,
             ],
             capture_output=True,
@@ -291,14 +291,14 @@ def test_celery_prefork(
         (tmp_path / folder).mkdir()
     (tmp_path / "tasks.py").write_text(TASKS)
     for variable, value in {
-        "SERVER": server.address,
+        "SERVER": server.client,
         "NAME": name,
         "FOLDER": str(tmp_path),
     }.items():
         monkeypatch.setenv(variable, value)
     monkeypatch.syspath_prepend(tmp_path)
     app = importlib.import_module("tasks").app
-    with Client(server.address) as client, (tmp_path / "log").open("wb") as log:
+    with Client(server.client) as client, (tmp_path / "log").open("wb") as log:
         client.put("celery-" + name, "own")
         worker = subprocess.Popen(
             [
@@ -356,7 +356,7 @@ def test_gunicorn_preload(server: Server, name: str, tmp_path: Path) -> None:
         "def post_fork(server, worker):\n    import app\n    app.post_fork(server, worker)\n"
     )
     path = tmp_path / "socket"
-    with Client(server.address) as client, (tmp_path / "log").open("wb") as log:
+    with Client(server.client) as client, (tmp_path / "log").open("wb") as log:
         client.put("preload-" + name, "own")
         gunicorn = subprocess.Popen(
             [
@@ -364,7 +364,7 @@ def test_gunicorn_preload(server: Server, name: str, tmp_path: Path) -> None:
                 *("--config", "conf.py", "--bind", f"unix:{path}", "app:application"),
             ],
             cwd=tmp_path,
-            env={**os.environ, "SERVER": server.address, "NAME": name},
+            env={**os.environ, "SERVER": server.client, "NAME": name},
             stderr=log,
         )
         try:

@@ -14,7 +14,7 @@ from pathlib import Path
 import pytest
 import quorate.flask
 import quorate.starlette
-from conftest import Server
+from servers import Server
 from quorate import Client
 
 ASGI = """
@@ -82,7 +82,7 @@ def run(tmp_path: Path, server: Server, name: str, address: str) -> Iterator[Run
                     cwd=tmp_path,
                     env={
                         **os.environ,
-                        "SERVER": server.address,
+                        "SERVER": server.client,
                         "NAME": name,
                         "ADDRESS": address,
                         **environment,
@@ -136,10 +136,10 @@ def test_an_application_starts_without_quorate(
 ) -> None:
     own_server.kill()
     port = address.rpartition(":")[2]
-    server = own_server.address
+    server = own_server.client
     impatient = ASGI.replace("AsyncClient(", "AsyncClient(request_timeout=0.3, servers=")
     run(impatient, "uvicorn", "app:app", "--port", port, SERVER=server)
-    own_server.start()
+    own_server.start().wait()
     with Client(server) as client:
         wait_for(client, name, 1)
 
@@ -265,7 +265,7 @@ def test_a_wrong_option_is_told_when_the_application_is_made() -> None:
 
 def test_a_registration_starts_and_stops_once(server: Server, name: str, client: Client) -> None:
     registration = quorate.flask.Registration(
-        None, lambda: Client(server.address), name, "127.0.0.1:81"
+        None, lambda: Client(server.client), name, "127.0.0.1:81"
     )
     registration.stop()
     registration.start()

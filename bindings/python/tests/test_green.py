@@ -8,13 +8,13 @@ import signal
 import socket
 import subprocess
 import sys
-import time
 from collections.abc import Callable
 from pathlib import Path
 
 import pytest
-from conftest import Program, Server
+from conftest import Program
 from quorate import Client
+from servers import Server, until
 
 LIBRARIES = ["gevent", "eventlet"]
 # eventlet warns that it is deprecated.
@@ -31,25 +31,25 @@ Run = Callable[..., Program]
     "function", ["locks_and_watches", "requests", "cancellation", "recipes", "health_checks", "logs"]
 )
 def test_waiting_yields(program: Run, server: Server, name: str, library: str, function: str) -> None:
-    assert program(SOURCE, library, function, server.address, name).end() == (0, "done\n", "")
+    assert program(SOURCE, library, function, server.client, name).end() == (0, "done\n", "")
 
 
 @pytest.mark.parametrize("function", ["locks_and_watches", "recipes"])
 def test_patched_sockets_are_enough(program: Run, server: Server, name: str, function: str) -> None:
-    running = program(SOURCE, "gevent-without-threads", function, server.address, name)
+    running = program(SOURCE, "gevent-without-threads", function, server.client, name)
     assert running.end() == (0, "done\n", "")
 
 
 @pytest.mark.parametrize("library", LIBRARIES)
 def test_exit_releases_locks(program: Run, server: Server, client: Client, name: str, library: str) -> None:
-    assert program(SOURCE, library, "hold_and_wait", server.address, name).end() == (0, "done\n", "")
+    assert program(SOURCE, library, "hold_and_wait", server.client, name).end() == (0, "done\n", "")
     with client.lock(name, timeout=40):
         pass
 
 
 @pytest.mark.parametrize("library", LIBRARIES)
 def test_a_signal_handler_can_call(program: Run, server: Server, name: str, library: str) -> None:
-    running = program(SOURCE, library, "signal_handler", server.address, name)
+    running = program(SOURCE, library, "signal_handler", server.client, name)
     assert running.line() == "waiting"
     running.process.send_signal(signal.SIGUSR1)
     assert running.end() == (0, "done\n", "")
@@ -57,7 +57,7 @@ def test_a_signal_handler_can_call(program: Run, server: Server, name: str, libr
 
 @pytest.mark.parametrize("library", LIBRARIES)
 def test_a_call_can_interrupt_another_at_any_line(program: Run, server: Server, name: str, library: str) -> None:
-    assert program(SOURCE, library, "nested_calls", server.address, name).end() == (0, "done\n", "")
+    assert program(SOURCE, library, "nested_calls", server.client, name).end() == (0, "done\n", "")
 
 
 APPLICATION = """
@@ -112,7 +112,7 @@ def test_gunicorn(server: Server, client: Client, name: str, tmp_path: Path, fla
         gunicorn = subprocess.Popen(
             [sys.executable, "-m", "gunicorn", *options, "app:app"],
             cwd=tmp_path,
-            env={**os.environ, "SERVER": server.address, "NAME": name, "PATCH": patch},
+            env={**os.environ, "SERVER": server.client, "NAME": name, "PATCH": patch},
             pass_fds=[listener.fileno()],
             stderr=errors,
             start_new_session=True,
@@ -127,15 +127,12 @@ def test_gunicorn(server: Server, client: Client, name: str, tmp_path: Path, fla
         with client.lock(name):
             locked = request("/lock")
             # The only worker serves these while the first request waits.
-            while request("/queued")() != b"2":
-                time.sleep(0.01)
+            until("the lock has a waiter", lambda: request("/queued")() == b"2")
         assert locked() == b"locked"
-        while not client.discover(name).instances:
-            time.sleep(0.01)
+        until("it is registered", lambda: client.discover(name).instances)
         gunicorn.terminate()
         assert gunicorn.wait(40) == 0
-        while any(one.service == name and one.instances for one in client.list_services()):
-            time.sleep(0.01)
+        until("it is gone", lambda: not any(one.service == name and one.instances for one in client.list_services()))
         assert "Traceback" not in log.read_text()
     finally:
         print(log.read_text())

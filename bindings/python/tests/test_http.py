@@ -19,7 +19,7 @@ import pytest
 import quorate.httpx
 import quorate.requests
 import requests
-from conftest import Server
+from servers import Server
 from quorate import AsyncClient, Client, NoEndpointsError, Outcome
 from quorate._http import Attempts, host_and_port, is_service, of_status
 
@@ -110,12 +110,12 @@ class Caller:
         self.failed: type[Exception] = httpx.TransportError
         if how == "httpx async":
             self.loop = asyncio.new_event_loop()
-            self.async_client = AsyncClient(server.address)
+            self.async_client = AsyncClient(server.client)
             self.quorate: Client | AsyncClient = self.async_client
             transport = quorate.httpx.AsyncTransport(self.async_client, **options)
             self.async_http = httpx.AsyncClient(transport=transport, follow_redirects=True)
             return
-        client = self.quorate = Client(server.address)
+        client = self.quorate = Client(server.client)
         if how == "httpx":
             self.http = httpx.Client(
                 transport=quorate.httpx.Transport(client, **options), follow_redirects=True
@@ -308,7 +308,7 @@ def test_an_answer_that_breaks_off_counts_against_the_instance(
     client: Client, server: Server, name: str, backends: Callable[[], Backend]
 ) -> None:
     backend = backends()
-    broken = quorate.Client(server.address, balancer={"breaker_consecutive_failures": 1})
+    broken = quorate.Client(server.client, balancer={"breaker_consecutive_failures": 1})
     transport = quorate.httpx.Transport(broken)
     with client.register(name, backend.address), broken, httpx.Client(transport=transport) as http:
         assert http.get(f"http://{name}/").status_code == 200
@@ -366,7 +366,7 @@ def test_the_retry_budget_is_kept(
     with (
         client.register(name, some[0].address),
         client.register(name, some[1].address),
-        quorate.Client(server.address, balancer=budget) as mine,
+        quorate.Client(server.client, balancer=budget) as mine,
         httpx.Client(transport=quorate.httpx.Transport(mine)) as http,
     ):
         for _ in range(5):

@@ -4,7 +4,7 @@ from datetime import timedelta
 
 import pytest
 import quorate
-from conftest import Server
+from servers import Server
 
 
 @pytest.mark.parametrize("ttl", ["1m30s", "90", " 1.5 MIN", timedelta(seconds=90)])
@@ -25,13 +25,13 @@ def test_an_invalid_time_is_reported_with_its_cause(client: quorate.Client) -> N
 
 
 def test_a_weight_and_a_switch_may_be_text(server: Server, name: str) -> None:
-    with quorate.Client(server.address, majority="Yes", request_timeout=50) as client:
+    with quorate.Client(server.client, majority="Yes", request_timeout=50) as client:
         with client.register(name, "127.0.0.1:1", weight=" 300"):
             assert client.discover(name).instances[0].weight == 300
         with pytest.raises(quorate.InvalidArgumentError, match="weight"):
             client.register(name, "127.0.0.1:1", weight="heavy")
     with pytest.raises(quorate.InvalidArgumentError, match="majority"):
-        quorate.Client(server.address, majority="perhaps")
+        quorate.Client(server.client, majority="perhaps")
 
 
 def test_balancer_settings_may_be_text() -> None:
@@ -49,10 +49,10 @@ def test_balancer_settings_may_be_text() -> None:
 def test_the_environment_counts_only_without_servers(
     server: Server, nowhere: str, name: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setenv("QUORATE_ENDPOINTS", f"{nowhere}, {server.address},")
+    monkeypatch.setenv("QUORATE_ENDPOINTS", f"{nowhere}, {server.client},")
     monkeypatch.setenv("QUORATE_NAMESPACE", name)
     with quorate.Client(request_timeout=50) as client:
         assert client.discover("web").namespace == name
     monkeypatch.setenv("QUORATE_ENDPOINTS", nowhere)
-    with quorate.Client(f"{nowhere},{server.address}", request_timeout=50) as client:
+    with quorate.Client(f"{nowhere},{server.client}", request_timeout=50) as client:
         assert client.discover("web").namespace == "default"

@@ -7,7 +7,8 @@ import time
 from collections.abc import Callable, Iterator
 
 import pytest
-from conftest import Program, Server
+from conftest import Program
+from servers import Server, until
 from quorate import Client
 
 PROGRAM = """
@@ -71,11 +72,10 @@ def test_ctrl_c(
 ) -> None:
     contended = call in ("lock", "enter", "campaign")
     with client.lock(name):
-        running = program(PROGRAM, server.address, silent, name, call)
+        running = program(PROGRAM, server.client, silent, name, call)
         assert running.line() == "calling"
         if contended:
-            while client.range(f"{name}/", count_only=True).count < 2:
-                time.sleep(0.01)
+            until("the lock has a waiter", lambda: client.range(f"{name}/", count_only=True).count >= 2)
         else:
             time.sleep(0.3)
         running.process.send_signal(signal.SIGINT)
@@ -108,13 +108,12 @@ try:
 except KeyboardInterrupt:
     print("interrupted", flush=True)
 """,
-        server.address,
+        server.client,
         name,
     )
     with client.lock(name):
         assert running.line() == "calling"
-        while client.range(f"{name}/", count_only=True).count < 2:
-            time.sleep(0.01)
+        until("the lock has a waiter", lambda: client.range(f"{name}/", count_only=True).count >= 2)
         running.process.send_signal(signal.SIGINT)
         assert running.line() == "interrupted"
         code, _, errors = running.end()
@@ -135,13 +134,12 @@ with quorate.Client(sys.argv[1]) as client:
     with client.lock(sys.argv[2]) as guard:
         print("locked", flush=True)
 """,
-        server.address,
+        server.client,
         name,
     )
     with client.lock(name):
         assert running.line() == "calling"
-        while client.range(f"{name}/", count_only=True).count < 2:
-            time.sleep(0.01)
+        until("the lock has a waiter", lambda: client.range(f"{name}/", count_only=True).count >= 2)
         running.process.send_signal(signal.SIGUSR1)
         assert running.line() == "handled"
     assert running.line() == "locked"
@@ -152,8 +150,7 @@ def test_other_threads_run_while_one_blocks(client: Client, name: str) -> None:
     held = client.lock(name).acquire()
 
     def release() -> None:
-        while client.range(f"{name}/", count_only=True).count < 2:
-            time.sleep(0.01)
+        until("the lock has a waiter", lambda: client.range(f"{name}/", count_only=True).count >= 2)
         held.unlock()
 
     threading.Thread(target=release, daemon=True).start()

@@ -6,7 +6,7 @@ from collections.abc import AsyncIterator
 
 import pytest
 import quorate
-from conftest import Server
+from servers import Server
 from quorate import AsyncClient, Client, Compare, Op
 
 
@@ -137,7 +137,7 @@ def test_a_watch_is_ended_by_another_thread(client: Client, name: str) -> None:
 
 
 def test_closing_the_client_ends_its_watches(server: Server, name: str) -> None:
-    client = Client(server.address)
+    client = Client(server.client)
     events = client.watch_service(name)
     next(events)
     threading.Timer(0.2, client.close).start()
@@ -184,16 +184,16 @@ def test_a_dropped_lease_is_revoked(client: Client, name: str) -> None:
 def test_status_and_metrics(client: Client, server: Server, nowhere: str) -> None:
     client.connected()
     (status,) = client.server_status()
-    assert status.address == server.address
+    assert status.address == server.client
     assert status.error is None and status.leader == status.member_id != 0
     assert client.metrics()["leases_lost"] == 0
-    with Client([server.address, nowhere]) as both:
+    with Client([server.client, nowhere]) as both:
         assert sorted(status.error is None for status in both.server_status()) == [False, True]
 
 
 def test_asyncio(server: Server, name: str) -> None:
     async def main() -> None:
-        async with AsyncClient([server.address], client_name="tests") as client:
+        async with AsyncClient([server.client], client_name="tests") as client:
             await client.connected()
             assert await client.get(name) is None
             start = (await client.put(name, "1")).revision
@@ -235,7 +235,7 @@ def test_asyncio(server: Server, name: str) -> None:
 
 
 def test_one_async_client_serves_several_loops(server: Server, name: str) -> None:
-    client = AsyncClient(server.address)
+    client = AsyncClient(server.client)
     for number in range(3):
         asyncio.run(client.put(name, str(number)))
     found = asyncio.run(client.get(name))

@@ -8,7 +8,7 @@ import time
 
 import pytest
 import quorate
-from conftest import Server
+from servers import Server
 from quorate import AsyncClient, Client
 
 
@@ -42,7 +42,7 @@ def test_the_lock_goes_from_hand_to_hand(server: Server, name: str) -> None:
     inside, most, rounds = [0], [0], []
 
     def contend() -> None:
-        with Client(server.address) as client:
+        with Client(server.client) as client:
             lock = client.lock(name)
             for _ in range(10):
                 with lock as guard:
@@ -131,7 +131,7 @@ def test_an_election(client: Client, name: str) -> None:
 
 def test_asyncio(server: Server, name: str) -> None:
     async def main() -> None:
-        async with AsyncClient(server.address) as client:
+        async with AsyncClient(server.client) as client:
             async with client.lock(name, ttl=5) as guard:
                 assert not guard.is_lost
                 assert not await guard.lost.wait(0.01)
@@ -170,7 +170,7 @@ def test_asyncio(server: Server, name: str) -> None:
 
 def test_a_block_may_be_left_by_another_task(server: Server, name: str) -> None:
     async def main() -> None:
-        async with AsyncClient(server.address) as client:
+        async with AsyncClient(server.client) as client:
             lock = client.lock(name)
             await asyncio.create_task(lock.__aenter__())
             await asyncio.create_task(lock.__aexit__(None, None, None))
@@ -181,7 +181,7 @@ def test_a_block_may_be_left_by_another_task(server: Server, name: str) -> None:
 
 def test_losing_the_lock_cancels_the_block(server: Server, name: str) -> None:
     async def main() -> None:
-        async with AsyncClient(server.address) as client:
+        async with AsyncClient(server.client) as client:
             reached = False
             with pytest.raises(quorate.LockLostError):
                 async with client.lock(name) as guard:
@@ -219,7 +219,7 @@ def test_losing_the_lock_cancels_the_block(server: Server, name: str) -> None:
 
 def test_a_cancellation_from_outside_stays_one(server: Server, name: str) -> None:
     async def main() -> None:
-        async with AsyncClient(server.address) as client:
+        async with AsyncClient(server.client) as client:
             entered = asyncio.Event()
 
             async def hold() -> None:
@@ -240,7 +240,7 @@ def test_a_cancellation_from_outside_stays_one(server: Server, name: str) -> Non
 
 def test_a_cancelled_wait_leaves_the_line(server: Server, name: str) -> None:
     async def main() -> None:
-        async with AsyncClient(server.address) as client:
+        async with AsyncClient(server.client) as client:
             async with client.lock(name):
                 waiting = asyncio.create_task(client.lock(name).acquire())
                 while (await client.range(f"{name}/", count_only=True)).count < 2:
@@ -260,7 +260,7 @@ def test_a_lock_that_comes_as_the_task_is_cancelled_is_released(
     """Cancels acquisitions at all moments; none may leave the lock behind."""
 
     async def main() -> None:
-        async with AsyncClient(server.address) as client:
+        async with AsyncClient(server.client) as client:
             for number in range(40):
                 task = asyncio.create_task(client.lock(name, ttl=60).acquire())
                 await asyncio.sleep(number * 0.0005)
@@ -279,7 +279,7 @@ def test_a_lock_that_comes_as_the_task_is_cancelled_is_released(
 
 def test_no_item_is_lost_to_a_cancelled_reader(server: Server, name: str) -> None:
     async def main() -> None:
-        async with AsyncClient(server.address) as client:
+        async with AsyncClient(server.client) as client:
             watch = client.watch(name, start_revision=(await client.put(name, "0")).revision)
             seen: list[bytes] = []
 
@@ -309,7 +309,7 @@ def test_no_item_is_lost_to_a_cancelled_reader(server: Server, name: str) -> Non
 def test_python_that_holds_the_interpreter_delays_no_renewal(server: Server, name: str) -> None:
     """The client's threads never need the interpreter: what is held survives a pause in which
     no other thread can run any Python."""
-    with Client(server.address) as client, Client(server.address) as other:
+    with Client(server.client) as client, Client(server.client) as other:
         with client.lock(name, ttl=2) as guard, client.lease(2) as lease:
             registration = client.register(name, "127.0.0.1:81", ttl=2)
             events = other.watch_service(name)

@@ -7,12 +7,12 @@ from pathlib import Path
 
 import pytest
 import quorate
-from conftest import Server
+from servers import Server, until
 from quorate import Client, Outcome
 
 
 def test_picks_go_on_from_memory(own_server: Server) -> None:
-    with Client(own_server.address) as client:
+    with Client(own_server.client) as client:
         registration = client.register("shop", "127.0.0.1:81", ttl=5)
         events = client.watch_service("shop")
         assert next(events).view.freshness.state == "live"
@@ -25,8 +25,8 @@ def test_picks_go_on_from_memory(own_server: Server) -> None:
             assert pick.state == "stale"
             pick.report(Outcome.OK)
         assert client.discover("shop").freshness.state == "stale"
-        own_server.start()
-        with Client(own_server.address) as other:
+        own_server.start().wait()
+        with Client(own_server.client) as other:
             for event in other.watch_service("shop"):
                 if event.view.instances:
                     break
@@ -39,13 +39,12 @@ def test_picks_go_on_from_memory(own_server: Server) -> None:
 
 def test_a_new_program_reads_the_disk(own_server: Server, tmp_path: Path) -> None:
     cache = tmp_path / "cache"
-    with Client(own_server.address, cache_dir=cache) as client:
+    with Client(own_server.client, cache_dir=cache) as client:
         registration = client.register("shop", "127.0.0.1:81", metadata={"a": "b"})
         client.discover("shop")
-        while client.metrics()["cache_files_written"] == 0:
-            time.sleep(0.01)
+        until("the cache is written", lambda: client.metrics()["cache_files_written"])
         own_server.kill()
-        with Client(own_server.address, cache_dir=str(cache)) as second:
+        with Client(own_server.client, cache_dir=str(cache)) as second:
             view = second.discover("shop")
             assert view.freshness.state == "snapshot"
             assert [(one.id, one.metadata) for one in view.instances] == [
@@ -78,7 +77,7 @@ def test_nothing_known_is_an_error_within_the_timeout(nowhere: str) -> None:
 
 
 def test_a_lock_is_lost_with_the_server(own_server: Server) -> None:
-    with Client(own_server.address, request_timeout=3) as client:
+    with Client(own_server.client, request_timeout=3) as client:
         with pytest.raises(quorate.LockLostError):
             with client.lock("a", ttl=2) as guard:
                 own_server.kill()
@@ -87,7 +86,7 @@ def test_a_lock_is_lost_with_the_server(own_server: Server) -> None:
 
 def test_asyncio_loses_the_lock_and_the_block_ends(own_server: Server) -> None:
     async def main() -> None:
-        async with quorate.AsyncClient(own_server.address, request_timeout=3) as client:
+        async with quorate.AsyncClient(own_server.client, request_timeout=3) as client:
             with pytest.raises(quorate.LockLostError):
                 async with client.lock("a", ttl=2):
                     own_server.kill()
@@ -100,7 +99,7 @@ def test_leaving_a_block_while_the_server_is_down_does_not_fail(
     own_server: Server, caplog: pytest.LogCaptureFixture
 ) -> None:
     """The work under the lock is done; the lock goes by its time to live."""
-    with Client(own_server.address, request_timeout=3) as client:
+    with Client(own_server.client, request_timeout=3) as client:
         with client.lock("a", ttl=60) as guard:
             own_server.kill()
         assert not guard.is_lost
@@ -108,7 +107,7 @@ def test_leaving_a_block_while_the_server_is_down_does_not_fail(
 
 
 def test_a_standby_leads_after_an_outage(own_server: Server) -> None:
-    with Client(own_server.address, request_timeout=2) as client, ThreadPoolExecutor(1) as standby:
+    with Client(own_server.client, request_timeout=2) as client, ThreadPoolExecutor(1) as standby:
         election = client.election("boss", ttl=2)
         try:
             leadership = election.campaign("first")
@@ -123,7 +122,7 @@ def test_a_standby_leads_after_an_outage(own_server: Server) -> None:
             for _ in range(2):
                 with pytest.raises((quorate.UnavailableError, quorate.QuorateTimeoutError)):
                     client.get("a")
-            own_server.start()
+            own_server.start().wait()
             assert successor.result().token > leadership.token
         finally:
             client.close()

@@ -10,8 +10,9 @@ from typing import Any
 
 import pytest
 import quorate
-from conftest import Program, Server
+from conftest import Program
 from quorate import AsyncClient, Client
+from servers import Server, until
 
 
 def keys(client: Client, name: str) -> int:
@@ -19,8 +20,7 @@ def keys(client: Client, name: str) -> int:
 
 
 def until_released(client: Client, name: str) -> None:
-    while keys(client, name):
-        pass
+    until("the keys are gone", lambda: not keys(client, name))
     for event in client.watch_service(name):
         if not event.view.instances:
             return
@@ -48,7 +48,7 @@ def test_a_dropped_handle_is_released_with_a_warning(client: Client, name: str) 
 
 def test_asyncio_warns_too(server: Server, client: Client, name: str) -> None:
     async def main() -> None:
-        async with AsyncClient(server.address) as other:
+        async with AsyncClient(server.client) as other:
             await other.lock(f"{name}/a").acquire()
             await other.try_lock(f"{name}/b")
             await other.election(f"{name}/c").campaign("x")
@@ -73,7 +73,7 @@ for n in range(3):
 guard = client.lock(f"{name}/variable").acquire()
 quorate.Client(address).lock(f"{name}/kept").acquire(keep=True)
 """
-    status, _, errors = program(code, server.address, name).end()
+    status, _, errors = program(code, server.client, name).end()
     assert status == 0
     assert errors.startswith("<string>:7: DroppedHandleWarning: the lock was released")
     assert errors.count("Warning") == 1
@@ -82,7 +82,7 @@ quorate.Client(address).lock(f"{name}/kept").acquire(keep=True)
 def test_a_handle_that_holds_nothing_is_dropped_silently(server: Server, name: str) -> None:
     with warnings.catch_warnings(record=True) as caught:
         warnings.simplefilter("always")
-        with Client(server.address) as client:
+        with Client(server.client) as client:
             client.lock(name).acquire().unlock()
             with client.lease(30), client.register(name, "10.0.0.1:80"):
                 pass
@@ -98,11 +98,11 @@ def test_a_handle_that_holds_nothing_is_dropped_silently(server: Server, name: s
 def test_kept_handles_last_until_the_client_closes(server: Server, client: Client, name: str) -> None:
     def assert_held() -> None:
         assert keys(client, name) == 4
-        with Client(server.address) as fresh:
+        with Client(server.client) as fresh:
             assert len(fresh.discover(name).instances) == 1
 
     async def main() -> None:
-        async with AsyncClient(server.address) as other:
+        async with AsyncClient(server.client) as other:
             await other.register(name, "10.0.0.1:80", keep=True)
             await other.lock(f"{name}/a").acquire(keep=True)
             await other.try_lock(f"{name}/b", keep=True)
@@ -110,7 +110,7 @@ def test_kept_handles_last_until_the_client_closes(server: Server, client: Clien
             await other.put(f"{name}/d", "", lease=await other.lease(30, keep=True))
             assert_held()
 
-    with Client(server.address) as other:
+    with Client(server.client) as other:
         other.register(name, "10.0.0.1:80", keep=True)
         other.lock(f"{name}/a").acquire(keep=True)
         other.try_lock(f"{name}/b", keep=True)
@@ -133,7 +133,7 @@ def test_release(server: Server, client: Client, name: str) -> None:
         lock.release()
 
     async def main() -> None:
-        async with AsyncClient(server.address) as other:
+        async with AsyncClient(server.client) as other:
             lock = other.lock(name)
             await asyncio.create_task(lock.acquire(keep=True))
             await lock.release()
@@ -158,7 +158,7 @@ def test_release_after_a_loss_leaves_the_next_holder_alone(client: Client, name:
 
 def test_a_cancelled_release_takes_effect(server: Server, client: Client, name: str) -> None:
     async def main() -> None:
-        async with AsyncClient(server.address) as other:
+        async with AsyncClient(server.client) as other:
             # Bound methods keep their handles, so garbage collection cannot release them.
             releases: list[Any] = []
             for n in range(10):

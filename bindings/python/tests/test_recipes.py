@@ -4,21 +4,16 @@ exit. The conformance scenarios cover what all languages share."""
 import asyncio
 import signal
 import threading
-import time
 from contextlib import ExitStack
 from datetime import datetime, timedelta, timezone
 
 import pytest
 import quorate
 from quorate import AsyncClient, Client
+from servers import until
 from test_fork import in_child
 
 NOON = datetime(2030, 1, 31, 12, tzinfo=timezone.utc)
-
-
-def until(condition):
-    while not condition():
-        time.sleep(0.005)
 
 
 def counts(queue):
@@ -63,7 +58,7 @@ def test_a_block_keeps_an_explicit_outcome(client, name):
 
 def test_a_block_raises_if_it_cannot_acknowledge(server, client, name):
     client.queue(name).put("job")
-    other = Client(server.address)
+    other = Client(server.client)
     with pytest.raises((quorate.ClosedError, quorate.LockLostError)), other.queue(name).claim():
         other.close()
     with pytest.raises(quorate.LockLostError), client.queue(name).claim() as claim:
@@ -88,7 +83,7 @@ def test_nested_blocks_of_one_semaphore_release_their_own_permits(server, client
         assert leased_keys(client, f"{name}/") == [outer.key]
 
     async def main():
-        async with AsyncClient(server.address) as other:
+        async with AsyncClient(server.client) as other:
             reader = other.lock(name, shared=True)
             async with reader as outer:
                 async with reader:
@@ -163,7 +158,7 @@ def test_a_job_that_is_a_generator_or_releases_its_run_is_not_done(server, clien
     jobs = [(generator, TypeError), (async_generator, TypeError), (lambda run: run.release(), quorate.LockLostError)]
 
     async def main():
-        async with AsyncClient(server.address) as other:
+        async with AsyncClient(server.client) as other:
             for job, error in jobs:
                 with pytest.raises(error):
                     client.run_once(name, NOON, job)
@@ -180,7 +175,7 @@ def test_messages_about_a_held_barrier_do_not_call_it_a_lock(server, client, nam
         client.barrier(f"{name}-dropped").hold()
 
     async def main():
-        async with AsyncClient(server.address) as other, other.barrier(name).hold():
+        async with AsyncClient(server.client) as other, other.barrier(name).hold():
             client.barrier(name).remove()
             await asyncio.Event().wait()
 
@@ -190,7 +185,7 @@ def test_messages_about_a_held_barrier_do_not_call_it_a_lock(server, client, nam
 
 def test_asyncio_blocks(server, client, name):
     async def main():
-        async with AsyncClient(server.address) as other:
+        async with AsyncClient(server.client) as other:
             queue = other.queue(name, ttl=600)
             await queue.put("job")
             working = asyncio.Event()
@@ -223,7 +218,7 @@ def test_asyncio_blocks(server, client, name):
 
 def test_a_claim_cancelled_as_it_arrives_is_not_a_delivery(server, name):
     async def main():
-        async with AsyncClient(server.address) as client:
+        async with AsyncClient(server.client) as client:
             queue = client.queue(name, ttl=600)
             await queue.put("job")
             # Does what a task does when it is cancelled after its result has arrived, but before it has resumed.
@@ -254,13 +249,13 @@ def test_ctrl_c_leaves_no_key(client, name, wait):
 
         def interrupt():
             # A replica that waits for a run has no key.
-            until(lambda: wait == "once" or leased_keys(client, f"{name}/") != before)
+            until("the wait has begun", lambda: wait == "once" or leased_keys(client, f"{name}/") != before)
             signal.raise_signal(signal.SIGINT)
 
         with pytest.raises(KeyboardInterrupt):
             threading.Thread(target=interrupt, daemon=True).start()
             waits[wait]()
-        until(lambda: leased_keys(client, f"{name}/") == before)
+        until("its keys are gone", lambda: leased_keys(client, f"{name}/") == before)
 
 
 def test_a_forked_child_completes_nothing(client, name):
@@ -292,7 +287,7 @@ run = client.once(name + "-job", 1, ttl=600).acquire()
 config = client.config(name + "-config", validator=len)
 """
     client.queue(name).put("job")
-    assert program(source, server.address, name).end() == (0, "", "")
+    assert program(source, server.client, name).end() == (0, "", "")
     with client.queue(name).claim(timeout=40) as claim:
         assert claim.deliveries == 2
     assert client.run_once(f"{name}-job", 1, lambda run: None, timeout=40)

@@ -7,14 +7,14 @@ import asyncio
 import pytest
 import quorate
 import uvloop
-from conftest import Server
+from servers import Server
 from quorate import AsyncClient
 
 
 def test_everything_that_waits_works_on_uvloop(server: Server, name: str) -> None:
     async def main() -> None:
         assert type(asyncio.get_running_loop()).__module__.startswith("uvloop")
-        async with AsyncClient(server.address) as client:
+        async with AsyncClient(server.client) as client:
             async with client.register(name, "127.0.0.1:81"), client.lock(name) as guard:
                 assert [i.address for i in (await client.discover(name)).instances] == [
                     "127.0.0.1:81"
