@@ -195,7 +195,7 @@ test-foreign: debug $(VENV)/etcdctl ## Test unmodified etcd clients, and compare
 	mkdir -p target/debug/as-etcd && ln -sf ../quorate target/debug/as-etcd/etcd
 	QUORATE_ETCD=$(CURDIR)/target/debug/as-etcd/etcd $(CARGO_TEST) $(RUST) --test etcd -- --test-threads=2 at_any_point
 	QUORATE_ETCD=$(CURDIR)/$(VENV)/etcd DIFFERENTIAL_SECONDS=30 \
-		$(CARGO_TEST) $(RUST) --test differential -- --nocapture
+		$(CARGO_TEST) $(RUST) --test main -- --nocapture differential::
 
 # The languages that must pass: directories of tests/conformance/performers.
 LANGUAGES ?= rust,python,python-asyncio,node,c,jvm,go

@@ -5,7 +5,7 @@ use quorate_proto::etcdserverpb::maintenance_client::MaintenanceClient;
 use quorate_proto::etcdserverpb::{CompactionRequest, HashKvRequest, HashRequest};
 use quorate_tests::cluster::{Cluster, connect};
 
-use crate::{get, kv, put};
+use crate::cluster::{get, kv, put};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn members_that_have_the_same_say_the_same_hash() -> Result<()> {

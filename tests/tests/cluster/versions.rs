@@ -7,7 +7,7 @@ use quorate_proto::etcdserverpb::{DeleteRangeRequest, RangeRequest, RequestOp, T
 use quorate_tests::cluster::{Cluster, eventually};
 use quorate_tests::server::Server;
 
-use crate::{get, kv, put};
+use crate::cluster::{get, kv, put};
 
 async fn until(mut holds: impl AsyncFnMut() -> Result<bool>) -> Result<()> {
     eventually(async || holds().await?.then_some(()).context("not yet")).await

@@ -2,8 +2,8 @@
 
 use anyhow::{Result, ensure};
 
-use crate::CommandLine;
-use crate::running::Running;
+use crate::command_line::CommandLine;
+use crate::command_line::running::Running;
 
 fn register(line: &CommandLine, arguments: &str) -> Result<Running> {
     let script = format!(r#"exec "$QUORATE" register web {arguments} 2>&1"#);

@@ -7,8 +7,8 @@ use anyhow::{Result, ensure};
 use rustix::process::Signal;
 use serde_json::Value;
 
-use crate::CommandLine;
-use crate::running::Running;
+use crate::command_line::CommandLine;
+use crate::command_line::running::Running;
 
 fn words(line: &str) -> Vec<&str> {
     line.split(' ').collect()

@@ -4,8 +4,8 @@ use anyhow::{Result, ensure};
 use quorate_tests::server::binary;
 use rustix::process::{Pid, Signal, kill_process, test_kill_process};
 
-use crate::CommandLine;
-use crate::running::Running;
+use crate::command_line::CommandLine;
+use crate::command_line::running::Running;
 
 /// Starts a worker that is an orphan in another session, as a daemon is.
 const DAEMON: &str = r#"worker=$(setsid sh -c 'sleep 90 >&3 & echo $!')"#;

@@ -7,8 +7,8 @@ use quorate_proto::etcdserverpb::lease_client::LeaseClient;
 use rustix::process::Signal;
 use serde_json::json;
 
-use crate::CommandLine;
-use crate::running::Running;
+use crate::command_line::CommandLine;
+use crate::command_line::running::Running;
 
 #[test]
 fn a_lease_outlives_its_grant_and_takes_its_keys_with_it() -> Result<()> {

@@ -5,8 +5,8 @@ use quorate_proto::v3lockpb::LockRequest;
 use quorate_proto::v3lockpb::lock_client::LockClient;
 use serde_json::{Value, json};
 
-use crate::CommandLine;
-use crate::running::Running;
+use crate::command_line::CommandLine;
+use crate::command_line::running::Running;
 
 /// The name, state, value and blocking key of each row.
 fn listed(line: &CommandLine, arguments: &[&str]) -> Result<Value> {

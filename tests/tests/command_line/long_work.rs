@@ -7,8 +7,8 @@ use anyhow::{Context, Result, ensure};
 use quorate_tests::server::Server;
 use rustix::process::Signal;
 
-use crate::CommandLine;
-use crate::running::Running;
+use crate::command_line::CommandLine;
+use crate::command_line::running::Running;
 
 /// Polls without a pause, to catch a state that lasts only briefly.
 fn until(mut condition: impl FnMut() -> bool) -> Result<()> {

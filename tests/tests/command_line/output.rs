@@ -3,8 +3,8 @@
 use anyhow::{Result, ensure};
 use serde_json::Value;
 
-use crate::CommandLine;
-use crate::running::Running;
+use crate::command_line::CommandLine;
+use crate::command_line::running::Running;
 
 const HOSTILE: &str = "a\x1b[2J\nforged\t\u{202e}z";
 const ESCAPED: &str = r"a\u{1b}[2J\nforged\t\u{202e}z";

@@ -2,8 +2,8 @@
 
 use anyhow::{Result, ensure};
 
-use crate::CommandLine;
-use crate::running::Running;
+use crate::command_line::CommandLine;
+use crate::command_line::running::Running;
 
 fn words(line: &str) -> Vec<&str> {
     line.split(' ').collect()

@@ -8,7 +8,7 @@ use quorate_proto::etcdserverpb::request_op::Request;
 use quorate_proto::etcdserverpb::watch_request::RequestUnion;
 use quorate_proto::etcdserverpb::*;
 
-use crate::step::{Answer, Step, chosen};
+use crate::differential::step::{Answer, Step, chosen};
 
 /// What is known of the servers' state, to ask about what is there, and what just isn't.
 #[derive(Default)]

@@ -14,12 +14,12 @@ use quorate_tests::server::Server;
 use tokio::time::Instant;
 use tonic::transport::Channel;
 
-use crate::etcd::Etcd;
-use crate::generate::{self, Seen};
-use crate::rules;
-use crate::side::Side;
-use crate::step::Step;
-use crate::watches::Watches;
+use crate::differential::etcd::Etcd;
+use crate::differential::generate::{self, Seen};
+use crate::differential::rules;
+use crate::differential::side::Side;
+use crate::differential::step::Step;
+use crate::differential::watches::Watches;
 
 /// How long streams may take to tell the same; a difference takes as long to be found.
 const CONVERGENCE: Duration = Duration::from_secs(5);

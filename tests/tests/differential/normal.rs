@@ -10,7 +10,7 @@ use quorate_proto::etcdserverpb::{
 };
 use quorate_proto::mvccpb::KeyValue;
 
-use crate::step::{Answer, CHOSEN, Step, chosen};
+use crate::differential::step::{Answer, CHOSEN, Step, chosen};
 
 /// Remaining TTLs this close to the granted one are taken for it: a sequence takes seconds.
 const JUST_RENEWED: i64 = 60;

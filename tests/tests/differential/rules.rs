@@ -40,7 +40,7 @@ use quorate_proto::etcdserverpb::{
 use quorate_proto::mvccpb::KeyValue;
 use tonic::Code;
 
-use crate::step::{Answer, Step};
+use crate::differential::step::{Answer, Step};
 
 /// The answer to what etcd 3.5.1 must not be asked.
 ///

@@ -5,8 +5,8 @@ use std::time::{Duration, Instant};
 
 use anyhow::Result;
 
-use crate::lockstep::{Difference, Pair, shown};
-use crate::step::Step;
+use crate::differential::lockstep::{Difference, Pair, shown};
+use crate::differential::step::Step;
 
 /// Prints the shortest that is found in time. Every try costs two fresh servers.
 ///

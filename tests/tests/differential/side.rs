@@ -13,9 +13,9 @@ use quorate_proto::etcdserverpb::{
 use tonic::transport::Channel;
 use tonic::{Response, Status};
 
-use crate::normal::ChosenLeases;
-use crate::step::{Answer, Step};
-use crate::watches::Watches;
+use crate::differential::normal::ChosenLeases;
+use crate::differential::step::{Answer, Step};
+use crate::differential::watches::Watches;
 
 /// How long an answer may take on a busy machine.
 const PATIENCE: Duration = Duration::from_secs(60);

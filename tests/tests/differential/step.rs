@@ -20,7 +20,7 @@ pub(crate) enum Step {
     Watch(usize, WatchRequest),
 }
 
-/// What a server answered, in the common form. Watch streams answer by [`crate::watches`].
+/// What a server answered, in the common form. Watch streams answer by [`crate::differential::watches`].
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum Answer {
     Range(RangeResponse),

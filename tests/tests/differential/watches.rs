@@ -10,8 +10,8 @@ use tokio_stream::wrappers::UnboundedReceiverStream;
 use tonic::Status;
 use tonic::transport::Channel;
 
-use crate::normal::ChosenLeases;
-use crate::rules;
+use crate::differential::normal::ChosenLeases;
+use crate::differential::rules;
 
 /// Watch ids from here on are the harness's own; see [`Watches::marker`].
 const MARKERS: i64 = 1 << 40;

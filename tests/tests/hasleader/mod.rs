@@ -16,9 +16,9 @@ use tonic::transport::Channel;
 use tonic::{Code, Request, Status};
 
 const PROTOS: [&str; 3] = [
-    include_str!("../../core/proto/proto/etcd/rpc.proto"),
-    include_str!("../../core/proto/proto/etcd/lock.proto"),
-    include_str!("../../core/proto/proto/etcd/election.proto"),
+    include_str!("../../../core/proto/proto/etcd/rpc.proto"),
+    include_str!("../../../core/proto/proto/etcd/lock.proto"),
+    include_str!("../../../core/proto/proto/etcd/election.proto"),
 ];
 
 /// The path of every RPC in etcd's protos, so that one added later is covered too.
