@@ -10,3 +10,4 @@ mod discovery;
 mod hasleader;
 mod kill9;
 mod security;
+mod time_limit;
