@@ -2,7 +2,7 @@
 //! against a real server: as they are, under AddressSanitizer with its search for leaks, and under
 //! Valgrind.
 //!
-//! A tool that CONTRIBUTING.md requires fails its test if it is missing; an optional one is reported as skipped.
+//! A tool that CONTRIBUTING.md requires fails its test if it is missing; the test of an optional one is ignored.
 //! Run `cargo build -p quorate-c -p quorate-server` first.
 
 mod built;
@@ -12,10 +12,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
-use built::{
-    Build, build_with, builds, compile, here, is_there, output_of, prefix, report_skipped, require,
-    run,
-};
+use built::{Build, build_with, builds, compile, here, output_of, prefix, require, run};
 use quorate_tests::process::OwnedChild;
 use quorate_tests::server::{Server, binary};
 use rustix::process::Signal;
@@ -244,11 +241,10 @@ fn example_poll() {
 }
 
 #[test]
+#[ignore = "needs libuv: make test-c runs it if that is installed"]
 fn example_libuv() {
-    if output_of("pkg-config", &["--exists", "libuv"]).is_none() {
-        return report_skipped("the libuv example: libuv is not installed");
-    }
-    let flags = output_of("pkg-config", &["--cflags", "--libs", "libuv"]).expect("it exists");
+    let flags =
+        output_of("pkg-config", &["--cflags", "--libs", "libuv"]).expect("libuv is installed");
     let flags: Vec<&str> = flags.split_whitespace().collect();
     let server = Server::start().expect("a server starts");
     let mut command = Command::new(example("libuv", &flags));
@@ -299,10 +295,9 @@ fn pkg_config() {
 
 /// The CMake package leads to both libraries.
 #[test]
+#[ignore = "needs CMake: make test-c runs it if that is installed"]
 fn cmake() {
-    if !is_there("cmake") {
-        return report_skipped("the CMake package: cmake is not installed");
-    }
+    require("cmake");
     let directory = tempfile::tempdir().expect("a directory");
     let project = format!(
         "cmake_minimum_required(VERSION 3.16)\n\

@@ -21,6 +21,8 @@ use crate::{preload, this_test};
 const ROUTER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/chaos/router.py");
 /// Set for the test inside the namespaces.
 const INSIDE: &str = "CHAOS_IS_INSIDE";
+/// Set to fail without namespaces, instead of injecting only the faults that need none.
+const REQUIRED: &str = "CHAOS_REQUIRE_NAMESPACES";
 /// Where clients are. Their packets always pass: they reach members that nobody else does.
 const CLIENTS: &str = "10.0.0.100";
 
@@ -60,6 +62,9 @@ pub(crate) fn has_run_inside() -> Result<bool> {
     if !is_inside() {
         match are_possible() {
             Ok(()) => return run_inside().map(|()| true),
+            Err(why) if std::env::var_os(REQUIRED).is_some() => {
+                return Err(why.context("this machine has no user namespaces"));
+            }
             // Past the capture of a test's output: it is to be seen.
             Err(why) => writeln!(
                 std::io::stderr(),

@@ -4,7 +4,7 @@
 //! request its answers are compared, errors by code and text, and so is what the open watch
 //! streams were told. [`rules`] lists what may differ, and why.
 //!
-//! `QUORATE_ETCD` is etcd's binary; without it the test says so and passes. `DIFFERENTIAL_SEED`
+//! `QUORATE_ETCD` is etcd's binary, and the test runs only with `--ignored`. `DIFFERENTIAL_SEED`
 //! (1) is the first seed, `DIFFERENTIAL_SECONDS` (30) how long new sequences are begun, and
 //! `DIFFERENTIAL_STEPS` (150) how many requests a sequence has.
 //!
@@ -42,11 +42,10 @@ fn number(name: &str, default: u64) -> Result<u64> {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd: make test-foreign"]
 async fn quorate_answers_as_etcd_does() -> Result<()> {
-    let Some(etcd) = std::env::var_os("QUORATE_ETCD").map(PathBuf::from) else {
-        eprintln!("skipped: QUORATE_ETCD does not name an etcd binary");
-        return Ok(());
-    };
+    let etcd = std::env::var_os("QUORATE_ETCD").map(PathBuf::from);
+    let etcd = etcd.context("QUORATE_ETCD does not name an etcd binary")?;
     let first = number("DIFFERENTIAL_SEED", 1)?;
     let steps = number("DIFFERENTIAL_STEPS", 150)?;
     let begun = Instant::now();

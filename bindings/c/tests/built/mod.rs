@@ -1,6 +1,5 @@
 //! Installing the library once, building C programs against it, and running them with a limit.
 
-use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::sync::OnceLock;
@@ -44,19 +43,12 @@ pub(crate) fn here(path: &str) -> String {
     format!("{HERE}/{path}")
 }
 
-/// Whether a tool is installed.
-pub(crate) fn is_there(tool: &str) -> bool {
-    output_of(tool, &["--version"]).is_some()
-}
-
 /// Fails the test unless the tool is installed.
 pub(crate) fn require(tool: &str) {
-    assert!(is_there(tool), "{tool} is missing: install it");
-}
-
-/// Writes to standard error directly, because the test harness hides the `eprintln!` of a test that passes.
-pub(crate) fn report_skipped(what: &str) {
-    drop(std::io::stderr().write_all(format!("SKIPPED {what}\n").as_bytes()));
+    assert!(
+        output_of(tool, &["--version"]).is_some(),
+        "{tool} is missing: install it"
+    );
 }
 
 /// What a tool prints; `None` if it fails or is not there.
@@ -72,34 +64,9 @@ pub(crate) fn compile(name: &str, build: Build) -> PathBuf {
     build_with("gcc", &source, name, build, &["-std=c11"])
 }
 
-/// As a program is tested: as it is, and with the sanitizers where they work.
+/// As a program is tested: as it is, and with the sanitizers.
 pub(crate) fn builds() -> &'static [Build] {
-    static BUILDS: OnceLock<&[Build]> = OnceLock::new();
-    BUILDS.get_or_init(|| {
-        let trial = prefix().join("trial");
-        let built = Command::new("gcc")
-            .args(["-xc", "-", "-fsanitize=address,undefined", "-o"])
-            .arg(&trial)
-            .stdin(Stdio::piped())
-            .stderr(Stdio::null())
-            .spawn()
-            .and_then(|mut gcc| {
-                if let Some(mut source) = gcc.stdin.take() {
-                    source.write_all(b"int main(void) { return 0; }")?;
-                }
-                gcc.wait()
-            });
-        let works = built.is_ok_and(|status| status.success())
-            && Command::new(&trial)
-                .status()
-                .is_ok_and(|status| status.success());
-        if works {
-            &[Build::Plain, Build::Sanitized]
-        } else {
-            report_skipped("AddressSanitizer: gcc has no working sanitizers");
-            &[Build::Plain]
-        }
-    })
+    &[Build::Plain, Build::Sanitized]
 }
 
 /// Builds a source with this compiler.

@@ -11,8 +11,8 @@ use crate::server::{Etcd, soon};
 const ROOT: &str = "--user=root:root";
 
 /// An etcd with the user `app`, which may use `app/` and `kept/` once authentication is on.
-pub(crate) async fn start(tls: bool, flags: &[&str]) -> Option<(Etcd, Client)> {
-    let etcd = Etcd::start_with(tls, &[&["--bcrypt-cost=4"], flags].concat()).await?;
+pub(crate) async fn start(tls: bool, flags: &[&str]) -> (Etcd, Client) {
+    let etcd = Etcd::start_with(tls, &[&["--bcrypt-cost=4"], flags].concat()).await;
     for line in [
         "user add root:root",
         "user grant-role root root",
@@ -25,7 +25,7 @@ pub(crate) async fn start(tls: bool, flags: &[&str]) -> Option<(Etcd, Client)> {
         run(&etcd, line).await;
     }
     let client = log_in(&etcd, "app");
-    Some((etcd, client))
+    (etcd, client)
 }
 
 fn log_in(etcd: &Etcd, password: &str) -> Client {
@@ -41,6 +41,7 @@ pub(crate) async fn run(etcd: &Etcd, line: &str) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs etcd: make test-foreign"]
 async fn everything_survives_switching_auth_on_and_outdated_tokens() {
     // With TLS, etcd serves gRPC through another HTTP/2 server, which frames errors differently.
     tokio::join!(Box::pin(survive(false)), Box::pin(survive(true)));
@@ -53,9 +54,7 @@ async fn survive(tls: bool) {
         "--auth-token=jwt,priv-key={},sign-method=HS256,ttl=2s",
         key.path().display()
     );
-    let Some((etcd, client)) = start(tls, &[&jwt]).await else {
-        return;
-    };
+    let (etcd, client) = start(tls, &[&jwt]).await;
     let ttl = Duration::from_secs(3);
     let lock = client.lock("app/lock").ttl(ttl).acquire().await.unwrap();
     let mut old = client.watch("app/k", WatchOptions::new()).unwrap();
@@ -83,10 +82,9 @@ async fn survive(tls: bool) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs etcd: make test-foreign"]
 async fn a_watch_resumes_although_its_token_is_no_longer_valid() {
-    let Some((etcd, client)) = start(false, &[]).await else {
-        return;
-    };
+    let (etcd, client) = start(false, &[]).await;
     run(&etcd, "auth enable").await;
     let revision = client.put("app/k", "v").await.unwrap().revision;
     // Deleting a user deletes its tokens. No call follows that would replace the client's.
@@ -103,10 +101,9 @@ async fn a_watch_resumes_although_its_token_is_no_longer_valid() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs etcd: make test-foreign"]
 async fn rejections_and_denials_have_their_codes() {
-    let Some((etcd, client)) = start(true, &[]).await else {
-        return;
-    };
+    let (etcd, client) = start(true, &[]).await;
     run(&etcd, "auth enable").await;
     let (denied, rejected) = (ErrorCode::PermissionDenied, ErrorCode::Unauthenticated);
     let anonymous = if etcd.denies_watches_for_their_token() {
@@ -129,10 +126,9 @@ async fn rejections_and_denials_have_their_codes() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs etcd: make test-foreign"]
 async fn a_denied_renewal_costs_only_its_own_lease() {
-    let Some((etcd, client)) = start(true, &[]).await else {
-        return;
-    };
+    let (etcd, client) = start(true, &[]).await;
     run(&etcd, "auth enable").await;
     let ttl = Duration::from_secs(4);
     let mut leases = Vec::new();
@@ -152,10 +148,9 @@ async fn a_denied_renewal_costs_only_its_own_lease() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs etcd: make test-foreign"]
 async fn a_write_behind_a_slow_watch_needs_no_right_on_other_keys() {
-    let Some((etcd, client)) = start(false, &[]).await else {
-        return;
-    };
+    let (etcd, client) = start(false, &[]).await;
     run(&etcd, "auth enable").await;
     client.put("app/k", "before").await.unwrap();
     // The write reads the revision only while the watch is unconfirmed, and that read does not always win the race.

@@ -52,10 +52,9 @@ async fn pair(client: &Client, name: &str) -> (Participant, Participant) {
 
 /// The cases share a server and use names of their own. The user's role grants only their prefix.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs etcd: make test-foreign"]
 async fn barriers_and_run_once_for_a_user_with_one_prefix() {
-    let Some((etcd, client)) = crate::auth::start(false, &[]).await else {
-        return;
-    };
+    let (etcd, client) = crate::auth::start(false, &[]).await;
     etcd.run_etcdctl(&["auth", "enable"]).await;
     // Logs in before the first watch.
     client.get("app/").await.unwrap();
@@ -161,10 +160,9 @@ async fn a_failed_entry_leaves_no_key(client: &Client) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs etcd: make test-foreign"]
 async fn a_participant_cancelled_at_any_point_leaves_no_key() {
-    let Some(etcd) = crate::server::Etcd::start().await else {
-        return;
-    };
+    let etcd = crate::server::Etcd::start().await;
     let client = &etcd.client();
     let barrier = client.double_barrier("app/cancelled", 1);
     for polls in 1.. {
@@ -245,10 +243,9 @@ async fn a_forgotten_time_is_an_error(client: &Client) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs etcd: make test-foreign"]
 async fn waits_outlast_a_restart_of_the_server() {
-    let Some(mut etcd) = Etcd::start().await else {
-        return;
-    };
+    let mut etcd = Etcd::start().await;
     let client = etcd.client();
     let ttl = Duration::from_secs(60);
     let run = client.once("job", at(1)).ttl(ttl).acquire().await.unwrap();

@@ -35,10 +35,9 @@ async fn put_all(client: &Client, keys: impl Iterator<Item = String>, value: &st
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs etcd: make test-foreign"]
 async fn snapshots_have_whole_transactions_and_only_their_own_directory() {
-    let Some(etcd) = Etcd::start_with(false, &["--max-txn-ops=1000"]).await else {
-        return;
-    };
+    let etcd = Etcd::start_with(false, &["--max-txn-ops=1000"]).await;
     let client = etcd.client();
     // More than one page.
     let keys = || (0..300).map(|n| format!("app/{n}"));
@@ -99,10 +98,9 @@ async fn snapshots_have_whole_transactions_and_only_their_own_directory() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs etcd: make test-foreign"]
 async fn the_last_good_values_survive_bad_ones_outages_and_a_lost_cluster() {
-    let Some(mut etcd) = Etcd::start().await else {
-        return;
-    };
+    let mut etcd = Etcd::start().await;
     let cache = tempfile::tempdir().unwrap();
     let (plain, builder) = (etcd.client(), etcd.builder().cache_dir(cache.path()));
     let validator = |snapshot: &ConfigSnapshot| match snapshot.get("n").and_then(|n| n.text()) {
@@ -156,10 +154,9 @@ async fn the_last_good_values_survive_bad_ones_outages_and_a_lost_cluster() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs etcd: make test-foreign"]
 async fn checks_confirm_idle_values_and_find_a_revoked_permission() {
-    let Some(etcd) = Etcd::start_with(false, &["--bcrypt-cost=4"]).await else {
-        return;
-    };
+    let etcd = Etcd::start_with(false, &["--bcrypt-cost=4"]).await;
     etcd.client().put("kept/a", "1").await.unwrap();
     etcd.client().put("app/secret", "1").await.unwrap();
     let run = async |line: &str| etcd.run_etcdctl(&Vec::from_iter(line.split(' '))).await;

@@ -10,10 +10,9 @@ use crate::locks::until_in_line;
 use crate::server::{Etcd, soon};
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs etcd: make test-foreign"]
 async fn leaders_follow_one_another_and_observers_see_each() {
-    let Some(mut etcd) = Etcd::start().await else {
-        return;
-    };
+    let mut etcd = Etcd::start().await;
     let (one, two, three) = (etcd.client(), etcd.client(), etcd.client());
     let election = three.election("e");
     assert_eq!(election.leader().await.unwrap(), None);
@@ -76,10 +75,9 @@ async fn leaders_follow_one_another_and_observers_see_each() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs etcd: make test-foreign"]
 async fn etcdctl_takes_part() {
-    let Some(etcd) = Etcd::start().await else {
-        return;
-    };
+    let etcd = Etcd::start().await;
     let client = etcd.client();
     let mut ctl = etcd.etcdctl(&["elect", "e", "theirs"]).spawn().unwrap();
     let mut lines = BufReader::new(ctl.stdout.take().unwrap()).lines();
@@ -113,10 +111,9 @@ async fn etcdctl_takes_part() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs etcd: make test-foreign"]
 async fn a_slow_observer_sees_the_newest() {
-    let Some(etcd) = Etcd::start().await else {
-        return;
-    };
+    let etcd = Etcd::start().await;
     let client = etcd.client();
     let leadership = client.election("e").campaign("0").await.unwrap();
     let mut seen = client.election("e").observe();

@@ -11,10 +11,9 @@ use quorate::watch::{EventKind, WatchOptions};
 use crate::server::{Etcd, soon};
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs etcd: make test-foreign"]
 async fn records_are_written_read_and_deleted() {
-    let Some(etcd) = Etcd::start().await else {
-        return;
-    };
+    let etcd = Etcd::start().await;
     let client = etcd.client();
     let first = client.put("a/1", "one").await.unwrap();
     let again = client
@@ -70,10 +69,9 @@ async fn records_are_written_read_and_deleted() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs etcd: make test-foreign"]
 async fn a_watch_survives_a_killed_server_without_gap_or_duplicate() {
-    let Some(mut etcd) = Etcd::start().await else {
-        return;
-    };
+    let mut etcd = Etcd::start().await;
     let client = etcd.client();
     let mut watch = client
         .watch("k/", WatchOptions::new().prefix().previous())
@@ -111,10 +109,9 @@ async fn a_watch_survives_a_killed_server_without_gap_or_duplicate() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs etcd: make test-foreign"]
 async fn a_slow_reader_misses_nothing_and_holds_up_nobody() {
-    let Some(etcd) = Etcd::start().await else {
-        return;
-    };
+    let etcd = Etcd::start().await;
     let client = etcd.client();
     let mut slow = client.watch("k", WatchOptions::new()).unwrap();
     let mut quick = client.watch("k", WatchOptions::new()).unwrap();
@@ -134,10 +131,9 @@ async fn a_slow_reader_misses_nothing_and_holds_up_nobody() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs etcd: make test-foreign"]
 async fn a_watch_of_compacted_history_says_so_and_ends() {
-    let Some(etcd) = Etcd::start().await else {
-        return;
-    };
+    let etcd = Etcd::start().await;
     let client = etcd.client();
     let mut revision = 0;
     for n in 0..5 {
@@ -161,10 +157,9 @@ async fn a_watch_of_compacted_history_says_so_and_ends() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs etcd: make test-foreign"]
 async fn a_lease_lives_while_held_and_takes_its_keys_with_it() {
-    let Some(mut etcd) = Etcd::start().await else {
-        return;
-    };
+    let mut etcd = Etcd::start().await;
     let client = etcd.client();
     let lease = client.lease(Duration::from_secs(5)).await.unwrap();
     let attached = PutOptions::new().lease(lease.id());
@@ -204,10 +199,9 @@ async fn a_lease_lives_while_held_and_takes_its_keys_with_it() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs etcd: make test-foreign"]
 async fn a_paused_server_makes_a_lease_lost_by_the_local_clock() {
-    let Some(etcd) = Etcd::start().await else {
-        return;
-    };
+    let etcd = Etcd::start().await;
     let client = etcd.client();
     let lease = client.lease(Duration::from_secs(2)).await.unwrap();
     etcd.pause("-STOP");
@@ -217,10 +211,9 @@ async fn a_paused_server_makes_a_lease_lost_by_the_local_clock() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs etcd: make test-foreign"]
 async fn closing_revokes_leases_and_ends_everything() {
-    let Some(etcd) = Etcd::start().await else {
-        return;
-    };
+    let etcd = Etcd::start().await;
     let client = etcd.client();
     let lease = client.lease(Duration::from_secs(60)).await.unwrap();
     let attached = PutOptions::new().lease(lease.id());

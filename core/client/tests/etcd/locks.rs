@@ -27,10 +27,9 @@ pub(crate) async fn until_in_line(client: &Client, name: &str, count: u64) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs etcd: make test-foreign"]
 async fn one_at_a_time_in_order_with_growing_tokens() {
-    let Some(etcd) = Etcd::start().await else {
-        return;
-    };
+    let etcd = Etcd::start().await;
     let inside = Arc::new(AtomicU32::new(0));
     let tasks = (0..8).map(|_| {
         let (client, inside) = (etcd.client(), inside.clone());
@@ -64,10 +63,9 @@ async fn one_at_a_time_in_order_with_growing_tokens() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs etcd: make test-foreign"]
 async fn a_timeout_leaves_the_line_and_trying_never_enters_it() {
-    let Some(etcd) = Etcd::start().await else {
-        return;
-    };
+    let etcd = Etcd::start().await;
     let client = etcd.client();
     let guard = client.lock("l").acquire().await.unwrap();
     assert_eq!(guard.key(), format!("l/{}", hex(&guard)).as_bytes());
@@ -99,10 +97,9 @@ fn hex(guard: &quorate::lock::LockGuard) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs etcd: make test-foreign"]
 async fn dropping_an_acquire_at_any_point_leaves_nothing_behind() {
-    let Some(etcd) = Etcd::start().await else {
-        return;
-    };
+    let etcd = Etcd::start().await;
     let (holder, waiter) = (etcd.client(), etcd.client());
     let guard = holder.lock("l").acquire().await.unwrap();
     for polls in 0..60 {
@@ -131,10 +128,9 @@ async fn dropping_an_acquire_at_any_point_leaves_nothing_behind() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs etcd: make test-foreign"]
 async fn a_waiter_survives_a_killed_server_and_a_deleted_key_is_a_lost_lock() {
-    let Some(mut etcd) = Etcd::start().await else {
-        return;
-    };
+    let mut etcd = Etcd::start().await;
     let (one, two) = (etcd.client(), etcd.client());
     let guard = one.lock("l").acquire().await.unwrap();
     let waiting = tokio::spawn(two.lock("l").acquire());
@@ -159,10 +155,9 @@ async fn a_waiter_survives_a_killed_server_and_a_deleted_key_is_a_lost_lock() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs etcd: make test-foreign"]
 async fn a_place_in_line_that_is_lost_is_taken_again() {
-    let Some(etcd) = Etcd::start().await else {
-        return;
-    };
+    let etcd = Etcd::start().await;
     let (one, two) = (etcd.client(), etcd.client());
     let guard = one.lock("l").acquire().await.unwrap();
     let waiting = tokio::spawn(two.lock("l").acquire());
@@ -197,10 +192,9 @@ async fn a_place_in_line_that_is_lost_is_taken_again() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs etcd: make test-foreign"]
 async fn etcdctl_and_we_stand_in_the_same_line() {
-    let Some(etcd) = Etcd::start().await else {
-        return;
-    };
+    let etcd = Etcd::start().await;
     let client = etcd.client();
     // etcdctl holds, we wait.
     let mut ctl = etcd.etcdctl(&["lock", "l"]).spawn().unwrap();
@@ -236,10 +230,9 @@ async fn etcdctl_and_we_stand_in_the_same_line() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs etcd: make test-foreign"]
 async fn closing_releases_locks_and_ends_waiting() {
-    let Some(etcd) = Etcd::start().await else {
-        return;
-    };
+    let etcd = Etcd::start().await;
     let (one, two) = (etcd.client(), etcd.client());
     let guard = one.lock("l").acquire().await.unwrap();
     let waiting = tokio::spawn(two.lock("l").acquire());

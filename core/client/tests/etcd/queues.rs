@@ -57,10 +57,9 @@ async fn expire(etcd: &Etcd, client: &Client, claim: &Claim) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs etcd: make test-foreign"]
 async fn queues_deliver_in_order_until_an_ack_or_the_last_delivery() {
-    let Some(etcd) = Etcd::start().await else {
-        return;
-    };
+    let etcd = Etcd::start().await;
     let client = etcd.client();
     Box::pin(fifo_order(&client)).await;
     Box::pin(priority_order(&client)).await;
@@ -261,10 +260,9 @@ async fn settings_and_limits(client: &Client) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs etcd: make test-foreign"]
 async fn a_claim_cancelled_at_any_point_is_no_delivery() {
-    let Some(etcd) = Etcd::start().await else {
-        return;
-    };
+    let etcd = Etcd::start().await;
     let client = etcd.client();
     let queue = client.queue("cancel/q").max_deliveries(1);
     let brief = Some(Duration::from_millis(50));
@@ -362,10 +360,9 @@ impl Proxy {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs etcd: make test-foreign"]
 async fn a_lost_response_neither_doubles_a_put_nor_fails_an_ack() {
-    let Some(etcd) = Etcd::start().await else {
-        return;
-    };
+    let etcd = Etcd::start().await;
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap().to_string();
     let proxy = Arc::new(Proxy::default());

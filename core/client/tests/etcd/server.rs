@@ -1,4 +1,4 @@
-//! A real etcd for the length of a test, if there is one on this machine.
+//! A real etcd for the length of a test.
 
 use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
@@ -22,16 +22,12 @@ pub(crate) struct Etcd {
 }
 
 impl Etcd {
-    /// Starts etcd, or says why the test is skipped.
-    pub(crate) async fn start() -> Option<Self> {
+    pub(crate) async fn start() -> Self {
         Self::start_with(false, &[]).await
     }
 
-    pub(crate) async fn start_with(tls: bool, flags: &[&str]) -> Option<Self> {
-        let Some(binary) = std::env::var_os(VARIABLE) else {
-            eprintln!("skipped: {VARIABLE} does not name an etcd binary");
-            return None;
-        };
+    pub(crate) async fn start_with(tls: bool, flags: &[&str]) -> Self {
+        let binary = std::env::var_os(VARIABLE).expect("QUORATE_ETCD names an etcd binary");
         let mut etcd = Self {
             binary: binary.into(),
             child: None,
@@ -42,7 +38,7 @@ impl Etcd {
             flags: flags.iter().map(|&flag| flag.to_owned()).collect(),
         };
         etcd.run().await;
-        Some(etcd)
+        etcd
     }
 
     /// Starts the process, again after [`Etcd::kill`], and waits until it answers.
@@ -73,6 +69,8 @@ impl Etcd {
                 "200",
             ])
             .args(&self.flags)
+            // For the tests in which Quorate takes the place of etcd.
+            .env("QUORATE_TEST_LOG_SEGMENT_BYTES", "1048576")
             .args(self.tls_flag("--cert-file"))
             .args(self.tls_flag("--key-file"))
             .stdout(Stdio::null())

@@ -15,10 +15,9 @@ use crate::locks::until_in_line;
 use crate::server::soon;
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs etcd: make test-foreign"]
 async fn shared_locks_semaphores_and_fenced_writes_need_only_their_prefix() {
-    let Some((etcd, client)) = start(false, &[]).await else {
-        return;
-    };
+    let (etcd, client) = start(false, &[]).await;
     run(&etcd, "auth enable").await;
     soon(Box::pin(async {
         tokio::join!(
