@@ -19,6 +19,7 @@ pub mod line;
 pub mod performer;
 pub mod play;
 pub mod policy;
+pub mod repetitions;
 pub mod report;
 pub mod scenario;
 pub mod security;

@@ -13,6 +13,8 @@ pub enum Verdict {
     Failed(String),
     /// The language cannot play it: why.
     Lacking(String),
+    /// Left out by `--quick`, because other scenarios use the same parts of the binding.
+    Repetition,
     /// Not begun, because something had failed before.
     NotPlayed,
 }
@@ -84,6 +86,7 @@ impl Report {
                     Some(Verdict::Ok(_)) => "ok",
                     Some(Verdict::Failed(_)) => "FAILED",
                     Some(Verdict::Lacking(_)) => "–",
+                    Some(Verdict::Repetition) => "(core)",
                     Some(Verdict::NotPlayed) | None => "not played",
                 }
                 .to_owned()

@@ -26,6 +26,8 @@ pub struct Scenario {
     pub says: String,
     /// Needs the machine for itself.
     pub alone: bool,
+    /// Its subject is the shared core, so running it in a language other than Rust is a repetition.
+    pub core: bool,
     /// Servers of its own, by name, with their flags; without any it shares one.
     pub servers: BTreeMap<String, Vec<String>>,
     /// The names of the members of a cluster of its own. The first is the initial leader.
@@ -277,6 +279,7 @@ fn read_scenario(stem: &str, value: Value) -> Result<Scenario> {
         name: format!("{stem}/{name}"),
         says,
         alone: map.remove("alone") == Some(Value::Bool(true)),
+        core: map.remove("core") == Some(Value::Bool(true)),
         servers,
         cluster,
         security: map

@@ -136,3 +136,21 @@ fn what_a_language_lacks_is_said_and_what_was_asked_for_must_be_there() {
     let (passed, said) = played(steps, ANSWERS, &["--list"]);
     assert!(passed && said.contains("It is so."), "{said}");
 }
+
+#[test]
+fn a_quick_run_leaves_out_only_core_scenarios_that_use_nothing_new() {
+    let root = repository("", ANSWERS);
+    let scenarios = r#"{"scenarios": [
+        {"name": "same", "says": "A.", "core": true, "steps": [{"call": "held"}]},
+        {"name": "binding", "says": "B.", "steps": [{"call": "held"}]},
+        {"name": "argument", "says": "C.", "core": true, "steps": [{"call": "held", "holding": "x"}]},
+        {"name": "field", "says": "D.", "core": true, "steps": [{"call": "held", "expect": {"value": 1}}]}
+    ]}"#;
+    fs::write(root.path().join("tests/conformance/topic.json"), scenarios).unwrap();
+    let printed = |arguments| String::from_utf8(run(root.path(), arguments).stdout).unwrap();
+    let quick = printed(&["--quick"]);
+    assert!(quick.contains("topic/same      (core)"), "{quick}");
+    assert!(quick.contains("3 ok, 0 failed"), "{quick}");
+    let full = printed(&[]);
+    assert!(full.contains("4 ok, 0 failed"), "{full}");
+}

@@ -11,6 +11,7 @@ use clap::Parser;
 use quorate_tests::conformance::language::{Language, Places};
 use quorate_tests::conformance::performer::Performer;
 use quorate_tests::conformance::play::{Transcript, play};
+use quorate_tests::conformance::repetitions::repetitions;
 use quorate_tests::conformance::report::{Report, Verdict};
 use quorate_tests::conformance::scenario::{Scenario, read_all};
 use quorate_tests::conformance::world::World;
@@ -41,6 +42,9 @@ struct Arguments {
     /// List the scenarios and what each checks, without running them
     #[arg(long)]
     list: bool,
+    /// In languages other than Rust, leave out the `core` scenarios that use no further part of the binding
+    #[arg(long)]
+    quick: bool,
     /// Continue after a failure
     #[arg(long)]
     keep_going: bool,
@@ -118,6 +122,18 @@ async fn run(arguments: Arguments) -> Result<bool> {
         places: Semaphore::new(arguments.jobs as usize),
         machine: RwLock::new(()),
     });
+    let mut left_out = BTreeMap::new();
+    for language in languages
+        .iter()
+        .filter(|one| arguments.quick && one.name != "rust")
+    {
+        let Some(lacks) = lacks.get(&language.name) else {
+            continue;
+        };
+        let can_run = |one: &&Scenario| why_not(one, language, lacks, &run.languages).is_none();
+        let runnable: Vec<&Scenario> = scenarios.iter().filter(can_run).collect();
+        left_out.insert(&language.name, repetitions(&runnable));
+    }
     let mut games = JoinSet::new();
     // Those that wait for nobody first: the others would hold them up in the end.
     let (alone, together): (Vec<_>, Vec<_>) = scenarios.into_iter().partition(|one| one.alone);
@@ -132,6 +148,13 @@ async fn run(arguments: Arguments) -> Result<bool> {
                 report.set(&scenario.name, &name, Verdict::Lacking(why));
                 continue;
             }
+            if left_out
+                .get(&name)
+                .is_some_and(|names| names.contains(&scenario.name))
+            {
+                report.set(&scenario.name, &name, Verdict::Repetition);
+                continue;
+            }
             for round in 0..arguments.times {
                 let game = game(run.clone(), scenario.clone(), name.clone(), round);
                 games.spawn(game);
@@ -142,6 +165,8 @@ async fn run(arguments: Arguments) -> Result<bool> {
     let mut failed = false;
     while let Some(game) = games.join_next().await {
         let Ok((scenario, language, verdict, said)) = game else {
+            // It panicked, or was aborted after another one failed.
+            failed = true;
             continue;
         };
         let bad = matches!(verdict, Verdict::Failed(_));
@@ -159,10 +184,11 @@ async fn run(arguments: Arguments) -> Result<bool> {
     println!("\n{}", report.text());
     println!("slowest scenarios:\n{}", report.slowest(5));
     println!(
-        "{} ok, {} failed, {} not applicable, in {:.0} s",
+        "{} ok, {} failed, {} not applicable, {} left out as repetitions, in {:.0} s",
         report.count(|verdict| matches!(verdict, Verdict::Ok(_))),
         report.failed(),
         report.count(|verdict| matches!(verdict, Verdict::Lacking(_))),
+        report.count(|verdict| *verdict == Verdict::Repetition),
         began.elapsed().as_secs_f64()
     );
     Ok(failed)
