@@ -40,7 +40,7 @@ pub struct Cluster {
 type Ports = Vec<(Socket, SocketAddr)>;
 
 impl Cluster {
-    /// Starts so many members, and waits until they serve; they may still have to elect a leader.
+    /// Starts so many members, and waits until they are [ready](crate::server).
     ///
     /// # Errors
     /// When one does not start; with what it printed.
@@ -152,7 +152,7 @@ impl Cluster {
         Ok(cluster)
     }
 
-    /// Starts all members at once, and waits until they serve.
+    /// Starts all members at once, and waits until they are [ready](crate::server).
     ///
     /// # Errors
     /// When one does not start; with what it printed.
@@ -161,7 +161,12 @@ impl Cluster {
             member.spawn()?;
         }
         for member in &mut self.members {
-            member.until_ready()?;
+            member.until_serving()?;
+        }
+        let allowed = self.members.iter().map(Server::max_cluster_version);
+        let max_version = allowed.min().unwrap_or(u32::MAX);
+        for member in &mut self.members {
+            member.until_ready(max_version)?;
         }
         Ok(())
     }
@@ -189,7 +194,7 @@ impl Cluster {
         })
     }
 
-    /// Starts one more member, which joins by itself, and waits until it serves; its number.
+    /// Starts one more member, which joins by itself, and waits until it is ready; its number.
     ///
     /// # Errors
     /// When it does not start; with what it printed.
@@ -200,6 +205,7 @@ impl Cluster {
         flags.extend(extra.iter().map(ToString::to_string));
         let number = self.prepare_one(|_| flags)?;
         self.members[number].restart()?;
+        self.members[number].until_joined()?;
         Ok(number)
     }
 

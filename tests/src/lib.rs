@@ -19,4 +19,5 @@ pub mod linearizability;
 pub mod pki;
 pub mod process;
 pub mod proxy;
+mod readiness;
 pub mod server;

@@ -1,9 +1,14 @@
 //! A `quorate serve` process with a data directory of its own, on free ports.
+//!
+//! A server *serves* once it has written its ready file. It is *ready* once it also has a slot table and the cluster
+//! version has risen, which takes a quorum. Every `start` function waits until it is ready; a restart only waits until
+//! it serves, because the other members may be down.
 
 use std::fs;
 use std::io::Read;
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitStatus, Stdio};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail};
@@ -15,9 +20,26 @@ use crate::cluster::reserve;
 use crate::credentials::{Credentials, ROOT_PASSWORD};
 use crate::pki::{Pki, Tls};
 use crate::process::{OwnedChild, Usage};
+use crate::readiness;
 
 /// How long a server may take to start or to stop on a busy machine.
 const PATIENCE: Duration = Duration::from_secs(60);
+
+/// A server fills each new log segment with zeros. At the default size, that delays the syncs of all other tests.
+const SMALL_LOG_SEGMENTS: (&str, &str) = ("QUORATE_TEST_LOG_SEGMENT_BYTES", "1048576");
+static IS_BENCHMARK: AtomicBool = AtomicBool::new(false);
+
+/// Gives the servers that this process starts from now on the default size of log segments, for measurements.
+pub fn use_default_log_segments() {
+    IS_BENCHMARK.store(true, Ordering::Relaxed);
+}
+
+/// The environment for a server process, also for one that a test of the command line starts itself.
+pub fn environment() -> impl Iterator<Item = (&'static str, &'static str)> {
+    (!IS_BENCHMARK.load(Ordering::Relaxed))
+        .then_some(SMALL_LOG_SEGMENTS)
+        .into_iter()
+}
 
 /// A machine that a server has to itself.
 #[derive(Clone, Debug)]
@@ -43,13 +65,15 @@ pub struct Server {
     /// Keep its ports from others while it is down.
     ports: Vec<socket2::Socket>,
     peer: String,
+    /// The first address of `--listen-metrics-urls`, once it serves. Release 6ea089f has none.
+    metrics: Option<String>,
     child: Option<OwnedChild>,
     /// What the harness connects with.
     credentials: Credentials,
 }
 
 impl Server {
-    /// Starts a server and waits until it serves.
+    /// Starts a server and waits until it is ready.
     ///
     /// # Errors
     /// When it does not start; with what it printed.
@@ -72,6 +96,14 @@ impl Server {
     pub fn start_binary(binary: &Path, extra: &[&str]) -> Result<Self> {
         let mut server = Self::prepare_alone(binary, extra)?;
         server.restart()?;
+        if server.flag("--join").is_some() {
+            server.until_joined()?;
+        } else if !server
+            .flag("--initial-cluster")
+            .is_some_and(|all| all.contains(','))
+        {
+            server.until_ready(server.max_cluster_version())?;
+        }
         Ok(server)
     }
 
@@ -112,6 +144,7 @@ impl Server {
             extra: extra.iter().map(|flag| (*flag).to_owned()).collect(),
             client: client.to_string(),
             peer: peer.to_owned(),
+            metrics: None,
             child: None,
             credentials: Credentials::default(),
         })
@@ -131,7 +164,7 @@ impl Server {
     /// When it does not start; with what it printed.
     pub fn restart(&mut self) -> Result<()> {
         self.spawn()?;
-        self.until_ready()
+        self.until_serving()
     }
 
     /// As [`restart`](Self::restart), without waiting until it serves.
@@ -149,6 +182,7 @@ impl Server {
             .create(true)
             .append(true)
             .open(&log)?;
+        let (host, _) = self.client.rsplit_once(':').context("no port")?;
         let child = OwnedChild::spawn(
             Command::new(&self.command[0])
                 .args(&self.command[1..])
@@ -160,6 +194,9 @@ impl Server {
                 .arg("--ready-file")
                 .arg(&ready)
                 .args(&self.extra)
+                .envs(environment())
+                // Readiness is read here, where no credentials are needed. A test's own flag overrides the variable.
+                .env("QUORATE_LISTEN_METRICS_URLS", format!("http://{host}:0"))
                 .stdin(Stdio::null())
                 .stdout(Stdio::null())
                 .stderr(log_file),
@@ -173,23 +210,10 @@ impl Server {
     ///
     /// # Errors
     /// When it ends instead, or takes too long; with what it printed.
-    pub fn until_ready(&mut self) -> Result<()> {
+    pub fn until_serving(&mut self) -> Result<()> {
         let ready = self.directory.path().join("ready.json");
-        let deadline = Instant::now() + PATIENCE;
         // The file appears by a rename, whole; nothing but looking tells when.
-        let text = loop {
-            if let Ok(text) = fs::read_to_string(&ready) {
-                break text;
-            }
-            let child = self.child.as_mut().context("the server does not run")?;
-            if let Some(status) = child.child().try_wait()? {
-                bail!("the server ended with {status}: {}", self.log());
-            }
-            if Instant::now() > deadline {
-                bail!("the server is not ready after {PATIENCE:?}: {}", self.log());
-            }
-            std::thread::sleep(Duration::from_millis(2));
-        };
+        let text = self.poll(|| fs::read_to_string(&ready).context("no ready file"))?;
         let addresses: Value = serde_json::from_str(&text).context("ready file")?;
         let first = |what: &str| -> Result<String> {
             addresses[what][0]
@@ -199,7 +223,62 @@ impl Server {
         };
         self.client = first("client")?;
         self.peer = first("peer")?;
+        self.metrics = first("metrics").ok();
         Ok(())
+    }
+
+    /// Waits until a server that serves is ready, in a cluster whose members allow at most this version.
+    pub(crate) fn until_ready(&mut self, max_version: u32) -> Result<()> {
+        let has_tls = self
+            .flag("--listen-metrics-urls")
+            .is_some_and(|urls| urls.starts_with("https:"));
+        match self.metrics.clone() {
+            Some(address) if !has_tls => self.poll(|| readiness::check(&address, max_version)),
+            _ => Ok(()),
+        }
+    }
+
+    /// The same for a server that has joined. It takes the version that the cluster has, with the slot table.
+    pub(crate) fn until_joined(&mut self) -> Result<()> {
+        self.until_ready(0)
+    }
+
+    /// The cluster version that its flags allow.
+    pub(crate) fn max_cluster_version(&self) -> u32 {
+        let held = self.flag("--max-cluster-version");
+        held.and_then(|held| held.parse().ok()).unwrap_or(u32::MAX)
+    }
+
+    /// The value of one of the further flags.
+    fn flag(&self, name: &str) -> Option<&str> {
+        let mut words = self.extra.iter();
+        let word = words.find(|word| word.split('=').next() == Some(name))?;
+        match word.split_once('=') {
+            Some((_, value)) => Some(value),
+            None => words.next().map(String::as_str),
+        }
+    }
+
+    /// Repeats an attempt while the server starts, and fails at once if it exits.
+    fn poll<T>(&mut self, attempt: impl Fn() -> Result<T>) -> Result<T> {
+        let began = Instant::now();
+        loop {
+            let error = match attempt() {
+                Ok(value) => return Ok(value),
+                Err(error) => error,
+            };
+            let child = self.child.as_mut().context("the server does not run")?;
+            if let Some(status) = child.child().try_wait()? {
+                bail!("the server ended with {status}: {}", self.log());
+            }
+            if began.elapsed() > PATIENCE {
+                bail!(
+                    "the server is not ready after {PATIENCE:?} ({error:#}): {}",
+                    self.log()
+                );
+            }
+            std::thread::sleep(Duration::from_millis(10));
+        }
     }
 
     /// The address for clients, `host:port`.

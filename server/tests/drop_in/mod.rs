@@ -1,7 +1,6 @@
 //! This program in etcd's place: started by that name, with its flags, watched for what it logs.
 
 use std::io::{BufRead, BufReader, Read};
-use std::net::TcpListener;
 use std::os::unix::fs::symlink;
 use std::os::unix::net::UnixDatagram;
 use std::path::PathBuf;
@@ -9,7 +8,9 @@ use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use quorate_proto::etcdserverpb::{PutRequest, RangeRequest, kv_client::KvClient};
+use quorate_tests::cluster::reserve;
 use quorate_tests::process::OwnedChild;
+use quorate_tests::server::environment;
 use rustix::process::Signal;
 
 const PATIENCE: Duration = Duration::from_secs(60);
@@ -22,16 +23,13 @@ fn installed() -> (tempfile::TempDir, PathBuf) {
     (directory, etcd)
 }
 
-/// etcd cannot be asked to choose its ports, so they are chosen for it: free a moment ago.
-fn two_urls() -> [String; 2] {
-    let held = [(); 2].map(|()| TcpListener::bind("127.0.0.1:0").unwrap());
-    held.map(|listener| format!("http://{}", listener.local_addr().unwrap()))
-}
-
 #[tokio::test]
 async fn who_starts_etcd_gets_a_server() {
     let (directory, etcd) = installed();
-    let [client, peer] = two_urls();
+    let ports = [reserve().unwrap(), reserve().unwrap()];
+    let [client, peer] = ports
+        .each_ref()
+        .map(|(_, address)| format!("http://{address}"));
     let manager = directory.path().join("manager");
     let told_manager = UnixDatagram::bind(&manager).unwrap();
     let mut child = OwnedChild::spawn(
@@ -43,6 +41,7 @@ async fn who_starts_etcd_gets_a_server() {
             .args(["--initial-advertise-peer-urls", &peer])
             .args(["--initial-cluster", &format!("s1={peer}")])
             .arg("--unsafe-no-fsync")
+            .envs(environment())
             .env("ETCD_INITIAL_CLUSTER_TOKEN", "tkn")
             .env("NOTIFY_SOCKET", &manager)
             .stdout(Stdio::null())

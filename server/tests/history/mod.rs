@@ -2,14 +2,15 @@
 
 use std::path::Path;
 use std::process::Command;
-use std::time::Duration;
 
+use anyhow::Context;
 use quorate_proto::etcdserverpb::kv_client::KvClient;
 use quorate_proto::etcdserverpb::maintenance_client::MaintenanceClient;
 use quorate_proto::etcdserverpb::request_op::Request;
 use quorate_proto::etcdserverpb::{
     PutRequest, RangeRequest, RequestOp, StatusRequest, StatusResponse, TxnRequest,
 };
+use quorate_tests::cluster::eventually;
 use quorate_tests::server::{Server, binary};
 use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -81,13 +82,8 @@ async fn metric(server: &Server, name: &str) -> i64 {
 
 /// Polls: neither an alarm nor a log line has an event to wait for.
 async fn until(what: &str, holds: impl AsyncFn() -> bool) {
-    let polling = async {
-        while !holds().await {
-            tokio::time::sleep(Duration::from_millis(25)).await;
-        }
-    };
-    let outcome = tokio::time::timeout(Duration::from_secs(60), polling).await;
-    outcome.expect(what);
+    let held = eventually(async || holds().await.then_some(()).context("timed out"));
+    held.await.expect(what);
 }
 
 #[tokio::test]

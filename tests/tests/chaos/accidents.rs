@@ -74,7 +74,7 @@ pub(crate) async fn upgrade(cluster: &mut Cluster, number: usize) -> Result<()> 
 
 async fn until_well(cluster: &mut Cluster) -> Result<()> {
     for number in 0..cluster.members().len() {
-        cluster.member(number).until_ready()?;
+        cluster.member(number).until_serving()?;
     }
     cluster.until_all_vote().await
 }

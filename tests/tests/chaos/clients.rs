@@ -4,12 +4,12 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 use quorate_proto::calls::has_done_nothing;
 use quorate_proto::etcdserverpb::kv_client::KvClient;
 use quorate_proto::etcdserverpb::request_op::Request;
 use quorate_proto::etcdserverpb::response_op::Response;
-use quorate_tests::cluster::{Cluster, PATIENCE};
+use quorate_tests::cluster::{Cluster, PATIENCE, eventually};
 use quorate_tests::credentials::{Authorized, Credentials};
 use quorate_tests::linearizability::{Answer, Operation};
 use tokio::task::JoinSet;
@@ -105,12 +105,11 @@ impl Load {
     pub(crate) async fn until_served(&self) -> Result<()> {
         for count in [&self.shared.answered, &self.shared.locked] {
             let before = count.load(Ordering::Relaxed);
-            let served = async {
-                while count.load(Ordering::Relaxed) == before {
-                    tokio::time::sleep(PAUSE).await;
-                }
-            };
-            let served = tokio::time::timeout(PATIENCE, served).await;
+            let served = eventually(async || {
+                ensure!(count.load(Ordering::Relaxed) > before);
+                Ok(())
+            })
+            .await;
             served.context("all is well again, and the clients are not served")?;
         }
         Ok(())

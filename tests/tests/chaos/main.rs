@@ -29,7 +29,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use quorate_proto::etcdserverpb::kv_client::KvClient;
-use quorate_tests::cluster::{Cluster, PATIENCE, authorized};
+use quorate_tests::cluster::{Cluster, PATIENCE, authorized, eventually};
 use quorate_tests::pki::Tls;
 use quorate_tests::server::Server;
 use rustix::process::Signal;
@@ -177,7 +177,7 @@ async fn run(
         }
     }
     for number in 0..cluster.members().len() {
-        cluster.member(number).until_ready()?;
+        cluster.member(number).until_serving()?;
     }
     cluster.leader().await?;
     let stopping = async {
@@ -276,18 +276,10 @@ fn heal(faults: &[Fault], cluster: &mut Cluster, hosts: &mut Option<Hosts>) -> R
 
 /// Writes until a write is acknowledged; its revision.
 async fn last_write(member: &Server) -> Result<i64> {
-    let written = async {
-        loop {
-            let attempt = async {
-                let mut kv = KvClient::new(authorized(member)?);
-                let answer = kv.put(registers::put("last", 0, false)).await?.into_inner();
-                anyhow::Ok(answer.header.context("no header")?.revision)
-            };
-            if let Ok(revision) = attempt.await {
-                return revision;
-            }
-            tokio::time::sleep(Duration::from_millis(20)).await;
-        }
-    };
-    Ok(tokio::time::timeout(PATIENCE, written).await?)
+    let written = eventually(async || {
+        let mut kv = KvClient::new(authorized(member)?);
+        let answer = kv.put(registers::put("last", 0, false)).await?.into_inner();
+        Ok(answer.header.context("no header")?.revision)
+    });
+    tokio::time::timeout(PATIENCE, written).await?
 }

@@ -178,7 +178,7 @@ async fn found(cluster: &mut Cluster, ca: Option<&Authority>) -> Result<()> {
         cluster.member(number).spawn()?;
     }
     for number in VOTERS {
-        cluster.member(number).until_ready()?;
+        cluster.member(number).until_serving()?;
     }
     for number in VOTERS.end..SESSIONS.end {
         cluster.member(number).restart()?;

@@ -141,7 +141,7 @@ async fn a_snapshot_comes_back_in_three_new_members() -> Result<()> {
         cluster.member(number).spawn()?;
     }
     for number in 0..3 {
-        cluster.member(number).until_ready()?;
+        cluster.member(number).until_serving()?;
     }
     cluster.leader().await?;
     for member in cluster.members() {

@@ -180,7 +180,7 @@ async fn all_members_killed_at_once_come_back_with_everything() -> Result<()> {
         cluster.member(number).spawn()?;
     }
     for number in 0..3 {
-        cluster.member(number).until_ready()?;
+        cluster.member(number).until_serving()?;
     }
     cluster.leader().await?;
     check(&cluster, &known).await

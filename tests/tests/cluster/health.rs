@@ -189,10 +189,9 @@ async fn without_a_quorum_errors_say_so_and_the_registry_is_ready() -> Result<()
 async fn a_session_node_is_ready_while_it_reaches_a_data_node() -> Result<()> {
     let mut cluster = Cluster::start(1)?;
     let node = cluster.join(&["--roles", "session"])?;
-    // Until the first slot table, the node holds every slot itself.
+    // The node gives up the slots that it held before the first slot table.
     eventually(async || {
         let (_, metrics) = http(&cluster.members()[node], "/metrics").await?;
-        ensure!(!metrics.contains("\nquorate_registry_table_epoch 0\n"));
         ensure!(metrics.contains("\nquorate_registry_slots_held 0\n"));
         Ok(())
     })

@@ -8,7 +8,7 @@ use quorate_proto::etcdserverpb::{
     LeaseGrantRequest, LeaseKeepAliveRequest, LeaseRevokeRequest, LeaseTimeToLiveRequest,
     PutRequest,
 };
-use quorate_tests::cluster::{Cluster, PATIENCE, connect};
+use quorate_tests::cluster::{Cluster, connect, eventually};
 use quorate_tests::server::Server;
 use tonic::transport::Channel;
 
@@ -63,13 +63,13 @@ async fn time_left(member: &Server, id: i64) -> Result<(i64, usize)> {
 /// Waits until a key is gone; how long that took.
 async fn until_gone(member: &Server, key: &str) -> Result<Duration> {
     let begin = Instant::now();
-    let gone = async {
-        while get(member, key).await?.is_some() {
-            tokio::time::sleep(Duration::from_millis(20)).await;
-        }
-        anyhow::Ok(begin.elapsed())
-    };
-    tokio::time::timeout(PATIENCE, gone).await?
+    eventually(async || {
+        let found = get(member, key).await;
+        ensure!(!matches!(found, Ok(Some(_))), "{key} still exists");
+        Ok(found)
+    })
+    .await??;
+    Ok(begin.elapsed())
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

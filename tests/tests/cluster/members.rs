@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use quorate::Client;
-use quorate_tests::cluster::{Cluster, PATIENCE};
+use quorate_tests::cluster::{Cluster, PATIENCE, eventually};
 use quorate_tests::server::{Server, binary};
 use tokio::task::JoinHandle;
 
@@ -83,21 +83,16 @@ fn member(at: &Server, arguments: &[&str]) -> Result<String> {
 
 /// Waits until so many members vote.
 async fn until_voters(at: &Server, expected: usize) -> Result<()> {
-    let voting = async {
-        loop {
-            let listed = member(at, &["list"])?;
-            let voters = listed.lines().filter(|line| {
-                let mut words = line.split_whitespace();
-                words.any(|word| word == "voter" || word == "leader")
-            });
-            if voters.count() == expected {
-                return anyhow::Ok(());
-            }
-            tokio::time::sleep(Duration::from_millis(50)).await;
-        }
-    };
-    let voting = tokio::time::timeout(PATIENCE, voting).await;
-    voting.with_context(|| at.log())?
+    let voting = eventually(async || {
+        let listed = member(at, &["list"])?;
+        let voters = listed.lines().filter(|line| {
+            let mut words = line.split_whitespace();
+            words.any(|word| word == "voter" || word == "leader")
+        });
+        ensure!(voters.count() == expected, "{listed}");
+        Ok(())
+    });
+    voting.await.with_context(|| at.log())
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

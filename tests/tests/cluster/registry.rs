@@ -8,7 +8,7 @@ use futures::StreamExt;
 use quorate::{Client, Registration, ServiceEvent};
 use quorate_proto::v1;
 use quorate_proto::v1::registry_client::RegistryClient;
-use quorate_tests::cluster::{Cluster, PATIENCE, connect};
+use quorate_tests::cluster::{Cluster, PATIENCE, connect, eventually};
 use quorate_tests::server::Server;
 use tokio::time::{sleep, timeout};
 
@@ -38,24 +38,14 @@ async fn seen(member: &Server, service: &str) -> Result<v1::ServiceSnapshot> {
 
 /// Waits until a member knows exactly these instances, and that there are no others.
 async fn until_seen(member: &Server, service: &str, ids: &BTreeSet<String>) -> Result<()> {
-    let mut last = None;
-    let waiting = async {
-        loop {
-            if let Ok(snapshot) = seen(member, service).await {
-                let found: BTreeSet<_> = snapshot.instances.iter().map(|i| i.id.clone()).collect();
-                if found == *ids
-                    && snapshot.complete
-                    && snapshot.source() == v1::ViewSource::Replica
-                {
-                    return;
-                }
-                last = Some((found, snapshot.complete));
-            }
-            sleep(Duration::from_millis(20)).await;
-        }
-    };
-    let in_time = timeout(PATIENCE, waiting).await;
-    in_time.with_context(|| format!("it knows {last:?}, not {ids:?}\n{}", member.log()))
+    let waiting = eventually(async || {
+        let snapshot = seen(member, service).await?;
+        let found: BTreeSet<_> = snapshot.instances.iter().map(|i| i.id.clone()).collect();
+        ensure!(found == *ids, "it knows {found:?}, not {ids:?}");
+        ensure!(snapshot.complete && snapshot.source() == v1::ViewSource::Replica);
+        Ok(())
+    });
+    waiting.await.with_context(|| member.log())
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -7,8 +7,9 @@ use std::time::Duration;
 use anyhow::{Result, ensure};
 use quorate_tests::server::Server;
 
-use crate::consul_agent::{Consul, free_addresses, register};
+use crate::consul_agent::{Consul, register};
 use crate::load::{Load, Measure, closed_loop};
+use crate::ports::free_addresses;
 use crate::rows::{self, Plan, heading_beside, median};
 
 const CALLERS: usize = 64;

@@ -1,6 +1,6 @@
 //! A real Consul agent to compare with.
 
-use std::net::{SocketAddr, TcpListener};
+use std::net::SocketAddr;
 use std::path::Path;
 use std::process::{Command, Stdio};
 use std::time::Duration;
@@ -8,6 +8,8 @@ use std::time::Duration;
 use anyhow::{Context, Result};
 use quorate_tests::process::{OwnedChild, Usage};
 use serde_json::json;
+
+use crate::ports::free_addresses;
 
 const START_TIMEOUT: Duration = Duration::from_secs(30);
 
@@ -42,18 +44,6 @@ impl Consul {
     pub(crate) fn cpu(&self) -> Result<Duration> {
         Ok(Usage::of(self.process.id())?.cpu)
     }
-}
-
-/// Addresses on loopback that were free a moment ago.
-pub(crate) fn free_addresses<const N: usize>() -> Result<[SocketAddr; N]> {
-    let mut addresses = [SocketAddr::from(([127, 0, 0, 1], 0)); N];
-    let mut held = Vec::new();
-    for address in &mut addresses {
-        let socket = TcpListener::bind(*address)?;
-        *address = socket.local_addr()?;
-        held.push(socket);
-    }
-    Ok(addresses)
 }
 
 /// Registers instances without checks through the agent API of Consul or Quorate, and waits until they are listed.

@@ -8,8 +8,9 @@ use anyhow::{Result, ensure};
 use quorate_tests::server::Server;
 use tokio::net::UdpSocket;
 
-use crate::consul_agent::{Consul, free_addresses, register};
+use crate::consul_agent::{Consul, register};
 use crate::load::{Load, Measure, side_by_side};
+use crate::ports::free_addresses;
 use crate::rows::{self, Plan, heading_beside, median};
 
 const CALLERS: usize = 64;

@@ -1,6 +1,5 @@
 //! etcd processes beside ours, with defaults or with TLS, on free ports and a directory of their own.
 
-use std::net::TcpListener;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
@@ -9,6 +8,7 @@ use quorate_tests::pki::Pki;
 use quorate_tests::process::{OwnedChild, Usage};
 use tempfile::TempDir;
 
+use crate::ports::free_url;
 use crate::side::tls_flags;
 
 /// A running etcd; killed and removed when dropped.
@@ -92,10 +92,4 @@ fn spawn(binary: &Path, flags: &[String], directory: &Path) -> Result<OwnedChild
         .stdout(Stdio::null())
         .stderr(Stdio::null());
     OwnedChild::spawn(&mut command).with_context(|| format!("cannot start {}", binary.display()))
-}
-
-/// etcd cannot be asked to choose its ports, so one is chosen for it: free a moment ago.
-pub(crate) fn free_url() -> Result<String> {
-    let address = TcpListener::bind("127.0.0.1:0")?.local_addr()?;
-    Ok(format!("http://{address}"))
 }

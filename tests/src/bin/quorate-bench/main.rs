@@ -22,6 +22,7 @@ mod memory;
 mod nacos;
 mod outage;
 mod pick;
+mod ports;
 mod programs;
 mod recipes;
 mod registry;
@@ -147,6 +148,7 @@ enum Part {
 #[tokio::main]
 async fn main() -> Result<()> {
     let arguments = Arguments::parse();
+    quorate_tests::server::use_default_log_segments();
     match &arguments.probe {
         Some(Probe::MemoryProbe { address }) => return memory::probe(address).await,
         Some(Probe::LimitProbe { address, demand }) => {

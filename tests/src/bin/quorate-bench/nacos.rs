@@ -11,8 +11,8 @@ use quorate_tests::process::{OwnedChild, Usage};
 use quorate_tests::server::Server;
 use reqwest::Method;
 
-use crate::etcd::free_url;
 use crate::load::{Load, closed_loop};
+use crate::ports::free_url;
 use crate::registry::address;
 use crate::rows::{self, Plan, heading_beside, median};
 

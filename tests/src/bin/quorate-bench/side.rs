@@ -37,7 +37,7 @@ pub(crate) struct Side {
 }
 
 enum Servers {
-    Ours(Server),
+    Ours(Box<Server>),
     OurCluster(Cluster),
     Etcd(Vec<Etcd>),
 }
@@ -47,7 +47,7 @@ impl Side {
     pub(crate) async fn ours(binary: &Path, members: usize, pki: Option<Arc<Pki>>) -> Result<Self> {
         let flags = tls_flags(pki.as_deref());
         let servers = if members == 1 {
-            Servers::Ours(Server::start_binary(binary, &flags)?)
+            Servers::Ours(Box::new(Server::start_binary(binary, &flags)?))
         } else {
             Servers::OurCluster(Cluster::start_binary(binary, members, &flags)?)
         };

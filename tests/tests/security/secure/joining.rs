@@ -195,7 +195,12 @@ async fn the_secret_goes_only_to_a_member_of_the_pinned_ca() -> Result<()> {
         attempts.push((joiner, token, sent, is_member));
     }
     for (mut joiner, token, sent, is_member) in attempts {
-        assert_eq!(joiner.until_ready().is_ok(), is_member, "{}", joiner.log());
+        assert_eq!(
+            joiner.until_serving().is_ok(),
+            is_member,
+            "{}",
+            joiner.log()
+        );
         let sent = String::from_utf8_lossy(&sent.lock()).into_owned();
         assert!(!sent.is_empty());
         // The ID and the secret are in one message.
