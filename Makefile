@@ -1,4 +1,4 @@
-# The project's build, test and benchmark commands. `make help` lists them.
+# The project's build, test and benchmark commands. `make help` lists the main ones, and docs/internals/testing.md all.
 .DEFAULT_GOAL := help
 SHELL := bash
 .SHELLFLAGS := -eu -o pipefail -c
@@ -16,7 +16,25 @@ WITH_JVM := $(WORKSPACE) --exclude quorate-foreign
 WITH_BINDINGS := $(WITH_JVM) --exclude quorate-jvm --exclude quorate-jvm-bindgen
 RUST := $(WITH_BINDINGS) --exclude quorate-c --exclude quorate-node --exclude quorate-python
 CARGO_BUILD := cargo build --locked
-CARGO_TEST := cargo test --locked
+
+# Clippy runs as the compiler of the workspace's crates, so that nothing is analysed twice; `lint-clippy` then fails on
+# the warnings that cargo has recorded. Cargo keeps a build without Clippy apart. That is for the goals of users, who
+# need not have Clippy and build once, so that incremental compilation only costs time. Recursive makes inherit the choice.
+USER_GOALS := help demo server python node c jvm release dist package bench bench-console clean
+ifeq ($(origin CLIPPY),undefined)
+ifeq ($(filter-out $(USER_GOALS),$(MAKECMDGOALS)),)
+CLIPPY :=
+export CARGO_INCREMENTAL ?= 0
+else
+CLIPPY := $(shell clippy-driver --version >/dev/null 2>&1 && echo clippy-driver)
+endif
+endif
+export CLIPPY
+WITH_CLIPPY := env RUSTC_WORKSPACE_WRAPPER=$(CLIPPY)
+
+# Stops a test that hangs, and kills what it has started. TEST_TIMEOUT sets the limit in seconds.
+TIME_LIMIT = $(PYTHON) $(CURDIR)/tests/time_limit.py
+CARGO_TEST = $(WITH_CLIPPY) cargo test --locked --config "target.'cfg(all())'.runner='$(TIME_LIMIT)'"
 # A property test that hangs reports no case, so only a known seed can repeat it.
 export PROPTEST_RNG_SEED ?= 1
 # The build scripts of pyo3 and napi read these, and run again when one changes. PYO3_NO_PYTHON also stops pyo3
@@ -29,6 +47,8 @@ PYTHON ?= python3
 unexport PYTHONDONTWRITEBYTECODE
 VENV := .venv
 VENV_PYTHON := $(VENV)/bin/python
+# pytest leaves out the tests marked `slow`, except with this.
+ALL_MARKS := -m 'slow or not slow'
 # Sources of the Python package: a change in one of them rebuilds it.
 PYTHON_SOURCES := $(shell find core/types core/proto core/balance core/policy core/tls core/client core/bridge bindings/python \
 	-path '*/tests/*' -prune -o \( -name '*.rs' -o -name '*.proto' -o -name '*.py' -o -name '*.pyi' -o -name '*.toml' \) -print 2>/dev/null)
@@ -49,17 +69,19 @@ CC_QUORATE = $(CC) -std=c11 -O2 -g -Wall -Wextra -Werror -pedantic -I$(C_PREFIX)
 	-L$(C_PREFIX)/lib -Wl,-rpath,$(C_PREFIX)/lib
 
 # $(call need,COMMAND,NEXT STEP) fails with the next step unless the command succeeds.
-need = @$(1) >/dev/null 2>&1 || { echo "'$(1)' failed: $(2)" >&2; exit 1; }
+# Under `make verify`, the part then counts as not run.
+need = @$(1) >/dev/null 2>&1 || { echo "'$(1)' failed: $(2)" | tee -a "$${VERIFY_MISSING:-/dev/null}" >&2; exit 1; }
 STEP := @printf '==> %s\n'
 
 .PHONY: help demo check test docs clean
 
 # These need Node.js anyway, and fail without the web console. Elsewhere, a missing console is only a warning.
-demo test test-console bench-console release package test-packages-quick: \
+demo test verify test-console bench-console release package test-packages-quick: \
 	export QUORATE_CONSOLE := $(or $(QUORATE_CONSOLE),require)
 
-help: ## List the targets
+help:
 	@grep -hE '^[a-z0-9-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 20
+	@echo 'docs/internals/testing.md lists the other targets.'
 
 # With -j, npm downloads while cargo compiles.
 demo: ## Run discovery, a lock and an election in four languages, kill processes, and roll out canaries; KEEP=1 then keeps the console up with traffic
@@ -71,38 +93,35 @@ demo: ## Run discovery, a lock and an election in four languages, kill processes
 		--locker $(C_PREFIX)/bin/locker --candidate $(TARGET)/quorate-candidate $(if $(filter-out 0 no false,$(KEEP)),--keep)
 
 check: lint ## Run the lints and the fast tests, before each commit
-	$(CARGO_TEST) -q $(RUST) --lib --test arrows --test layers
+	$(CARGO_TEST) -q $(RUST) --lib --test arrows
 
-# The suites beside Rust's. The first ones need no cargo, which is busy with Rust's tests.
-SUITES := conformance python node go jvm languages parity stored console governance recipes frontends etcd packages-quick \
-	c docs foreign
+# The longest first, so that both cores are busy until the end.
+SUITES := rust conformance python docs node go jvm c foreign console governance recipes frontends etcd languages \
+	packages-quick stored parity
 # What the suites share. They are told not to make it again, so that none waits for cargo's lock or replaces a file in use.
 BUILT := debug c jvm-native jvm performer performer-jvm performer-go
+RUST_BUILT := test-programs test-rustdoc
 
-# Tests mostly wait, so two suites run at a time, and compilers run beside them at the lowest priority.
+# Everything is compiled before the first test with a real clock starts. Then two suites run at a time.
 test: chromium ## Run everything that CI runs
-	$(MAKE) -j2 PROFILE=$(PROFILE) $(BUILT) lint-sources python node target/kotlinc.classpath $(VENV)/etcdctl
-	$(MAKE) demo PROFILE=$(PROFILE)
-	$(MAKE) -j2 PROFILE=$(PROFILE) rust-suites $(SUITES:%=suite-%)
+	@$(call timed,compiling and linting) $(MAKE) -j2 PROFILE=$(PROFILE) $(BUILT) $(RUST_BUILT) lint python node \
+		target/kotlinc.classpath $(VENV)/etcdctl
+	@$(call timed,demo) $(MAKE) demo PROFILE=$(PROFILE)
+	$(MAKE) -j2 PROFILE=$(PROFILE) $(SUITES:%=suite-%)
 	@echo "make test: all passed"
 
-.PHONY: test-programs rust-suites idle-clippy
+.PHONY: $(RUST_BUILT)
 timed = TIMEFORMAT='$(1) took %0R s, and %0U+%0S s of CPU'; time
 suite-%:
-	@$(call timed,test-$*) MAKEFLAGS= $(MAKE) PROFILE=$(PROFILE) $(addprefix -o ,workspace $(BUILT)) test-$*
+	@$(call timed,test-$*) MAKEFLAGS= $(MAKE) PROFILE=$(PROFILE) CONFORMANCE=--quick \
+		$(addprefix -o ,workspace $(BUILT) $(RUST_BUILT)) test-$*
 
-test-programs:
-	MAKEFLAGS= nice -n 19 $(CARGO_TEST) -q $(RUST) --no-run
-	MAKEFLAGS= nice -n 19 $(C_TESTS) -q --no-run
-	MAKEFLAGS= nice -n 19 env $(FOREIGN_TESTS) -q --no-run
-
-# One job without prerequisites: make would start every other suite before it returned to this one.
-rust-suites:
-	@$(call timed,compiling Rust tests) MAKEFLAGS= $(MAKE) test-programs
-	@$(call timed,test-rust with Clippy) MAKEFLAGS= $(MAKE) -j2 PROFILE=$(PROFILE) test-rust idle-clippy
-
-idle-clippy:
-	MAKEFLAGS= nice -n 19 $(MAKE) lint-clippy
+# Benchmarks are compiled for Clippy's sake.
+BUILD_TESTS = MAKEFLAGS= $(BINDINGS_ENV) $(CARGO_TEST) $(WITH_BINDINGS) --no-run --tests --bench '*'
+test-programs: debug
+	$(STEP) "Compiling the Rust tests"
+	@$(BUILD_TESTS)
+	@MAKEFLAGS= $(FOREIGN_TESTS) --no-run
 
 docs: python node ## Rewrite the generated pages in docs/reference
 	UPDATE_EXPECT=1 $(CARGO_TEST) -q $(RUST) --tests reference_page
@@ -111,24 +130,21 @@ docs: python node ## Rewrite the generated pages in docs/reference
 
 # Lints. ruff.toml, biome.jsonc and .clang-format-ignore list the files that predate each check.
 
-.PHONY: lint lint-sources lint-rust lint-rustfmt lint-clippy lint-features lint-python lint-node lint-c
+.PHONY: lint lint-sources lint-rust lint-rustfmt lint-clippy lint-features lint-python lint-node lint-c lint-version
 
 lint: lint-sources lint-clippy ## Check formatting, lints and types in every language
-lint-sources: lint-c lint-python lint-node lint-jvm lint-features lint-rustfmt lint-go
+lint-sources: lint-c lint-python lint-node lint-jvm lint-features lint-rustfmt lint-go lint-version
 lint-rust: lint-rustfmt lint-clippy
 
 lint-rustfmt:
 	$(call need,cargo fmt --version,install rustfmt with 'rustup component add rustfmt')
 	cargo fmt --all --check
 
-# Clippy has a directory of its own, so that it does not hold cargo's lock against builds and tests. It skips the
-# few lines of the Kotlin generator, whose dependencies it would have to compile again.
-lint-clippy: NAPI_TYPES := $(CURDIR)/target/lint/napi-types
-lint-clippy:
-	$(call need,cargo clippy --version,install Clippy with 'rustup component add clippy')
-	@mkdir -p $(NAPI_TYPES)
-	QUORATE_CONSOLE=skip $(BINDINGS_ENV) cargo clippy -q --locked --target-dir target/lint $(WITH_JVM) \
-		--exclude quorate-jvm-bindgen --all-targets -- -D warnings
+# Nothing is compiled here: cargo repeats the warnings of a crate that is up to date.
+lint-clippy: jvm-native test-programs
+	$(call need,$(or $(CLIPPY),clippy-driver) --version,install Clippy with 'rustup component add clippy')
+	$(if $(CLIPPY),,$(error this build is without Clippy, because CLIPPY is empty))
+	@{ $(BUILD_WITH_JVM) -q --message-format json; $(BUILD_TESTS) -q --message-format json; } | $(PYTHON) tests/no_warnings.py
 
 features = cargo tree --locked $(1) --prefix none --format '{p} [{f}]' | sed 's/ (\*)$$//' | sort -u
 lint-features:
@@ -157,80 +173,100 @@ lint-node: node_modules/.biome-$(BIOME_VERSION) $(NODE_MODULES) $(CONSOLE_MODULE
 	$(NODE)/node_modules/.bin/tsc --project packages/npm --noEmit
 	cd console && npm run --silent check
 
+lint-version: $(VENV)/created
+	$(VENV_PYTHON) -m packages.version --check
+
 lint-c: $(VENV)/created
 	$(call sources,-regex '.*\.[ch]\(pp\)?') | xargs $(VENV)/bin/clang-format --dry-run --Werror
 
 # Tests
 
 .PHONY: test-rust test-python test-node test-c test-foreign test-conformance test-parity test-docs
-.PHONY: test-stored test-etcd test-governance test-recipes test-frontends test-console chromium upgrade-test chaos simulation
+.PHONY: test-stored test-etcd test-governance test-recipes test-frontends test-console chromium
 
-test-rust: ## Run the unit, property, process and end-to-end tests in Rust
-	MAKEFLAGS= $(CARGO_TEST) $(RUST)
+# TEST selects tests by a part of their name, such as cluster::leases.
+test-rust: $(if $(TEST),debug,test-rustdoc) ## Run the Rust tests, or with TEST=NAME some of them; test-python, -node, -c, -jvm and -go test an SDK
+	MAKEFLAGS= $(CARGO_TEST) $(RUST) --no-fail-fast --tests $(TEST)
 
-test-python: debug python ## Test the Python SDK against a real server
+# A target of its own, because doc tests are compiled on each run.
+test-rustdoc: debug
+	MAKEFLAGS= $(CARGO_TEST) $(RUST) --doc
+
+# Fails unless a test has passed: cargo succeeds when a filter matches nothing.
+SOME_PASSED := awk '{ print } /^test result: ok\. [1-9]/ { passed = 1 } END { exit !passed }'
+
+test-python: debug python
 	$(VENV_PYTHON) -m mypy.stubtest quorate._quorate
 	$(VENV_PYTHON) -m pytest -q bindings/python/tests
 
-test-node: debug node ## Test the Node SDK against a real server
+test-node: debug node
 	cd $(NODE) && npm test
 
 # Cargo cannot run one package's unit tests out of a wider selection, so their executable is run directly.
 # Two threads, because each C program has a server of its own.
 C_TESTS = $(CARGO_TEST) $(WITH_BINDINGS) --test header --test programs
-test-c: debug c ## Test the C SDK against a real server, with sanitizers and Valgrind
+test-c: debug c
 	unit_tests=$$($(CARGO_TEST) $(WITH_BINDINGS) --exclude quorate-node --exclude quorate-python --lib --no-run \
-		--message-format json-render-diagnostics | grep -o '[^"]*/deps/quorate_c-[0-9a-f]*' | sort -u); "$$unit_tests"
+		--message-format json-render-diagnostics | grep -o '[^"]*/deps/quorate_c-[0-9a-f]*' | sort -u); \
+		$(TIME_LIMIT) "$$unit_tests"
 	$(C_TESTS) -- --test-threads=2
+	if command -v cmake >/dev/null; then $(C_TESTS) -- --ignored cmake; else echo "NOT RUN: the CMake package, for want of cmake"; fi
+	if pkg-config --exists libuv; then $(C_TESTS) -- --ignored libuv; else echo "NOT RUN: the libuv example, for want of libuv"; fi
 
 # The etcd-client crate needs `protoc` to build; quorate-protoc, based on protox, replaces it. The other
 # commands run our client against a real etcd, and compare etcd's responses to random requests with ours.
 FOREIGN_TESTS = PROTOC=$(CURDIR)/target/debug/quorate-protoc QUORATE_ETCDCTL=$(CURDIR)/$(VENV)/etcdctl \
 		$(CARGO_TEST) $(WORKSPACE) $(patsubst tests/foreign/tests/%.rs,--test %,$(wildcard tests/foreign/tests/*.rs))
-test-foreign: debug $(VENV)/etcdctl ## Test unmodified etcd clients, and compare the server with a real etcd
+DIFFERENTIAL = QUORATE_ETCD=$(CURDIR)/$(VENV)/etcd $(CARGO_TEST) $(RUST) --test main -- --ignored --nocapture differential:: \
+	| $(SOME_PASSED)
+test-foreign: debug $(VENV)/etcdctl
 	cd tests/foreign/node && $(NPM_INSTALL)
 	$(FOREIGN_TESTS)
-	QUORATE_ETCD=$(CURDIR)/$(VENV)/etcd $(CARGO_TEST) $(RUST) --test etcd -- --test-threads=2 --skip at_any_point
+	QUORATE_ETCD=$(CURDIR)/$(VENV)/etcd $(CARGO_TEST) $(RUST) --test etcd -- --ignored --test-threads=2 --skip at_any_point | $(SOME_PASSED)
 	@# Cancelled requests can crash that etcd, so the server takes its place.
 	mkdir -p target/debug/as-etcd && ln -sf ../quorate target/debug/as-etcd/etcd
-	QUORATE_ETCD=$(CURDIR)/target/debug/as-etcd/etcd $(CARGO_TEST) $(RUST) --test etcd -- --test-threads=2 at_any_point
-	QUORATE_ETCD=$(CURDIR)/$(VENV)/etcd DIFFERENTIAL_SECONDS=30 \
-		$(CARGO_TEST) $(RUST) --test main -- --nocapture differential::
+	QUORATE_ETCD=$(CURDIR)/target/debug/as-etcd/etcd $(CARGO_TEST) $(RUST) --test etcd -- --ignored --test-threads=2 at_any_point \
+		| $(SOME_PASSED)
+	$(DIFFERENTIAL)
 
 # The languages that must pass: directories of tests/conformance/performers.
 LANGUAGES ?= rust,python,python-asyncio,node,c,jvm,go
+# More arguments for the runner. `make test` passes --quick.
+CONFORMANCE ?=
+# The runner limits each scenario; this limit is for the whole run.
+RUN_CONFORMANCE = TEST_TIMEOUT=$${TEST_TIMEOUT:-2400} $(TIME_LIMIT) target/debug/quorate-conformance --keep-going $(CONFORMANCE)
 test-conformance: debug performer performer-jvm performer-go node python ## Run the same scenarios in every language and print a table
 	$(VENV_PYTHON) -m pytest -q tests/conformance
-	target/debug/quorate-conformance --keep-going --languages $(LANGUAGES)
+	$(RUN_CONFORMANCE) --languages $(LANGUAGES)
 
-test-parity: python node ## Check that every SDK has the same operations, options and error codes
+test-parity: python node
 	$(VENV_PYTHON) -m pytest -q tests/parity
 	$(VENV_PYTHON) tests/parity/parity.py --check
 
-test-stored: debug python $(VENV)/etcdctl ## Open the data that released versions have stored
+test-stored: debug python $(VENV)/etcdctl
 	$(VENV_PYTHON) -m pytest -q tests/stored
 
-test-docs: debug python node c performer-jvm target/kotlinc.classpath $(VENV)/etcdctl ## Run the examples in the documentation
-	$(VENV_PYTHON) -m pytest -q tests/docs
+test-docs: debug python node c performer-jvm target/kotlinc.classpath $(VENV)/etcdctl
+	$(WITH_CLIPPY) $(VENV_PYTHON) -m pytest -q tests/docs
 
 # After the other Maven run: two at once can damage the local repository.
 target/kotlinc.classpath: tests/docs/pom.xml bindings/jvm/pom.xml | bindings/jvm/target/built
 	$(MVN) -f $< dependency:build-classpath -DincludeScope=runtime -Dmdep.outputFile=$(CURDIR)/$@
 	@touch $@
 
-test-etcd: debug python $(VENV)/etcdctl ## Test etcd's HTTP APIs, flags and endpoints with real clients
+test-etcd: debug python $(VENV)/etcdctl
 	$(VENV_PYTHON) -m pytest -q tests/etcd
 
-test-governance: debug python ## Test policies, traffic monitoring, rollouts and alerts with real servers and SDK traffic
+test-governance: debug python
 	$(VENV_PYTHON) -m pytest -q tests/governance
 
-test-recipes: debug python $(VENV)/etcdctl ## Test queues, barriers, semaphores and live configuration across processes
+test-recipes: debug python $(VENV)/etcdctl
 	$(VENV_PYTHON) -m pytest -q tests/recipes
 
-test-frontends: debug python ## Test xDS, DNS, the Consul API and the other discovery front ends, with one light client each
+test-frontends: debug python
 	$(VENV_PYTHON) -m pytest -q tests/frontends
 
-test-console: chromium debug python $(CONSOLE_MODULES) ## Drive the web console in headless Chromium against real servers and SDK traffic
+test-console: chromium debug python $(CONSOLE_MODULES)
 	$(VENV_PYTHON) -m pytest -q tests/console
 
 include bindings/jvm/jvm.mk
@@ -238,47 +274,11 @@ include bindings/go/go.mk
 include tests/conformance/performers/jvm/performer.mk
 include tests/interop/interop.mk
 
-# The last release, built from this repository's history.
-RELEASE := 6ea089f
-RELEASED := target/$(RELEASE)
-RELEASED_SERVER := $(CURDIR)/$(RELEASED)/target/debug/quorate
-$(RELEASED)/Makefile:
-	$(call need,git cat-file -e $(RELEASE),fetch the history with 'git fetch --unshallow')
-	mkdir -p $(@D)
-	git archive $(RELEASE) | tar -x -C $(@D)
-
-$(RELEASED_SERVER): | $(RELEASED)/Makefile
-	$(STEP) "Compiling the server of release $(RELEASE), once"
-	cd $(RELEASED) && MAKEFLAGS= $(CARGO_BUILD) --no-default-features -p quorate-server
-
-# The release's own SDK tests run against this server too. All SDKs share the core that they exercise.
-upgrade-test: debug python $(RELEASED_SERVER) $(VENV)/etcdctl ## Upgrade a cluster of the last release under load, enable auth, and test that release's SDK
-	MAKEFLAGS= $(MAKE) -C $(RELEASED) PROFILE=dev python
-	QUORATE_BINARY=$(CURDIR)/target/debug/quorate QUORATE_RELEASED=$(RELEASED_SERVER) \
-		QUORATE_PYTHON=$(CURDIR)/$(VENV_PYTHON) QUORATE_ETCDCTL=$(CURDIR)/$(VENV)/etcdctl $(RELEASED)/.venv/bin/python -m pytest -q -s tests/upgrade
-	cd $(RELEASED) && QUORATE_BINARY=$(CURDIR)/target/debug/quorate .venv/bin/python -m pytest -q bindings/python/tests
-
-# CHAOS_SEED selects the faults, CHAOS_SECONDS sets the duration and CHAOS_MEMBERS the cluster size.
-# One run is in plaintext and upgrades the last release; the other has TLS and authentication.
-CHAOS_SECURE ?= false true
-CHAOS = CHAOS_SEED=$${CHAOS_SEED:-$$RANDOM} CHAOS_SECONDS=$${CHAOS_SECONDS:-60} \
-	$(CARGO_TEST) $(RUST) --test chaos -- --nocapture under_fire
-chaos: debug $(if $(filter false,$(CHAOS_SECURE)),$(RELEASED_SERVER)) ## Inject random faults and operator accidents, in plaintext and secured, and check the clients' histories
-	$(if $(filter-out false true,$(CHAOS_SECURE)),$(error CHAOS_SECURE must be true or false))
-	$(if $(filter false,$(CHAOS_SECURE)),CHAOS_SECURE=false QUORATE_RELEASED=$(RELEASED_SERVER) $(CHAOS))
-	$(if $(filter true,$(CHAOS_SECURE)),CHAOS_SECURE=true QUORATE_RELEASED= $(CHAOS))
-
-# A range of seeds, or one seed, whose trace is then printed.
-SIMULATION_SEEDS ?= 0..50
-simulation: ## Inject faults in simulated time; a seed always gives the same trace
-	SIMULATION_SEEDS=$(SIMULATION_SEEDS) $(CARGO_TEST) $(RUST) --test chaos -- --nocapture --test-threads=1 simulation
-	SIMULATION_SEEDS=$(SIMULATION_SEEDS) $(CARGO_TEST) $(RUST) --lib -- --nocapture divided::simulation
-
 # FUZZ selects the parsers, and FUZZ_SECONDS is the time for each. `make -j2 fuzz` runs two at a time.
 FUZZ ?= wal log snapshot etcd-snapshot cache config selector gateway policy
 FUZZ_SECONDS ?= 600
 .PHONY: fuzz fuzzer
-fuzz: $(FUZZ:%=fuzz-%) ## Fuzz each parser with libFuzzer for ten minutes (needs a C++ compiler)
+fuzz: $(FUZZ:%=fuzz-%)
 
 fuzz-%: fuzzer
 	fuzz/run $* -max_total_time=$(FUZZ_SECONDS)
@@ -309,7 +309,7 @@ bench: $(filter target/etcd-%,$(ETCD)) $(GO_RECIPES) $(CONSUL) server python nod
 		--quorate $(QUORATE) --etcd $(ETCD) --consul $(CONSUL) --python $(VENV_PYTHON) \
 		--node $$(command -v node) --c $(C_PREFIX)/bench $(addprefix --go-recipes ,$(GO_RECIPES)) $(BENCH)
 
-bench-console: chromium server $(VENV)/created ## Measure how soon the console's pages are usable on a large server
+bench-console: chromium server $(VENV)/created
 	QUORATE_BINARY=$(abspath $(QUORATE)) PYTHONPATH=tests/etcd $(VENV_PYTHON) tests/console/page_load.py
 
 release: ## Build the optimized server and SDKs: target/release/{quorate,c}, .venv (with etcdctl) and bindings/node
@@ -322,7 +322,7 @@ PGO := $(CURDIR)/target/pgo
 # With an explicit --target, build scripts are not instrumented.
 HOST = $(shell rustc --print host-tuple)
 DIST = $(CARGO_BUILD) --profile dist --target $(HOST) -p quorate-server
-dist: ## Build the server with profile-guided optimization: target/dist/quorate
+dist:
 	$(call need,$(LLVM_PROFDATA) --version,run 'rustup component add llvm-tools' or set LLVM_PROFDATA=)
 	rm -rf $(PGO) && mkdir -p $(PGO) target/dist
 	RUSTFLAGS="$${RUSTFLAGS:-} -Cprofile-generate=$(PGO)" $(DIST)
@@ -340,20 +340,21 @@ dist: ## Build the server with profile-guided optimization: target/dist/quorate
 
 # `--examples` matches no target, but makes cargo enable the features of dev-dependencies, as `cargo test` does.
 # MAKEFLAGS is cleared so that cargo uses every core, whatever make's -j is.
-BUILD_WORKSPACE := MAKEFLAGS= $(BINDINGS_ENV) $(CARGO_BUILD) $(WITH_BINDINGS) --examples --lib
+BUILD_WORKSPACE := MAKEFLAGS= $(BINDINGS_ENV) $(WITH_CLIPPY) $(CARGO_BUILD) $(WITH_BINDINGS) --examples --lib
 workspace:
 	$(call need,cargo --version,install Rust with rustup)
 	$(STEP) "Compiling the server and the SDKs (dev profile; the first build takes several minutes)"
 	@mkdir -p $(NAPI_TYPES)
 	@$(BUILD_WORKSPACE) --bin quorate --bin quorate-candidate
 
-debug: workspace ## Build target/debug/quorate and the other programs that tests start
+debug: workspace
 	@$(BUILD_WORKSPACE) --bins
 
 # The JVM's library and the generator of its Kotlin interface. Only what needs a JDK waits for UniFFI to compile.
+BUILD_WITH_JVM := MAKEFLAGS= $(BINDINGS_ENV) $(WITH_CLIPPY) $(CARGO_BUILD) $(WITH_JVM) --examples --lib --bins
 jvm-native: debug
 	$(STEP) "Compiling the JVM SDK's native library"
-	@MAKEFLAGS= $(BINDINGS_ENV) $(CARGO_BUILD) $(WITH_JVM) --examples --lib --bins
+	@$(BUILD_WITH_JVM)
 
 python: $(VENV)/created $(VENV)/quorate-installed-$(PROFILE) ## Install the Python SDK and the test tools into .venv
 
@@ -401,7 +402,7 @@ c-library:
 $(VENV)/quorate-installed-$(PROFILE): $(VENV)/created $(PYTHON_SOURCES)
 	$(STEP) "Compiling the Python SDK and installing it into $(VENV) ($(PROFILE) profile)"
 	rm -f $(VENV)/quorate-installed-*
-	@# A .venv of release $(RELEASE) has the same files under the distribution name `quorate`.
+	@# A .venv of release 6ea089f has the same files under the distribution name `quorate`.
 	@$(VENV_PYTHON) -m pip uninstall -qq -y quorate
 	MAKEFLAGS= $(VENV_PYTHON) -m pip install -q --force-reinstall --no-deps \
 		--config-settings=build-args="--profile $(PROFILE)" ./bindings/python
@@ -476,6 +477,7 @@ target/etcd-%/common.test: | target/etcd-%/go.sum
 	cd $(@D) && go test -mod=mod -c -tags e2e -o common.test go.etcd.io/etcd/tests/v3/common
 
 include packages/packages.mk
+include tests/verify.mk
 
 clean: ## Remove everything that was built or installed
 	cargo clean

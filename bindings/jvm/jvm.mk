@@ -37,15 +37,15 @@ $(JVM)/target/built: $(JVM_INTERFACE) $(JVM_SOURCES)
 	@mkdir -p $(@D) && touch $@
 
 # `compile` does nothing here but let the modules find each other's classes.
-test-jvm: jvm ## Test the JVM SDK, the Spring starter and the gRPC module against a real server
+test-jvm: jvm
 	$(JVM_MVN) -pl '!native' -Dmaven.main.skip -Dmaven.resources.skip -Dmdep.skip compile surefire:test
 
-test-languages: debug jvm c node python ## Call a Spring Boot provider from Go, Python and Node under one canary policy
+test-languages: debug jvm c node python
 	$(VENV_PYTHON) -m pytest -q tests/languages
 
 lint-jvm:
 	$(NEED_MAVEN)
 	$(JVM_MVN) -N spotless:check
 
-format-jvm: ## Format the Java and Kotlin sources
+format-jvm:
 	$(JVM_MVN) -N spotless:apply

@@ -20,15 +20,19 @@ $(INTEROP_DIR)/consul-spring/built: $(wildcard tests/interop/consul/spring/*)
 	touch $@
 
 .PHONY: interop-consul interop-traefik interop-consul-prometheus interop-consul-spring
-interop: interop-consul interop-traefik interop-consul-prometheus interop-consul-spring
-interop-consul: debug $(VENV)/created $(CONSUL) $(INTEROP_DIR)/consul-go/client ## Compare the Consul API with Consul's, and run its Go client against both
+INTEROP_PARTS += interop-consul interop-traefik interop-consul-prometheus interop-consul-spring
+# Compare the Consul API with Consul's, and run its Go client against both.
+interop-consul: debug $(VENV)/created $(CONSUL) $(INTEROP_DIR)/consul-go/client
 	$(INTEROP_PYTEST) tests/interop/test_consul_differential.py
 
-interop-traefik: debug $(VENV)/created $(INTEROP_DIR)/traefik/bin/traefik ## Send traffic through Traefik's Consul catalog provider
+# Send traffic through Traefik's Consul catalog provider.
+interop-traefik: debug $(VENV)/created $(INTEROP_DIR)/traefik/bin/traefik
 	$(INTEROP_PYTEST) tests/interop/test_consul_traefik.py
 
-interop-consul-prometheus: debug $(VENV)/created $(INTEROP_DIR)/prometheus/bin/prometheus ## Scrape what Prometheus finds with consul_sd
+# Scrape what Prometheus finds with consul_sd.
+interop-consul-prometheus: debug $(VENV)/created $(INTEROP_DIR)/prometheus/bin/prometheus
 	$(INTEROP_PYTEST) tests/interop/test_consul_prometheus.py
 
-interop-consul-spring: debug $(VENV)/created $(INTEROP_DIR)/consul-spring/built ## Register and discover with Spring Cloud Consul
+# Register and discover with Spring Cloud Consul.
+interop-consul-spring: debug $(VENV)/created $(INTEROP_DIR)/consul-spring/built
 	$(INTEROP_PYTEST) tests/interop/test_consul_spring.py

@@ -11,9 +11,11 @@ $(INTEROP_DIR)/nginx/sbin/nginx:
 	$(call conda,$(INTEROP_DIR)/nginx,nginx=1.31.1)
 
 .PHONY: interop-dns interop-prometheus-targets
-interop: interop-dns interop-prometheus-targets
-interop-dns: debug $(VENV)/created $(INTEROP_DIR)/haproxy/usr/sbin/haproxy $(INTEROP_DIR)/nginx/sbin/nginx ## Send traffic through HAProxy and nginx, which find instances by DNS
+INTEROP_PARTS += interop-dns interop-prometheus-targets
+# Send traffic through HAProxy and nginx, which find instances by DNS.
+interop-dns: debug $(VENV)/created $(INTEROP_DIR)/haproxy/usr/sbin/haproxy $(INTEROP_DIR)/nginx/sbin/nginx
 	$(INTEROP_PYTEST) tests/interop/test_dns_proxies.py
 
-interop-prometheus-targets: debug $(VENV)/created $(INTEROP_DIR)/prometheus/bin/prometheus ## Scrape what Prometheus finds with http_sd
+# Scrape what Prometheus finds with http_sd.
+interop-prometheus-targets: debug $(VENV)/created $(INTEROP_DIR)/prometheus/bin/prometheus
 	$(INTEROP_PYTEST) tests/interop/test_prometheus_http_sd.py

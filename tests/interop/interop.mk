@@ -7,7 +7,7 @@ INTEROP_DIR := target/interop
 INTEROP ?=
 # What every pytest target needs, and its command.
 INTEROP_NEEDS := debug $(VENV)/created $(addprefix $(ETCD_DIR)/,etcd etcdctl etcdutl)
-INTEROP_PYTEST = QUORATE_ETCD_DIR=$(abspath $(ETCD_DIR)) $(VENV_PYTHON) -m pytest -q $(INTEROP)
+INTEROP_PYTEST = QUORATE_ETCD_DIR=$(abspath $(ETCD_DIR)) $(VENV_PYTHON) -m pytest -q $(ALL_MARKS) $(INTEROP)
 
 # $(call conda,DIRECTORY,PACKAGES) installs packages of conda-forge.
 define conda
@@ -15,18 +15,19 @@ define conda
 	micromamba create -q -y -p $(abspath $(1)) --override-channels -c conda-forge $(2)
 endef
 
-.PHONY: interop
-interop: ## Run other projects' programs and test suites against the server (needs Go, micromamba and Maven)
+INTEROP_PARTS :=
 
 .PHONY: interop-etcd
-interop: interop-etcd
-interop-etcd: debug $(addprefix $(ETCD_DIR)/,etcdctl etcdutl common.test) ## Run etcd's tests/common against `quorate etcd`
+INTEROP_PARTS += interop-etcd
+# Run etcd's tests/common against `quorate etcd`.
+interop-etcd: debug $(addprefix $(ETCD_DIR)/,etcdctl etcdutl common.test)
 	$(PYTHON) tests/interop/etcd_common.py --quorate target/debug/quorate --etcd-dir $(ETCD_DIR) \
 		--logs $(INTEROP_DIR)/etcd $(INTEROP)
 
 .PHONY: interop-etcdctl
-interop: interop-etcdctl
-interop-etcdctl: $(INTEROP_NEEDS) ## Compare etcdctl 3.7's newer commands against etcd and the server
+INTEROP_PARTS += interop-etcdctl
+# Compare etcdctl 3.7's newer commands against etcd and the server.
+interop-etcdctl: $(INTEROP_NEEDS)
 	$(INTEROP_PYTEST) tests/interop/test_etcdctl_37.py
 
 # Debian's etcd 3.4, the last release with etcdctl's own restore and the v2 API.
@@ -38,28 +39,32 @@ $(ETCD_34_DIR)/etcd:
 		dpkg-deb -x etcd-client_*.deb . && dpkg-deb -x etcd-server_*.deb .
 
 .PHONY: interop-snapshots
-interop: interop-snapshots
-interop-snapshots: $(INTEROP_NEEDS) $(ETCD_34_DIR)/etcd ## Move snapshots between the server and etcd 3.4 and 3.7
+INTEROP_PARTS += interop-snapshots
+# Move snapshots between the server and etcd 3.4 and 3.7.
+interop-snapshots: $(INTEROP_NEEDS) $(ETCD_34_DIR)/etcd
 	$(INTEROP_PYTEST) tests/etcd/test_snapshots.py
 	$(INTEROP_PYTEST) tests/interop/test_etcdutl_37.py
-	QUORATE_ETCD_DIR=$(abspath $(ETCD_34_DIR)) $(VENV_PYTHON) -m pytest -q $(INTEROP) tests/etcd/test_snapshots.py
+	QUORATE_ETCD_DIR=$(abspath $(ETCD_34_DIR)) $(VENV_PYTHON) -m pytest -q $(ALL_MARKS) $(INTEROP) tests/etcd/test_snapshots.py
 
 .PHONY: interop-v2
-interop: interop-v2
-interop-v2: debug $(VENV)/created $(ETCD_34_DIR)/etcd ## Compare the v2 API with etcd 3.4 on random requests
-	$(VENV_PYTHON) -m pytest -q $(INTEROP) tests/interop/test_v2_differential.py
+INTEROP_PARTS += interop-v2
+# Compare the v2 API with etcd 3.4 on random requests.
+interop-v2: debug $(VENV)/created $(ETCD_34_DIR)/etcd
+	$(VENV_PYTHON) -m pytest -q $(ALL_MARKS) $(INTEROP) tests/interop/test_v2_differential.py
 
 .PHONY: interop-kubernetes
-interop: interop-kubernetes
-interop-kubernetes: $(INTEROP_NEEDS) $(INTEROP_DIR)/kubernetes/bin/kube-apiserver ## Run kube-apiserver on three members over mutual TLS
+INTEROP_PARTS += interop-kubernetes
+# Run kube-apiserver on three members over mutual TLS.
+interop-kubernetes: $(INTEROP_NEEDS) $(INTEROP_DIR)/kubernetes/bin/kube-apiserver
 	$(INTEROP_PYTEST) tests/interop/test_kube_apiserver.py
 
 $(INTEROP_DIR)/kubernetes/bin/kube-apiserver:
 	$(call conda,$(INTEROP_DIR)/kubernetes,kubernetes-server=1.34.3)
 
 .PHONY: interop-jetcd
-interop: interop-jetcd
-interop-jetcd: $(INTEROP_NEEDS) $(INTEROP_DIR)/jetcd/fetched ## Run the Java client jetcd against the server and against etcd
+INTEROP_PARTS += interop-jetcd
+# Run the Java client jetcd against the server and against etcd.
+interop-jetcd: $(INTEROP_NEEDS) $(INTEROP_DIR)/jetcd/fetched
 	$(INTEROP_PYTEST) tests/interop/test_jetcd.py
 
 $(INTEROP_DIR)/jetcd/fetched: tests/interop/jetcd/pom.xml
@@ -69,8 +74,9 @@ $(INTEROP_DIR)/jetcd/fetched: tests/interop/jetcd/pom.xml
 	touch $@
 
 .PHONY: interop-coredns
-interop: interop-coredns
-interop-coredns: $(INTEROP_NEEDS) $(INTEROP_DIR)/coredns/coredns ## Resolve names with CoreDNS's etcd plugin
+INTEROP_PARTS += interop-coredns
+# Resolve names with CoreDNS's etcd plugin.
+interop-coredns: $(INTEROP_NEEDS) $(INTEROP_DIR)/coredns/coredns
 	$(INTEROP_PYTEST) tests/interop/test_coredns.py
 
 $(INTEROP_DIR)/coredns/coredns: tests/interop/coredns/main.go
@@ -81,8 +87,9 @@ $(INTEROP_DIR)/coredns/coredns: tests/interop/coredns/main.go
 # A file of etcd's alert rules, in Prometheus' format.
 ETCD_ALERT_RULES ?= $(INTEROP_DIR)/etcd-mixin/alerts.json
 .PHONY: interop-alerts
-interop: interop-alerts
-interop-alerts: $(INTEROP_NEEDS) $(INTEROP_DIR)/prometheus/bin/prometheus $(ETCD_ALERT_RULES) ## Evaluate etcd's alert rules against the server's metrics
+INTEROP_PARTS += interop-alerts
+# Evaluate etcd's alert rules against the server's metrics.
+interop-alerts: $(INTEROP_NEEDS) $(INTEROP_DIR)/prometheus/bin/prometheus $(ETCD_ALERT_RULES)
 	ETCD_ALERT_RULES=$(ETCD_ALERT_RULES) $(INTEROP_PYTEST) tests/interop/test_alerts.py
 
 $(INTEROP_DIR)/prometheus/bin/prometheus:
@@ -96,14 +103,15 @@ $(INTEROP_DIR)/etcd-mixin/alerts.json: | $(ETCD_34_DIR)/etcd
 		-e '(import "mixin.libsonnet").prometheusAlerts'
 
 .PHONY: interop-dashboard
-interop: interop-dashboard
-interop-dashboard: debug python ## Run the dashboard's traffic queries in Prometheus
-	$(call need,prometheus --version,install Prometheus)
-	$(INTEROP_PYTEST) tests/interop/test_traffic_dashboard.py
+INTEROP_PARTS += interop-dashboard
+# Run the dashboard's traffic queries in Prometheus.
+interop-dashboard: debug python $(INTEROP_DIR)/prometheus/bin/prometheus
+	PATH="$$PATH:$(abspath $(INTEROP_DIR))/prometheus/bin" $(INTEROP_PYTEST) tests/interop/test_traffic_dashboard.py
 
 .PHONY: interop-alertmanager
-interop: interop-alertmanager
-interop-alertmanager: debug python $(INTEROP_DIR)/alertmanager/usr/bin/prometheus-alertmanager ## Send alerts to Alertmanager, and compare our webhook with its own
+INTEROP_PARTS += interop-alertmanager
+# Send alerts to Alertmanager, and compare our webhook with its own.
+interop-alertmanager: debug python $(INTEROP_DIR)/alertmanager/usr/bin/prometheus-alertmanager
 	$(INTEROP_PYTEST) tests/interop/test_alertmanager.py
 
 $(INTEROP_DIR)/alertmanager/usr/bin/prometheus-alertmanager:
@@ -112,16 +120,19 @@ $(INTEROP_DIR)/alertmanager/usr/bin/prometheus-alertmanager:
 	cd $(INTEROP_DIR)/alertmanager && apt-get download prometheus-alertmanager && dpkg-deb -x prometheus-alertmanager_*.deb .
 
 .PHONY: interop-configuration
-interop: interop-configuration
-interop-configuration: $(INTEROP_NEEDS) $(ETCD_34_DIR)/etcd ## Start etcd and `quorate etcd` with generated configurations, and compare
+INTEROP_PARTS += interop-configuration
+# Start etcd and `quorate etcd` with generated configurations, and compare.
+interop-configuration: $(INTEROP_NEEDS) $(ETCD_34_DIR)/etcd
 	$(INTEROP_PYTEST) tests/interop/test_configuration.py tests/interop/test_unix_sockets.py
 
 .PHONY: interop-gateway interop-patroni
-interop: interop-gateway interop-patroni
-interop-gateway: $(INTEROP_NEEDS) ## Compare the JSON gateway with etcd 3.7's
+INTEROP_PARTS += interop-gateway interop-patroni
+# Compare the JSON gateway with etcd 3.7's.
+interop-gateway: $(INTEROP_NEEDS)
 	$(INTEROP_PYTEST) tests/etcd/test_gateway.py tests/etcd/test_gateway_differential.py
 
-interop-patroni: $(INTEROP_NEEDS) $(INTEROP_DIR)/patroni/bin/patroni ## Run Patroni and PostgreSQL through a failover
+# Run Patroni and PostgreSQL through a failover.
+interop-patroni: $(INTEROP_NEEDS) $(INTEROP_DIR)/patroni/bin/patroni
 	$(INTEROP_PYTEST) tests/interop/test_patroni.py
 
 # With a Python of its own: under root, the test runs Patroni as another user, who may not reach root's Python.
@@ -130,13 +141,15 @@ $(INTEROP_DIR)/patroni/bin/patroni:
 	$(INTEROP_DIR)/patroni/bin/python -m pip install -q 'patroni[etcd3,psycopg3]==4.1.5'
 
 .PHONY: interop-mirror
-interop: interop-mirror
-interop-mirror: $(INTEROP_NEEDS) ## Mirror between the server and etcd 3.7, in both directions
+INTEROP_PARTS += interop-mirror
+# Mirror between the server and etcd 3.7, in both directions.
+interop-mirror: $(INTEROP_NEEDS)
 	$(INTEROP_PYTEST) tests/etcd/test_mirror.py
 
 .PHONY: interop-recipes
-interop: interop-recipes
-interop-recipes: $(INTEROP_NEEDS) python $(ETCD_DIR)/go-recipes ## Mix etcd's Go recipes with the SDK's, on the server and on etcd
+INTEROP_PARTS += interop-recipes
+# Mix etcd's Go recipes with the SDK's, on the server and on etcd.
+interop-recipes: $(INTEROP_NEEDS) python $(ETCD_DIR)/go-recipes
 	$(INTEROP_PYTEST) tests/interop/test_recipes.py
 
 $(ETCD_DIR)/go-recipes: tests/interop/recipes/main.go | $(ETCD_DIR)/go.sum
@@ -144,3 +157,6 @@ $(ETCD_DIR)/go-recipes: tests/interop/recipes/main.go | $(ETCD_DIR)/go.sum
 	cd $(@D) && go build -mod=mod -o go-recipes ./recipes
 
 include $(addprefix tests/interop/,consul.mk dns.mk envoy.mk kubernetes_sync.mk xds.mk xds_streams.mk)
+
+.PHONY: interop
+interop: $(INTEROP_PARTS)

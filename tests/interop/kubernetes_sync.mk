@@ -1,6 +1,7 @@
 .PHONY: interop-kubernetes-sync
-interop: interop-kubernetes-sync
-interop-kubernetes-sync: debug $(VENV)/created $(INTEROP_DIR)/kubernetes/bin/kube-apiserver $(INTEROP_DIR)/helm/bin/helm ## Sync a real kube-apiserver's EndpointSlices, with the chart's roles
+INTEROP_PARTS += interop-kubernetes-sync
+# Sync a real kube-apiserver's EndpointSlices, with the chart's roles.
+interop-kubernetes-sync: debug $(VENV)/created $(INTEROP_DIR)/kubernetes/bin/kube-apiserver $(INTEROP_DIR)/helm/bin/helm
 	$(INTEROP_PYTEST) tests/interop/test_kubernetes_sync.py
 
 $(INTEROP_DIR)/helm/bin/helm:

@@ -24,5 +24,5 @@ $(JVM_DRIVER)/classes.jsa: $(JVM)/target/built $(wildcard $(JVM_DRIVER_SOURCE)/*
 	echo -XX:SharedArchiveFile=$@ -Xverify:none >>$(JVM_DRIVER)/options
 
 .PHONY: test-jvm-forms
-test-jvm-forms: debug performer-jvm ## Run every conformance scenario in each of the JVM's forms: blocking, futures and Kotlin
-	for form in blocking future kotlin; do JVM_FORM=$$form target/debug/quorate-conformance --keep-going --languages jvm; done
+test-jvm-forms: debug performer-jvm
+	for form in blocking future kotlin; do JVM_FORM=$$form $(RUN_CONFORMANCE) --languages jvm; done

@@ -1,0 +1,107 @@
+# The slower checks: `make verify` and its parts. Included last, because it lists the parts of `make interop`.
+
+.PHONY: verify upgrade-test chaos simulation released-server released-sdk
+
+# The releases that a cluster can be upgraded from, newest first. Each is built from this repository's history.
+RELEASES := b491792 6ea089f
+RELEASE ?= $(firstword $(RELEASES))
+RELEASED := target/$(RELEASE)
+# SERVER_b491792=PATH names a server of that release, which is then not compiled.
+PREBUILT := $(abspath $(SERVER_$(RELEASE)))
+RELEASED_SERVER := $(or $(PREBUILT),$(CURDIR)/$(RELEASED)/target/debug/quorate)
+
+# The release gets copies of our compiled dependencies, which cargo uses if their version and features match. It must
+# not get our own crates, or share our directory: cargo tells two versions of those apart only by their files' times.
+$(RELEASED)/extracted: | debug
+	$(call need,git cat-file -e $(RELEASE),fetch the history with 'git fetch --unshallow')
+	mkdir -p $(@D)/target/debug
+	git archive $(RELEASE) | tar -x -C $(@D)
+	cd target/debug && find .fingerprint build deps -mindepth 1 -maxdepth 1 ! -name '*quorate*' \
+		\( -type d -o -name 'lib*' -o -name '*.d' \) -exec cp -a --reflink=auto --parents -t $(CURDIR)/$(@D)/target/debug {} +
+	touch $@
+
+released-server: $(if $(PREBUILT),,$(RELEASED)/extracted)
+ifeq ($(PREBUILT),)
+	$(STEP) "Compiling the server of release $(RELEASE), once"
+	cd $(RELEASED) && MAKEFLAGS= $(CARGO_BUILD) $(RUST) --examples --bin quorate
+endif
+	$(RELEASED_SERVER) --version
+
+# Since b491792, `make python` takes the library from a build of the whole workspace, which includes the server.
+released-sdk: $(RELEASED)/extracted
+ifneq ($(PREBUILT),)
+	cd $(RELEASED) && if grep -q '^workspace:' Makefile; then MAKEFLAGS= $(BINDINGS_ENV) $(CARGO_BUILD) -p quorate-python; fi
+endif
+	MAKEFLAGS= $(MAKE) -C $(RELEASED) $(if $(PREBUILT),-o workspace) PROFILE=dev python
+	$(RELEASED)/.venv/bin/python -m pip install -q $$(grep -o '^pytest-timeout[^ ]*' tests/requirements.txt)
+
+# The release's own SDK tests run against this server too. All SDKs share the core that they exercise.
+upgrade-test: debug python released-server released-sdk $(VENV)/etcdctl
+	QUORATE_BINARY=$(CURDIR)/target/debug/quorate QUORATE_RELEASED=$(RELEASED_SERVER) \
+		QUORATE_PYTHON=$(CURDIR)/$(VENV_PYTHON) QUORATE_ETCDCTL=$(CURDIR)/$(VENV)/etcdctl \
+		$(RELEASED)/.venv/bin/python -m pytest -q -s $(ALL_MARKS) tests/upgrade
+	cd $(RELEASED) && QUORATE_BINARY=$(CURDIR)/target/debug/quorate .venv/bin/python -m pytest -q --timeout=600 bindings/python/tests
+
+# CHAOS_SEED selects the faults, CHAOS_SECONDS sets the duration and CHAOS_MEMBERS the cluster size.
+# One run is in plaintext and upgrades RELEASE; the other has TLS and authentication.
+CHAOS_SECURE ?= false true
+CHAOS_SECONDS ?= 60
+CHAOS = CHAOS_SEED=$${CHAOS_SEED:-$$RANDOM} CHAOS_SECONDS=$(CHAOS_SECONDS) \
+	TEST_TIMEOUT=$${TEST_TIMEOUT:-$$((900 + 10 * $(CHAOS_SECONDS)))} $(CARGO_TEST) $(RUST) --test chaos -- --nocapture under_fire
+chaos: debug $(if $(filter false,$(CHAOS_SECURE)),released-server)
+	$(if $(filter-out false true,$(CHAOS_SECURE)),$(error CHAOS_SECURE must be true or false))
+	$(if $(filter false,$(CHAOS_SECURE)),CHAOS_SECURE=false QUORATE_RELEASED=$(RELEASED_SERVER) $(CHAOS))
+	$(if $(filter true,$(CHAOS_SECURE)),CHAOS_SECURE=true QUORATE_RELEASED= $(CHAOS))
+
+# A range of seeds, or one seed, whose trace is then printed. One test runs all of them, so its limit is long.
+SIMULATION_SEEDS ?= 0..50
+SIMULATION = SIMULATION_SEEDS=$(SIMULATION_SEEDS) TEST_TIMEOUT=$${TEST_TIMEOUT:-7200} $(CARGO_TEST) $(RUST)
+simulation:
+	$(SIMULATION) --test chaos -- --nocapture --test-threads=1 simulation
+	$(SIMULATION) --lib -- --nocapture divided::simulation
+
+PARTS ?= properties slow conformance simulation chaos-plain chaos-secured $(RELEASES:%=upgrade-%) $(INTEROP_PARTS) packages
+
+# `verify-NAME` runs the part NAME and all parts NAME-*.
+verify: ## Run everything slower, and print a summary; verify-chaos, verify-interop and so on run parts
+	@MAKE=$(MAKE_COMMAND) tests/verify.sh $(PARTS)
+verify-%:
+	@MAKE=$(MAKE_COMMAND) tests/verify.sh $(filter $* $*-%,$(PARTS))
+
+# Each of the rest is one part. tests/verify.sh sets SEED.
+
+part-properties: debug $(VENV)/etcdctl
+	PROPTEST_RNG_SEED=$(SEED) FUZZ_SEED=$(SEED) TEST_TIMEOUT=$${TEST_TIMEOUT:-1800} \
+		$(CARGO_TEST) $(RUST) --no-fail-fast --lib --test parsers --test dns_responses
+	DIFFERENTIAL_SEED=$(SEED) $(DIFFERENTIAL)
+
+# pytest exits with 5 if a suite has no slow test. The other parts run the slow tests of their own suites.
+SLOW_SUITES := bindings/python/tests $(addprefix tests/,conformance parity stored docs etcd governance recipes frontends console languages)
+part-slow: chromium $(BUILT) python node target/kotlinc.classpath $(VENV)/etcdctl $(CONSOLE_MODULES)
+	failed=; for suite in $(SLOW_SUITES); do \
+		$(WITH_CLIPPY) $(VENV_PYTHON) -m pytest -q -m slow $$suite || [ $$? = 5 ] || failed+=" $$suite"; \
+	done; [ -z "$$failed" ] || { echo "Slow tests failed in:$$failed" >&2; exit 1; }
+
+part-conformance:
+	$(MAKE) -k test-conformance test-jvm-forms
+
+part-simulation: simulation ;
+
+part-chaos-%:
+	$(call need,unshare --user --map-root-user --net --mount true,allow unprivileged user namespaces)
+	CHAOS_REQUIRE_NAMESPACES=1 CHAOS_SEED=$${CHAOS_SEED:-$(SEED)} $(MAKE) chaos CHAOS_SECURE=$(if $(filter secured,$*),true,false)
+
+part-upgrade-%:
+	$(MAKE) upgrade-test RELEASE=$*
+
+part-interop-%:
+	$(MAKE) interop-$*
+
+# Checked first, because the build takes an hour.
+PACKAGE_TEST_TOOLS := readelf cmake curl fish git ip man openssl ps prometheus rpm strace systemd-analyze umoci zsh
+part-packages:
+	$(call need,test $$(uname -m) = x86_64,the packages are built on x86-64)
+	$(call need,test $$(id -u) = 0,the tests install packages and need root)
+	$(call need,hash $(PACKAGE_TEST_TOOLS),install the packages that docs/internals/packaging.md lists)
+	$(MAKE) test-packages
+	@echo "Not covered: a Docker engine and ARM hardware. The image runs in a namespace, and ARM programs under qemu."
