@@ -310,7 +310,7 @@ bench: $(filter target/etcd-%,$(ETCD)) $(GO_RECIPES) $(CONSUL) server python nod
 		--node $$(command -v node) --c $(C_PREFIX)/bench $(addprefix --go-recipes ,$(GO_RECIPES)) $(BENCH)
 
 bench-console: chromium server $(VENV)/created
-	QUORATE_BINARY=$(abspath $(QUORATE)) PYTHONPATH=tests/etcd $(VENV_PYTHON) tests/console/page_load.py
+	QUORATE_BINARY=$(abspath $(QUORATE)) PYTHONPATH=tests/harness:tests/etcd $(VENV_PYTHON) tests/console/page_load.py
 
 release: ## Build the optimized server and SDKs: target/release/{quorate,c}, .venv (with etcdctl) and bindings/node
 	$(MAKE) PROFILE=release server python node c $(VENV)/etcdctl

@@ -1,22 +1,24 @@
 //! Names the shared library as it is installed. `cargo cinstall` does so itself, with the same name.
 
+/// Not the release's number: a program that was linked to an older release must find this one. install.sh and
+/// Cargo.toml repeat it.
+const ABI: &str = "0.1";
+
 fn main() {
     println!("cargo:rerun-if-changed=build.rs");
-    let part = |name: &str| std::env::var(name).unwrap_or_default();
-    let (major, minor) = (
-        part("CARGO_PKG_VERSION_MAJOR"),
-        part("CARGO_PKG_VERSION_MINOR"),
-    );
-    match part("CARGO_CFG_TARGET_OS").as_str() {
+    match std::env::var("CARGO_CFG_TARGET_OS")
+        .unwrap_or_default()
+        .as_str()
+    {
         "linux" => {
-            println!("cargo:rustc-cdylib-link-arg=-Wl,-soname,libquorate.so.{major}.{minor}");
+            println!("cargo:rustc-cdylib-link-arg=-Wl,-soname,libquorate.so.{ABI}");
             // Its threads run its code.
             println!("cargo:rustc-cdylib-link-arg=-Wl,-z,nodelete");
         }
         // The default is the path in the build directory.
-        "macos" => println!(
-            "cargo:rustc-cdylib-link-arg=-Wl,-install_name,@rpath/libquorate.{major}.{minor}.dylib"
-        ),
+        "macos" => {
+            println!("cargo:rustc-cdylib-link-arg=-Wl,-install_name,@rpath/libquorate.{ABI}.dylib")
+        }
         _ => {}
     }
 }

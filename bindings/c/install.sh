@@ -31,7 +31,7 @@ root=${DESTDIR-}$prefix
 lib=$root/$libdir
 
 version=$(sed -n 's/^#define QUORATE_VERSION "\(.*\)"$/\1/p' "$here/include/quorate.h")
-abi=$(echo "$version" | cut -d . -f 1,2)
+abi=0.1 # As in build.rs.
 # The system libraries are those of `rustc --print native-static-libs`, less the ones that the C compiler adds: libgcc_s
 # has no static form.
 if [ -f "$library.dylib" ]; then

@@ -1,4 +1,4 @@
-"""Compares the trimmed .proto files of server/frontends/xds/resources with the descriptors that xds-protos builds from Envoy's."""
+"""Compares the xDS front end's trimmed .proto files with the descriptors that xds-protos builds from Envoy's."""
 
 import importlib
 import sys

@@ -18,8 +18,8 @@ def test_the_workflow_and_the_c_installer_pass_their_linters(tool, repository):
 @pytest.mark.parametrize(
     ("target", "name", "wheel_tag", "extension", "soname"),
     [
-        ("aarch64-apple-darwin", "macos-aarch64", "macosx_11_0_arm64", "dylib", "libquorate.{}.dylib"),
-        ("x86_64-unknown-linux-musl", "linux-musl-x86_64", "musllinux_1_2_x86_64", "so", "libquorate.so.{}"),
+        ("aarch64-apple-darwin", "macos-aarch64", "macosx_11_0_arm64", "dylib", "libquorate.0.1.dylib"),
+        ("x86_64-unknown-linux-musl", "linux-musl-x86_64", "musllinux_1_2_x86_64", "so", "libquorate.so.0.1"),
     ],
 )
 def test_other_targets_get_packages_of_their_own(
@@ -46,6 +46,6 @@ def test_other_targets_get_packages_of_their_own(
         f"quorate_server-{version}-py3-none-{wheel_tag}.whl",
     }
     library = unpack(out / f"libquorate-{version}-{name}.tar.gz", tmp_path / "library")
-    assert (library / "lib" / soname.format(version.rpartition(".")[0])).read_text() == f"libquorate_c.{extension}"
+    assert (library / "lib" / soname).read_text() == f"libquorate_c.{extension}"
     with zipfile.ZipFile(out / f"quorate-native-{version}-{name}.jar") as jar:
         assert f"io/quorate/native/{name}/libquorate_jvm.{extension}" in jar.namelist()

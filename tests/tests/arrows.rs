@@ -4,11 +4,11 @@ use std::process::Command;
 
 /// The names of all crates that `package` is built from, build scripts left out.
 fn dependencies(package: &str) -> Vec<String> {
-    dependencies_with(package, "")
+    dependencies_with(package, &[])
 }
 
-/// The same, with these features.
-fn dependencies_with(package: &str, features: &str) -> Vec<String> {
+/// The same, with more arguments for `cargo tree`.
+fn dependencies_with(package: &str, arguments: &[&str]) -> Vec<String> {
     let output = Command::new(env!("CARGO"))
         .args([
             "tree",
@@ -19,9 +19,8 @@ fn dependencies_with(package: &str, features: &str) -> Vec<String> {
             "none",
             "--package",
             package,
-            "--features",
-            features,
         ])
+        .args(arguments)
         .current_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/.."))
         .output()
         .expect("cargo runs");
@@ -70,7 +69,7 @@ fn the_client_side_does_not_reach_the_server_side() {
                 "quorate-store",
                 "quorate-raft",
                 "quorate-registry",
-                "quorate-server",
+                "quorate-server-base",
                 "quorate-console",
                 "quorate-traffic",
                 "quorate-xds",
@@ -87,7 +86,7 @@ fn the_client_brings_no_http_library_unless_asked() {
     }
     assert_not_reached("quorate-server", &["reqwest"]);
     // The check itself can see what it forbids.
-    let with = dependencies_with("quorate", "reqwest");
+    let with = dependencies_with("quorate", &["--features", "reqwest"]);
     assert!(with.iter().any(|name| name == "reqwest"));
 }
 
@@ -141,6 +140,54 @@ fn no_sdk_links_parking_lot_in_its_own_build_or_in_the_shared_one() {
         .output()
         .expect("cargo runs");
     let users = String::from_utf8_lossy(&output.stdout);
-    assert!(users.contains("quorate-server "), "{output:?}");
+    assert!(users.contains("quorate-server-node "), "{output:?}");
     assert!(!users.contains("tokio "), "{users}");
+}
+
+#[test]
+fn commands_and_agents_do_not_link_the_member() {
+    for package in [
+        "quorate-server-admin",
+        "quorate-server-cli",
+        "quorate-server-agents",
+    ] {
+        assert_not_reached(package, &["quorate-server-node", "quorate-server-service"]);
+    }
+    assert_not_reached("quorate-server-cli", &["quorate-server-agents"]);
+}
+
+/// Without these crates, a front end cannot name anything that would let it pass the service's checks.
+#[test]
+fn a_front_end_knows_neither_the_member_nor_another_front_end() {
+    let directory = concat!(env!("CARGO_MANIFEST_DIR"), "/../server/frontends");
+    let entries = std::fs::read_dir(directory).expect("the front ends have a directory");
+    let names = entries.map(|entry| entry.expect("an entry").file_name());
+    let front_ends: Vec<_> = names
+        .map(|name| format!("quorate-server-{}", name.display()))
+        .collect();
+    assert!(front_ends.len() > 1);
+    let member = [
+        "quorate-server-node",
+        "quorate-raft",
+        "quorate-store",
+        "quorate-registry",
+    ];
+    for package in &front_ends {
+        let direct = dependencies_with(package, &["--depth", "1"]);
+        assert!(direct.iter().any(|name| name == "quorate-server-api"));
+        for name in &direct[1..] {
+            let is_forbidden = member.contains(&name.as_str()) || front_ends.contains(name);
+            assert!(!is_forbidden, "{package} depends on {name}");
+        }
+    }
+    let front_ends: Vec<_> = front_ends.iter().map(String::as_str).collect();
+    assert_not_reached("quorate-server-serve", &front_ends);
+}
+
+#[test]
+fn the_service_knows_no_protocol() {
+    let direct = dependencies_with("quorate-server-service", &["--depth", "1"]);
+    for name in ["tonic", "axum", "http", "hyper"] {
+        assert!(!direct.iter().any(|found| found == name), "{name}");
+    }
 }

@@ -303,6 +303,7 @@ fn cmake() {
         "cmake_minimum_required(VERSION 3.16)\n\
          project(found C)\n\
          find_package(quorate {version} REQUIRED)\n\
+         find_package(quorate 0.1 REQUIRED)\n\
          add_executable(shared {here}/keys.c)\n\
          target_link_libraries(shared quorate::quorate)\n\
          add_executable(static {here}/keys.c)\n\

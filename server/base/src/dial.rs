@@ -19,7 +19,7 @@ use crate::revocation::{Revocable, Revocations};
 use crate::service_error::Kind;
 
 /// Far above the stream window, so that h2 does not take a backlog of small messages for a flood; see
-/// `listener/flood_limits.rs`. The stream windows bound the memory.
+/// `flood_limits.rs`. The stream windows bound the memory.
 const CONNECTION_WINDOW: u32 = 256 << 20;
 
 /// How connections use TLS. By default, for `https://` and with the system's CAs.

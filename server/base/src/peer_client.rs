@@ -14,7 +14,7 @@ use crate::dial::{Outgoing, dial_with};
 pub const LARGEST_MESSAGE: usize = 80 << 20;
 /// What may be on its way unread, per stream: enough for a long and wide line.
 pub const STREAM_WINDOW: u32 = 8 << 20;
-/// Large enough that h2's limit on small frames never applies before flow control does; see `listener/flood_limits.rs`.
+/// Large enough that h2's limit on small frames never applies before flow control does; see `flood_limits.rs`.
 pub const CONNECTION_WINDOW: u32 = 128 * STREAM_WINDOW;
 /// How long connecting may take, and the first sign of life after it.
 pub const CONNECT_WITHIN: Duration = Duration::from_secs(2);

@@ -91,6 +91,10 @@ struct Relayed {
 }
 
 impl Executor {
+    #[expect(
+        clippy::new_without_default,
+        reason = "it spawns tasks on the current runtime"
+    )]
     pub fn new() -> Self {
         let relay = Arc::new(Relay {
             home: thread::current().id(),

@@ -223,3 +223,11 @@ async fn a_server_says_how_it_is() {
     let (_, version) = ask(&server, Method::GET, "/version").await;
     assert!(version["etcdserver"].is_string() && version["quorate"].is_string());
 }
+
+#[tokio::test]
+async fn openapi_reference_page_is_current() {
+    let server = start(&[]);
+    let response = reqwest::get(format!("{}/v1/openapi.json", server.url())).await;
+    let text = response.unwrap().text().await.unwrap();
+    expect_test::expect_file!["../../../docs/reference/openapi.json"].assert_eq(&text);
+}

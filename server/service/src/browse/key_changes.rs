@@ -1,6 +1,6 @@
 //! Audited puts and deletes that take effect only if the keys are still as the operator saw them.
 //!
-//! The audit log limits the share of these records, which it recognizes by `KEY_ACTIONS` in `member/catalog.rs`.
+//! The audit log limits the share of these records, which it recognizes by `KEY_ACTIONS` in `quorate-catalog`.
 
 use quorate_auth::Rights;
 use quorate_proto::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};

@@ -1,4 +1,4 @@
-//! Pages of users and roles, for root. The changes are those of `service/auth.rs` and `service/access.rs`.
+//! Pages of users and roles, for root. The changes are those of `auth.rs` and `access.rs`.
 
 use std::collections::HashMap;
 use std::sync::Arc;

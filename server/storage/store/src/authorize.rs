@@ -12,7 +12,7 @@ use quorate_proto::v1::ServiceScope;
 use crate::catalog::Catalog;
 use crate::writing::Writing;
 
-/// The documents of the cluster's CA that checks depend on. `server/src/authority/records.rs` writes them.
+/// The documents of the cluster's CA that checks depend on. `server/base/src/authority/records.rs` writes them.
 const AUTHORITY: &str = "authority/state";
 const REVOKED: &str = "revoked/";
 const ROOT_REVOKED: &str = "revoked/root";

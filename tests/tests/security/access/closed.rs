@@ -277,7 +277,14 @@ fn sources(directory: &str) -> Vec<String> {
         }
         match path.read_dir() {
             Ok(entries) => pending.extend(entries.map(|entry| entry.unwrap().path())),
-            Err(_) => texts.push(std::fs::read_to_string(path).unwrap()),
+            Err(_)
+                if path
+                    .extension()
+                    .is_some_and(|it| it == "rs" || it == "proto") =>
+            {
+                texts.push(std::fs::read_to_string(path).unwrap())
+            }
+            Err(_) => {}
         }
     }
     texts
@@ -328,7 +335,7 @@ fn defined_commands(message: &str) -> BTreeSet<String> {
 /// The string literals that look like a path, in every file that builds routes without `routes!`.
 fn defined_paths() -> BTreeSet<String> {
     let mut paths = BTreeSet::new();
-    for text in sources("../server/src") {
+    for text in sources("../server") {
         if text.contains("axum::routing") || text.contains(".route(\"") {
             let literals = text.split("\"/").skip(1);
             let literals = literals.filter_map(|rest| rest.split_once('"'));
