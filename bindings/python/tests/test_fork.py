@@ -235,12 +235,12 @@ def test_multiprocessing_spawn(server: Server, name: str) -> None:
                 sys.executable,
                 "-c",
                 "import multiprocessing, sys\n"
-                "sys.path.insert(0, sys.argv[1])\n"
+                "sys.path[:0] = sys.argv[1].split(':')\n"
                 "from test_fork import use_own\n"
                 "if __name__ == '__main__':\n"
                 "    with multiprocessing.get_context('spawn').Pool(1) as pool:\n"
                 "        print(pool.apply(use_own, tuple(sys.argv[2:])))\n",
-                str(Path(__file__).parent),
+                ":".join(sys.path),
                 server.client,
                 name,
             ],

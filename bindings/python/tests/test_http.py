@@ -258,7 +258,7 @@ def test_a_read_timeout_ends_the_request(caller: Caller, client: Client, name: s
 @pytest.mark.parametrize("how", ["httpx", "httpx async", "requests"])
 def test_the_connect_timeout_covers_discovery(how: str, name: str) -> None:
     with socket.create_server(("127.0.0.1", 0)) as silent:
-        server = SimpleNamespace(address=f"127.0.0.1:{silent.getsockname()[1]}")
+        server = SimpleNamespace(client=f"127.0.0.1:{silent.getsockname()[1]}")
         caller = Caller(how, cast(Server, server))
         with pytest.raises((httpx.ConnectTimeout, requests.ConnectTimeout)):
             caller.call("GET", f"http://{name}/", timeout=(0.05, 30))

@@ -23,7 +23,7 @@ pub(super) fn run(arguments: &VersionArguments) -> Result<(), Failure> {
         Format::Table => printer.raw(
             format!(
                 "quorate {version}\netcd API: {ETCD_VERSION}\nmax cluster version: {SUPPORTED}\nplatform: {OS}/{ARCH}\ncommit: {}",
- commit.unwrap_or("unknown")
+                commit.unwrap_or("unknown")
             )
             .as_bytes(),
         ),

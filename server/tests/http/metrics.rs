@@ -183,6 +183,8 @@ async fn names_and_unknown_paths_create_no_request_series() {
     let text = scrape(&server).await;
     let counted = text.lines();
     let counted = counted.filter(|line| line.starts_with("quorate_request_duration_seconds_count"));
+    // The launcher polls the metrics until the server is ready.
+    let counted = counted.filter(|line| !line.contains("GET /metrics"));
     let register = "PUT /v1/services/{service}/instances/{instance}";
     let expected = [
         requests("grpc", "other", "Unimplemented") + " 5",

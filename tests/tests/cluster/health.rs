@@ -105,6 +105,8 @@ async fn one_endpoint_shows_every_member_and_the_one_that_hangs() -> Result<()> 
     let ran = until(at, "status --output json", all_well).await?;
     let version = env!("CARGO_PKG_VERSION");
     ensure!(column(&members(&ran), "quorate_version") == json!([version, version, version]));
+    let commit = &parsed(&run(at, "version --output json").await?)["commit"];
+    ensure!(column(&members(&ran), "commit") == json!([commit, commit, commit]));
     ensure!(column(&members(&ran), "name") == json!(["m0", "m1", "m2"]));
     ensure!(members(&ran)[leader]["role"] == "leader" && ran.stderr.is_empty());
     // Released scripts read one element per endpoint, and etcd's version.

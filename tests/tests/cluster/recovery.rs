@@ -273,7 +273,10 @@ async fn members_restored_to_different_revisions_are_not_one_cluster() -> Result
         ];
         restore(cluster.member(number), file.path(), &flags)?;
     }
-    cluster.start_all()?;
+    // They never become ready together.
+    for number in 0..3 {
+        cluster.member(number).restart()?;
+    }
     let mut ids = Vec::new();
     for member in cluster.members() {
         ids.push(cluster_id(member).await?);

@@ -24,6 +24,13 @@ fn the_version_is_shown_as_text_and_json() -> Result<()> {
     ensure!(quorate(&["version"])?.starts_with(&quorate(&["--version"])?));
     let json: Value = serde_json::from_str(&quorate(&["--output", "JSON", "version"])?)?;
     ensure!(json["version"] == env!("CARGO_PKG_VERSION"), "{json}");
+    // A build from an archive knows no commit.
+    let git = |arguments: &[&str]| stdout(Command::new("git").args(arguments));
+    if git(&["ls-files", "--error-unmatch", "Cargo.toml"]).is_ok() {
+        let commit = json["commit"].as_str().unwrap_or_default();
+        ensure!(git(&["cat-file", "-t", commit])? == "commit\n", "{json}");
+        ensure!(quorate(&["version"])?.contains(&format!("commit: {commit}")));
+    }
     Ok(())
 }
 
