@@ -60,7 +60,10 @@ mod tests {
             }
         }
         let listed = all().into_iter().flat_map(|one| one.methods().rpcs);
-        let listed = listed.filter(|rpc| !rpc.starts_with("envoy."));
+        // A front end may bring .proto files of its own.
+        let package = |rpc: &str| rpc.rsplit_once('.').map(|(package, _)| package.to_owned());
+        let packages: BTreeSet<_> = defined.iter().map(|rpc| package(rpc)).collect();
+        let listed = listed.filter(|rpc| packages.contains(&package(rpc)));
         let listed: BTreeSet<_> = listed.map(|rpc| (*rpc).to_owned()).collect();
         let differing: Vec<_> = listed.symmetric_difference(&defined).collect();
         assert!(differing.is_empty(), "{differing:?}");

@@ -31,7 +31,14 @@ const MOVED: &[(&str, &str)] = &[
     ("peers", "node::peers"),
     ("probe", "base::probe"),
     ("request_metrics", "api::request_metrics"),
-    ("serve", "serve"),
+    ("serve::automatic", "serve::automatic"),
+    ("serve::etcd_import", "serve::etcd_import"),
+    ("serve::etcd_start", "serve::etcd_start"),
+    ("serve::history_check", "serve::history_check"),
+    ("serve::rebuild", "serve::rebuild"),
+    ("serve::server", "serve::server"),
+    ("serve::service_manager", "serve::service_manager"),
+    ("serve::signals", "serve::signals"),
     ("service", "service"),
     ("service::consul", "consul::service"),
     ("service::xds", "xds::service"),
@@ -86,6 +93,16 @@ mod tests {
             service.contains(",quorate_server_xds::service=trace"),
             "{service}"
         );
+    }
+
+    #[test]
+    fn a_filter_does_not_reach_modules_that_now_share_its_crate() {
+        let serve = translated("quorate_server::serve=off");
+        assert!(
+            serve.contains("quorate_server_serve::server=off"),
+            "{serve}"
+        );
+        assert!(!serve.contains("quorate_server_serve=off"), "{serve}");
     }
 
     #[test]

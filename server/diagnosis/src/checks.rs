@@ -246,7 +246,7 @@ fn versions(cluster: &ClusterView) -> Option<Finding> {
         warning(
             "mixed_versions",
             format!("the members run different versions: {}", groups.join("; ")),
-            "finish the rolling upgrade, one member at a time; 'quorate cluster-version' shows its progress",
+            "finish the rolling upgrade, one member at a time; 'quorate status' shows its progress",
         )
     })
 }

@@ -180,7 +180,12 @@ impl MemberView {
             Some((probe.address.as_str(), &seen.status))
         });
         let relayed = || observations.iter().filter_map(|seen| seen.member(id));
-        let report = relayed().find_map(|member| member.report.clone());
+        // Its own report comes first: a member of an older release relays only the fields that it knows.
+        let own = observations.iter().filter(|seen| is_it(seen));
+        let own = own.filter_map(|seen| seen.member(id));
+        let report = own
+            .chain(relayed())
+            .find_map(|member| member.report.clone());
         let relayed_status = report.as_ref().and_then(|report| report.status.clone());
         let peer_errors = observations.iter().filter_map(|seen| {
             let error = &seen.member(id).filter(|one| !one.error.is_empty())?.error;
@@ -324,6 +329,19 @@ mod tests {
             impostor.down_reason(),
             "unreachable: another server responds there"
         );
+    }
+
+    #[test]
+    fn a_member_s_own_report_wins_over_a_relayed_one() {
+        let mut probes = [older(1, 7, 1, 2, true), older(2, 7, 2, 2, true)];
+        for (probe, commit) in probes.iter_mut().zip([Some("abc1234".to_owned()), None]) {
+            probe.result.as_mut().unwrap().members[0].report = Some(MemberReport {
+                commit,
+                ..MemberReport::default()
+            });
+        }
+        let report = ClusterView::all(&probes)[0].members[0].report.clone();
+        assert_eq!(report.unwrap().commit.as_deref(), Some("abc1234"));
     }
 
     #[test]
