@@ -194,7 +194,12 @@ impl FromStr for LogLevel {
         }
         (text.contains('=') && EnvFilter::builder().parse(&text).is_ok())
             .then_some(Self(text))
-            .ok_or_else(|| format!("expected one of {}", plain.join(", ")))
+            .ok_or_else(|| {
+                format!(
+                    "expected one of {}, or a list of TARGET=LEVEL",
+                    plain.join(", ")
+                )
+            })
     }
 }
 

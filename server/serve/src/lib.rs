@@ -69,7 +69,8 @@ pub fn run(mut config: Config, mut front_ends: Vec<Box<dyn FrontEnd>>) -> Result
     // Before anything is written.
     match config.auth.jwt.as_ref().map(Jwt::load) {
         Some(Err(why)) if config.is_lenient() => {
-            tracing::warn!("ignoring --auth-token, so no JWT is accepted: {why}");
+            // A filter on the crate's root would match all its modules.
+            tracing::warn!(target: "quorate_server_serve::server", "ignoring --auth-token, so no JWT is accepted: {why}");
             config.auth.jwt = None;
         }
         Some(Err(why)) => return Err(Failure::new(Exit::Usage, why)),
