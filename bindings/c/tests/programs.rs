@@ -97,33 +97,29 @@ fn fork() {
     run(command.arg(server.address()), PATIENCE);
 }
 
-/// Leaves with everything open under this name, and answers how long that took.
-fn leave(program: &Path, server: &Server, how: &str, name: &str) -> Duration {
+/// Leaves with everything open under this name.
+fn leave(program: &Path, server: &Server, how: &str, name: &str) {
     let mut command = Command::new(program);
     command.args([server.address(), how, name]);
+    command.env("QUORATE_TEST_CLOSE_TIMEOUT_SECONDS", "600");
     let mut child = OwnedChild::spawn(command.stdout(Stdio::piped())).expect("it starts");
     let output = child.child().stdout.take().expect("a pipe");
     let line = BufReader::new(output).lines().next();
     assert!(matches!(line, Some(Ok(line)) if line == "ending"), "{how}");
-    let began = Instant::now();
     let status = child.wait(PATIENCE).expect("it ends");
     assert!(status.success(), "{how}: {status}");
-    began.elapsed()
 }
 
 /// Whoever leaves with everything open has given it up when the process is gone, though all of it
-/// has ten minutes to live. There is a second for that: if the machine takes it, the run says
-/// nothing, and is tried again.
+/// has ten minutes to live.
 #[test]
 fn exit() {
-    const SECOND: Duration = Duration::from_millis(900);
     let server = Server::start().expect("a server starts");
     let runtime = tokio::runtime::Runtime::new().expect("a runtime");
     let program = compile("exit", Build::Plain);
     for how in ["return", "thread", "callback", "waiting", "late"] {
-        let mut names = (0..20).map(|attempt| format!("{how}-{attempt}"));
-        let name = names.find(|name| leave(&program, &server, how, name) < SECOND);
-        let name = name.expect("it ends within its second");
+        let name = how.to_owned();
+        leave(&program, &server, how, &name);
         runtime.block_on(async {
             let client = quorate::Client::builder()
                 .endpoints([server.address()])

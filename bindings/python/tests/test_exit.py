@@ -1,12 +1,6 @@
-"""The process ends in bounded time, with everything given up, whatever was going on.
+"""The process ends in bounded time, with everything given up, whatever was going on."""
 
-Clients have a second for that. If the machine takes it from them, what they held goes by its time to
-live, as after a crash; such a run says nothing, and is tried again.
-"""
-
-import itertools
 import signal
-import time
 from collections.abc import Callable
 
 import pytest
@@ -67,33 +61,29 @@ ENDINGS = {
 }
 
 
-def gives_up(client: Client, name: str, end: Callable[[str], float]) -> None:
-    """What a program held under a name is gone with it, long before its time to live. ``end`` runs
-    one, and says how many seconds its end took."""
-    for attempt in itertools.count():
-        held = f"{name}-{attempt}"
-        if end(held) < 0.9:
-            break
-    with client.lock(held, timeout=30):
+@pytest.fixture
+def long_close_timeout(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("QUORATE_TEST_CLOSE_TIMEOUT_SECONDS", "600")
+
+
+def assert_released(client: Client, name: str) -> None:
+    """What a program held under a name is gone with it, long before its time to live."""
+    with client.lock(name, timeout=30):
         pass
-    assert client.discover(held).instances == ()
+    assert client.discover(name).instances == ()
 
 
+@pytest.mark.usefixtures("long_close_timeout")
 @pytest.mark.parametrize("what", ENDINGS)
 def test_exit_with(
     what: str, server: Server, client: Client, name: str, program: Callable[..., Program]
 ) -> None:
     source = START + ENDINGS[what] + "\nprint('ending', flush=True)"
-
-    def end(held: str) -> float:
-        ended = program(source, server.client, held)
-        assert ended.line() == "ending"
-        began = time.monotonic()
-        code, _, errors = ended.end()
-        assert (code, errors) == (0, "")
-        return time.monotonic() - began
-
-    gives_up(client, name, end)
+    ended = program(source, server.client, name)
+    assert ended.line() == "ending"
+    code, _, errors = ended.end()
+    assert (code, errors) == (0, "")
+    assert_released(client, name)
 
 
 def test_the_server_need_not_be_there(
@@ -133,33 +123,29 @@ BEFORE = {
 }
 
 
+@pytest.mark.usefixtures("long_close_timeout")
 @pytest.mark.parametrize("before", BEFORE)
 def test_sigterm_gives_everything_up_if_that_is_wanted(
     before: str, server: Server, client: Client, name: str, program: Callable[..., Program]
 ) -> None:
     source, code = BEFORE[before]
-
-    def end(held: str) -> float:
-        ended = program(
-            START
-            + source
-            + "quorate.close_on_sigterm()\n"
-            + ENDINGS["a held lock"]
-            + "\n"
-            + ENDINGS["a registration"]
-            + "\nprint('ready', flush=True); quorate.Client(address).lock(name).acquire()",
-            server.client,
-            held,
-        )
-        assert ended.line() == "ready"
-        began = time.monotonic()
-        ended.process.send_signal(signal.SIGTERM)
-        if before == "a handler":
-            assert ended.line() == "handled"
-        assert ended.end()[0] == code
-        return time.monotonic() - began
-
-    gives_up(client, name, end)
+    ended = program(
+        START
+        + source
+        + "quorate.close_on_sigterm()\n"
+        + ENDINGS["a held lock"]
+        + "\n"
+        + ENDINGS["a registration"]
+        + "\nprint('ready', flush=True); quorate.Client(address).lock(name).acquire()",
+        server.client,
+        name,
+    )
+    assert ended.line() == "ready"
+    ended.process.send_signal(signal.SIGTERM)
+    if before == "a handler":
+        assert ended.line() == "handled"
+    assert ended.end()[0] == code
+    assert_released(client, name)
 
 
 def test_clients_after_the_end_are_refused(

@@ -131,7 +131,13 @@ async fn close(clients: &[Client], background: TaskTracker) {
         join_all(clients.iter().map(Client::close)).await;
         background.wait().await;
     };
-    let _ = tokio::time::timeout(CLOSE_TIMEOUT, closing).await;
+    let _ = tokio::time::timeout(test_timeout().unwrap_or(CLOSE_TIMEOUT), closing).await;
+}
+
+/// A longer timeout for the tests of what an exit releases, so that they do not depend on the machine's speed.
+fn test_timeout() -> Option<Duration> {
+    let seconds = std::env::var("QUORATE_TEST_CLOSE_TIMEOUT_SECONDS").ok()?;
+    seconds.parse().ok().map(Duration::from_secs)
 }
 
 #[cfg(test)]

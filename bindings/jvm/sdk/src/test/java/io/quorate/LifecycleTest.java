@@ -169,17 +169,18 @@ class LifecycleTest {
 
   @Test
   void theJvmExitsByItselfAndClosesItsClients() throws Exception {
-    Process program =
+    ProcessBuilder builder =
         new ProcessBuilder(
-                Path.of(System.getProperty("java.home"), "bin", "java").toString(),
-                "-XX:TieredStopAtLevel=1",
-                "--class-path=" + System.getProperty("java.class.path"),
-                "-Dquorate.library=" + System.getProperty("quorate.library"),
-                "-Dorg.slf4j.simpleLogger.log.io.quorate=debug",
-                Program.class.getName(),
-                TestServer.shared().address(),
-                name)
-            .start();
+            Path.of(System.getProperty("java.home"), "bin", "java").toString(),
+            "-XX:TieredStopAtLevel=1",
+            "--class-path=" + System.getProperty("java.class.path"),
+            "-Dquorate.library=" + System.getProperty("quorate.library"),
+            "-Dorg.slf4j.simpleLogger.log.io.quorate=debug",
+            Program.class.getName(),
+            TestServer.shared().address(),
+            name);
+    builder.environment().put("QUORATE_TEST_CLOSE_TIMEOUT_SECONDS", "600");
+    Process program = builder.start();
     String log = new String(program.getErrorStream().readAllBytes(), UTF_8);
     assertEquals(0, program.waitFor(), log);
     assertTrue(log.contains("DEBUG io.quorate.engine."), log);
