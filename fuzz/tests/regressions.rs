@@ -76,6 +76,21 @@ fn a_snapshot_cannot_have_the_last_log_index_or_catalog_version() {
 }
 
 #[test]
+fn a_user_or_role_in_etcd_s_snapshot_has_the_name_of_its_key() {
+    let (users, roles) = (4, 5);
+    let accepts = |bucket, name: &[u8]| {
+        let key = nested(2, &[b"name".to_vec()]);
+        let value = nested(3, &[nested(1, &[name.to_vec()])]);
+        (target("etcd-snapshot").run)(&nested(1, &[number(1, bucket), key, value]))
+    };
+    for bucket in [users, roles] {
+        assert!(accepts(bucket, b"name"));
+        assert!(!accepts(bucket, b""));
+        assert!(!accepts(bucket, b"other"));
+    }
+}
+
+#[test]
 fn yaml_cannot_nest_deeply_or_multiply_its_aliases() {
     let accepts = |yaml: String| (target("config").run)(format!("yaml\n{yaml}").as_bytes());
     let lists = |depth| format!("unknown:\n  {}x", "- ".repeat(depth));

@@ -9,6 +9,7 @@ use std::path::Path;
 use prost::Message;
 use quorate_auth::EtcdAuth;
 use quorate_bolt::Reader;
+use quorate_proto::authpb::{Role, User};
 use quorate_proto::log::Document;
 use quorate_proto::mvccpb::KeyValue;
 use quorate_proto::snapshot::part::Part as Kind;
@@ -249,8 +250,10 @@ fn read_catalog(
     let auth = EtcdAuth {
         enabled,
         revision,
-        users: decode_all(&users, "a user")?,
-        roles: decode_all(&entries(database, ROLES)?, "a role")?,
+        users: decode_all(&users, "a user", |user: &User| &user.name)?,
+        roles: decode_all(&entries(database, ROLES)?, "a role", |role: &Role| {
+            &role.name
+        })?,
     };
 
     let exported = Catalog::new(0, exported).map_err(|_| invalid("Quorate's catalog"))?;
@@ -267,9 +270,18 @@ fn read_catalog(
     Ok(documents)
 }
 
-fn decode_all<T: Message + Default>(entries: &Entries, what: &str) -> Result<Vec<T>, Fault> {
-    let decode = |value: &Vec<u8>| T::decode(&value[..]).map_err(|_| invalid(what));
-    entries.values().map(decode).collect()
+/// Decodes records that are each stored under their own name.
+fn decode_all<T: Message + Default>(
+    entries: &Entries,
+    what: &str,
+    name: fn(&T) -> &[u8],
+) -> Result<Vec<T>, Fault> {
+    let decode = |(key, value): (&Vec<u8>, &Vec<u8>)| {
+        let record = T::decode(&value[..]).ok();
+        let record = record.filter(|record| name(record) == key);
+        record.ok_or_else(|| invalid(what))
+    };
+    entries.iter().map(decode).collect()
 }
 
 /// Hands over the leases, and counts them.
