@@ -47,8 +47,6 @@ PYTHON ?= python3
 unexport PYTHONDONTWRITEBYTECODE
 VENV := .venv
 VENV_PYTHON := $(VENV)/bin/python
-# pytest leaves out the tests marked `slow`, except with this.
-ALL_MARKS := -m 'slow or not slow'
 # Sources of the Python package: a change in one of them rebuilds it.
 PYTHON_SOURCES := $(shell find core/types core/proto core/balance core/policy core/tls core/client core/bridge bindings/python \
 	-path '*/tests/*' -prune -o \( -name '*.rs' -o -name '*.proto' -o -name '*.py' -o -name '*.pyi' -o -name '*.toml' \) -print 2>/dev/null)

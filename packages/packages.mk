@@ -16,12 +16,12 @@ package: $(ARCHES:%=package-binaries-%) $(NODE_MODULES) jvm ## Build every packa
 	$(WITH_TOOLS) $(ASSEMBLE) --out dist --glibc $(GLIBC) $(foreach arch,$(ARCHES),$(arch)=$(BINARIES)/$(arch))
 
 test-packages: package
-	QUORATE_DIST=$(CURDIR)/dist QUORATE_TOOLS=$(TOOLS) $(VENV_PYTHON) -m pytest -q $(ALL_MARKS) tests/packages
+	QUORATE_DIST=$(CURDIR)/dist QUORATE_TOOLS=$(TOOLS) $(VENV_PYTHON) -m pytest -q tests/packages
 
 # The same assembly and the tests not marked `full`, on the debug build, with no tools beyond .venv and npm.
 test-packages-quick: package-binaries-dev node $(VENV)/created
 	$(ASSEMBLE) --out target/tmp/dist --quick $$(uname -m)=$(BINARIES)/dev
-	QUORATE_DIST=$(CURDIR)/target/tmp/dist $(VENV_PYTHON) -m pytest -q tests/packages -m 'not full and not slow'
+	QUORATE_DIST=$(CURDIR)/target/tmp/dist $(VENV_PYTHON) -m pytest -q tests/packages -m 'not full'
 
 # $(call stage,CARGO'S OUTPUT DIRECTORY,NAME) collects the binaries that the packages are made from.
 BINARY_NAMES := quorate lib_quorate.so libquorate_node.so libquorate_c.so libquorate_c.a

@@ -39,7 +39,7 @@ endif
 upgrade-test: debug python released-server released-sdk $(VENV)/etcdctl
 	QUORATE_BINARY=$(CURDIR)/target/debug/quorate QUORATE_RELEASED=$(RELEASED_SERVER) \
 		QUORATE_PYTHON=$(CURDIR)/$(VENV_PYTHON) QUORATE_ETCDCTL=$(CURDIR)/$(VENV)/etcdctl \
-		$(RELEASED)/.venv/bin/python -m pytest -q -s $(ALL_MARKS) tests/upgrade
+		$(RELEASED)/.venv/bin/python -m pytest -q -s tests/upgrade
 	cd $(RELEASED) && QUORATE_BINARY=$(CURDIR)/target/debug/quorate .venv/bin/python -m pytest -q --timeout=600 bindings/python/tests
 
 # CHAOS_SEED selects the faults, CHAOS_SECONDS sets the duration and CHAOS_MEMBERS the cluster size.
@@ -60,7 +60,7 @@ simulation:
 	$(SIMULATION) --test chaos -- --nocapture --test-threads=1 simulation
 	$(SIMULATION) --lib -- --nocapture divided::simulation
 
-PARTS ?= properties slow conformance simulation chaos-plain chaos-secured $(RELEASES:%=upgrade-%) $(INTEROP_PARTS) packages
+PARTS ?= properties conformance simulation chaos-plain chaos-secured $(RELEASES:%=upgrade-%) $(INTEROP_PARTS) packages
 
 # `verify-NAME` runs the part NAME and all parts NAME-*.
 verify: ## Run everything slower, and print a summary; verify-chaos, verify-interop and so on run parts
@@ -74,13 +74,6 @@ part-properties: debug $(VENV)/etcdctl
 	PROPTEST_RNG_SEED=$(SEED) FUZZ_SEED=$(SEED) TEST_TIMEOUT=$${TEST_TIMEOUT:-1800} \
 		$(CARGO_TEST) $(RUST) --no-fail-fast --lib --test parsers --test dns_responses
 	DIFFERENTIAL_SEED=$(SEED) $(DIFFERENTIAL)
-
-# pytest exits with 5 if a suite has no slow test. The other parts run the slow tests of their own suites.
-SLOW_SUITES := bindings/python/tests $(addprefix tests/,conformance parity stored docs etcd governance recipes frontends console languages)
-part-slow: chromium $(BUILT) python node target/kotlinc.classpath $(VENV)/etcdctl $(CONSOLE_MODULES)
-	failed=; for suite in $(SLOW_SUITES); do \
-		$(WITH_CLIPPY) $(VENV_PYTHON) -m pytest -q -m slow $$suite || [ $$? = 5 ] || failed+=" $$suite"; \
-	done; [ -z "$$failed" ] || { echo "Slow tests failed in:$$failed" >&2; exit 1; }
 
 part-conformance:
 	$(MAKE) -k test-conformance test-jvm-forms

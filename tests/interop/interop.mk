@@ -7,7 +7,7 @@ INTEROP_DIR := target/interop
 INTEROP ?=
 # What every pytest target needs, and its command.
 INTEROP_NEEDS := debug $(VENV)/created $(addprefix $(ETCD_DIR)/,etcd etcdctl etcdutl)
-INTEROP_PYTEST = QUORATE_ETCD_DIR=$(abspath $(ETCD_DIR)) $(VENV_PYTHON) -m pytest -q $(ALL_MARKS) $(INTEROP)
+INTEROP_PYTEST = QUORATE_ETCD_DIR=$(abspath $(ETCD_DIR)) $(VENV_PYTHON) -m pytest -q $(INTEROP)
 
 # $(call conda,DIRECTORY,PACKAGES) installs packages of conda-forge.
 define conda
@@ -44,13 +44,13 @@ INTEROP_PARTS += interop-snapshots
 interop-snapshots: $(INTEROP_NEEDS) $(ETCD_34_DIR)/etcd
 	$(INTEROP_PYTEST) tests/etcd/test_snapshots.py
 	$(INTEROP_PYTEST) tests/interop/test_etcdutl_37.py
-	QUORATE_ETCD_DIR=$(abspath $(ETCD_34_DIR)) $(VENV_PYTHON) -m pytest -q $(ALL_MARKS) $(INTEROP) tests/etcd/test_snapshots.py
+	QUORATE_ETCD_DIR=$(abspath $(ETCD_34_DIR)) $(VENV_PYTHON) -m pytest -q $(INTEROP) tests/etcd/test_snapshots.py
 
 .PHONY: interop-v2
 INTEROP_PARTS += interop-v2
 # Compare the v2 API with etcd 3.4 on random requests.
 interop-v2: debug $(VENV)/created $(ETCD_34_DIR)/etcd
-	$(VENV_PYTHON) -m pytest -q $(ALL_MARKS) $(INTEROP) tests/interop/test_v2_differential.py
+	$(VENV_PYTHON) -m pytest -q $(INTEROP) tests/interop/test_v2_differential.py
 
 .PHONY: interop-kubernetes
 INTEROP_PARTS += interop-kubernetes

@@ -14,8 +14,8 @@ $(INTEROP_DIR)/grpc-js/node_modules:
 INTEROP_PARTS += interop-xds-protos interop-xds-policies
 # Compare our xDS messages with Envoy's descriptors.
 interop-xds-protos: $(GRPC_XDS)/created
-	$(GRPC_XDS)/bin/python -m pytest -q $(ALL_MARKS) $(INTEROP) tests/interop/test_xds_protos.py
+	$(GRPC_XDS)/bin/python -m pytest -q $(INTEROP) tests/interop/test_xds_protos.py
 
 # Send calls under traffic policies through gRPC's xDS clients and Envoy.
 interop-xds-policies: debug $(GRPC_XDS)/created $(INTEROP_DIR)/grpc-js/node_modules $(INTEROP_DIR)/envoy/bin/envoy
-	$(GRPC_XDS)/bin/python -m pytest -q $(ALL_MARKS) $(INTEROP) tests/interop/test_xds_policies.py
+	$(GRPC_XDS)/bin/python -m pytest -q $(INTEROP) tests/interop/test_xds_policies.py
