@@ -1,5 +1,6 @@
 package driver;
 
+import java.lang.reflect.Array;
 import java.lang.reflect.Method;
 import java.util.ArrayList;
 import java.util.Arrays;
@@ -46,7 +47,9 @@ final class Coroutine implements Continuation<Object> {
     if (method != null) {
       given.add(this);
     } else if ((method = find(name + "$default", given, given.size() + 4)) != null) {
-      given.addAll(Arrays.asList(null, this, 1 << arguments.length, null));
+      // The omitted argument is null, or zero if its type is primitive.
+      Object omitted = Array.get(Array.newInstance(method.getParameterTypes()[given.size()], 1), 0);
+      given.addAll(Arrays.asList(omitted, this, 1 << arguments.length, null));
     } else {
       throw Form.missing(receiver, name, arguments);
     }
