@@ -447,9 +447,12 @@ pub(crate) fn step(random: &mut Rng, seen: &Seen) -> Step {
         }),
         80 => Step::LeaseLeases,
         81..=82 => Step::LeaseKeepAlive(LeaseKeepAliveRequest { id }),
-        83 => Step::HashKv(HashKvRequest {
-            revision: revision(random, seen).max(0),
-        }),
+        83 => {
+            let wanted = revision(random, seen).max(0);
+            // See the rules.
+            let revision = if wanted == seen.compacted { 0 } else { wanted };
+            Step::HashKv(HashKvRequest { revision })
+        }
         _ => watch(random, seen),
     }
 }

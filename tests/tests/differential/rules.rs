@@ -6,6 +6,7 @@
 //! - A watch from a negative revision. Refused in 3.6; 3.5.1 creates it, then cancels it.
 //! - A watch from exactly the compacted revision. 3.6 delivers that revision's deletes; 3.5.1's
 //!   compaction has dropped them.
+//! - A hash at exactly the compacted revision. 3.7 returns one; 3.5.1 calls it compacted.
 //! - A progress request on a stream that has watchers of the future. 3.6 answers once the future
 //!   is there; 3.5.1 answers at once, which lets a client resume behind what it was not told.
 //! - A compaction at revision 0 of a store never compacted. It compacts nothing, so Quorate
