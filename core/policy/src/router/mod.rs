@@ -12,7 +12,9 @@
 //! | `zones` | failover between zones within one subset |
 //! | `facts`, `rules` | the result: names, timeouts and the retry decision |
 //! | `preview`, `steps` | shares and explanations for operators |
+//! | `capacity` | the instances that can take calls, for alerts, rollouts and operators |
 
+mod capacity;
 mod decision;
 mod facts;
 mod membership;
@@ -38,6 +40,7 @@ use self::table::{Leaf, Route};
 use self::zones::Mode;
 use crate::{Call, Policy};
 
+pub use capacity::{Availability, Capacity, RouteCapacity};
 pub use facts::{Fallback, RouteFacts};
 pub use membership::stratum;
 pub use preview::{Destination, Explanation, Preview, RouteShares};

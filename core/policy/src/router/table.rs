@@ -244,7 +244,7 @@ impl<'a> Compiler<'a> {
     }
 }
 
-fn traits<'a>(instance: &'a Instance) -> Traits<'a, impl Fn(&str) -> Option<&'a [u8]>> {
+pub(super) fn traits<'a>(instance: &'a Instance) -> Traits<'a, impl Fn(&str) -> Option<&'a [u8]>> {
     Traits {
         zone: instance.zone.as_bytes(),
         version: instance.version.as_bytes(),

@@ -1,5 +1,6 @@
 //! The router with a real balancer, on a clock and with chance held by the test.
 
+mod capacity;
 mod empty;
 mod live;
 mod preview;
