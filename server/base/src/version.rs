@@ -6,6 +6,7 @@
 //! | 2 | 4 | the `BoundedWrite` command; `IDENTITY` format 4 |
 //! | 3 | 5 | users and roles: the `Attributed` and `AuthChange` commands, store format 2, snapshot format 3 |
 //! | 4 | 6 | standby clusters: the `StandbyChange` command, store format 3, snapshot format 4; the `V2Write` command; snapshots in etcd's format |
+//! | 5 | 7 | policy fields for headers, verified callers and a rollout's bounds; silences and the history of alerts |
 //!
 //! `tasks::cluster_version` raises it through the log once every member allows the next one. It never falls.
 
@@ -33,8 +34,12 @@ pub const POLICIES: u32 = 4;
 pub const GATEWAYS: u32 = 4;
 /// The first version in which members respond to `RegistryInspect` and `RegistryPreview`.
 pub const INSPECTION: u32 = 4;
+/// The first version with the policy fields for headers, verified callers and a rollout's bounds.
+pub const POLICY_EXTENSIONS: u32 = 5;
+/// The first version with silences and the history of alerts.
+pub const SILENCES: u32 = 5;
 /// The newest version that this binary supports.
-pub const SUPPORTED: u32 = 4;
+pub const SUPPORTED: u32 = 5;
 
 /// The peer protocol that members speak at a cluster version.
 pub const fn protocol(version: u32) -> u32 {
