@@ -57,6 +57,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
             ".quorate.v1.CertificateAuthority",
         ])
         .btree_map(".quorate.v1.Alert.labels")
+        .btree_map(".quorate.v1.TrafficCounts.statuses")
         .btree_map(".quorate.v1.Instance.metadata")
         .btree_map(".quorate.v1.MetadataUpdate.entries")
         .btree_map(".quorate.v1.ExplainPolicyRequest.labels")

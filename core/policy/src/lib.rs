@@ -45,8 +45,8 @@ pub use model::{
     Rollout, Route, Subset, Target, Zones,
 };
 pub use name::{
-    CALLER_HEADER, Scope, caller_of_certificate, parse_service, qualified_name, spiffe_id,
-    spiffe_segment,
+    CALLER_HEADER, REFUSED_HEADER, Scope, caller_of_certificate, parse_service, qualified_name,
+    spiffe_id, spiffe_segment,
 };
 pub use overlay::BalancerOverlay;
 pub use problem::{Problem, Problems};

@@ -224,6 +224,14 @@ pub struct Limit {
     pub max_keys: usize,
 }
 
+impl Limit {
+    /// Whether a refusal by this limit concerns one caller or key, and so says nothing about the instance's load.
+    #[must_use]
+    pub fn is_per_caller(&self) -> bool {
+        self.per.is_some() || !self.condition.callers.is_empty()
+    }
+}
+
 /// The quantity that a [`Limit`] bounds.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum LimitKind {
@@ -272,6 +280,14 @@ pub struct Rollout {
     pub slow: Option<Duration>,
     /// A step without a verdict pauses the rollout after this time.
     pub max_wait: Option<Duration>,
+    /// The highest acceptable fraction of failed calls.
+    pub max_error_rate: Option<f64>,
+    /// The highest acceptable latency at `percentile`.
+    pub max_latency: Option<Duration>,
+    /// From 0 to 1.
+    pub percentile: f64,
+    /// The highest acceptable fraction of responses with each [status](quorate_types::status).
+    pub max_status_rates: BTreeMap<u32, f64>,
 }
 
 /// Alert thresholds. `None` leaves a setting to the server.

@@ -11,6 +11,10 @@ use quorate_types::{DEFAULT_NAMESPACE, Error, ErrorCode, ServiceKey, input};
 /// The request header in which a caller states its name.
 pub const CALLER_HEADER: &str = "quorate-caller";
 
+/// The response header or gRPC trailer that marks a rejection as one of this caller or key, and not as overload. Its
+/// value is `denied` for a caller list, and `limited` for a limit that [`is_per_caller`](crate::Limit::is_per_caller).
+pub const REFUSED_HEADER: &str = "quorate-refused";
+
 /// `namespace/name`, also for the default namespace.
 #[must_use]
 pub fn qualified_name(key: &ServiceKey) -> String {

@@ -14,6 +14,7 @@ pub mod instance;
 pub mod latency;
 pub mod selector;
 pub mod service;
+pub mod status;
 
 pub use error::{Error, ErrorCode};
 pub use instance::{ContentHash, Instance, InstanceStatus, RemovalReason, Ttl};

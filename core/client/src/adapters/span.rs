@@ -9,31 +9,11 @@ use opentelemetry::{Context, KeyValue};
 use quorate_balance::Outcome;
 use quorate_policy::baggage;
 use quorate_types::ServiceKey;
+use quorate_types::status::GRPC_NAMES;
 
 use super::context::joined;
 use super::outgoing::{Outgoing, Protocol};
 use crate::discovery::Pick;
-
-/// The names of gRPC's status codes, by number.
-const GRPC_CODES: [&str; 17] = [
-    "OK",
-    "CANCELLED",
-    "UNKNOWN",
-    "INVALID_ARGUMENT",
-    "DEADLINE_EXCEEDED",
-    "NOT_FOUND",
-    "ALREADY_EXISTS",
-    "PERMISSION_DENIED",
-    "RESOURCE_EXHAUSTED",
-    "FAILED_PRECONDITION",
-    "ABORTED",
-    "OUT_OF_RANGE",
-    "UNIMPLEMENTED",
-    "INTERNAL",
-    "UNAVAILABLE",
-    "DATA_LOSS",
-    "UNAUTHENTICATED",
-];
 
 /// Dropping it ends the span without an error, as the conventions ask for a cancelled call.
 pub(super) struct Span {
@@ -86,7 +66,7 @@ impl Span {
         let error = match (self.protocol, status) {
             (Protocol::Grpc, _) => {
                 let code = status.unwrap_or(if outcome == Outcome::Timeout { 4 } else { 14 });
-                let name = GRPC_CODES.get(usize::from(code)).unwrap_or(&"UNKNOWN");
+                let name = GRPC_NAMES.get(usize::from(code)).unwrap_or(&"UNKNOWN");
                 span.set_attribute(KeyValue::new("rpc.status_code", *name));
                 (code != 0).then(|| (*name).to_owned())
             }

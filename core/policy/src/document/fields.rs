@@ -220,6 +220,12 @@ fn rollout() -> Vec<Field> {
         field("worse", Scalar::Number(1.1, 100.0), "The factor in failure rate that the test looks for. Default: 2"),
         field("slow", duration(), "Calls that take longer are compared like failures"),
         field("max_wait", duration(), "Pause if a step has no verdict this long after `hold`. Default: 30m"),
+        field("max_error_rate", Scalar::Number(0.0, 1.0),
+            "Roll back above this fraction of failed calls, unless stable is above it too"),
+        field("max_latency", duration(), "The same for the latency at `percentile`"),
+        field("percentile", Scalar::Percentile, "For `max_latency`. Default: 99"),
+        field("max_status_rate", map(Scalar::Status, Scalar::Number(0.0, 1.0), 8),
+            "The same for the fraction of responses with each status, such as `404: 1%`"),
     ]
 }
 

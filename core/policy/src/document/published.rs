@@ -38,6 +38,7 @@ fn scalar_schema(scalar: &Scalar) -> Value {
         Scalar::Scope => text(&format!("^{scope}$")),
         Scalar::Caller => text(&format!(r"^(\*/\*|{scope})$")),
         Scalar::Method => text("^[A-Za-z0-9_-]{1,63}$"),
+        Scalar::Status => text("^([45][0-9]{2}|[A-Za-z_]+)$"),
         Scalar::Path => text("^/[^?#*]*$"),
         Scalar::Selector => text(r"^(\s*((zone|version|metadata\.[^=,]+)\s*=[^,]*)?(,|$))*$"),
     }

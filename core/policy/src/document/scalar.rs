@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use quorate_types::instance::MAX_LABEL;
-use quorate_types::{Error, Selector, input};
+use quorate_types::{Error, Selector, input, status};
 use serde_json::Value;
 
 use crate::name::Scope;
@@ -55,6 +55,8 @@ pub(super) enum Scalar {
     Method,
     Path,
     Selector,
+    /// An HTTP status or a gRPC code that reports an error.
+    Status,
 }
 
 impl Scalar {
@@ -156,6 +158,7 @@ impl Scalar {
             Self::Path => {
                 text_if(is_text(MAX_TEXT) && text.starts_with('/') && !text.contains(['?', '#']))
             }
+            Self::Status => status::parse(text).map(|code| status::name(code).into()),
             Self::Selector if text.contains('*') => {
                 return Err(("there are no wildcards".to_owned(), String::new()));
             }
@@ -206,6 +209,9 @@ impl Scalar {
             Self::Scope => "NAME, NAMESPACE/NAME or NAMESPACE/*".to_owned(),
             Self::Caller => "NAME, NAMESPACE/NAME, NAMESPACE/*, \"*/*\" or \"*\"".to_owned(),
             Self::Method => "a method such as GET".to_owned(),
+            Self::Status => {
+                "an HTTP status from 400 to 599, or a gRPC code such as NOT_FOUND".to_owned()
+            }
             Self::Path => "a path that starts with / and has no query".to_owned(),
             Self::Selector => {
                 "filters such as \"version=1.4,zone=eu-1,metadata.KEY=VALUE\", each at most once"

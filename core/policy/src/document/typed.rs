@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use percent_encoding::percent_decode_str;
 use quorate_balance::Outcome;
-use quorate_types::input;
+use quorate_types::{input, status};
 use serde_json::Value;
 
 use super::{fields, items, scalar, texts};
@@ -218,6 +218,12 @@ fn rollout(rollout: &Value) -> Option<Rollout> {
         worse: rollout["worse"].as_f64().unwrap_or(2.0),
         slow: duration(&rollout["slow"]),
         max_wait: duration(&rollout["max_wait"]),
+        max_error_rate: rollout["max_error_rate"].as_f64(),
+        max_latency: duration(&rollout["max_latency"]),
+        percentile: rollout["percentile"].as_f64().unwrap_or(99.0) / 100.0,
+        max_status_rates: entries(&rollout["max_status_rate"])
+            .filter_map(|(name, rate)| Some((status::parse(name)?, rate.as_f64()?)))
+            .collect(),
     })
 }
 

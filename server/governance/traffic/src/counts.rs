@@ -1,5 +1,6 @@
 //! Arithmetic on counts of attempts and their latency histogram.
 
+use crate::samples;
 use std::time::Duration;
 
 use quorate_proto::v1::TrafficCounts;
@@ -18,7 +19,7 @@ pub trait Counts {
     /// Attempts that failed, timed out, could not connect or found no instance.
     fn errors(&self) -> u64;
 
-    /// Errors as a part of all attempts that were not cancelled; `None` without any.
+    /// Errors as a part of all attempts that were neither cancelled nor refused; `None` without any.
     fn error_ratio(&self) -> Option<f64>;
 
     /// The mean latency; `None` without any.
@@ -44,6 +45,7 @@ impl Counts for TrafficCounts {
             (&mut self.connect_fail, other.connect_fail),
             (&mut self.overloaded, other.overloaded),
             (&mut self.cancelled, other.cancelled),
+            (&mut self.refused, other.refused),
             (&mut self.no_endpoints, other.no_endpoints),
             (&mut self.retries, other.retries),
             (&mut self.fallbacks, other.fallbacks),
@@ -51,6 +53,7 @@ impl Counts for TrafficCounts {
         ] {
             *sum = sum.saturating_add(more);
         }
+        samples::add(self, other);
         let Some((low, _)) = buckets(other).next() else {
             return;
         };
@@ -74,7 +77,13 @@ impl Counts for TrafficCounts {
     }
 
     fn calls(&self) -> u64 {
-        sum([self.ok, self.overloaded, self.cancelled, self.errors()])
+        sum([
+            self.ok,
+            self.overloaded,
+            self.cancelled,
+            self.refused,
+            self.errors(),
+        ])
     }
 
     fn errors(&self) -> u64 {

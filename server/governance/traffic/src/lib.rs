@@ -30,6 +30,7 @@ mod query;
 mod quota;
 mod replica;
 mod report;
+mod samples;
 mod sums;
 #[cfg(test)]
 mod tests;

@@ -73,6 +73,8 @@ impl Report {
             traffic.instances.retain_mut(|instance| {
                 if let Some(counts) = &mut instance.counts {
                     counts.latency = Vec::new();
+                    counts.statuses.clear();
+                    counts.traces = Vec::new();
                 }
                 let is_valid = is_caller && fits(&instance.id, MAX_ID);
                 budget.take(1, is_valid, size(&mut instance.counts))
@@ -124,7 +126,18 @@ fn size(counts: &mut Option<TrafficCounts>) -> u64 {
     let longest = timed(counts).saturating_mul(RETENTION * 1_000);
     counts.latency_sum_us = counts.latency_sum_us.min(longest);
     let buckets = counts.latency.iter().copied().fold(0, u64::saturating_add);
-    let claims = [counts.calls(), counts.retries, counts.fallbacks, buckets];
+    let statuses = counts
+        .statuses
+        .values()
+        .copied()
+        .fold(0, u64::saturating_add);
+    let claims = [
+        counts.calls(),
+        counts.retries,
+        counts.fallbacks,
+        buckets,
+        statuses,
+    ];
     claims.into_iter().fold(0, u64::max)
 }
 
