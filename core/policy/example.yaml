@@ -25,5 +25,6 @@ limits:
   - {name: total, rate: 5000/s, burst: 500, scope: fleet}
   - {name: fair, rate: 20/s, per: labels.user, max_keys: 10000}
   - {name: busy, concurrency: 200}
+propagate_headers: [x-tenant]
 rollout: {route: main, subset: canary, steps: [5, 25, 50, 100], hold: 5m, min_calls: 2000, worse: 2, slow: 300ms}
 alerts: {min_healthy: 2, error_rate: 5%, latency: 500ms, percentile: 99, for: 30s, labels: {team: checkout}}

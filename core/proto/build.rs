@@ -61,6 +61,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         .btree_map(".quorate.v1.Instance.metadata")
         .btree_map(".quorate.v1.MetadataUpdate.entries")
         .btree_map(".quorate.v1.ExplainPolicyRequest.labels")
+        .btree_map(".quorate.v1.ExplainPolicyRequest.headers")
         .compile_fds(descriptors)?;
     Ok(())
 }

@@ -263,6 +263,17 @@ def test_a_rejected_secret_is_sent_again_and_does_not_count_against_a_policy(ser
     until("the rejection ends", lambda: listed() == ["synced"])
 
 
+def test_policy_status_names_the_clients_that_cannot_obey_a_field(servers, server):
+    routes = [{"name": "beta", "match": {"headers": {"x-group-bin": "beta"}}}]
+    request(server, "/v1/policies", {"service": "partly", "routes": routes, "limits": {"name": "a", "rate": "1/s"}})
+    for agent in ("envoy", "gRPC"):
+        Ads(servers, server, node(agent) | {6: agent}, EDS, ["default/partly"]).next()
+    until("both have it", lambda: request(server, "/v1/policies/partly/status")["callers"]["in_force"] == 2)
+    [partial] = request(server, "/v1/policies/partly/status")["partial"]
+    assert partial["client"].startswith("xDS grpc") and partial["ignored"] == ["routes.beta.match.headers.x-group-bin"]
+    assert "cannot obey routes.beta" in server.quorate("policy", "status", "partly", "--wait").stdout
+
+
 def test_a_gateway_without_a_document_is_shown_and_logged_once(servers, server):
     stream = Ads(servers, server, gateway("egde"), LDS)
     assert stream.next() == {}

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, HashMap};
 use std::fmt;
 use std::hash::{BuildHasher, Hash};
 
-use crate::{baggage, name};
+use crate::{Headers, baggage, name};
 
 /// The labels of a call: a map, or a list of pairs in which the first with a key counts.
 pub trait Labels: Sync {
@@ -53,6 +53,40 @@ where
     }
 }
 
+/// A named value of a call.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Attribute {
+    /// The label with this key.
+    Label(String),
+    /// The request header with this name, in lower case.
+    Header(String),
+}
+
+impl Attribute {
+    /// The prefixes of the two kinds in a document.
+    pub(crate) const LABELS: &str = "labels.";
+    pub(crate) const HEADERS: &str = "headers.";
+
+    /// The header's name, if it is one.
+    #[must_use]
+    pub fn header(&self) -> Option<&str> {
+        match self {
+            Self::Label(_) => None,
+            Self::Header(name) => Some(name),
+        }
+    }
+}
+
+/// `label KEY` or `header NAME`.
+impl fmt::Display for Attribute {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Label(key) => write!(f, "label {key}"),
+            Self::Header(name) => write!(f, "header {name}"),
+        }
+    }
+}
+
 /// The attributes of a call that routes and limits match. An empty string is the same as none.
 #[derive(Clone, Copy, Default)]
 #[must_use]
@@ -62,6 +96,8 @@ pub struct Call<'a> {
     baggage: &'a str,
     caller: &'a str,
     labels: Option<&'a dyn Labels>,
+    headers: Option<&'a dyn Headers>,
+    is_verified: bool,
     /// Whether the path has a `%`.
     pub(crate) is_path_encoded: bool,
 }
@@ -75,6 +111,8 @@ impl<'a> Call<'a> {
             baggage: "",
             caller: "",
             labels: None,
+            headers: None,
+            is_verified: false,
             is_path_encoded: false,
         }
     }
@@ -111,6 +149,14 @@ impl<'a> Call<'a> {
         self
     }
 
+    /// Sets the request headers, such as `&[("x-user", "42")]`. Only those that the policy
+    /// [names](crate::Policy::headers) are read.
+    #[inline]
+    pub const fn headers(mut self, headers: &'a dyn Headers) -> Self {
+        self.headers = Some(headers);
+        self
+    }
+
     /// Sets the W3C `baggage` header. Join several headers with commas.
     #[inline]
     pub const fn baggage(mut self, baggage: &'a str) -> Self {
@@ -124,6 +170,20 @@ impl<'a> Call<'a> {
         let caller = caller.trim();
         self.caller = if name::is_caller(caller) { caller } else { "" };
         self
+    }
+
+    /// Sets whether the [`caller`](Self::caller) comes from a verified client certificate, and not from a header.
+    #[inline]
+    pub const fn verified(mut self, is_verified: bool) -> Self {
+        self.is_verified = is_verified;
+        self
+    }
+
+    /// Whether a verified certificate names the caller.
+    #[inline]
+    #[must_use]
+    pub fn is_verified(&self) -> bool {
+        self.is_verified && !self.caller.is_empty()
     }
 
     /// The method.
@@ -161,6 +221,21 @@ impl<'a> Call<'a> {
         given(self.labels?.label(key)?)
     }
 
+    /// The value of the request header `name`, which must be in lower case.
+    #[inline]
+    #[must_use]
+    pub fn header(&self, name: &str) -> Option<&'a str> {
+        given(self.headers?.header(name)?.trim_ascii())
+    }
+
+    #[inline]
+    pub(crate) fn get(&self, attribute: &Attribute) -> Option<&'a str> {
+        match attribute {
+            Attribute::Label(key) => self.label(key),
+            Attribute::Header(name) => self.header(name),
+        }
+    }
+
     /// The lane that the baggage names.
     #[inline]
     #[must_use]
@@ -174,7 +249,7 @@ fn given(text: &str) -> Option<&str> {
     (!text.is_empty()).then_some(text)
 }
 
-/// Leaves out the labels and the baggage, which may identify users.
+/// Leaves out the labels, the headers and the baggage, which may identify users.
 impl fmt::Debug for Call<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Call")

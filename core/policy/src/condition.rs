@@ -2,7 +2,7 @@
 
 use percent_encoding::percent_decode_str;
 
-use crate::call::Call;
+use crate::call::{Attribute, Call};
 use crate::name;
 
 /// Conditions that must all hold. Each holds if it is empty, or if one of its values matches.
@@ -14,8 +14,8 @@ pub struct Condition {
     pub methods: Vec<String>,
     /// Paths.
     pub paths: Vec<PathMatch>,
-    /// Label keys, each with its values.
-    pub labels: Vec<(String, Vec<String>)>,
+    /// Labels and headers, each with its values.
+    pub values: Vec<(Attribute, Vec<String>)>,
 }
 
 impl Condition {
@@ -31,14 +31,14 @@ impl Condition {
         self.callers.is_empty() || self.callers.iter().any(|pattern| pattern.matches(caller))
     }
 
-    /// Whether the conditions on method, path and labels hold.
+    /// Whether the conditions on method, path, labels and headers hold.
     #[inline(always)]
     #[must_use]
     pub fn matches_request(&self, call: &Call<'_>) -> bool {
         // The path first: it is the likeliest to differ.
         (self.paths.is_empty() || self.paths.iter().any(|path| path.matches(call)))
             && self.matches_method(call.get_method().unwrap_or_default())
-            && self.matches_labels(call)
+            && self.matches_values(call)
     }
 
     /// As [`matches`](Self::matches), but also for the other requests that web frameworks give to the same handler,
@@ -48,7 +48,7 @@ impl Condition {
         self.matches_caller(call.get_caller())
             && (self.matches_method(method) || self.matches_method(handler_method(call)))
             && (self.paths.is_empty() || self.paths.iter().any(|path| path.covers(call)))
-            && self.matches_labels(call)
+            && self.matches_values(call)
     }
 
     #[inline]
@@ -57,11 +57,15 @@ impl Condition {
     }
 
     #[inline]
-    fn matches_labels(&self, call: &Call<'_>) -> bool {
-        self.labels.iter().all(|(key, values)| {
-            let label = call.label(key);
-            label.is_some_and(|label| values.iter().any(|value| value == label))
+    fn matches_values(&self, call: &Call<'_>) -> bool {
+        self.values.iter().all(|(attribute, values)| {
+            let given = call.get(attribute);
+            given.is_some_and(|given| values.iter().any(|value| value == given))
         })
+    }
+
+    pub(crate) fn attributes(&self) -> impl Iterator<Item = &Attribute> {
+        self.values.iter().map(|(attribute, _)| attribute)
     }
 
     /// Whether there is no condition.
@@ -70,7 +74,7 @@ impl Condition {
         self.callers.is_empty()
             && self.methods.is_empty()
             && self.paths.is_empty()
-            && self.labels.is_empty()
+            && self.values.is_empty()
     }
 }
 

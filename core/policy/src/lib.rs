@@ -14,6 +14,8 @@
 //! | `problem`, `diff` | validation errors; the differences between two documents |
 //! | `model`, `overlay` | the typed policy; its balancer settings |
 //! | `call`, `condition`, `name` | a call's attributes; matching them; service and caller names |
+//! | `header` | the request headers that a policy reads and propagates |
+//! | `level` | the fields that older SDKs and members do not know |
 //! | [`baggage`] | the lane in a W3C `baggage` header |
 //! | [`router`] | the caller's side: route, lane, split and zone of a pick; timeouts and retries |
 //! | `admission` | the provider's side: caller lists, concurrency and rate limits |
@@ -24,6 +26,8 @@ mod call;
 mod condition;
 mod diff;
 mod document;
+mod header;
+mod level;
 mod model;
 mod name;
 mod overlay;
@@ -31,7 +35,7 @@ mod problem;
 pub mod router;
 
 pub use admission::{Admitter, Permit, Refusal, RefusalCount, RefusalReason};
-pub use call::{Call, Labels};
+pub use call::{Attribute, Call, Labels};
 pub use condition::{CallerPattern, Condition, PathMatch};
 pub use diff::{Change, diff};
 #[cfg(feature = "yaml")]
@@ -40,6 +44,8 @@ pub use document::{
     Document, Effective, MAX_DOCUMENT_BYTES, MAX_LIMITS, MAX_ROUTES, MAX_SUBSETS, MAX_TARGETS,
     SCHEMA,
 };
+pub use header::{HeaderNames, Headers};
+pub use level::LEVEL;
 pub use model::{
     Alerts, CallSettings, Callers, Lanes, Limit, LimitKey, LimitKind, MissingLane, Policy, RetryOn,
     Rollout, Route, Subset, Target, Zones,

@@ -7,8 +7,9 @@ use std::time::Duration;
 use quorate_balance::Outcome;
 use quorate_types::Selector;
 
-use crate::call::Call;
+use crate::call::{Attribute, Call};
 use crate::condition::{CallerPattern, Condition};
+use crate::header::HeaderNames;
 use crate::overlay::BalancerOverlay;
 
 /// A service's policy. The default changes nothing.
@@ -32,6 +33,8 @@ pub struct Policy {
     pub callers: Callers,
     /// All that match apply.
     pub limits: Vec<Limit>,
+    /// The request headers that the routes and limits read, and those that are propagated.
+    pub headers: HeaderNames,
     /// The plan for a rollout.
     pub rollout: Option<Rollout>,
     /// Alert thresholds.
@@ -52,6 +55,7 @@ impl Default for Policy {
             routes: Vec::new(),
             callers: Callers::default(),
             limits: Vec::new(),
+            headers: HeaderNames::default(),
             rollout: None,
             alerts: Alerts::default(),
             skipped: Vec::new(),
@@ -172,12 +176,18 @@ pub struct Route {
     pub to: Vec<Target>,
     /// `else`: the index in [`Policy::subsets`] of the subset to use when all targets are empty.
     pub otherwise: Option<usize>,
-    /// The label of the call whose value decides the target.
-    pub sticky: Option<String>,
+    /// The label or header whose value decides the target.
+    pub sticky: Option<Attribute>,
     /// Merged over [`Policy::call`].
     pub call: CallSettings,
     /// Whether the route gives `retry_on` itself, and does not inherit it.
     pub has_own_retry_on: bool,
+}
+
+impl Route {
+    pub(crate) fn attributes(&self) -> impl Iterator<Item = &Attribute> {
+        self.condition.attributes().chain(&self.sticky)
+    }
 }
 
 /// A subset and its share of a route's calls.
@@ -196,11 +206,25 @@ pub struct Callers {
     pub allow: Option<Vec<CallerPattern>>,
     /// Takes precedence over `allow`.
     pub deny: Vec<CallerPattern>,
+    /// Whether a caller that no verified certificate names is denied.
+    pub verified: bool,
     /// Whether denied calls are only counted.
     pub audit: bool,
 }
 
 impl Callers {
+    /// Whether any call can be denied.
+    #[must_use]
+    pub fn has_rules(&self) -> bool {
+        self.verified || self.allow.is_some() || !self.deny.is_empty()
+    }
+
+    /// Whether the call passes `verified` and the lists, regardless of `audit`.
+    #[must_use]
+    pub fn permits_call(&self, call: &Call<'_>) -> bool {
+        (!self.verified || call.is_verified()) && self.permits(call.get_caller())
+    }
+
     /// Whether the lists let this caller in, regardless of `audit`.
     #[must_use]
     pub fn permits(&self, caller: Option<&str>) -> bool {
@@ -228,7 +252,18 @@ impl Limit {
     /// Whether a refusal by this limit concerns one caller or key, and so says nothing about the instance's load.
     #[must_use]
     pub fn is_per_caller(&self) -> bool {
-        self.per.is_some() || !self.condition.callers.is_empty()
+        let Condition {
+            callers, values, ..
+        } = &self.condition;
+        self.per.is_some() || !callers.is_empty() || !values.is_empty()
+    }
+
+    pub(crate) fn attributes(&self) -> impl Iterator<Item = &Attribute> {
+        let per = match &self.per {
+            Some(LimitKey::Value(attribute)) => Some(attribute),
+            _ => None,
+        };
+        self.condition.attributes().chain(per)
     }
 }
 
@@ -257,8 +292,8 @@ pub enum LimitKey {
     Method,
     /// The path, without its query.
     Path,
-    /// The label with this key.
-    Label(String),
+    /// A label or a header.
+    Value(Attribute),
 }
 
 /// The plan for raising a canary's share.

@@ -1,6 +1,8 @@
 //! Policies and their changes as JSON, the same over HTTP and on the command line. The comments on the types are their
 //! descriptions in OpenAPI.
 
+use std::collections::BTreeMap;
+
 use quorate_policy::qualified_name;
 use quorate_proto::{convert, v1};
 use serde::Serialize;
@@ -143,6 +145,8 @@ pub struct PolicyStatus {
     providers: PolicyCount,
     /// At most 100 sessions that lack the policy.
     laggards: Vec<PolicyLaggard>,
+    /// At most 100 sessions that have the policy in force, but cannot obey all of it.
+    partial: Vec<PolicyPartialClient>,
     /// Members whose clients are not counted.
     unreachable: Vec<String>,
 }
@@ -155,6 +159,16 @@ struct PolicyCount {
     unsupported: u32,
     /// Clients that cannot read the policy.
     rejected: u32,
+    /// Of `in_force`, those that cannot obey every field: older SDKs, and xDS clients.
+    partial: u32,
+}
+
+#[derive(Serialize, ToSchema)]
+struct PolicyPartialClient {
+    #[serde(flatten)]
+    client: PolicyLaggard,
+    /// At most 16 fields that the client ignores or only approximates.
+    ignored: Vec<String>,
 }
 
 #[derive(Serialize, ToSchema)]
@@ -319,6 +333,7 @@ pub fn status(service: &v1::ServiceKey, status: &v1::PolicyStatusResponse) -> Po
         in_force: count.in_force,
         unsupported: count.unsupported,
         rejected: count.rejected,
+        partial: count.partial,
     };
     let laggard = |one: &v1::PolicyLaggard| PolicyLaggard {
         name: name(one.service.as_ref()),
@@ -334,7 +349,14 @@ pub fn status(service: &v1::ServiceKey, status: &v1::PolicyStatusResponse) -> Po
         unsupported: one.unsupported,
         error: one.error.clone(),
     };
+    let partial = |one: &v1::PolicyPartialClient| {
+        Some(PolicyPartialClient {
+            client: laggard(one.client.as_ref()?),
+            ignored: one.ignored.clone(),
+        })
+    };
     PolicyStatus {
+        partial: status.partial.iter().filter_map(partial).collect(),
         name: name(Some(service)),
         revision: status.revision,
         callers: count(status.callers.unwrap_or_default()),
@@ -342,6 +364,22 @@ pub fn status(service: &v1::ServiceKey, status: &v1::PolicyStatusResponse) -> Po
         laggards: status.laggards.iter().map(laggard).collect(),
         unreachable: status.unreachable.clone(),
     }
+}
+
+/// The headers of a sample call, from `NAME: VALUE` or `NAME=VALUE`. The values of one name are joined with commas.
+pub fn headers<'a>(
+    texts: impl IntoIterator<Item = &'a str>,
+) -> Result<BTreeMap<String, String>, String> {
+    let mut headers = BTreeMap::<String, String>::new();
+    for text in texts {
+        let pair = text.split_once([':', '=']);
+        let (name, value) = (pair.filter(|(name, _)| !name.trim().is_empty()))
+            .ok_or_else(|| format!("invalid header {text:?}: write NAME=VALUE or 'NAME: VALUE'"))?;
+        (headers.entry(name.trim().to_ascii_lowercase()))
+            .and_modify(|all| all.extend([",", value.trim()]))
+            .or_insert_with(|| value.trim().to_owned());
+    }
+    Ok(headers)
 }
 
 pub fn explanation(way: v1::ExplainPolicyResponse) -> PolicyExplanation {

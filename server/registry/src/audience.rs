@@ -13,6 +13,7 @@ use quorate_proto::v1;
 use quorate_proto::v1::session_event::Body as Event;
 use quorate_types::ServiceKey;
 
+use crate::PolicyGaps;
 use crate::policies::{self, Policies};
 use crate::subscription::{Mailbox, Notice};
 
@@ -20,6 +21,8 @@ const SHARDS: usize = 64;
 
 /// The most sessions that a census names.
 pub const MAX_LAGGARDS: usize = 100;
+/// The most fields that a census lists for one session.
+const MAX_IGNORED: usize = 16;
 
 /// The sessions of one caller that subscribe to one service on this node.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -42,6 +45,8 @@ pub(crate) struct Connection {
     pub(crate) source: OnceLock<IpAddr>,
     /// Whether it obeys policies. If not, it is only counted.
     pub(crate) has_governance: bool,
+    /// `None` if it obeys every field.
+    pub(crate) gaps: Option<&'static PolicyGaps>,
     /// A sidecar's registering session. The census counts the sidecar's xDS stream instead.
     pub(crate) is_for_sidecar: bool,
     pub(crate) caller: Mutex<Option<ServiceKey>>,
@@ -264,8 +269,12 @@ impl Audiences {
         let [mut callers, mut providers] = [v1::PolicyCount::default(); 2];
         // Those that never will have it must not crowd out those that are awaited.
         let (mut awaited, mut unsupported) = (Vec::new(), Vec::new());
+        let mut partial = Vec::new();
         self.each(scope, |key, audience| {
-            let current = policies.get(key).map_or(0, |policy| policy.changed_at_ms);
+            let policy = policies.get(key).unwrap_or_default();
+            let current = policy.changed_at_ms;
+            // The fields that callers and providers ignore, once for each kind of client.
+            let mut known = HashMap::new();
             let is_counted = |one: &&Listener| !one.roles.relays && !one.connection.is_for_sidecar;
             for listener in audience.listeners.values().filter(is_counted) {
                 let is_supported = listener.connection.has_governance;
@@ -273,8 +282,27 @@ impl Audiences {
                 let Roles {
                     calls, provides, ..
                 } = listener.roles;
-                let counts = [(calls, &mut callers), (provides, &mut providers)];
-                for (_, count) in counts.into_iter().filter(|(has_role, _)| *has_role) {
+                let gaps = listener.connection.gaps.filter(|_| is_in_force);
+                let [as_caller, as_provider]: [&[String]; 2] = gaps.map_or([&[], &[]], |gaps| {
+                    let list = || [gaps.caller, gaps.provider].map(|list| list(&policy.policy));
+                    let lists = known.entry(std::ptr::from_ref(gaps)).or_insert_with(list);
+                    lists.each_ref().map(Vec::as_slice)
+                });
+                let roles = [
+                    (calls, false, &mut callers, as_caller),
+                    (provides, true, &mut providers, as_provider),
+                ];
+                for (_, is_provider, count, ignored) in roles.into_iter().filter(|role| role.0) {
+                    if !ignored.is_empty() && partial.len() < MAX_LAGGARDS {
+                        partial.push(v1::PolicyPartialClient {
+                            client: Some(v1::PolicyLaggard {
+                                is_provider,
+                                ..listener.laggard(key)
+                            }),
+                            ignored: ignored.iter().take(MAX_IGNORED).cloned().collect(),
+                        });
+                    }
+                    count.partial += u32::from(!ignored.is_empty());
                     count.total += 1;
                     count.in_force += u32::from(is_in_force);
                     count.unsupported += u32::from(!is_supported);
@@ -296,6 +324,7 @@ impl Audiences {
             callers: Some(callers),
             providers: Some(providers),
             laggards: awaited,
+            partial,
             ..Default::default()
         }
     }

@@ -18,6 +18,7 @@
 //! - `sweep`, `lease_clock`: what time does, and what it must not do while this server stalls;
 //! - `preservation`: how much silence takes at a time; `overrides`: what operators have decided;
 //! - `policies`: the effective traffic policies; `audience`: who receives each, and who has confirmed it;
+//!   `gaps`: the fields that a kind of client cannot obey;
 //! - `persistent`: the writes that a persistent instance rejects, and its failed probes;
 //! - `placement`: which nodes keep which slot; `replication`: one registry on many nodes;
 //! - `polling`: cheap checks for readers without a subscription;
@@ -44,6 +45,7 @@ mod clock;
 mod directory;
 mod explain;
 mod fact;
+mod gaps;
 mod inspection;
 mod inventory;
 mod lease_clock;
@@ -79,6 +81,7 @@ mod watch;
 
 pub use audience::{MAX_LAGGARDS, Subscribers};
 pub use clock::{Clock, SystemClock};
+pub use gaps::PolicyGaps;
 pub use inventory::{InstanceDetails, InstancePage, InstanceQuery, InstanceState};
 pub use limit::Limit;
 pub use metrics::Metrics;

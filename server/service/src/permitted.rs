@@ -14,7 +14,7 @@ use quorate_auth::{Actor, AuthError};
 use quorate_proto::log::Amendment;
 use quorate_proto::v1::decision::What;
 use quorate_proto::{convert, v1};
-use quorate_registry::{Consumer, Feed, ServiceWatch};
+use quorate_registry::{Consumer, Feed, PolicyGaps, ServiceWatch};
 use quorate_server_base::address;
 use quorate_server_base::service_error::ServiceError;
 use quorate_server_catalog::catalog;
@@ -167,8 +167,9 @@ impl Permitted {
         name: &str,
         source: Option<IpAddr>,
         caller: Option<ServiceKey>,
+        gaps: &'static PolicyGaps,
     ) -> Consumer {
-        self.admin.registry.consumer(name, source, caller)
+        self.admin.registry.consumer(name, source, caller, gaps)
     }
 
     /// Adds a client's calls to the traffic statistics, as far as the user's rights go.

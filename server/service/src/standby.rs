@@ -82,6 +82,7 @@ impl Service {
         request: v1::MirrorRegistryRequest,
     ) -> Result<v1::MirrorWriteResponse, ServiceError> {
         let (member, identity) = self.admit_root(caller).await?;
+        super::policies::require_version(member, request.put_policies.iter()).await?;
         let max_instances = member.options().limits.persistent_instances;
         for _ in 0..ATTEMPTS {
             // The amendment is for this version of the catalog, so it fails after a promotion.

@@ -184,7 +184,7 @@ impl Hash for Key<'_> {
         let Self(per, call) = self;
         match per {
             LimitKey::Caller => call.get_caller().map(name::split).hash(state),
-            LimitKey::Label(key) => call.label(key).hash(state),
+            LimitKey::Value(attribute) => call.get(attribute).hash(state),
             LimitKey::Method => {
                 let method = condition::handler_method(call).bytes();
                 method.for_each(|byte| state.write_u8(byte.to_ascii_uppercase()));

@@ -14,6 +14,8 @@ const MAX_COUNT: u64 = 1_000_000;
 /// Values of one condition, or entries of a caller list.
 const MAX_VALUES: usize = 256;
 const MAX_LABELS: usize = 16;
+/// Of one condition, or to propagate.
+const MAX_HEADERS: usize = 16;
 
 impl From<Scalar> for Shape {
     fn from(scalar: Scalar) -> Self {
@@ -79,6 +81,8 @@ pub(super) fn document() -> Shape {
         field("routes", list(route(), 0, MAX_ROUTES), "The first route that matches applies"),
         field("callers", callers(), "The callers that providers admit"),
         field("limits", list(limit(), 0, MAX_LIMITS), "All limits that match apply"),
+        field("propagate_headers", list(Scalar::PropagatedHeader, 0, MAX_HEADERS),
+            "The service copies these from a request to the calls that it makes while serving it"),
         field("rollout", rollout(), "The plan for `quorate rollout start`"),
         field("alerts", alerts(), "Alert thresholds"),
     ])
@@ -162,6 +166,8 @@ fn condition() -> Field {
         field("path", list(Shape::Object(path, &["prefix", "exact"]), 1, MAX_VALUES),
             "The path, by either `prefix` or `exact`"),
         field("labels", map(Scalar::Key, list(Scalar::Text, 1, MAX_VALUES), MAX_LABELS), "Labels of the call"),
+        field("headers", map(Scalar::Header, list(Scalar::HeaderValue, 1, MAX_VALUES), MAX_HEADERS),
+            "Request headers or gRPC metadata"),
     ];
     field("match", fields, "Conditions that must all hold. Default: every call").with(Role::Condition)
 }
@@ -177,7 +183,8 @@ fn route() -> Vec<Field> {
         condition(),
         field("to", list(target, 1, MAX_TARGETS), "The targets. Default: all instances"),
         field("else", Scalar::Name, "The subset to use when all targets are empty"),
-        field("sticky", Scalar::LabelKey, "The label of the call whose value decides the target. Default: random"),
+        field("sticky", Scalar::Sticky, "The label or header whose value decides the target. Default: random"),
+        field("sticky_header", Scalar::Header, "The stored form of `sticky: headers.NAME`"),
         field("call", call(), "Overrides the top `call`, field by field"),
     ]
 }
@@ -187,6 +194,7 @@ fn callers() -> Vec<Field> {
     vec![
         field("allow", list(Scalar::Caller, 0, MAX_VALUES), "If given, all other callers are denied"),
         field("deny", list(Scalar::Caller, 0, MAX_VALUES), "Takes precedence over `allow`"),
+        field("verified", Scalar::Boolean, "Deny callers that no verified client certificate names. Default: false"),
         field("mode", choice(&["enforce", "audit"]), "`audit` only counts the calls to deny. Default: `enforce`"),
     ]
 }

@@ -7,6 +7,8 @@
 #[cfg(feature = "yaml")]
 mod authored;
 mod fields;
+#[cfg(all(test, feature = "yaml"))]
+mod header_tests;
 #[cfg(test)]
 mod published;
 mod references;

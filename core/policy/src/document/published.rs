@@ -29,11 +29,11 @@ fn scalar_schema(scalar: &Scalar) -> Value {
         Scalar::Duration(..) => text("^([0-9.]+ ?[a-z]+ ?)+$"),
         Scalar::Choice(names) => json!({"enum": names}),
         Scalar::Rate => text("^[0-9][0-9._,]* ?((/|per) ?[0-9. ]*[a-z]+|[rq]ps)$"),
-        Scalar::Name => text("^[A-Za-z0-9._-]{1,63}$"),
-        Scalar::Text | Scalar::Key | Scalar::LabelKey => {
+        Scalar::Name | Scalar::Header | Scalar::PropagatedHeader => text("^[A-Za-z0-9._-]{1,63}$"),
+        Scalar::Text | Scalar::Key | Scalar::Sticky | Scalar::HeaderValue => {
             json!({"type": ["string", "number", "boolean"], "minLength": 1})
         }
-        Scalar::LimitKey => text(r"^(caller|method|path|labels\..+)$"),
+        Scalar::LimitKey => text(r"^(caller|method|path|(labels|headers)\..+)$"),
         Scalar::AlertLabel => text("^[A-Za-z][A-Za-z0-9_]{0,62}$"),
         Scalar::Scope => text(&format!("^{scope}$")),
         Scalar::Caller => text(&format!(r"^(\*/\*|{scope})$")),

@@ -136,6 +136,10 @@ impl Checks<'_> {
         }
         self.subset(route, path, "else");
         self.needs(route, path, "else", "to");
+        if has(route, "sticky") && has(route, "sticky_header") {
+            let message = "the route also has \"sticky_header\"";
+            self.report(path, "sticky", message, "remove one of the two");
+        }
     }
 
     fn needs(&mut self, object: &Value, path: &str, key: &str, other: &str) {

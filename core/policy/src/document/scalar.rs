@@ -6,6 +6,8 @@ use quorate_types::instance::MAX_LABEL;
 use quorate_types::{Error, Selector, input, status};
 use serde_json::Value;
 
+use crate::call::Attribute;
+use crate::header::why_not_propagated;
 use crate::name::Scope;
 use crate::problem::{shown, suggest};
 
@@ -44,8 +46,13 @@ pub(super) enum Scalar {
     Text,
     /// A label's key or a zone.
     Key,
-    /// A label's key, which may follow `labels.`.
-    LabelKey,
+    /// A label's key, which may follow `labels.`. A key that starts with `headers.` keeps that prefix.
+    Sticky,
+    /// A request header's name.
+    Header,
+    /// One that may be copied to another request.
+    PropagatedHeader,
+    HeaderValue,
     /// The `per` of a limit.
     LimitKey,
     /// A Prometheus label name.
@@ -116,12 +123,25 @@ impl Scalar {
             Self::Text => (1..=MAX_TEXT).contains(&given.len()).then(|| given.into()),
             // A comma would be a list without its brackets.
             Self::Key => text_if(is_text(MAX_LABEL) && !text.contains(',')),
-            Self::LabelKey => match text.strip_prefix("labels.") {
-                Some(key) if !input::trim(key).starts_with("labels.") => {
-                    return Self::Key.parse(key, namespace);
-                }
-                _ => return Self::Key.parse(text, namespace),
+            Self::Sticky => {
+                let key = Self::Key.parse(sticky_label(text), namespace)?;
+                let is_like_header = |key: &&str| key.starts_with(Attribute::HEADERS);
+                let escaped = key.as_str().filter(is_like_header);
+                let escaped = escaped.map(|key| format!("labels.{key}").into());
+                Some(escaped.unwrap_or(key))
+            }
+            Self::Header => {
+                (is_text(MAX_NAME) && is_made_of("._-")).then(|| text.to_ascii_lowercase().into())
+            }
+            Self::PropagatedHeader => match why_not_propagated(&text.to_ascii_lowercase()) {
+                Some(why) => return Err((why.to_owned(), "remove it from the list".to_owned())),
+                None => return Self::Header.parse(text, namespace),
             },
+            Self::HeaderValue => text_if(is_text(MAX_TEXT)),
+            Self::LimitKey if text.starts_with(Attribute::HEADERS) => {
+                let name = Self::Header.parse(&text[Attribute::HEADERS.len()..], namespace)?;
+                name.as_str().map(|name| format!("headers.{name}").into())
+            }
             Self::LimitKey => match text.strip_prefix("labels.") {
                 Some(key) => (Self::Key.parse(key, namespace)?.as_str())
                     .map(|key| format!("labels.{key}").into()),
@@ -198,10 +218,13 @@ impl Scalar {
                 format!("a name of 1 to {MAX_NAME} ASCII letters, digits, '.', '_' and '-'")
             }
             Self::Text => format!("a text of 1 to {MAX_TEXT} bytes"),
-            Self::Key | Self::LabelKey => {
-                format!("1 to {MAX_LABEL} bytes without commas or control characters")
+            Self::Key => format!("1 to {MAX_LABEL} bytes without commas or control characters"),
+            Self::Sticky => format!("headers.NAME, or a label's key of {}", Self::Key.expected()),
+            Self::Header | Self::PropagatedHeader => {
+                format!("a header name of 1 to {MAX_NAME} ASCII letters, digits, '.', '_' and '-'")
             }
-            Self::LimitKey => "caller, method, path or labels.KEY".to_owned(),
+            Self::HeaderValue => format!("1 to {MAX_TEXT} bytes without control characters"),
+            Self::LimitKey => "caller, method, path, labels.KEY or headers.NAME".to_owned(),
             Self::AlertLabel => format!(
                 "a letter followed by letters, digits and '_', other than {}",
                 RESERVED_ALERT_LABELS.join(", ")
@@ -219,6 +242,13 @@ impl Scalar {
             }
         }
     }
+}
+
+/// The label that a value of `sticky` names.
+pub(super) fn sticky_label(text: &str) -> &str {
+    let key = text.strip_prefix(Attribute::LABELS);
+    key.filter(|key| !input::trim(key).starts_with(Attribute::LABELS))
+        .unwrap_or(text)
 }
 
 /// The errors of [`input`] have the form `cause; fix`, or only name the expected form.

@@ -3,6 +3,7 @@
 use serde_json::{Map, Value};
 
 use super::scalar::Scalar;
+use crate::call::Attribute;
 use crate::problem::{MAX_PROBLEMS, Problem, child, suggest};
 
 /// The values that a field accepts.
@@ -109,7 +110,15 @@ impl<'a> Checker<'a> {
         let mut object = Map::new();
         for (key, value) in given {
             let at = child(path, key);
-            let value = match (fields.iter().find(|field| field.name == key), self.mode) {
+            let field = fields.iter().find(|field| field.name == key);
+            if let Some(name) = field.and_then(|field| self.sticky_header(field, value))
+                && !given.contains_key("sticky_header")
+            {
+                let name = self.scalar(&Scalar::Header, &name.into(), &at);
+                object.insert("sticky_header".to_owned(), name);
+                continue;
+            }
+            let value = match (field, self.mode) {
                 (Some(field), Mode::Lenient) if field.role == Role::Condition => {
                     let mut strict = Self::new(Mode::Strict, self.namespace);
                     let condition = strict.check(&field.shape, value, &at);
@@ -133,6 +142,15 @@ impl<'a> Checker<'a> {
             }
         }
         object.into()
+    }
+
+    /// The header of an author's `sticky: headers.NAME`. In a stored document, that is a label: see `level`.
+    fn sticky_header<'v>(&self, field: &Field, value: &'v Value) -> Option<&'v str> {
+        let is_sticky = matches!(field.shape, Shape::Scalar(Scalar::Sticky));
+        let text = value
+            .as_str()
+            .filter(|_| is_sticky && self.mode == Mode::Strict)?;
+        text.trim().strip_prefix(Attribute::HEADERS)
     }
 
     fn unknown(&mut self, fields: &[Field], key: &str, path: &str) -> Value {

@@ -8,7 +8,7 @@ use quorate_balance::{Algorithm, BalancerConfig, Setting};
 use serde_json::{Value, json};
 
 use super::*;
-use crate::{Call, LimitKey, LimitKind, Target};
+use crate::{Attribute, Call, LimitKey, LimitKind, Target};
 
 const EXAMPLE: &str = include_str!("../../example.yaml");
 
@@ -57,7 +57,8 @@ fn the_example_reaches_a_client_whole() {
         kinds,
         [rate(5000.0, 500, true), rate(20.0, 20, false), busy]
     );
-    assert_eq!(policy.limits[1].per, Some(LimitKey::Label("user".into())));
+    let user = Attribute::Label("user".into());
+    assert_eq!(policy.limits[1].per, Some(LimitKey::Value(user)));
     assert_eq!(policy.rollout.unwrap().steps, [5, 25, 50, 100]);
     assert_eq!(policy.alerts.error_rate, Some(0.05));
     assert_eq!(policy.alerts.percentile, Some(0.99));
@@ -246,7 +247,7 @@ alerts: {labels: {service: x}, \"\\e[2J\": 1}
         line 23: routes[3].to: all weights are 0; give at least one target a weight above 0
         line 25: callers.allow: has no value; give one or remove the field
         line 27: limits[0]: has both rate and concurrency; make them two items of the list
-        line 28: limits[1].per: invalid value "user"; write caller, method, path or labels.KEY
+        line 28: limits[1].per: invalid value "user"; write caller, method, path, labels.KEY or headers.NAME
         line 28: limits[1].rate: invalid value "5"; write a rate such as 100/s, 5/min or 20/10s, from 1/d to 1000000/s
         line 28: limits[1].scope: a limit with "per" is counted in each process; remove "scope: fleet"
         line 29: limits[2].burst: has no effect without "rate"; add "rate" or remove it
@@ -308,7 +309,7 @@ fn unreadable_text_is_rejected() {
     ];
     expect![[r#"
         line 1: the document is empty; start with "service: NAME"
-        line 1: expected a mapping; write {FIELD: VALUE} with: $schema, service, balance, breaker, outlier, retry_budget, subsets, lanes, zones, call, routes, callers, limits, rollout, alerts
+        line 1: expected a mapping; write {FIELD: VALUE} with: $schema, service, balance, breaker, outlier, retry_budget, subsets, lanes, zones, call, routes, callers, limits, propagate_headers, rollout, alerts
         line 1: service: is missing; add it
         line 3: invalid YAML or JSON: tabs disallowed within this context (block indentation); indent with spaces, not tabs
         line 2: invalid YAML or JSON: while scanning an anchor or alias, did not find expected alphabetic or numeric character; put quotes around a value that starts with *
@@ -377,7 +378,7 @@ fn a_client_skips_only_the_rules_whose_condition_it_does_not_know() {
         "service": "shop/a",
         "mirror": {"to": "b"},
         "routes": [
-            {"name": "header", "match": {"method": ["GET"], "headers": {"a": "b"}}},
+            {"name": "query", "match": {"method": ["GET"], "query": {"a": "b"}}},
             {"name": "regex", "match": {"path": [{"regex": ".*"}]}},
             {"name": "known", "hedge": "10ms"},
         ],
@@ -386,7 +387,7 @@ fn a_client_skips_only_the_rules_whose_condition_it_does_not_know() {
     let policy = Policy::from_json(&json.to_string()).unwrap();
     assert_eq!(
         policy.skipped,
-        ["routes.header", "routes.regex", "limits.ip"]
+        ["routes.query", "routes.regex", "limits.ip"]
     );
     assert_eq!((policy.routes.len(), policy.limits.len()), (1, 1));
     // An older member passes a newer one's document on unchanged.

@@ -8,7 +8,9 @@ use quorate_types::{input, status};
 use serde_json::Value;
 
 use super::{fields, items, scalar, texts};
+use crate::call::Attribute;
 use crate::condition::{CallerPattern, Condition, PathMatch};
+use crate::header::HeaderNames;
 use crate::model::{
     Alerts, CallSettings, Callers, Lanes, Limit, LimitKey, LimitKind, MissingLane, Policy, Rollout,
     Route, Subset, Target, Zones,
@@ -42,6 +44,8 @@ pub(super) fn policy(document: &Value, skipped: &[String]) -> Policy {
     });
 
     let call = call(&document["call"], CallSettings::default());
+    let routes: Vec<_> = routes.filter_map(|r| route(r, &subsets, call)).collect();
+    let limits: Vec<_> = limits.filter_map(limit).collect();
     let outlier = &document["outlier"];
     Policy {
         balancer: balancer(document),
@@ -50,14 +54,15 @@ pub(super) fn policy(document: &Value, skipped: &[String]) -> Policy {
             .unwrap_or(outlier["enabled"] != false),
         lanes: document.get("lanes").map(lanes),
         zones: document.get("zones").map(zones),
-        routes: routes.filter_map(|r| route(r, &subsets, call)).collect(),
         callers: callers(&document["callers"]),
-        limits: limits.filter_map(limit).collect(),
+        headers: HeaderNames::new(&routes, &limits, texts(&document["propagate_headers"])),
         rollout: rollout(&document["rollout"]),
         alerts: alerts(&document["alerts"]),
         skipped: skipped_names,
         subsets,
         call,
+        routes,
+        limits,
     }
 }
 
@@ -145,12 +150,17 @@ fn condition(condition: &Value) -> Condition {
         Some(prefix) => Some(PathMatch::Prefix(prefix.trim_end_matches('/').to_owned())),
         None => decoded(&path["exact"]).map(PathMatch::Exact),
     };
-    let label = |(key, values): (&str, &Value)| (key.to_owned(), strings(values));
+    let values = |field, attribute: fn(String) -> Attribute| {
+        let entries = entries(&condition[field]);
+        entries.map(move |(key, values)| (attribute(key.to_owned()), strings(values)))
+    };
     Condition {
         callers: patterns(&condition["caller"]),
         methods: strings(&condition["method"]),
         paths: items(&condition["path"]).filter_map(path).collect(),
-        labels: entries(&condition["labels"]).map(label).collect(),
+        values: (values("labels", Attribute::Label))
+            .chain(values("headers", Attribute::Header))
+            .collect(),
     }
 }
 
@@ -162,12 +172,14 @@ fn route(route: &Value, subsets: &[Subset], base: CallSettings) -> Option<Route>
             weight: count(&target["weight"]).unwrap_or(100),
         })
     };
+    let label = |key| Attribute::Label(scalar::sticky_label(key).to_owned());
+    let header = text(&route["sticky_header"]).map(Attribute::Header);
     Some(Route {
         name: route["name"].as_str()?.into(),
         condition: condition(&route["match"]),
         to: items(&route["to"]).map(target).collect::<Option<_>>()?,
         otherwise: index(&route["else"]),
-        sticky: text(&route["sticky"]),
+        sticky: header.or(route["sticky"].as_str().map(label)),
         call: call(&route["call"], base),
         has_own_retry_on: route["call"].get("retry_on").is_some(),
     })
@@ -177,6 +189,7 @@ fn callers(callers: &Value) -> Callers {
     Callers {
         allow: callers.get("allow").map(patterns),
         deny: patterns(&callers["deny"]),
+        verified: callers["verified"] == true,
         audit: callers["mode"] == "audit",
     }
 }
@@ -190,8 +203,9 @@ fn limit(limit: &Value) -> Option<Limit> {
         },
         None => LimitKind::Concurrency(count(&limit["concurrency"])?),
     };
-    let per = |per: &str| match (per, per.strip_prefix("labels.")) {
-        (_, Some(key)) => LimitKey::Label(key.to_owned()),
+    let per = |per: &str| match (per, per.split_once('.')) {
+        (_, Some(("labels", key))) => LimitKey::Value(Attribute::Label(key.to_owned())),
+        (_, Some((_, name))) => LimitKey::Value(Attribute::Header(name.to_owned())),
         ("caller", _) => LimitKey::Caller,
         ("method", _) => LimitKey::Method,
         _ => LimitKey::Path,

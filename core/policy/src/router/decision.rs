@@ -68,10 +68,10 @@ impl<T> Table<T> {
         Some(Lane { index, missing })
     }
 
-    /// The hash of the call's sticky label, if its route splits by one.
+    /// The hash of the call's sticky label or header, if its route splits by one.
     #[inline]
     pub(super) fn sticky(&self, route: &Route<T>, call: &Call<'_>) -> Option<u64> {
-        let key = call.label(route.sticky.as_deref()?)?;
+        let key = call.get(route.sticky.as_ref()?)?;
         (!key.is_empty()).then(|| xxh3_64_with_seed(key.as_bytes(), self.salt))
     }
 

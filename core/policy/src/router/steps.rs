@@ -62,7 +62,11 @@ impl Way<'_> {
             return "caller";
         }
         let mut partial = condition.clone();
-        partial.labels.clear();
+        partial.values.retain(|(it, _)| it.header().is_none());
+        if partial.matches_request(self.call) {
+            return "headers";
+        }
+        partial.values.clear();
         if partial.matches_request(self.call) {
             return "labels";
         }
@@ -135,16 +139,14 @@ impl Way<'_> {
     }
 
     fn sticky(&self) -> Option<String> {
-        let label = self.route.sticky.as_deref()?;
+        let key = self.route.sticky.as_ref()?;
         let Some(hash) = self.table.sticky(self.route, self.call) else {
-            return Some(format!(
-                "the call has no label {label}, so the split is random"
-            ));
+            return Some(format!("the call has no {key}, so the split is random"));
         };
         let bucket = Draw::new(hash, 0).bucket;
         let subset = self.route.target_of(bucket)?.leaf.facts.subset()?;
         Some(format!(
-            "label {label} hashes to bucket {bucket} of {BUCKETS}, which belongs to subset {subset}"
+            "{key} hashes to bucket {bucket} of {BUCKETS}, which belongs to subset {subset}"
         ))
     }
 

@@ -11,7 +11,7 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 use super::membership::Traits;
 use super::zones::{Place, Preference, Tier};
 use super::{CallRules, Origin, RouteFacts};
-use crate::{Condition, MissingLane, Policy};
+use crate::{Attribute, Condition, MissingLane, Policy};
 
 /// The resolution of a split.
 pub(super) const BUCKETS: u32 = 10_000;
@@ -35,7 +35,7 @@ pub struct Table<T> {
 pub(super) struct Route<T> {
     pub(super) name: Option<Arc<str>>,
     pub(super) condition: Condition,
-    pub(super) sticky: Option<String>,
+    pub(super) sticky: Option<Attribute>,
     pub(super) rules: CallRules,
     /// The targets with a weight above 0, in the document's order. Never empty.
     pub(super) targets: Vec<Target<T>>,

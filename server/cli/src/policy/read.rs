@@ -37,6 +37,12 @@ pub(super) struct ExplainArguments {
     /// A label of the call; can be repeated
     #[arg(long = "label", value_name = "KEY=VALUE", value_parser = label)]
     labels: Vec<(String, String)>,
+    /// A request header of the call, also as 'NAME: VALUE'; can be repeated
+    #[arg(long = "header", value_name = "NAME=VALUE")]
+    headers: Vec<String>,
+    /// The caller has no client certificate; matters with callers.verified
+    #[arg(long)]
+    unverified: bool,
     /// The call's lane
     #[arg(long)]
     lane: Option<String>,
@@ -216,6 +222,9 @@ pub(super) async fn explain(connection: &Connection, arguments: ExplainArguments
         method: arguments.method.unwrap_or_default(),
         path: arguments.path.unwrap_or_default(),
         labels: arguments.labels.into_iter().collect(),
+        headers: policy_json::headers(arguments.headers.iter().map(String::as_str))
+            .map_err(|why| Failure::new(Exit::Usage, why))?,
+        unverified: arguments.unverified,
         baggage: quorate_policy::baggage::with_lane("", arguments.lane.as_deref()),
         text: arguments
             .file

@@ -109,9 +109,15 @@ pub(super) fn conclude(connection: &Connection, found: &Statuses, waiting: &Wait
     let printer = Printer::new(connection.output);
     for (service, status) in found.iter().filter(|_| printer.format() == Format::Table) {
         print(connection, &summary(service, status))?;
-        if !status.laggards.is_empty() {
+        let laggards = (status.laggards.iter()).map(|one| row(one, laggard_state(one)));
+        let partial = status.partial.iter().filter_map(|one| {
+            let state = format!("cannot obey {}", one.ignored.join(", "));
+            Some(row(one.client.as_ref()?, state))
+        });
+        let rows: Vec<_> = laggards.chain(partial).collect();
+        if !rows.is_empty() {
             let columns = ["service", "role", "caller", "client", "member", "state"];
-            printer.rows(&columns, status.laggards.iter().map(laggard_row).collect())?;
+            printer.rows(&columns, rows)?;
         }
     }
     if found.iter().all(|(_, status)| waiting.is_over(status)) {
@@ -151,6 +157,12 @@ fn summary(service: &v1::ServiceKey, status: &PolicyStatusResponse) -> String {
         providers.in_force,
         providers.total
     );
+    let partial = callers.partial.saturating_add(providers.partial);
+    if partial > 0 {
+        text.push_str(&format!(
+            "; {partial} of these cannot obey all of it (upgrade an SDK; for an xDS client, see 'quorate policy explain')"
+        ));
+    }
     if !status.unreachable.is_empty() {
         let names = status.unreachable.join(", ");
         text.push_str(&format!(
@@ -160,13 +172,16 @@ fn summary(service: &v1::ServiceKey, status: &PolicyStatusResponse) -> String {
     text
 }
 
-fn laggard_row(one: &v1::PolicyLaggard) -> Vec<Value> {
-    let state = match one.revision {
+fn laggard_state(one: &v1::PolicyLaggard) -> String {
+    match one.revision {
         _ if one.unsupported => "ignores policies: an older SDK, or they are turned off".to_owned(),
         _ if !one.error.is_empty() => format!("rejected it: {}", one.error),
         0 => "has not confirmed a revision".to_owned(),
         revision => format!("has revision {revision}"),
-    };
+    }
+}
+
+fn row(one: &v1::PolicyLaggard, state: String) -> Vec<Value> {
     let caller =
         Some(policy_json::caller_name(one.caller.as_ref())).filter(|name| !name.is_empty());
     vec![

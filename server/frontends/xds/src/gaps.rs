@@ -1,10 +1,27 @@
-//! The last steps of an explanation: the parts of a policy, and the instances, that xDS clients cannot use.
+//! The parts of a policy, and the instances, that xDS clients cannot use: for `policy explain` and `policy status`.
 
 use quorate_policy::Policy;
 use quorate_proto::v1::PolicyStep;
+use quorate_server_service::PolicyGaps;
 use quorate_types::{Instance, ServiceKey};
 use quorate_xds::clients::{ENVOY_STAGE, GRPC_STAGE, SIDECAR_STAGE};
-use quorate_xds::{Dialect, Profile, gaps, proxy, translate};
+use quorate_xds::{Dialect, Profile, gaps, ignored_by_caller, proxy, translate};
+
+/// For the census. The only xDS client that provides a service is a sidecar.
+pub(crate) fn of_client(dialect: Dialect) -> &'static PolicyGaps {
+    static ENVOY: PolicyGaps = PolicyGaps {
+        caller: |policy| ignored_by_caller(policy, Dialect::Envoy),
+        provider: |policy| (proxy::unenforced(policy).into_iter().map(|gap| gap.0)).collect(),
+    };
+    static GRPC: PolicyGaps = PolicyGaps {
+        caller: |policy| ignored_by_caller(policy, Dialect::Grpc),
+        provider: |_| Vec::new(),
+    };
+    match dialect {
+        Dialect::Envoy => &ENVOY,
+        Dialect::Grpc => &GRPC,
+    }
+}
 
 /// Each text starts with the field's path in the document, or with `instances` or `lanes`.
 pub(super) fn steps(

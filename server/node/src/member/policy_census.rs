@@ -63,9 +63,14 @@ pub async fn collect(
             laggard.member.clone_from(&name);
             total.laggards.push(laggard);
         }
+        for mut one in part.partial {
+            one.client.get_or_insert_default().member.clone_from(&name);
+            total.partial.push(one);
+        }
     }
     total.laggards.sort_by_key(|laggard| laggard.unsupported);
     total.laggards.truncate(MAX_LAGGARDS);
+    total.partial.truncate(MAX_LAGGARDS);
     total
 }
 
@@ -74,5 +79,6 @@ fn add(sum: &mut Option<v1::PolicyCount>, part: Option<v1::PolicyCount>) {
     sum.total = sum.total.saturating_add(part.total);
     sum.in_force = sum.in_force.saturating_add(part.in_force);
     sum.unsupported = sum.unsupported.saturating_add(part.unsupported);
+    sum.partial = sum.partial.saturating_add(part.partial);
     sum.rejected = sum.rejected.saturating_add(part.rejected);
 }

@@ -14,7 +14,7 @@ use super::SessionEnd;
 use crate::audience::{Connection, Roles};
 use crate::plane::Plane;
 use crate::subscription::{Mailbox, Notice};
-use crate::{Registry, ServicePolicy, ServiceWatch};
+use crate::{PolicyGaps, Registry, ServicePolicy, ServiceWatch};
 
 /// The instances, the policy and the ejections of one service.
 #[derive(Debug)]
@@ -50,7 +50,7 @@ impl Registry {
             service: Some(service.into()),
             ..Default::default()
         })?;
-        let mut consumer = Consumer::new(&self.plane, "", watch.mailbox().clone());
+        let mut consumer = Consumer::new(&self.plane, "", None, watch.mailbox().clone());
         let service = Arc::new(service.clone());
         let roles = Roles {
             relays: true,
@@ -71,11 +71,12 @@ impl Registry {
         name: &str,
         source: Option<IpAddr>,
         caller: Option<ServiceKey>,
+        gaps: &'static PolicyGaps,
     ) -> Consumer {
         // A mailbox that has ended takes nothing: the client is served from feeds.
         let mailbox = Arc::new(Mailbox::default());
         mailbox.end(SessionEnd::Detached);
-        let consumer = Consumer::new(&self.plane, name, mailbox);
+        let consumer = Consumer::new(&self.plane, name, Some(gaps), mailbox);
         *consumer.connection.caller.lock() = caller;
         if let Some(source) = source {
             consumer.connection.source.get_or_init(|| source);
@@ -116,12 +117,18 @@ impl Feed {
 }
 
 impl Consumer {
-    fn new(plane: &Arc<Plane>, name: &str, mailbox: Arc<Mailbox>) -> Self {
+    fn new(
+        plane: &Arc<Plane>,
+        name: &str,
+        gaps: Option<&'static PolicyGaps>,
+        mailbox: Arc<Mailbox>,
+    ) -> Self {
         let connection = Connection {
             session: plane.sessions.next_id(),
             client_name: name.into(),
             source: OnceLock::new(),
             has_governance: true,
+            gaps,
             is_for_sidecar: false,
             caller: Mutex::default(),
             mailbox,

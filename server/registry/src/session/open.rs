@@ -245,6 +245,7 @@ impl Session {
                 client_name: open.client_name.as_str().into(),
                 source: OnceLock::new(),
                 has_governance: open.governance,
+                gaps: crate::PolicyGaps::of_sdk(open.policy_level),
                 is_for_sidecar: open.for_sidecar,
                 caller: Mutex::default(),
                 mailbox: mailbox.clone(),

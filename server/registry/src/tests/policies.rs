@@ -166,6 +166,48 @@ fn a_census_tells_confirmed_rejected_and_unsupported_apart() {
 }
 
 #[test]
+fn a_census_names_the_sdks_that_are_older_than_a_field() {
+    let world = World::new();
+    let document = r#"{"routes": [{"name": "main", "sticky_header": "x-user"}], "callers": {"verified": true}}"#;
+    let policy = ServicePolicy {
+        revision: 1,
+        changed_at_ms: 10,
+        document: document.into(),
+        policy: Policy::from_json(document).unwrap().into(),
+    };
+    world.registry.set_policies(1, vec![(web(), Some(policy))]);
+    let _clients = [0, quorate_policy::LEVEL].map(|policy_level| {
+        let client = world.connect(v1::SessionOpen {
+            client_id: format!("level {policy_level}"),
+            client_name: format!("level {policy_level}"),
+            governance: true,
+            policy_level,
+            ..Default::default()
+        });
+        client.ok(subscribe("web", None));
+        client.ok(register("web", instance(&format!("i{policy_level}"), 10)));
+        confirm(&client, 1, "");
+        client
+    });
+    let census = world.registry.policy_census(&web(), 1);
+    for count in [census.callers, census.providers].map(Option::unwrap) {
+        assert_eq!((count.in_force, count.partial), (2, 1));
+    }
+    let listed = census.partial.into_iter().map(|one| {
+        let client = one.client.unwrap();
+        format!(
+            "{} {} {:?}",
+            client.client_name, client.is_provider, one.ignored
+        )
+    });
+    let expected = [
+        r#"level 0 false ["routes.main.sticky"]"#,
+        r#"level 0 true ["callers.verified"]"#,
+    ];
+    assert_eq!(listed.collect::<Vec<_>>(), expected);
+}
+
+#[test]
 fn a_subset_selector_keeps_the_canary_for_clients_that_obey_the_policy() {
     let world = World::new();
     for number in 0..200 {

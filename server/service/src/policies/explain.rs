@@ -3,7 +3,9 @@
 use std::collections::HashMap;
 
 use quorate_policy::router::{Origin, Preview};
-use quorate_policy::{Call, LimitKind, Policy, Scope, parse_service, qualified_name};
+use quorate_policy::{
+    Call, Headers, LimitKind, Policy, Scope, baggage, parse_service, qualified_name,
+};
 use quorate_proto::v1;
 use quorate_server_base::blocking::away;
 use quorate_server_base::service_error::{ServiceError, from_error};
@@ -81,12 +83,16 @@ fn explain(
     ejected: &[String],
     request: &v1::ExplainPolicyRequest,
 ) -> v1::ExplainPolicyResponse {
+    let baggage = Some(&*request.baggage).filter(|baggage| !baggage.is_empty());
+    let baggage = baggage.or(request.headers.header(baggage::HEADER));
     let call = Call::new()
         .caller(&request.caller)
         .method(&request.method)
         .path(&request.path)
+        .verified(!request.unverified)
         .labels(&request.labels)
-        .baggage(&request.baggage);
+        .headers(&request.headers)
+        .baggage(baggage.unwrap_or_default());
     let origin = Origin {
         caller: call.get_caller(),
         zone: Some(&*request.zone).filter(|zone| !zone.is_empty()),
@@ -104,7 +110,7 @@ fn explain(
     if *policy == Policy::default() {
         steps.insert(0, step("route", "the service has no policy".to_owned()));
     }
-    let (admitted, verdict) = admission(policy, call.get_caller());
+    let (admitted, verdict) = admission(policy, &call);
     steps.push(step("callers", verdict));
     for limit in policy
         .limits
@@ -133,6 +139,11 @@ fn explain(
             "limits",
             format!("limit {} applies: {bound}{each}", limit.name),
         ));
+    }
+    if admitted && !policy.headers.propagated.is_empty() {
+        let names = policy.headers.propagated.join(", ");
+        let text = format!("the provider passes these on to the services that it calls: {names}");
+        steps.push(step("headers", text));
     }
 
     let addresses: HashMap<_, _> = instances
@@ -171,9 +182,15 @@ fn rate_text(per_second: f64) -> String {
 }
 
 /// Whether the caller lists let a caller in, and that as a sentence.
-fn admission(policy: &Policy, caller: Option<&str>) -> (bool, String) {
-    let name = caller.unwrap_or("an unnamed caller");
-    match (policy.callers.permits(caller), policy.callers.audit) {
+fn admission(policy: &Policy, call: &Call<'_>) -> (bool, String) {
+    let callers = &policy.callers;
+    let mut name = call.get_caller().unwrap_or("an unnamed caller").to_owned();
+    match (callers.verified, call.is_verified()) {
+        (true, true) => name += " with its client certificate",
+        (true, false) => name += " without a client certificate",
+        (false, _) => {}
+    }
+    match (callers.permits_call(call), callers.audit) {
         (true, _) => (true, format!("the provider admits {name}")),
         (false, true) => (
             true,

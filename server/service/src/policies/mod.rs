@@ -12,7 +12,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_auth::{ServiceRight, all_services};
-use quorate_policy::Scope;
+use quorate_policy::{Document, Scope};
 use quorate_proto::{convert, v1};
 use quorate_server_base::blocking::away;
 use quorate_server_base::service_error::{ServiceError, from_error};
@@ -21,6 +21,7 @@ use quorate_server_catalog::policies;
 pub use quorate_server_catalog::policies::file::MAX_FILE_BYTES as MAX_POLICY_FILE_BYTES;
 use quorate_server_catalog::policies::file::Source;
 use quorate_server_catalog::policies::{Draft, Edit, file};
+use quorate_server_node::member::Member;
 use quorate_store::Catalog;
 use quorate_types::{Error, ErrorCode, Instance, ServiceKey};
 
@@ -152,9 +153,9 @@ async fn change(
     let amend = |catalog| {
         let planned = plan(catalog);
         async move {
-            planned
-                .await
-                .map(|plan| (plan.amendment, (plan.outcome, plan.after)))
+            let plan = planned.await?;
+            require_version(member, plan.after.changed()).await?;
+            Ok((plan.amendment, (plan.outcome, plan.after)))
         }
     };
     let (mut outcome, after) = admin.amend_all(user, scopes, amend).await?;
@@ -166,6 +167,21 @@ async fn change(
         outcome.previews = previewed.previews;
     }
     Ok(outcome)
+}
+
+/// Fails if one of the revisions has a field that some members would ignore.
+pub(crate) async fn require_version<'a>(
+    member: &Member,
+    revisions: impl Iterator<Item = &'a v1::PolicyRevision>,
+) -> Result<(), ServiceError> {
+    let needed = version::POLICY_EXTENSIONS;
+    let is_older = member.options().cluster_version.get() < needed;
+    let field = |one: &v1::PolicyRevision| Document::from_json(&one.json).ok()?.extension();
+    let Some(field) = revisions.take_while(|_| is_older).find_map(field) else {
+        return Ok(());
+    };
+    let feature = format!("policies with {field}");
+    member.require_version(needed, &feature).await
 }
 
 /// Validates a file against the stored defaults. With `only`, it must be one document for that scope.

@@ -291,7 +291,7 @@ fn next_route<'a>(
 
 /// Whether two conditions differ at most in their callers.
 fn same_requests(a: &Condition, b: &Condition) -> bool {
-    (&a.methods, &a.paths, &a.labels) == (&b.methods, &b.paths, &b.labels)
+    (&a.methods, &a.paths, &a.values) == (&b.methods, &b.paths, &b.values)
 }
 
 /// The number of instances that take calls in a subset, or in the service if the name is empty.

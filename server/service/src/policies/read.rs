@@ -144,9 +144,9 @@ impl Service {
             .require_all(&services_of(&scope), ServiceRight::Operate)
             .is_err()
         {
-            counted
-                .laggards
-                .retain(|one| user.may_discover(one.caller.as_ref()));
+            let is_visible = |one: &v1::PolicyLaggard| user.may_discover(one.caller.as_ref());
+            counted.laggards.retain(is_visible);
+            (counted.partial).retain(|one| one.client.as_ref().is_some_and(is_visible));
         }
         Ok(v1::PolicyStatusResponse {
             revision,

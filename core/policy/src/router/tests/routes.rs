@@ -229,6 +229,7 @@ fn picks_do_not_allocate() {
         Call::new(),
         report,
         report.labels(&user),
+        report.headers(&user),
         report.baggage("lane=blue"),
         report.baggage("lane=red"),
     ];

@@ -163,6 +163,11 @@ struct Calling {
     path: String,
     /// `KEY=VALUE` pairs, separated by commas.
     labels: String,
+    /// Request headers, as `NAME=VALUE` pairs separated by commas. Repeat a name for a list of values.
+    headers: String,
+    /// The caller has no client certificate; matters with `callers.verified`.
+    #[serde(deserialize_with = "fields::boolean")]
+    unverified: bool,
     /// The call's `baggage` header, such as `lane=blue`.
     baggage: String,
 }
@@ -408,13 +413,13 @@ async fn explain_call_with_policy(
             "'labels' must be KEY=VALUE pairs, separated by commas",
         )),
     };
-    let labels = call
-        .labels
-        .split(',')
-        .filter(|pair| !pair.trim().is_empty());
+    let [labels, headers] = [&call.labels, &call.headers]
+        .map(|pairs| pairs.split(',').filter(|pair| !pair.trim().is_empty()));
     let request = v1::ExplainPolicyRequest {
         service: Some(key(&call.namespace, &name)),
         labels: labels.map(label).collect::<Result<_, _>>()?,
+        headers: policy_json::headers(headers).map_err(HttpError::invalid)?,
+        unverified: call.unverified,
         caller: call.caller,
         zone: call.zone,
         method: call.method,

@@ -1,7 +1,7 @@
 //! The parts of a policy that a kind of client ignores or only approximates.
 
 use quorate_balance::{Algorithm, BalancerConfig, Setting};
-use quorate_policy::{CallSettings, Policy, Route};
+use quorate_policy::{Attribute, CallSettings, Policy, Route};
 
 use crate::Dialect;
 use crate::translate::matching::header_name;
@@ -42,6 +42,21 @@ const SETTINGS: [(&str, &str, Option<&str>, &str); 15] = [
 /// The gaps of a policy for a kind of client, in the order of the document. Only fields that the policy sets count.
 #[must_use]
 pub fn gaps(policy: &Policy, dialect: Dialect) -> Vec<Gap> {
+    let mut list = calling(policy, dialect);
+    list.provider_side();
+    list.gaps
+}
+
+/// The fields of [`gaps`] that are the caller's own to obey.
+#[must_use]
+pub fn ignored_by_caller(policy: &Policy, dialect: Dialect) -> Vec<String> {
+    let gaps = calling(policy, dialect).gaps.into_iter();
+    let mut fields: Vec<_> = gaps.map(|gap| gap.field).collect();
+    fields.dedup();
+    fields
+}
+
+fn calling(policy: &Policy, dialect: Dialect) -> List<'_> {
     let mut list = List {
         policy,
         dialect,
@@ -56,8 +71,7 @@ pub fn gaps(policy: &Policy, dialect: Dialect) -> Vec<Gap> {
     for route in &policy.routes {
         list.route(route);
     }
-    list.provider_side();
-    list.gaps
+    list
 }
 
 struct List<'a> {
@@ -147,21 +161,31 @@ impl List<'_> {
     fn route(&mut self, route: &Route) {
         let field = |name: &str| format!("routes.{}.{name}", route.name);
         let dialect = self.dialect;
-        let is_header = |label: &str| header_name(label, dialect).is_some();
-        for (label, _) in &route.condition.labels {
-            let reason = if is_header(label) {
-                "is read from the request header of that name"
-            } else {
-                "cannot be read from a request header, so the route never matches"
+        let is_header = |attribute: &Attribute| header_name(attribute, dialect).is_some();
+        for (attribute, _) in &route.condition.values {
+            let (name, reason) = match (attribute, is_header(attribute)) {
+                (Attribute::Header(_), true) => continue,
+                (Attribute::Header(name), false) => (
+                    format!("match.headers.{name}"),
+                    "is hidden from gRPC's routes, so the route never matches",
+                ),
+                (Attribute::Label(key), true) => (
+                    format!("match.labels.{key}"),
+                    "is read from the request header of that name",
+                ),
+                (Attribute::Label(key), false) => (
+                    format!("match.labels.{key}"),
+                    "cannot be read from a request header, so the route never matches",
+                ),
             };
-            self.add(field(&format!("match.labels.{label}")), reason);
+            self.add(field(&name), reason);
         }
         if route.otherwise.is_some() {
             let reason = "applies when no instance of the targets is up, not when their calls fail";
             self.add(field("else"), reason);
         }
-        if let Some(label) = &route.sticky {
-            let reason = if dialect == Dialect::Grpc || !is_header(label) {
+        if let Some(key) = &route.sticky {
+            let reason = if dialect == Dialect::Grpc || !is_header(key) {
                 "ignored; the split is random"
             } else if algorithm(self.policy) == Some(Algorithm::Maglev) {
                 "hashes the request header of that name, which then also decides the instance"
@@ -181,7 +205,7 @@ impl List<'_> {
                 "enforced only by a provider's SDK or sidecar; the caller must send quorate-caller itself"
             }
         };
-        if policy.callers.allow.is_some() || !policy.callers.deny.is_empty() {
+        if policy.callers.has_rules() {
             self.add("callers", reason);
         }
         if !policy.limits.is_empty() {

@@ -24,7 +24,7 @@ pub mod sidecar;
 pub mod stream;
 mod translate;
 
-pub use gaps::{Gap, gaps};
+pub use gaps::{Gap, gaps, ignored_by_caller};
 pub use node::{Dialect, Profile};
 pub use resource::{Kind, Resource};
 pub use translate::{

@@ -103,7 +103,8 @@ impl Ads {
                 .clients
                 .add(&node, (&profile, role.as_ref()), protocol, &user, address);
         let client = client.map_err(from_error)?;
-        let consumer = user.consumer(&client.name(), address, caller_of(&profile));
+        let gaps = crate::gaps::of_client(profile.dialect);
+        let consumer = user.consumer(&client.name(), address, caller_of(&profile), gaps);
         let mut services = Services::new(server.clone(), user.clone(), profile, consumer);
 
         let requests = stream::iter([Ok(first)]).chain(requests);

@@ -155,7 +155,7 @@ fn actions(limit: &Limit) -> Option<Vec<Action>> {
                 LimitKey::Caller => CALLER_HEADER.to_owned(),
                 LimitKey::Method => METHOD.to_owned(),
                 LimitKey::Path => PATH.to_owned(),
-                LimitKey::Label(label) => header_name(label, Dialect::Envoy)?,
+                LimitKey::Value(attribute) => header_name(attribute, Dialect::Envoy)?,
             },
             descriptor_key: PER_KEY.to_owned(),
             skip_if_absent: true,
@@ -184,8 +184,8 @@ fn headers(condition: &Condition) -> Option<Vec<HeaderMatcher>> {
         let paths: Vec<String> = condition.paths.iter().map(path_regex).collect();
         headers.push(matches(PATH, paths.join("|")));
     }
-    for (label, values) in &condition.labels {
-        headers.push(one_of(&header_name(label, Dialect::Envoy)?, values));
+    for (attribute, values) in &condition.values {
+        headers.push(one_of(&header_name(attribute, Dialect::Envoy)?, values));
     }
     Some(headers)
 }

@@ -1,7 +1,7 @@
 //! A policy's conditions as route matchers. A label of a call is the request header of the same name.
 
 use percent_encoding::{AsciiSet, CONTROLS, utf8_percent_encode};
-use quorate_policy::{Condition, PathMatch, baggage};
+use quorate_policy::{Attribute, Condition, PathMatch, baggage};
 
 use crate::Dialect;
 use crate::proto::matcher::regex_matcher::{EngineType, GoogleRe2};
@@ -21,15 +21,16 @@ const ENCODED: &AsciiSet = &(CONTROLS.add(b' ').add(b'"').add(b'#').add(b'%').ad
 /// By default, Envoy rejects a configuration with a regular expression that compiles to more instructions.
 const MAX_PROGRAM_SIZE: usize = 100;
 
-/// The header that carries a label; `None` if the client cannot match on a header of that name.
-pub(crate) fn header_name(label: &str, dialect: Dialect) -> Option<String> {
-    let name = label.to_ascii_lowercase();
+/// The header that carries an attribute; `None` if the client cannot match on a header of that name.
+pub(crate) fn header_name(attribute: &Attribute, dialect: Dialect) -> Option<String> {
+    let (Attribute::Label(name) | Attribute::Header(name)) = attribute;
+    let name = name.to_ascii_lowercase();
     let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"._-".contains(&byte);
     let is_hidden = name.ends_with("-bin") || name.starts_with("grpc-");
     (name.bytes().all(is_allowed) && !(is_hidden && dialect == Dialect::Grpc)).then_some(name)
 }
 
-/// The conditions on method and labels; `None` if no call of this client can meet them.
+/// The conditions on method, labels and headers; `None` if no call of this client can meet them.
 pub(crate) fn headers(condition: &Condition, dialect: Dialect) -> Option<Vec<HeaderMatcher>> {
     let (methods, mut matchers) = (&condition.methods, Vec::new());
     match dialect {
@@ -38,8 +39,8 @@ pub(crate) fn headers(condition: &Condition, dialect: Dialect) -> Option<Vec<Hea
         Dialect::Grpc if methods.iter().any(|method| method == "POST") => {}
         Dialect::Grpc => return None,
     }
-    for (label, values) in &condition.labels {
-        matchers.push(one_of(&header_name(label, dialect)?, values));
+    for (attribute, values) in &condition.values {
+        matchers.push(one_of(&header_name(attribute, dialect)?, values));
     }
     Some(matchers)
 }

@@ -72,7 +72,7 @@ impl<'a> Rules<'a> {
                 rules.add(Some(route), condition);
                 if condition.methods.is_empty()
                     && condition.paths.is_empty()
-                    && condition.labels.is_empty()
+                    && condition.values.is_empty()
                 {
                     return rules;
                 }
@@ -186,9 +186,9 @@ impl<'a> Rules<'a> {
     /// The first of these headers that a request has decides both its subset and, with `maglev`, its instance.
     fn hash_policy(&self, route: Option<&policy::Route>) -> Vec<HashPolicy> {
         let dialect = self.context.profile.dialect;
-        let sticky = route.and_then(|route| route.sticky.as_deref());
+        let sticky = route.and_then(|route| route.sticky.as_ref());
         let sticky = sticky.filter(|_| dialect == Dialect::Envoy);
-        let sticky = sticky.and_then(|label| matching::header_name(label, dialect));
+        let sticky = sticky.and_then(|key| matching::header_name(key, dialect));
         let is_maglev = self.context.balancer.algorithm == Algorithm::Maglev;
         let hash = is_maglev.then(|| HASH_HEADER.to_owned());
         let policy = |header_name| HashPolicy {

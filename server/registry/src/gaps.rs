@@ -1,0 +1,24 @@
+//! The fields of a policy that a kind of client cannot obey, for the census.
+
+use quorate_policy::Policy;
+
+/// Lists the fields that one kind of client ignores or only approximates.
+#[derive(Debug)]
+pub struct PolicyGaps {
+    /// As a caller of the service.
+    pub caller: fn(&Policy) -> Vec<String>,
+    /// As its provider.
+    pub provider: fn(&Policy) -> Vec<String>,
+}
+
+static LEVEL_0: PolicyGaps = PolicyGaps {
+    caller: |policy| policy.ignored_by_caller(0),
+    provider: |policy| policy.ignored_by_provider(0),
+};
+
+impl PolicyGaps {
+    /// Those of an SDK with this `policy_level`.
+    pub(crate) fn of_sdk(level: u32) -> Option<&'static Self> {
+        (level < quorate_policy::LEVEL).then_some(&LEVEL_0)
+    }
+}
