@@ -197,6 +197,24 @@ def assert_split_and_deregistration(mesh, client, service):
     assert {client.name_at() for _ in range(300)} == {"stable-2", "canary"}
 
 
+def assert_rolled_back(mesh, client, service):
+    """The calls through `client` are trusted evidence against a canary that accepts no connection."""
+    mesh.register(service, "stable", "--instance-version", 1)
+    mesh.quorate("persistent", "add", service, mesh.servers.address(), "--instance-version", 2)
+    plan = "rollout: {route: main, subset: canary, steps: [50, 100], hold: 1h, min_calls: 20}"
+    mesh.apply("policy", f"service: {service}\n{SPLIT}{plan}\nbalance: {{slow_start: {{window: 0s}}}}")
+    client.expect("stable")
+    mesh.quorate("rollout", "start", service)
+
+    def is_rolled_back():
+        for _ in range(50):
+            client.get()
+        status = mesh.quorate("rollout", "status", service, "--output", "json", check=False)
+        return json.loads(status.stdout)["state"] == "rolled_back"
+
+    until("the canary is rolled back", is_rolled_back)
+
+
 def has_timeout(client, milliseconds, path="/"):
     status, echoed = client.get(path)
     return status == 200 and echoed["headers"].get("x-envoy-expected-rq-timeout-ms") == milliseconds

@@ -9,6 +9,7 @@ from envoys import (
     Client,
     Mesh,
     assert_no_rejection,
+    assert_rolled_back,
     assert_split_and_deregistration,
     block,
     command,
@@ -88,6 +89,10 @@ def test_a_client_with_http2_reaches_a_program_with_http1(gateway):
 
 def test_a_split_holds_and_a_deregistered_instance_gets_no_calls(gateway):
     assert_split_and_deregistration(gateway, gateway.add_host("split.test", "{service: split}"), "split")
+
+
+def test_a_gateways_calls_roll_a_failing_canary_back(gateway):
+    assert_rolled_back(gateway, gateway.add_host("rolled.test", "{service: rolled}"), "rolled")
 
 
 def test_a_changed_document_applies_to_an_open_connection_without_a_failed_call(gateway):

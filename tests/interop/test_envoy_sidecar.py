@@ -16,6 +16,7 @@ from envoys import (
     Client,
     Mesh,
     assert_no_rejection,
+    assert_rolled_back,
     assert_split_and_deregistration,
     block,
     command,
@@ -25,7 +26,7 @@ from envoys import (
 from servers import TIMEOUT, Servers, until
 
 GUIDE = "envoy-sidecar.md"
-UPSTREAMS = ["split", "api", "rpc", "impostor", "shop/orders"]
+UPSTREAMS = ["split", "api", "rpc", "impostor", "rolled", "shop/orders"]
 
 
 @pytest.fixture(scope="module", params=VARIANTS)
@@ -120,8 +121,9 @@ def test_the_program_gets_the_verified_caller_and_an_unchanged_request(mesh):
         ("{allow: [sho, shop.x, ops/shop]}", [403, 403, 403]),
         (f"{{allow: {[f'service-{n}' for n in range(200)] + ['other']}}}", [403, 200, 403]),
         ("{allow: [shop], mode: audit}", [200, 200, 200]),
+        ("{verified: true}", [200, 200, 403]),
     ],
-    ids=range(6),
+    ids=range(7),
 )
 def test_caller_lists_apply_to_open_connections(mesh, callers, expected):
     clients = [direct(mesh, mesh.api, "api", file) for file in ("shop.pem", "other.pem", mesh.server.data / "root.pem")]
@@ -165,6 +167,29 @@ def test_rate_limits_match_as_in_an_sdk(mesh):
     until("the rate is divided", lambda: statistics(mesh.api, "inbound.config_reload$") != before)
     assert [shop.status("/fleet") for _ in range(3)] == [200, 200, 429]
     mesh.quorate("persistent", "remove", "api", "second")
+
+
+def test_only_rejections_of_a_caller_or_a_key_are_marked_as_refusals(mesh):
+    enforce(
+        mesh,
+        """callers: {deny: [other]}
+limits:
+- {name: total, rate: 1/h, burst: 2}
+- {name: keys, rate: 1/h, per: headers.X-Key}""",
+    )
+
+    def result(client, key):
+        status, headers = client.get(**{"x-key": key})
+        return status, headers.get("quorate-refused")
+
+    shop, other = (direct(mesh, mesh.api, "api", file) for file in ("shop.pem", "other.pem"))
+    assert result(other, "a") == (403, "denied")
+    expected = [(200, None), (429, "limited"), (429, "limited"), (200, None), (429, None)]
+    assert [result(shop, key) for key in "aaabc"] == expected
+
+
+def test_a_sidecars_calls_roll_a_failing_canary_back(mesh):
+    assert_rolled_back(mesh, Client(mesh.upstreams["rolled"]), "rolled")
 
 
 def test_a_concurrency_limit_rejects_with_429(mesh):
@@ -250,6 +275,8 @@ def test_without_mutual_tls_the_header_names_the_caller_and_the_probe_follows_th
     client = Client(sidecar.listen)
     callers = ["shop", "default/shop", "other", "shop,other"]
     assert [client.status(**{"quorate-caller": name}) for name in callers] == [200, 200, 403, 403]
+    mesh.apply("policy", "{service: plain, callers: {allow: [shop], verified: true}}")
+    until("a name alone is denied", lambda: client.status(**{"quorate-caller": "shop"}) == 403)
     program.shutdown()
     program.server_close()
     until("the instance is down", lambda: mesh.statuses("plain") == ["down"])

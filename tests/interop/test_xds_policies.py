@@ -6,6 +6,7 @@ import os
 import ssl
 import sys
 import time
+from collections import Counter
 
 import pytest
 from servers import QUORATE, ROOT, run, until
@@ -14,6 +15,7 @@ from xds_clients import Service, block
 GUIDE = "guides/proxyless-grpc.md"
 VERSIONS = {"stable": "version=1.4", "canary": "version=1.5"}
 NO_SLOW_START = {"slow_start": {"window": "0s"}}
+NO_EJECTION = {"breaker": {"consecutive_failures": 1000000}, "outlier": {"enabled": False}}
 names = (f"orders{number}" for number in itertools.count())
 #: Without this mark, a test makes gRPC calls with every client.
 http = pytest.mark.parametrize("service", ["envoy-http"], indirect=True)
@@ -21,7 +23,7 @@ http = pytest.mark.parametrize("service", ["envoy-http"], indirect=True)
 
 @pytest.fixture(scope="module")
 def server(module_servers):
-    server = module_servers.start("serve")
+    server = module_servers.start("serve", "--traffic-interval", "1s")
     bootstrap = module_servers.directory / "xds.json"
     bootstrap.write_text(block(GUIDE, "json").replace("127.0.0.1:2379", server.client))
     with pytest.MonkeyPatch.context() as patch:
@@ -41,6 +43,12 @@ def stable_and_canary(service):
     service.add("canary", version="1.5")
 
 
+def tried(service, number):
+    """The providers that got the call with this header `number`, once for each attempt."""
+    providers = service.providers.items()
+    return tuple(name for name, it in providers for call in it.calls if call.get("number") == str(number))
+
+
 def assert_shares(calls, expected):
     shares = {name: 100 * count / calls.total() for name, count in calls.items()}
     assert shares == pytest.approx(expected, abs=3)
@@ -58,7 +66,9 @@ def test_the_guides_split_and_routes(service):
 def test_only_a_route_that_is_declared_safe_is_retried(service):
     stable_and_canary(service)
     service.apply(block(GUIDE, "yaml"))
-    service.connect(["stable"])
+    for name in ("second", "third"):
+        service.add(name, version="1.4")
+    service.connect(["stable", "second", "third"])
     assert service.attempts("/shop.Orders/List", fail="all") == 3
     assert service.attempts("/shop.Orders/Get", fail="all") == 1
 
@@ -122,6 +132,7 @@ def test_conditions(service):
         {"labels": {"Tier": ["a.b", "c|d"], "region": ["eu"]}},
         {"labels": {"user": [f"user-{number}" for number in range(200)]}},
         {"labels": {"not a header": ["x"]}},
+        {"headers": {"X-Group": ["beta", "alpha"]}},
     ]
     routes = [{"name": f"r{at}", "match": it, "to": [{"subset": "canary"}]} for at, it in enumerate(conditions)]
     service.apply(subsets=VERSIONS, routes=[*routes, {"name": "rest", "to": [{"subset": "stable"}]}])
@@ -131,6 +142,7 @@ def test_conditions(service):
     tiers = {"a.b": "canary", "c|d": "canary", "axb": "stable", "c": "stable", "a.bc": "stable"}
     assert {tier: service.call(tier=tier, region="eu") for tier in tiers} == tiers
     assert service.call(tier="a.b") == "stable"
+    assert (service.call(x_group="alpha"), service.call(x_group="Alpha")) == ("canary", "stable")
     assert (service.call(user="user-199"), service.call(user="user-200")) == ("canary", "stable")
 
 
@@ -182,6 +194,48 @@ def test_maglev_keeps_a_key_on_its_instance(service):
     assert set.union(*owners) == set("abc")
 
 
+def test_maglev_spreads_keys_by_weight_whatever_the_sizes_of_the_zones(service, monkeypatch):
+    # grpcio then weighs localities as grpc-go does (gRFC A113).
+    monkeypatch.setenv("GRPC_EXPERIMENTAL_PF_WEIGHTED_SHUFFLING", "true")
+    service.add("alone", zone="a")
+    service.add("heavy", zone="b", weight=400)
+    for name in "abcde":
+        service.add(name, zone="b")
+    service.apply(balance={"algorithm": "maglev"})
+    service.connect(["alone"])
+    owners = Counter(service.call(quorate_hash=f"key{key}") for key in range(1000))
+    assert (owners["alone"], owners["heavy"]) == pytest.approx((100, 400), abs=80)
+
+
+def test_a_rollout_is_judged_by_the_calls_of_its_own_route(service):
+    def rollout():
+        return json.loads(service.server.http(f"/v1/rollouts/{service.name}?namespace=shop")[1])
+
+    def outcome(main, testers):
+        def has_ended():
+            service.calls(20, fail=main)
+            service.calls(20, fail=testers, group="beta")
+            return rollout()["state"] != "running"
+
+        service.server.quorate("rollout", "start", f"shop/{service.name}")
+        until("the rollout ends", has_ended)
+        return rollout()["state"]
+
+    stable_and_canary(service)
+    split = [{"subset": "canary", "weight": 0}, {"subset": "stable", "weight": 100}]
+    testers = {"name": "testers", "match": {"headers": {"group": "beta"}}, "to": {"subset": "canary"}}
+    service.apply(
+        subsets=VERSIONS,
+        routes=[testers, {"name": "main", "to": split}],
+        rollout={"route": "main", "subset": "canary", "steps": [50, 100], "hold": "3s", "min_calls": 20},
+        balance=NO_SLOW_START,
+        outlier={"enabled": False},
+    )
+    service.connect(["stable"])
+    assert outcome(main="canary", testers="none") == "rolled_back"
+    assert outcome(main="none", testers="canary") == "succeeded"
+
+
 def test_a_failing_instance_is_ejected(service):
     for name in "abc":
         service.add(name)
@@ -231,10 +285,58 @@ def test_envoy_retries_idempotent_requests_on_another_instance(service):
     service.add("b")
     service.apply(call={"attempts": 2}, breaker={"consecutive_failures": 1000000})
     service.connect("ab")
-    # Envoy draws again at most five times, so a retry can return to the same instance.
-    assert service.calls(60, fail="a")["b"] > 50
+    assert set(service.calls(60, fail="a")) == {"b"}
     assert (service.attempts(fail="all"), service.attempts(method="POST", fail="all")) == (2, 1)
     assert {call["quorate-caller"] for call in service.providers["b"].calls} == {"shop/web"}
+
+
+@http
+@pytest.mark.parametrize("algorithm", ["p2c", "weighted_round_robin", "maglev"])
+def test_envoy_tries_each_instance_of_a_subset_once(service, algorithm):
+    service.add("canary", version="1.5")
+    for name, weight in {"a": 100, "b": 100, "c": 500}.items():
+        service.add(name, version="1.4", weight=weight)
+    to = [{"subset": "canary", "weight": 1}, {"subset": "stable", "weight": 1}]
+    service.apply(
+        subsets=VERSIONS,
+        routes=[{"name": "main", "to": to}],
+        balance={"algorithm": algorithm, **NO_SLOW_START},
+        **NO_EJECTION,
+    )
+    service.connect(["canary", *"abc"])
+    for number in range(40):
+        service.call(fail="all", number=str(number), quorate_hash=str(number))
+    assert {tried(service, number) for number in range(40)} == {("canary",), ("a", "b", "c")}
+
+
+@http
+def test_envoy_retries_in_the_next_zone_when_its_own_has_no_other_instance(service):
+    service.add("near", zone="eu-1")
+    service.add("far", zone="us")
+    service.apply(zones={"prefer": "local"}, **NO_EJECTION)
+    service.connect(["near"])
+    assert (service.call(), service.call(fail="near"), service.attempts(fail="all")) == ("near", "far", 2)
+
+
+@http
+def test_envoy_neither_retries_a_refusal_nor_counts_it_as_an_outcome(service):
+    def outcomes():
+        text = service.server.http(f"/v1/traffic/{service.name}?namespace=shop&window=10m&by=subset")[1]
+        rows = [row for one in json.loads(text)["services"] for row in one["rows"]]
+        return rows[0]["outcomes"] if rows else {}
+
+    service.add("a")
+    service.add("b")
+    service.connect("ab")
+    # Envoy does not report the first interval of a cluster.
+    until("calls are reported", lambda: service.call() and outcomes().get("ok"))
+    assert service.attempts(fail="all", status="429") == 2
+    for _ in range(500):
+        assert service.attempts(fail="all", status="429", refuse="limited") == 1
+    service.call(method="POST", fail="all")
+    until("the last call is reported", lambda: outcomes()["fail"] == 1)
+    successes = sum("fail" not in call for provider in service.providers.values() for call in provider.calls)
+    assert outcomes()["overloaded"] == 1 and outcomes()["ok"] < successes + 250
 
 
 @http
@@ -254,7 +356,7 @@ def test_envoy_retries_after_try_timeout_and_a_failed_connection(service):
 def test_envoy_keeps_a_sticky_key_in_a_growing_canary(service):
     def split(canary, stable):
         to = [{"subset": "canary", "weight": canary}, {"subset": "stable", "weight": stable}]
-        service.apply(subsets=VERSIONS, routes=[{"name": "main", "to": to, "sticky": "user"}])
+        service.apply(subsets=VERSIONS, routes=[{"name": "main", "to": to, "sticky": "headers.User"}])
 
     def canaries():
         return {user for user in range(100) if service.call(user=str(user)) == "canary"}

@@ -28,7 +28,10 @@ def is_listening(port):
 
 
 class Provider:
-    """Responds with its name, unless the header `fail` or `hang` has that name or `all`. It records each call."""
+    """Responds with its name, unless the header `fail` or `hang` has that name or `all`. It records each call.
+
+    Over HTTP, a failure has the status in the header `status`, and the `quorate-refused` in the header `refuse`.
+    """
 
     def __init__(self, name):
         self.name, self.calls, self.stopped = name, [], threading.Event()
@@ -59,7 +62,10 @@ class Provider:
 
         class Handler(BaseHTTPRequestHandler):
             def do_GET(self):
-                self.send_response(500 if provider.fails(dict(self.headers)) else 200)
+                fails = provider.fails(dict(self.headers))
+                self.send_response(int(self.headers.get("status", 500)) if fails else 200)
+                if fails and "refuse" in self.headers:
+                    self.send_header("quorate-refused", self.headers["refuse"])
                 self.end_headers()
                 self.wfile.write(provider.name.encode())
 

@@ -14,7 +14,7 @@ use quorate_auth::{Actor, AuthError};
 use quorate_proto::log::Amendment;
 use quorate_proto::v1::decision::What;
 use quorate_proto::{convert, v1};
-use quorate_registry::{Consumer, Feed, PolicyGaps, ServiceWatch};
+use quorate_registry::{Consumer, Feed, PolicyGaps, ServicePolicy, ServiceWatch};
 use quorate_server_base::address;
 use quorate_server_base::service_error::ServiceError;
 use quorate_server_catalog::catalog;
@@ -159,6 +159,12 @@ impl Permitted {
     pub async fn deregister(&self, request: &v1::DeregisterRequest) -> Result<(), Error> {
         self.require(&convert::service_key(request.service.as_ref())?, Register)?;
         self.admin.registry.deregister(request).await.map(drop)
+    }
+
+    /// A service's effective policy, if it has one and the user may discover the service.
+    pub fn policy(&self, service: &ServiceKey) -> Option<Arc<ServicePolicy>> {
+        self.require(service, Discover).ok()?;
+        self.admin.registry.policy(service)
     }
 
     /// A client that counts as a subscriber in the call graph, and in the status of a policy.

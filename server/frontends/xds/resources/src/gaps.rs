@@ -1,7 +1,7 @@
 //! The parts of a policy that a kind of client ignores or only approximates.
 
 use quorate_balance::{Algorithm, BalancerConfig, Setting};
-use quorate_policy::{Attribute, CallSettings, Policy, Route};
+use quorate_policy::{Attribute, CallSettings, Limit, Policy, Route};
 
 use crate::Dialect;
 use crate::translate::matching::header_name;
@@ -208,12 +208,40 @@ impl List<'_> {
         if policy.callers.has_rules() {
             self.add("callers", reason);
         }
+        if policy.callers.verified {
+            let reason = match self.dialect {
+                Dialect::Envoy => {
+                    "only a gateway or a sidecar presents a certificate, to instances with mtls=true"
+                }
+                Dialect::Grpc => {
+                    "the program's own channel credentials must have its client certificate"
+                }
+            };
+            self.add("callers.verified", reason);
+        }
         if !policy.limits.is_empty() {
             self.add("limits", reason);
         }
         let reason = "does not see this client's calls, because its load reports have no latency";
-        if policy.rollout.as_ref().is_some_and(|it| it.slow.is_some()) {
-            self.add("rollout.slow", reason);
+        if let Some(plan) = &policy.rollout {
+            let is_grpc = self.dialect == Dialect::Grpc;
+            let cases = [
+                (
+                    is_grpc && policy.limits.iter().any(Limit::is_per_caller),
+                    "rollout",
+                    "does not see this client's calls if a limit per caller or key covers it, because its load reports count refusals as errors",
+                ),
+                (plan.slow.is_some(), "rollout.slow", reason),
+                (plan.max_latency.is_some(), "rollout.max_latency", reason),
+                (
+                    is_grpc && !plan.max_status_rates.is_empty(),
+                    "rollout.max_status_rate",
+                    "does not see this client's statuses; each but OK counts as an error",
+                ),
+            ];
+            for (_, field, reason) in cases.into_iter().filter(|(is_gap, ..)| *is_gap) {
+                self.add(field, reason);
+            }
         }
         if policy.alerts.latency.is_some() {
             self.add("alerts.latency", reason);

@@ -7,11 +7,13 @@
 //! | [`proto`], `resource` | the messages; an encoded resource and its type |
 //! | [`node`], [`name`] | a client's description of itself; the names of resources |
 //! | `translate` | a service's instances and policy as clusters, endpoints and routes |
+//! | [`attribution`], [`responses`] | the route of the calls in a load report; their statuses and refusals |
 //! | `gaps` | the parts of a policy that a kind of client cannot express |
 //! | [`clients`] | the listing of connected clients |
 //! | [`stream`] | the state of one ADS stream |
 //! | [`gateway`], [`sidecar`], [`proxy`] | the listeners of Envoy in these roles; what both share |
 
+pub mod attribution;
 pub mod clients;
 mod gaps;
 pub mod gateway;
@@ -20,6 +22,7 @@ pub mod node;
 pub mod proto;
 pub mod proxy;
 mod resource;
+pub mod responses;
 pub mod sidecar;
 pub mod stream;
 mod translate;

@@ -1,7 +1,8 @@
 //! Resource names. Each names its service, so a request needs no lookup.
 //!
 //! A listener or a route configuration is named `NAMESPACE/NAME` or `NAME`. A cluster and its endpoints are named
-//! `NAMESPACE/NAME`, with `|subset|SUBSET` or `|lane|LANE` after it for a part of the instances.
+//! `NAMESPACE/NAME`, with `|subset|SUBSET` or `|lane|LANE` after it for a part of the instances. A subset that
+//! several routes share is also named `|subset|SUBSET|route|ROUTE`.
 
 use std::fmt;
 
@@ -27,6 +28,13 @@ pub enum Group {
     Base,
     /// Those of a subset that are in no lane.
     Subset(String),
+    /// The same, for the calls of one route.
+    RouteSubset {
+        /// The route's name.
+        route: String,
+        /// The subset's name.
+        subset: String,
+    },
     /// Those of a lane.
     Lane(String),
 }
@@ -49,10 +57,14 @@ impl ClusterName {
         let mut parts = name.split('|');
         let service = parse_service(parts.next().unwrap_or_default(), DEFAULT_NAMESPACE)?;
         let decoded = |text| percent_decode_str(text).decode_utf8_lossy().into_owned();
-        let group = match (parts.next(), parts.next(), parts.next()) {
-            (None, ..) => Group::Base,
-            (Some("subset"), Some(subset), None) => Group::Subset(subset.to_owned()),
-            (Some("lane"), Some(lane), None) => Group::Lane(decoded(lane)),
+        let group = match parts.take(5).collect::<Vec<_>>()[..] {
+            [] => Group::Base,
+            ["subset", subset] => Group::Subset(subset.to_owned()),
+            ["subset", subset, "route", route] => Group::RouteSubset {
+                route: route.to_owned(),
+                subset: subset.to_owned(),
+            },
+            ["lane", lane] => Group::Lane(decoded(lane)),
             _ => {
                 let message = format!("expected |subset|NAME or |lane|NAME after {service}");
                 return Err(Error::new(ErrorCode::InvalidArgument, message));
@@ -68,6 +80,7 @@ impl fmt::Display for ClusterName {
         match &self.group {
             Group::Base => Ok(()),
             Group::Subset(subset) => write!(f, "|subset|{subset}"),
+            Group::RouteSubset { route, subset } => write!(f, "|subset|{subset}|route|{route}"),
             Group::Lane(lane) => write!(f, "|lane|{}", utf8_percent_encode(lane, ESCAPED)),
         }
     }

@@ -4,15 +4,22 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use fastrand::Rng;
+use prost::Message;
 use quorate_policy::router::{Origin, Preview};
 use quorate_policy::{Call, Document, Effective, Policy};
 use quorate_types::{Instance, InstanceStatus, ServiceKey};
+use quorate_xds::attribution::{MAX_ROUTE_CLUSTERS, hides_refusals, route_and_subset};
 use quorate_xds::name::{ClusterName, Group, service_of};
 use quorate_xds::proto::core::{Node, address, socket_address};
-use quorate_xds::proto::endpoint::{LbEndpoint, lb_endpoint::HostIdentifier};
-use quorate_xds::proto::route::{route::Action, route_action::ClusterSpecifier};
+use quorate_xds::proto::endpoint::{
+    EndpointLoadMetricStats, LbEndpoint, lb_endpoint::HostIdentifier,
+};
+use quorate_xds::proto::envoy::extensions::upstreams::http::v3::HttpProtocolOptions;
+use quorate_xds::proto::route::{
+    Route, RouteAction, route::Action, route_action::ClusterSpecifier,
+};
 use quorate_xds::proto::{Struct, Value, value};
-use quorate_xds::{Dialect, MAX_LANES, Profile, Translation, gaps, node, translate};
+use quorate_xds::{Dialect, MAX_LANES, Profile, Translation, gaps, node, responses, translate};
 
 const DIALECTS: [Dialect; 2] = [Dialect::Envoy, Dialect::Grpc];
 const ZONES: [&str; 4] = ["", "a", "b", "c"];
@@ -52,19 +59,27 @@ fn address(endpoint: &LbEndpoint) -> String {
     format!("{}:{port}", socket.address)
 }
 
-/// The share of each address in the calls that take the last route, as the client computes it.
-fn shares(translation: &Translation, dialect: Dialect) -> BTreeMap<String, f64> {
-    let Some(Action::Route(action)) = &translation.routes.last().unwrap().action else {
-        panic!("the last route does not forward");
+fn action(route: &Route) -> &RouteAction {
+    let Some(Action::Route(action)) = &route.action else {
+        panic!("the route does not forward");
     };
-    let targets = match action.cluster_specifier.clone().unwrap() {
+    action
+}
+
+/// A route's clusters, with their parts of 10,000.
+fn targets(route: &Route) -> Vec<(String, u32)> {
+    match action(route).cluster_specifier.clone().unwrap() {
         ClusterSpecifier::Cluster(name) => vec![(name, 10_000)],
         ClusterSpecifier::WeightedClusters(split) => (split.clusters.into_iter())
             .map(|it| (it.name, it.weight.unwrap()))
             .collect(),
-    };
+    }
+}
+
+/// The share of each address in the calls that take the last route, as the client computes it.
+fn shares(translation: &Translation, dialect: Dialect) -> BTreeMap<String, f64> {
     let mut shares = BTreeMap::new();
-    for (name, buckets) in targets {
+    for (name, buckets) in targets(translation.routes.last().unwrap()) {
         let mut assignments = translation.endpoints.iter();
         let assignment = assignments.find(|it| it.cluster_name == name).unwrap();
         let mut weights = Vec::new();
@@ -202,10 +217,15 @@ fn an_instance_changes_only_the_endpoints_of_its_clusters() {
         version: version.into(),
         ..Instance::new(format!("10.0.0.{number}:80"))
     };
-    let instances = [instance(1, "1.4"), instance(2, "1.5"), instance(3, "1.5")];
+    let instances = [
+        instance(1, "1.4"),
+        instance(2, "1.5"),
+        instance(3, "1.5"),
+        instance(4, "1.5"),
+    ];
     for profile in DIALECTS.map(profile) {
         let [before, after] =
-            [2, 3].map(|count| translated(&policy, &instances[..count], &profile));
+            [3, 4].map(|count| translated(&policy, &instances[..count], &profile));
         assert_eq!(before.routes, after.routes);
         let pairs = before.resources().zip(after.resources());
         let changed = pairs.filter(|(before, after)| before != after);
@@ -216,7 +236,8 @@ fn an_instance_changes_only_the_endpoints_of_its_clusters() {
             changed,
             [
                 "Endpoints shop/orders",
-                "Endpoints shop/orders|subset|canary"
+                "Endpoints shop/orders|subset|canary",
+                "Endpoints shop/orders|subset|canary|route|main"
             ]
         );
     }
@@ -281,8 +302,13 @@ fn only_instances_that_get_calls_decide_on_http2() {
         ),
     ] {
         let envoy = translated(&Policy::default(), &instances, &profile(Dialect::Envoy));
-        let options = &envoy.clusters[0].typed_extension_protocol_options;
-        assert_eq!(!options.is_empty(), is_http2, "{instances:?}");
+        let options = envoy.clusters[0]
+            .typed_extension_protocol_options
+            .values()
+            .next();
+        let options = HttpProtocolOptions::decode(&*options.unwrap().value).unwrap();
+        let protocol = format!("{:?}", options.upstream_protocol_options);
+        assert_eq!(protocol.contains("Http2"), is_http2, "{instances:?}");
         assert_eq!(envoy.omitted.concat().contains("10.0.0.2:80"), is_reported);
     }
 }
@@ -312,6 +338,10 @@ fn names_lead_back_to_their_service() {
     let groups = [
         Group::Base,
         Group::Subset("v1.5".into()),
+        Group::RouteSubset {
+            route: "main".into(),
+            subset: "route".into(),
+        },
         Group::Lane("a|b %2F ü".into()),
     ];
     for (namespace, name) in [("default", "a"), ("default", "a/b"), ("x/y", "a:1@+")] {
@@ -329,6 +359,7 @@ fn names_lead_back_to_their_service() {
         "a|b",
         "a|zone|b",
         "a|lane|b|c",
+        "a|subset|b|route|c|d",
         "shop/",
     ] {
         assert!(service_of(name).is_err(), "{name}");
@@ -393,6 +424,7 @@ fn every_balancer_and_call_setting_is_translated_or_listed() {
     ];
     // The first is a section, and the server applies the second to the instances before they are translated.
     let elsewhere = ["balance.slow_start", "outlier.fleet"];
+    let instances = [1, 2, 3, 4].map(|number| Instance::new(format!("10.0.0.{number}:80")));
     for field in sections.into_iter().flat_map(fields) {
         if elsewhere.contains(&field.as_str()) {
             continue;
@@ -408,8 +440,8 @@ fn every_balancer_and_call_setting_is_translated_or_listed() {
         let policy = parse(valid.unwrap_or_else(|| panic!("no value for {field}")));
         for profile in DIALECTS.map(profile) {
             let is_listed = (gaps(&policy, profile.dialect).iter()).any(|gap| gap.field == field);
-            let is_sent =
-                translated(&policy, &[], &profile) != translated(&Policy::default(), &[], &profile);
+            let is_sent = translated(&policy, &instances, &profile)
+                != translated(&Policy::default(), &instances, &profile);
             assert!(is_listed || is_sent, "{field} is dropped for {profile:?}");
         }
     }
@@ -435,6 +467,132 @@ fn only_fields_that_a_policy_sets_are_listed() {
         "balance.algorithm balance.panic_threshold balance.slow_start.window breaker.consecutive_failures \
          breaker.failure_rate retry_budget.ratio retry_budget.per_second zones call.try_timeout call.retry_on \
          routes.testers.match.labels.group routes.testers.else routes.reports.call.try_timeout \
-         routes.reports.call.retry_on routes.main.sticky callers limits rollout.slow alerts.latency"
+         routes.reports.call.retry_on routes.main.sticky callers limits rollout rollout.slow alerts.latency"
     );
+}
+
+#[test]
+fn the_calls_of_each_cluster_are_attributed_to_the_route_that_uses_it() {
+    let mut rng = Rng::with_seed(2);
+    for _ in 0..100 {
+        let (policy, instances) = random_case(&mut rng);
+        let profile = Profile {
+            caller: pick(&mut rng, &[None, Some("shop/web")]).map(Into::into),
+            ..profile(pick(&mut rng, &DIALECTS))
+        };
+        for route in translated(&policy, &instances, &profile).routes {
+            for (cluster, _) in targets(&route) {
+                let group = ClusterName::parse(&cluster).unwrap().group;
+                let (attributed, subset) = route_and_subset(&policy, &group);
+                assert!(subset.is_empty() || attributed == route.name, "{cluster}");
+            }
+        }
+    }
+}
+
+#[test]
+fn the_clusters_of_single_routes_are_bounded_and_the_planned_route_gets_its_own() {
+    let route = |at| format!("- {{name: r{at}, match: {{path: {{exact: /{at}}}}}, to: *split}}\n");
+    let policy = policy(&format!(
+        "subsets: {{a: version=1, b: version=2}}\nrollout: {{route: r40, subset: b}}\nroutes:
+- {{name: first, match: {{method: POST}}, to: &split [{{subset: a, weight: 1}}, {{subset: b, weight: 1}}]}}\n{}",
+        (1..=40).map(route).collect::<String>()
+    ));
+    let translation = translated(&policy, &[], &profile(Dialect::Grpc));
+    assert_eq!(translation.clusters.len(), 3 + MAX_ROUTE_CLUSTERS);
+    assert!(translation.omitted[0].starts_with("routes: "));
+    let attributed = |at: usize| {
+        let group = ClusterName::parse(&targets(&translation.routes[at])[1].0)
+            .unwrap()
+            .group;
+        route_and_subset(&policy, &group).0.to_owned()
+    };
+    assert_eq!([1, 39, 40].map(attributed), ["r1", "", "r40"]);
+}
+
+#[test]
+fn grpcs_errors_are_no_evidence_where_they_may_be_refusals() {
+    for (fields, expected) in [
+        ("limits: {name: a, rate: 1/s}", false),
+        ("limits: {name: a, rate: 1/s, per: headers.user}", true),
+        (
+            "limits: {name: a, rate: 1/s, match: {caller: other}}",
+            false,
+        ),
+        ("callers: {allow: web}", false),
+        ("callers: {deny: web}", true),
+        ("callers: {deny: web, mode: audit}", false),
+    ] {
+        let hides = DIALECTS.map(|it| hides_refusals(&policy(fields), it, Some("shop/web")));
+        assert_eq!(hides, [false, expected], "{fields}");
+    }
+}
+
+#[test]
+fn envoys_metrics_separate_refusals_and_overload_from_successes() {
+    let metrics = [
+        ("200//", 50),
+        ("404//", 7),
+        ("429//l", 20),
+        ("200/7/d", 3),
+        ("429//", 10),
+        ("500//", 5),
+        ("nonsense", 9),
+    ];
+    let metrics = metrics.map(|(name, count)| EndpointLoadMetricStats {
+        metric_name: format!("named_metrics.{name}"),
+        num_requests_finished_with_metric: count,
+    });
+    // Envoy has retried 0, 4 or all of the ten 429s.
+    for (successes, errors) in [(90, 5), (86, 9), (80, 15)] {
+        let it = responses::counts(successes, errors, &metrics);
+        assert_eq!([it.ok, it.refused, it.overloaded, it.fail], [57, 23, 10, 5]);
+        assert_eq!(it.statuses, [(404, 7), (429, 10), (500, 5)].into());
+    }
+    let absurd = responses::counts(1, 0, &metrics);
+    assert_eq!(
+        [absurd.ok, absurd.refused, absurd.overloaded, absurd.fail],
+        [0, 1, 0, 0]
+    );
+}
+
+#[test]
+fn envoy_gets_no_more_attempts_than_it_can_reach_instances() {
+    let policy = policy("zones: {prefer: local}");
+    let profile = Profile {
+        zone: Some("a".into()),
+        ..profile(Dialect::Envoy)
+    };
+    for (zones, retries) in [
+        ("", 0),
+        ("a", 0),
+        ("aaa", 2),
+        ("aaaaaaaa", 5),
+        ("abbb", 1),
+        ("aaab", 3),
+    ] {
+        let instance = |(number, zone): (usize, char)| Instance {
+            zone: zone.into(),
+            ..Instance::new(format!("10.0.0.{number}:80"))
+        };
+        let instances: Vec<_> = zones.chars().enumerate().map(instance).collect();
+        for route in translated(&policy, &instances, &profile).routes {
+            let policy = action(&route).retry_policy.as_ref().unwrap();
+            assert_eq!(policy.num_retries, Some(retries), "{zones}");
+            assert_eq!(policy.retry_priority.is_some(), zones.contains('b'));
+        }
+    }
+}
+
+/// gRPC's versions combine the weights of localities and endpoints in different ways.
+#[test]
+fn grpcs_ring_hash_gets_one_locality() {
+    let instance = |(number, zone): (usize, &str)| Instance {
+        zone: zone.into(),
+        ..Instance::new(format!("10.0.0.{number}:80"))
+    };
+    let instances: Vec<_> = ZONES.into_iter().enumerate().map(instance).collect();
+    let maglev = policy("balance: {algorithm: maglev}");
+    let translation = translated(&maglev, &instances, &profile(Dialect::Grpc));
+    assert_eq!(translation.endpoints[0].endpoints.len(), 1);
 }

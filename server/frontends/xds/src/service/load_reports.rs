@@ -1,24 +1,36 @@
 //! Load reports (LRS): the calls of xDS clients, added to the call graph as an SDK's are. They have no latencies.
 
+use std::collections::HashMap;
 use std::net::SocketAddr;
+use std::sync::Arc;
 
 use futures::{StreamExt as _, TryStreamExt as _, stream};
+use quorate_auth::ServiceRight::Discover;
 use quorate_proto::v1::{
     EdgeTraffic, InstanceTraffic, ServiceTraffic, TrafficCounts, TrafficReport,
 };
 use quorate_server_base::service_error::{from_error, server_stopped};
-use quorate_server_service::{Caller, Requests};
+use quorate_server_service::{Caller, Permitted, Requests};
 use quorate_traffic::traffic_name;
 use quorate_types::ServiceKey;
-use quorate_xds::name::{ClusterName, Group};
+use quorate_xds::name::ClusterName;
 use quorate_xds::proto::core::{Address, address, socket_address};
 use quorate_xds::proto::duration;
 use quorate_xds::proto::endpoint::ClusterStats;
 use quorate_xds::proto::load_stats::{LoadStatsRequest, LoadStatsResponse};
+use quorate_xds::{Profile, attribution, responses};
 use tonic::Status;
 
+use super::feed::Feed;
 use super::metrics::METRICS;
+use super::state::State;
 use super::{Password, Responses, XdsService, caller_of, first_request, identify};
+
+/// The most services whose instances one stream can report on.
+const MAX_FEEDS: usize = 10_000;
+
+/// The feeds of the services in a stream's last report. The client's ADS stream may be at another member.
+type Feeds = HashMap<ServiceKey, Arc<Feed>>;
 
 impl XdsService {
     /// Serves `LoadReportingService`.
@@ -40,9 +52,7 @@ impl XdsService {
             };
             let requests = stream::iter([Ok(first)]).chain(requests);
             let receiving = async move {
-                server
-                    .receive_reports(&caller, caller_of(&profile), requests)
-                    .await?;
+                server.receive_reports(&caller, &profile, requests).await?;
                 Err(Status::ok(""))
             };
             Ok::<_, Status>(stream::iter([Ok(settings)]).chain(stream::once(receiving)))
@@ -53,7 +63,7 @@ impl XdsService {
     async fn receive_reports(
         &self,
         caller: &Caller,
-        name: Option<ServiceKey>,
+        profile: &Profile,
         mut requests: impl Requests<LoadStatsRequest>,
     ) -> Result<(), Status> {
         self.service.require_leader(caller)?;
@@ -61,16 +71,32 @@ impl XdsService {
         let stopping = permit()?.stopping();
         // Node ids are often not unique, so each stream is a client of its own.
         let client_id = format!("xds {:x}", fastrand::u128(..));
+        let (name, mut feeds) = (caller_of(profile), Feeds::new());
         for number in 1.. {
             let next = stopping.run_until_cancelled(requests.try_next()).await;
             let Some(request) = next.ok_or_else(server_stopped)?? else {
                 break;
             };
             let user = permit()?;
-            let clusters = request.cluster_stats.iter();
-            let services: Vec<_> = clusters
-                .filter_map(|stats| self.traffic_of(stats))
-                .collect();
+            let _previous = std::mem::take(&mut feeds);
+            let mut services = Vec::new();
+            for stats in &request.cluster_stats {
+                // Envoy also reports its static clusters. Those of a service have a namespace.
+                let cluster = ClusterName::parse(&stats.cluster_name).ok();
+                let Some(cluster) = cluster.filter(|_| stats.cluster_name.contains('/')) else {
+                    continue;
+                };
+                let state = self.state_of(&user, &cluster.service, &mut feeds);
+                let Some(edge) = edge(&user, profile, &cluster, stats) else {
+                    continue;
+                };
+                services.push(ServiceTraffic {
+                    service: Some(traffic_name(&cluster.service)),
+                    edges: vec![edge],
+                    instances: state.map(|it| instances(&it, stats)).unwrap_or_default(),
+                    ..ServiceTraffic::default()
+                });
+            }
             if services.is_empty() {
                 continue;
             }
@@ -84,64 +110,75 @@ impl XdsService {
         Ok(())
     }
 
-    /// `None` for a cluster that is not a service's, or that had no calls.
-    fn traffic_of(&self, stats: &ClusterStats) -> Option<ServiceTraffic> {
-        // Envoy also reports its static clusters. Those of a service have a namespace.
-        if !stats.cluster_name.contains('/') {
-            return None;
+    /// Keeps a service's feed in `feeds`, and returns its state if it has one yet.
+    fn state_of(
+        &self,
+        user: &Permitted,
+        service: &ServiceKey,
+        feeds: &mut Feeds,
+    ) -> Option<Arc<State>> {
+        if !feeds.contains_key(service) && feeds.len() < MAX_FEEDS {
+            user.require(service, Discover).ok()?;
+            let open = || Feed::open(user, service);
+            let feed = self.shared.feeds.get_or_make(service.clone(), open).ok()?;
+            feeds.insert(service.clone(), feed);
         }
-        let ClusterName { service, group } = ClusterName::parse(&stats.cluster_name).ok()?;
-        let state = self
-            .shared
-            .feeds
-            .get(&service)
-            .and_then(|feed| feed.state());
-        // The only drop with a category is that of a cluster without endpoints.
-        let dropped = stats.dropped_requests.iter().map(|it| it.dropped_count);
-        let no_endpoints = dropped.fold(0, u64::saturating_add);
-        let mut total = TrafficCounts {
-            no_endpoints,
-            overloaded: stats.total_dropped_requests.saturating_sub(no_endpoints),
-            ..TrafficCounts::default()
-        };
-        let mut instances = Vec::new();
-        for locality in &stats.upstream_locality_stats {
-            total.ok = total.ok.saturating_add(locality.total_successful_requests);
-            total.fail = total.fail.saturating_add(locality.total_error_requests);
-            instances.extend(
-                locality
-                    .upstream_endpoint_stats
-                    .iter()
-                    .filter_map(|endpoint| {
-                        let id = state
-                            .as_ref()?
-                            .id_at(socket_address(endpoint.address.as_ref()?)?)?;
-                        Some(InstanceTraffic {
-                            id: id.to_owned(),
-                            counts: Some(TrafficCounts {
-                                ok: endpoint.total_successful_requests,
-                                fail: endpoint.total_error_requests,
-                                ..TrafficCounts::default()
-                            }),
-                        })
-                    }),
-            );
-        }
-        let edge = EdgeTraffic {
-            subset: match group {
-                Group::Subset(subset) => subset,
-                Group::Base | Group::Lane(_) => String::new(),
-            },
-            counts: Some(Some(total).filter(|total| *total != TrafficCounts::default())?),
-            ..EdgeTraffic::default()
-        };
-        Some(ServiceTraffic {
-            service: Some(traffic_name(&service)),
-            edges: vec![edge],
-            instances,
-            ..ServiceTraffic::default()
-        })
+        feeds.get(service)?.state()
     }
+}
+
+/// `None` for a cluster that had no calls.
+fn edge(
+    user: &Permitted,
+    profile: &Profile,
+    cluster: &ClusterName,
+    stats: &ClusterStats,
+) -> Option<EdgeTraffic> {
+    let localities = || stats.upstream_locality_stats.iter();
+    let mut counts = responses::counts(
+        sum(localities().map(|it| it.total_successful_requests)),
+        sum(localities().map(|it| it.total_error_requests)),
+        localities().flat_map(|it| &it.load_metric_stats),
+    );
+    // The only drop with a category is that of a cluster without endpoints.
+    counts.no_endpoints = sum(stats.dropped_requests.iter().map(|it| it.dropped_count));
+    let overflowed = (stats.total_dropped_requests).saturating_sub(counts.no_endpoints);
+    counts.overloaded = counts.overloaded.saturating_add(overflowed);
+    if counts == TrafficCounts::default() {
+        return None;
+    }
+    let policy = &user.policy(&cluster.service).unwrap_or_default().policy;
+    let (route, subset) = attribution::route_and_subset(policy, &cluster.group);
+    // Rollouts take only the calls of their route.
+    let is_unfit = attribution::hides_refusals(policy, profile.dialect, profile.caller.as_deref());
+    Some(EdgeTraffic {
+        route: if is_unfit { "" } else { route }.to_owned(),
+        subset: subset.to_owned(),
+        counts: Some(counts),
+        ..EdgeTraffic::default()
+    })
+}
+
+fn instances(state: &State, stats: &ClusterStats) -> Vec<InstanceTraffic> {
+    let localities = stats.upstream_locality_stats.iter();
+    let endpoints = localities.flat_map(|it| &it.upstream_endpoint_stats);
+    let instances = endpoints.filter_map(|endpoint| {
+        let id = state.id_at(socket_address(endpoint.address.as_ref()?)?)?;
+        let counts = responses::counts(
+            endpoint.total_successful_requests,
+            endpoint.total_error_requests,
+            &endpoint.load_metric_stats,
+        );
+        Some(InstanceTraffic {
+            id: id.to_owned(),
+            counts: Some(counts),
+        })
+    });
+    instances.collect()
+}
+
+fn sum(numbers: impl Iterator<Item = u64>) -> u64 {
+    numbers.fold(0, u64::saturating_add)
 }
 
 fn socket_address(address: &Address) -> Option<SocketAddr> {

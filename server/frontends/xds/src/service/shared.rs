@@ -16,10 +16,6 @@ impl<K, V> Default for Shared<K, V> {
 }
 
 impl<K: Hash + Eq, V> Shared<K, V> {
-    pub(super) fn get(&self, key: &K) -> Option<Arc<V>> {
-        self.0.lock().get(key)?.upgrade()
-    }
-
     /// The value of a key. `make` runs under a lock, so it must be quick.
     pub(super) fn get_or_make<E>(
         &self,

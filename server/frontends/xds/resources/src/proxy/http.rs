@@ -9,7 +9,10 @@ use std::time::Duration;
 use prost::Name;
 
 use crate::proto::core::data_source::Specifier;
-use crate::proto::core::{DataSource, Http1ProtocolOptions, TransportSocket};
+use crate::proto::core::header_value_option::HeaderAppendAction;
+use crate::proto::core::{
+    DataSource, HeaderValue, HeaderValueOption, Http1ProtocolOptions, TransportSocket,
+};
 use crate::proto::envoy::config::accesslog::v3::access_log_filter::FilterSpecifier;
 use crate::proto::envoy::config::accesslog::v3::{AccessLogFilter, ResponseFlagFilter};
 use crate::proto::envoy::extensions::filters::listener::tls_inspector::v3::TlsInspector;
@@ -106,7 +109,19 @@ pub(crate) fn local_reply(flags: &[&str], status: u32, body: Option<&str>) -> Lo
             }),
             status_code: Some(status),
             body: body.map(inline),
+            headers_to_add: Vec::new(),
         }],
+    }
+}
+
+/// Sets a header. Envoy reads `value` as a format string.
+pub(crate) fn header(name: &str, value: impl Into<String>) -> HeaderValueOption {
+    HeaderValueOption {
+        header: Some(HeaderValue {
+            key: name.to_owned(),
+            value: value.into(),
+        }),
+        append_action: HeaderAppendAction::OverwriteIfExistsOrAdd.into(),
     }
 }
 

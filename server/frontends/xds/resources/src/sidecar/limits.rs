@@ -2,7 +2,9 @@
 
 use std::time::Duration;
 
-use quorate_policy::{CALLER_HEADER, Condition, Limit, LimitKey, LimitKind, PathMatch, Policy};
+use quorate_policy::{
+    CALLER_HEADER, Condition, Limit, LimitKey, LimitKind, PathMatch, Policy, REFUSED_HEADER,
+};
 
 use super::callers;
 use crate::Dialect;
@@ -19,7 +21,12 @@ use crate::proto::{Any, duration, pack};
 use crate::proxy::http;
 use crate::translate::matching::{header_name, matches, one_of};
 
-const FILTER: &str = "envoy.filters.http.local_ratelimit";
+/// The filters' names, and whether each has the limits of single callers or keys. These come first, so that the calls
+/// that they reject use up nothing of the others.
+const FILTERS: [(&str, bool); 2] = [
+    ("envoy.filters.http.local_ratelimit.per_caller", true),
+    ("envoy.filters.http.local_ratelimit", false),
+];
 const METHOD: &str = "quorate-handler-method";
 const PATH: &str = "quorate-handler-path";
 /// The headers that `inbound.lua` sets for limits only.
@@ -30,7 +37,7 @@ const PER_KEY: &str = "per";
 /// The slowest rate that Envoy's buckets have: one call a year.
 const MIN_RATE: f64 = 1.0 / (365.0 * 86_400.0);
 
-/// The field of each limit that a sidecar does not enforce as an SDK does, and how it differs.
+/// Each field that a sidecar does not enforce as an SDK does, and how it differs.
 #[must_use]
 pub fn unenforced(policy: &Policy) -> Vec<(String, &'static str)> {
     let gap = |limit: &Limit| {
@@ -48,7 +55,13 @@ pub fn unenforced(policy: &Policy) -> Vec<(String, &'static str)> {
         };
         Some((format!("limits.{}", limit.name), reason))
     };
-    policy.limits.iter().filter_map(gap).collect()
+    let propagation = (!policy.headers.propagated.is_empty()).then(|| {
+        let reason =
+            "a sidecar cannot tell which request causes a call; the program must copy the headers";
+        ("propagate_headers".to_owned(), reason)
+    });
+    let limits = policy.limits.iter().filter_map(gap);
+    limits.chain(propagation).collect()
 }
 
 /// The maximum number of calls in flight.
@@ -69,9 +82,9 @@ pub(super) fn overflow_is_429() -> LocalReplyConfig {
     http::local_reply(&["UO"], 429, None)
 }
 
-/// The filter, without limits of its own.
-pub(super) fn filter() -> HttpFilter {
-    http::filter(FILTER, &unlimited())
+/// The filters, without limits of their own.
+pub(super) fn filters() -> [HttpFilter; 2] {
+    FILTERS.map(|(name, _)| http::filter(name, &unlimited()))
 }
 
 fn unlimited() -> LocalRateLimit {
@@ -81,8 +94,23 @@ fn unlimited() -> LocalRateLimit {
     }
 }
 
-/// The filter's name and its configuration for a route, unless there is no rate limit.
-pub(super) fn rates(limits: &[Limit], instances: usize) -> Option<(String, Any)> {
+/// Each filter's name and its configuration for a route, unless it has no rate limit.
+pub(super) fn rates(limits: &[Limit], instances: usize) -> [Option<(String, Any)>; 2] {
+    FILTERS.map(|(name, is_per_caller)| {
+        let own = limits
+            .iter()
+            .filter(|it| it.is_per_caller() == is_per_caller);
+        let mut config = configuration(own, instances)?;
+        let mark = is_per_caller.then(|| http::header(REFUSED_HEADER, "limited"));
+        config.response_headers_to_add.extend(mark);
+        Some((name.to_owned(), pack(&config)))
+    })
+}
+
+fn configuration<'a>(
+    limits: impl Iterator<Item = &'a Limit>,
+    instances: usize,
+) -> Option<LocalRateLimit> {
     let always = RuntimeFractionalPercent {
         default_value: Some(FractionalPercent { numerator: 100 }),
     };
@@ -129,7 +157,7 @@ pub(super) fn rates(limits: &[Limit], instances: usize) -> Option<(String, Any)>
         }
         config.rate_limits.push(RateLimit { actions });
     }
-    (!config.rate_limits.is_empty()).then(|| (FILTER.to_owned(), pack(&config)))
+    (!config.rate_limits.is_empty()).then_some(config)
 }
 
 /// Envoy refills continuously, but takes the rate as whole tokens for an interval of at least 50 ms.

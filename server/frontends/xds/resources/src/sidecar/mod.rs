@@ -64,7 +64,7 @@ pub(crate) fn resources(settings: &Settings, inputs: &Inputs<'_>) -> Vec<Resourc
     let mut resources = vec![
         program(settings, inputs.policy),
         inbound_listener(settings),
-        inbound_routes(inputs),
+        inbound_routes(settings, inputs),
     ];
     for (service, address) in &settings.upstreams {
         let name = format!("@outbound/{}", qualified_name(service));
@@ -80,32 +80,32 @@ fn inbound_listener(settings: &Settings) -> Resource {
     let script = Lua {
         default_source_code: Some(http::inline(include_str!("inbound.lua"))),
     };
-    let filters = vec![
+    let mut filters = vec![
         http::filter("envoy.filters.http.lua", &script),
         callers::filter(),
-        limits::filter(),
     ];
+    filters.extend(limits::filters());
+    let mut replies = limits::overflow_is_429();
+    replies.mappers.push(callers::mark_denials());
     let manager = HttpConnectionManager {
-        local_reply_config: Some(limits::overflow_is_429()),
+        local_reply_config: Some(replies),
         ..http::manager(INBOUND, filters)
     };
     let tls = settings.mtls.then(|| tls::server(tls::IDENTITY, true));
     http::listener(INBOUND, settings.listen, vec![http::chain(&manager, tls)])
 }
 
-fn inbound_routes(inputs: &Inputs<'_>) -> Resource {
+fn inbound_routes(settings: &Settings, inputs: &Inputs<'_>) -> Resource {
     let forward = RouteAction {
         cluster_specifier: Some(ClusterSpecifier::Cluster(PROGRAM.to_owned())),
         // Timeouts are the caller's. Envoy's default is 15 s.
         timeout: Some(duration(Duration::ZERO)),
         ..RouteAction::default()
     };
-    let filters = [
-        callers::rules(&inputs.policy.callers),
-        limits::rates(&inputs.policy.limits, inputs.instances),
-    ];
+    let rules = callers::rules(&inputs.policy.callers, settings.mtls);
+    let rates = limits::rates(&inputs.policy.limits, inputs.instances);
     let route = Route {
-        typed_per_filter_config: filters.into_iter().flatten().collect(),
+        typed_per_filter_config: rates.into_iter().flatten().chain(rules).collect(),
         request_headers_to_remove: limits::HEADERS.map(str::to_owned).into(),
         ..http::catch_all(Action::Route(forward))
     };
@@ -143,7 +143,7 @@ fn program(settings: &Settings, policy: &Policy) -> Resource {
         ..Cluster::default()
     };
     if settings.http2 {
-        program.typed_extension_protocol_options = cluster::http2_options();
+        program.typed_extension_protocol_options = cluster::http_options(true, Vec::new());
     }
     Resource::new(Kind::Cluster, PROGRAM, &program)
 }

@@ -8,7 +8,6 @@ use quorate_balance::{Algorithm, BalancerConfig, RetryBudgetConfig};
 use quorate_types::{Instance, InstanceStatus};
 
 use super::Context;
-use crate::Dialect;
 use crate::name::Group;
 use crate::proto::cluster::circuit_breakers::{Thresholds, thresholds::RetryBudget};
 use crate::proto::cluster::cluster::{
@@ -17,16 +16,20 @@ use crate::proto::cluster::cluster::{
 };
 use crate::proto::cluster::{CircuitBreakers, Cluster, OutlierDetection};
 use crate::proto::core::config_source::ConfigSourceSpecifier;
-use crate::proto::core::{ConfigSource, Http2ProtocolOptions, RuntimeDouble, SelfConfigSource};
+use crate::proto::core::{
+    ConfigSource, Http1ProtocolOptions, Http2ProtocolOptions, RuntimeDouble, SelfConfigSource,
+};
 use crate::proto::endpoint::ClusterLoadAssignment;
 use crate::proto::envoy::extensions::upstreams::http::v3::HttpProtocolOptions;
 use crate::proto::envoy::extensions::upstreams::http::v3::http_protocol_options::{
     ExplicitHttpConfig, UpstreamProtocolOptions, explicit_http_config::ProtocolConfig,
 };
 use crate::proto::envoy::r#type::v3::Percent;
+use crate::proto::hcm::HttpFilter;
 use crate::proto::{Any, ads, duration, pack};
 use crate::proxy::mtls_match;
 use crate::sidecar::PROTOCOL_METADATA;
+use crate::{Dialect, responses};
 
 /// Both clients otherwise fail the calls beyond 1,024 in flight, a limit that no policy asked for. grpc-java reads the
 /// value as a signed number.
@@ -60,9 +63,8 @@ pub(super) fn cluster(context: &Context<'_>, group: &Group, is_http2: bool) -> C
         if context.profile.mtls {
             cluster.transport_socket_matches = vec![mtls_match(context.service)];
         }
-        if is_http2 {
-            cluster.typed_extension_protocol_options = http2_options();
-        }
+        cluster.typed_extension_protocol_options = http_options(is_http2, responses::filters());
+        cluster.lrs_report_endpoint_metrics = vec![format!("{}*", responses::METRICS)];
     }
     cluster
 }
@@ -99,15 +101,17 @@ pub(super) fn is_http2(instances: &[&Instance], omitted: &mut Vec<String>) -> bo
     others.is_empty() && !declaring.is_empty()
 }
 
-/// The `typed_extension_protocol_options` of a cluster that speaks HTTP/2.
-pub(crate) fn http2_options() -> BTreeMap<String, Any> {
+/// The `typed_extension_protocol_options` of a cluster.
+pub(crate) fn http_options(is_http2: bool, http_filters: Vec<HttpFilter>) -> BTreeMap<String, Any> {
     let explicit = ExplicitHttpConfig {
-        protocol_config: Some(ProtocolConfig::Http2ProtocolOptions(
-            Http2ProtocolOptions::default(),
-        )),
+        protocol_config: Some(match is_http2 {
+            true => ProtocolConfig::Http2ProtocolOptions(Http2ProtocolOptions::default()),
+            false => ProtocolConfig::HttpProtocolOptions(Http1ProtocolOptions::default()),
+        }),
     };
     let options = HttpProtocolOptions {
         upstream_protocol_options: Some(UpstreamProtocolOptions::ExplicitHttpConfig(explicit)),
+        http_filters,
     };
     [(HttpProtocolOptions::full_name(), pack(&options))].into()
 }

@@ -41,8 +41,10 @@ pub(super) fn assignment(
 ) -> ClusterLoadAssignment {
     let is_grpc = context.profile.dialect == Dialect::Grpc;
     // gRPC's round robin reads only the weights of localities, so each weight gets a locality of its own. Its ring
-    // hash multiplies both weights.
+    // hash multiplies both weights, in some versions after it has made each a share (gRFC A113). Only with a single
+    // locality do all versions agree.
     let by_weight = is_grpc && context.balancer.algorithm != Algorithm::Maglev;
+    let has_zones = !is_grpc || by_weight;
     let tiers = tiers(members);
     let sharing = tiers.iter().filter(|tier| tier.share > 0).count();
     let mut localities: BTreeMap<_, (u32, Vec<LbEndpoint>)> = BTreeMap::new();
@@ -57,7 +59,12 @@ pub(super) fn assignment(
                 own
             };
             let weight = u32::try_from(weight.max(1)).unwrap_or(u32::MAX);
-            let key = (priority, &member.instance.zone, by_weight.then_some(own));
+            let zone = if has_zones {
+                &*member.instance.zone
+            } else {
+                ""
+            };
+            let key = (priority, zone, by_weight.then_some(own));
             let (sum, endpoints) = localities.entry(key).or_default();
             *sum = sum.saturating_add(weight);
             endpoints.push(endpoint(context, member, (!by_weight).then_some(weight)));
@@ -67,7 +74,7 @@ pub(super) fn assignment(
         let (priority, zone, weight) = key;
         LocalityLbEndpoints {
             locality: Some(Locality {
-                zone: zone.clone(),
+                zone: zone.to_owned(),
                 sub_zone: weight.map(|it| format!("weight={it}")).unwrap_or_default(),
             }),
             lb_endpoints,
@@ -80,6 +87,18 @@ pub(super) fn assignment(
         endpoints: localities.collect(),
         policy: (tiers.is_empty() && !is_grpc).then(drop_all),
     }
+}
+
+/// The number of endpoints at each priority.
+pub(super) fn priority_sizes(members: &[Member<'_>]) -> Vec<u32> {
+    let mut sizes = Vec::new();
+    for tier in tiers(members) {
+        match sizes.first_mut().filter(|_| tier.share > 0) {
+            Some(first) => *first += tier.up.len() as u32,
+            None => sizes.push(tier.up.len() as u32),
+        }
+    }
+    sizes
 }
 
 /// Load reports leave out the calls that find no endpoint, but count those that are dropped. gRPC does not get this,

@@ -8,6 +8,7 @@ use quorate_types::{Instance, InstanceStatus};
 
 use super::Context;
 use crate::Dialect;
+use crate::attribution::{MAX_ROUTE_CLUSTERS, shared_subsets};
 use crate::name::Group;
 
 /// The maximum number of lanes of one service. Each lane repeats all routes.
@@ -70,7 +71,7 @@ impl<'a> Member<'a> {
     }
 }
 
-/// The base, all subsets, and the first `max_lanes` lanes that have an instance up.
+/// The base, all subsets, their copies for single routes, and the first `max_lanes` lanes that have an instance up.
 pub(super) fn groups<'a>(
     context: &Context<'_>,
     instances: &[&'a Instance],
@@ -101,6 +102,21 @@ pub(super) fn groups<'a>(
     for subset in &context.policy.subsets {
         let members = base.iter().filter(|member| member.is_in(subset)).cloned();
         groups.insert(Group::Subset(subset.name.to_string()), members.collect());
+    }
+    let shared = shared_subsets(context.policy);
+    if let Some((first, _)) = shared.get(MAX_ROUTE_CLUSTERS) {
+        omitted.push(format!(
+            "routes: they share subsets in more than {MAX_ROUTE_CLUSTERS} places, so rollouts do not see the calls of some, such as {:?}",
+            first.name
+        ));
+    }
+    for (route, subset) in shared.into_iter().take(MAX_ROUTE_CLUSTERS) {
+        if (route.condition).matches_caller(context.profile.caller.as_deref()) {
+            let subset = context.policy.subsets[subset].name.to_string();
+            let members = groups[&Group::Subset(subset.clone())].clone();
+            let route = route.name.to_string();
+            groups.insert(Group::RouteSubset { route, subset }, members);
+        }
     }
     if fails_missing_lanes(context) && context.profile.dialect == Dialect::Grpc {
         groups.insert(NO_LANE, Vec::new());

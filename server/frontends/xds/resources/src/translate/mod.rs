@@ -35,13 +35,14 @@ pub use routes::{HASH_HEADER, route_configuration};
 /// A service as one kind of client gets it.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Translation {
-    /// One for the instances outside all lanes, one for each subset, and one for each lane that has instances.
+    /// One for the instances outside all lanes, one for each subset and for each route that shares it, and one
+    /// for each lane that has instances.
     pub clusters: Vec<Cluster>,
     /// The endpoints of the clusters. A cluster with a host name among its endpoints has them inline instead.
     pub endpoints: Vec<ClusterLoadAssignment>,
     /// In order. The last one matches every call.
     pub routes: Vec<Route>,
-    /// Describes the instances, lanes and protocols that this client cannot be given, in at most three sentences.
+    /// Describes the instances, lanes and protocols that this client cannot be given, in at most four sentences.
     pub omitted: Vec<String>,
 }
 

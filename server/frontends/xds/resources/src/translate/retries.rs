@@ -5,14 +5,19 @@ use quorate_policy::{CallSettings, Route};
 
 use crate::Dialect;
 use crate::proto::envoy::extensions::retry::host::previous_hosts::v3::PreviousHostsPredicate;
+use crate::proto::envoy::extensions::retry::priority::previous_priorities::v3::PreviousPrioritiesConfig;
 use crate::proto::route::RetryPolicy;
-use crate::proto::route::retry_policy::{RetryHostPredicate, retry_host_predicate::ConfigType};
+use crate::proto::route::retry_policy::{
+    RetryHostPredicate, RetryPriority, retry_host_predicate::ConfigType, retry_priority,
+};
 use crate::proto::{duration, pack};
 
 /// The methods that RFC 9110 defines as idempotent.
 pub(super) const IDEMPOTENT: [&str; 6] = ["GET", "HEAD", "OPTIONS", "TRACE", "PUT", "DELETE"];
-/// How often Envoy picks again to find an instance that the call has not tried.
-const MAX_PICKS: i64 = 5;
+/// How often Envoy picks again to find an instance that the call has not tried. It then takes the last pick anyway.
+const MAX_PICKS: i64 = 200;
+/// The request header that overrides a route's number of retries.
+pub(super) const MAX_RETRIES_HEADER: &str = "x-envoy-max-retries";
 
 /// The outcomes of a call that was sent, each with its gRPC statuses and its HTTP statuses.
 const OUTCOMES: [(&str, &[&str], &[u32]); 3] = [
@@ -77,5 +82,41 @@ pub(super) fn policy(call: &CallSettings, is_safe: bool, dialect: Dialect) -> Op
         }],
         host_selection_retry_max_attempts: MAX_PICKS,
         retriable_status_codes: codes,
+        retry_priority: None,
     })
+}
+
+/// Keeps Envoy from repeating a call at an instance that it has tried, which it does when it finds no other.
+///
+/// `clusters` has the number of endpoints at each priority of each of the route's clusters. Returns the retries that
+/// each has instances for; the policy gets the highest of these.
+pub(super) fn fit(policy: &mut RetryPolicy, clusters: &[&[u32]]) -> Vec<u32> {
+    let attempts = policy.num_retries.unwrap_or_default() + 1;
+    // Envoy moves on to the next priority after the same number of attempts at each.
+    let layered = clusters.iter().filter(|sizes| sizes.len() > 1);
+    let per_priority = layered.map(|sizes| sizes[0]).fold(attempts, u32::min);
+    if per_priority < attempts {
+        let update_frequency = per_priority as i32;
+        let config = pack(&PreviousPrioritiesConfig { update_frequency });
+        policy.retry_priority = Some(RetryPriority {
+            name: "envoy.retry_priorities.previous_priorities".to_owned(),
+            config_type: Some(retry_priority::ConfigType::TypedConfig(config)),
+        });
+    }
+    let untried = |sizes: &[u32]| match sizes {
+        [only] => *only,
+        _ => {
+            let full = sizes
+                .iter()
+                .take_while(|size| **size >= per_priority)
+                .count();
+            full as u32 * per_priority + sizes.get(full).unwrap_or(&0)
+        }
+    };
+    let retries = clusters
+        .iter()
+        .map(|sizes| untried(sizes).clamp(1, attempts) - 1);
+    let retries: Vec<_> = retries.collect();
+    policy.num_retries = retries.iter().copied().max();
+    retries
 }

@@ -2,14 +2,14 @@
 //!
 //! Both clients fail the share of a cluster that has no endpoints, so a split lists only the subsets that have some.
 
+use std::collections::BTreeMap;
+
 use quorate_balance::Algorithm;
 use quorate_policy::{self as policy, CALLER_HEADER, CallSettings, Condition};
 
 use super::groups::{Groups, MAX_LANES, Member, NO_LANE, fails_missing_lanes};
-use super::{Context, matching, retries};
+use super::{Context, endpoints, matching, retries};
 use crate::name::Group;
-use crate::proto::core::header_value_option::HeaderAppendAction;
-use crate::proto::core::{HeaderValue, HeaderValueOption};
 use crate::proto::duration;
 use crate::proto::route::route::Action;
 use crate::proto::route::route_action::hash_policy::{Header, PolicySpecifier};
@@ -19,7 +19,8 @@ use crate::proto::route::{
     DirectResponseAction, HeaderMatcher, RetryPolicy, Route, RouteAction, RouteConfiguration,
     RouteMatch, VirtualHost, WeightedCluster,
 };
-use crate::{Dialect, Kind, Resource};
+use crate::proxy::http;
+use crate::{Dialect, Kind, Resource, responses};
 
 /// The request header whose value `maglev` hashes.
 pub const HASH_HEADER: &str = "quorate-hash";
@@ -28,6 +29,9 @@ const MAX_LANE_ROUTES: usize = 4096;
 /// The sum of a split's weights. Envoy takes a hash modulo the sum, so with a constant one, raising the first
 /// target's share moves no key away from it.
 const BUCKETS: u64 = 10_000;
+
+/// The number of endpoints at each priority of each cluster.
+type Sizes<'a> = BTreeMap<&'a Group, Vec<u32>>;
 
 /// A route configuration that applies `routes` to every host.
 #[must_use]
@@ -119,24 +123,39 @@ impl<'a> Rules<'a> {
 
     /// The routes of each lane, and then those of the calls without one.
     pub(super) fn routes(&self, groups: &Groups<'_>) -> Vec<Route> {
+        let sizes = groups.iter();
+        let sizes = &sizes
+            .map(|(group, members)| (group, endpoints::priority_sizes(members)))
+            .collect();
         let mut routes = Vec::new();
         for group in groups.keys().filter(|group| **group != NO_LANE) {
             if let Group::Lane(lane) = group {
                 let (lane, to) = (matching::lane(Some(lane)), [(group.clone(), 1)]);
-                routes.extend(self.rules.iter().map(|it| self.route(it, Some(&lane), &to)));
+                routes.extend(
+                    self.rules
+                        .iter()
+                        .map(|it| self.route(it, Some(&lane), &to, sizes)),
+                );
             }
         }
         if fails_missing_lanes(self.context) {
             routes.push(self.missing_lane());
         }
-        let route = |rule| self.route(rule, None, &self.targets(rule.route, groups));
+        let route = |rule| self.route(rule, None, &self.targets(rule.route, groups), sizes);
         routes.extend(self.rules.iter().map(route));
         routes
     }
 
     /// The targets that have instances, or else the route's `else`. If that has none either, the calls fail.
     fn targets(&self, route: Option<&policy::Route>, groups: &Groups<'_>) -> Vec<(Group, u32)> {
-        let subset = |at: usize| Group::Subset(self.context.policy.subsets[at].name.to_string());
+        let subset = |at: usize| {
+            let subset = self.context.policy.subsets[at].name.to_string();
+            let own = route.map(|route| Group::RouteSubset {
+                route: route.name.to_string(),
+                subset: subset.clone(),
+            });
+            (own.filter(|own| groups.contains_key(own))).unwrap_or(Group::Subset(subset))
+        };
         let to = route.iter().flat_map(|route| &route.to);
         let to = to.filter(|target| target.weight > 0);
         let mut targets: Vec<_> = to.map(|it| (subset(it.subset), it.weight)).collect();
@@ -152,7 +171,13 @@ impl<'a> Rules<'a> {
         otherwise.filter(is_up).map_or(targets, |it| vec![it])
     }
 
-    fn route(&self, rule: &Rule<'a>, lane: Option<&HeaderMatcher>, to: &[(Group, u32)]) -> Route {
+    fn route(
+        &self,
+        rule: &Rule<'a>,
+        lane: Option<&HeaderMatcher>,
+        to: &[(Group, u32)],
+        sizes: &Sizes<'_>,
+    ) -> Route {
         let profile = self.context.profile;
         let timeout = self.call(rule.route).timeout;
         let hash_policy = self.hash_policy(rule.route);
@@ -162,11 +187,16 @@ impl<'a> Rules<'a> {
             hash_policy,
             ..RouteAction::default()
         };
-        let mut request_headers_to_add = Vec::new();
+        let (mut request_headers_to_add, mut response_headers_to_remove) = (Vec::new(), Vec::new());
         if profile.dialect == Dialect::Envoy {
             // 0 disables Envoy's default of 15 s.
             action.timeout = Some(duration(timeout.unwrap_or_default()));
-            request_headers_to_add.extend(profile.caller.as_deref().map(caller_header));
+            // Envoy reads the value as a format string.
+            let caller = profile.caller.as_ref().map(|it| it.replace('%', "%%"));
+            request_headers_to_add.extend(caller.map(|it| http::header(CALLER_HEADER, it)));
+            response_headers_to_remove.push(responses::METRICS_HEADER.to_owned());
+            let sizes: Vec<_> = to.iter().map(|(group, _)| &*sizes[group]).collect();
+            fit_retries(&mut action, &sizes);
         } else {
             action.max_stream_duration = timeout.map(|timeout| MaxStreamDuration {
                 max_stream_duration: Some(duration(timeout)),
@@ -179,6 +209,7 @@ impl<'a> Rules<'a> {
             r#match: Some(matcher),
             action: Some(Action::Route(action)),
             request_headers_to_add,
+            response_headers_to_remove,
             ..Route::default()
         }
     }
@@ -213,6 +244,7 @@ impl<'a> Rules<'a> {
             ClusterWeight {
                 name: self.context.cluster_name(group),
                 weight: Some((end - start) as u32),
+                request_headers_to_add: Vec::new(),
             }
         });
         ClusterSpecifier::WeightedClusters(WeightedCluster {
@@ -245,13 +277,17 @@ impl<'a> Rules<'a> {
     }
 }
 
-fn caller_header(caller: &str) -> HeaderValueOption {
-    HeaderValueOption {
-        header: Some(HeaderValue {
-            key: CALLER_HEADER.to_owned(),
-            // Envoy reads the value as a format string.
-            value: caller.replace('%', "%%"),
-        }),
-        append_action: HeaderAppendAction::OverwriteIfExistsOrAdd.into(),
+/// A retry policy belongs to the whole route, so the smaller clusters of a split lower it with a header.
+fn fit_retries(action: &mut RouteAction, sizes: &[&[u32]]) {
+    let Some(policy) = &mut action.retry_policy else {
+        return;
+    };
+    let retries = retries::fit(policy, sizes);
+    if let Some(ClusterSpecifier::WeightedClusters(split)) = &mut action.cluster_specifier {
+        let clusters = split.clusters.iter_mut().zip(retries);
+        for (cluster, retries) in clusters.filter(|(_, it)| Some(*it) < policy.num_retries) {
+            let header = http::header(retries::MAX_RETRIES_HEADER, retries.to_string());
+            cluster.request_headers_to_add.push(header);
+        }
     }
 }
