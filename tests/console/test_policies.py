@@ -175,3 +175,15 @@ def test_a_user_edits_only_what_its_role_may_operate(secured, visit, name):
     page.goto("/ui" + address("policies", name, "secret"))
     expect(page.get_by_role("alert")).to_contain_text("permission_denied")
     screenshot(page, "policy-denied")
+
+
+def test_a_sample_call_takes_headers(server, visit, name):
+    routes = "routes: [{name: testers, match: {headers: {x-group: beta}}}]"
+    server.quorate("policy", "apply", "-", stdin=f"service: {name}/orders\n{routes}")
+    page = visit(server, address("policies", name))
+    page.get_by_role("link", name="Explain a call").click()
+    stages = page.get_by_role("list", name="Stages")
+    expect(stages).to_contain_text("route testers does not match the headers")
+    page.get_by_label("Headers").fill("X-Group: beta")
+    button(page, "Explain").click()
+    expect(stages).to_contain_text("route testers matches")

@@ -14,6 +14,7 @@ const ATTRIBUTES = [
   { name: 'method', label: 'Method', example: 'GET' },
   { name: 'path', label: 'Path', example: '/reports/7' },
   { name: 'labels', label: 'Labels', example: 'group=beta,user=42' },
+  { name: 'headers', label: 'Headers', example: 'x-group=beta,x-user=42' },
   { name: 'baggage', label: 'Baggage', example: 'lane=blue' },
 ];
 

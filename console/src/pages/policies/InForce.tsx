@@ -2,7 +2,7 @@
 
 import type { Schema } from '../../api';
 import { count, plural } from '../../lib/format';
-import { Badge, Card, Empty, Notice, Stat, Stats, Table, Text } from '../../ui';
+import { Badge, Card, type Column, Empty, Notice, Stat, Stats, Table, Text } from '../../ui';
 import { isDefaults, nameOf, type Scope } from './policy';
 
 type Status = Schema<'PolicyStatus'>;
@@ -44,8 +44,15 @@ function Cause({ laggard }: { laggard: Schema<'PolicyLaggard'> }) {
 }
 
 export function InForce({ scope, status }: { scope: Scope; status: Status }) {
-  const { callers, providers, unreachable, laggards } = status;
+  const { callers, providers, unreachable, laggards, partial } = status;
   const behind = missing(callers) + missing(providers);
+  const partly = callers.partial + providers.partial;
+  const clientColumns: Column<Schema<'PolicyLaggard'>>[] = [
+    { header: 'Program', cell: ({ caller }) => <Text>{caller || '(unnamed)'}</Text> },
+    { header: 'Role', cell: (one) => (isDefaults(scope) ? `${one.role} of ${nameOf(one)}` : one.role) },
+    { header: 'Client', wide: true, cell: ({ client }) => <Text>{client}</Text> },
+    { header: 'Member', wide: true, cell: ({ member }) => <Text>{member}</Text> },
+  ];
   const stat = (label: string, counts: Status['callers'], hint: string) => (
     <Stat
       label={label}
@@ -80,15 +87,26 @@ export function InForce({ scope, status }: { scope: Scope; status: Status }) {
               Programs that are not connected, or that use the HTTP API, are not counted.
             </Empty>
           }
-          columns={[
-            { header: 'Program', cell: ({ caller }) => <Text>{caller || '(unnamed)'}</Text> },
-            { header: 'Role', cell: (one) => (isDefaults(scope) ? `${one.role} of ${nameOf(one)}` : one.role) },
-            { header: 'Client', wide: true, cell: ({ client }) => <Text>{client}</Text> },
-            { header: 'Member', wide: true, cell: ({ member }) => <Text>{member}</Text> },
-            { header: 'Cause', cell: (laggard) => <Cause laggard={laggard} /> },
-          ]}
+          columns={[...clientColumns, { header: 'Cause', cell: (laggard) => <Cause laggard={laggard} /> }]}
         />
       </Card>
+      {partial.length > 0 && (
+        <Card
+          flush
+          title="Clients that cannot obey every field"
+          description={`${count(partial.length)} of ${count(partly)} are listed. Upgrade an SDK; Explain shows what an xDS client does instead.`}
+        >
+          <Table<Schema<'PolicyPartialClient'>>
+            label="Clients that cannot obey every field"
+            rows={partial}
+            rowKey={(_, index) => index}
+            columns={[
+              ...clientColumns,
+              { header: 'Fields', cell: ({ ignored }) => <Text mono>{ignored.join(', ')}</Text> },
+            ]}
+          />
+        </Card>
+      )}
     </>
   );
 }
