@@ -92,6 +92,40 @@ def test_a_policy_outlives_the_upgrade_and_the_released_sdk_follows_it(member):
         until("only the canary is picked", lambda: picked(client) == {CANARY})
 
 
+@pytest.mark.skipif(not HAS_POLICIES, reason="that release has no policies")
+def test_the_released_sdk_does_not_misread_rules_with_headers(member):
+    start(member, NEW).wait()
+    halves = [{"subset": "canary", "weight": 1}, {"subset": "stable", "weight": 1}]
+    policy = {
+        "service": "shop",
+        "subsets": {"stable": "version=1", "canary": "version=2"},
+        "routes": [
+            {"name": "testers", "match": {"headers": {"user": "1"}}, "to": {"subset": "canary"}},
+            {"name": "main", "to": halves, "sticky": "headers.user"},
+        ],
+        "callers": {"deny": ["crawler"], "verified": True},
+        "limits": [{"name": "keys", "rate": "1/h", "per": "headers.user"}],
+        "propagate_headers": ["user"],
+    }
+    member.quorate("policy", "apply", "-", stdin=json.dumps(policy))
+    with quorate.Client(member.client, request_timeout=TIMEOUT) as client:
+        _registrations = client.register("shop", STABLE, version="1"), client.register("shop", CANARY, version="2")
+        until("both instances are listed", lambda: len(client.discover("shop").instances) == 2)
+        labels, ways = {"user": "1", "headers.user": "1"}, set()
+        for _ in range(200):
+            with client.pick("shop", labels=labels) as pick:
+                ways.add((pick.route, pick.subset))
+            client.admit("shop", caller="web", labels=labels).release()
+        assert ways == {("main", "stable"), ("main", "canary")}
+        with pytest.raises(quorate.QuorateError, match="crawler"):
+            client.admit("shop", caller="crawler")
+        status = json.loads(member.quorate("policy", "status", "shop", "--wait", "--output", "json").stdout)
+    assert {one["role"]: one["ignored"] for one in status["partial"]} == {
+        "caller": ["routes.testers", "routes.main.sticky"],
+        "provider": ["callers.verified", "propagate_headers", "limits.keys"],
+    }
+
+
 def test_the_new_sdk_works_against_the_released_server(member):
     start(member, OLD).wait()
     with quorate.Client(member.client, request_timeout=TIMEOUT) as client:
