@@ -1,13 +1,13 @@
 package io.quorate.spring;
 
 import java.util.Map;
-import org.springframework.boot.EnvironmentPostProcessor;
-import org.springframework.boot.SpringApplication;
+import org.springframework.boot.context.event.ApplicationEnvironmentPreparedEvent;
+import org.springframework.context.ApplicationListener;
 import org.springframework.core.env.ConfigurableEnvironment;
 import org.springframework.core.env.MapPropertySource;
 
 /** Changes the defaults of Spring Cloud that assume a registry which must be polled. */
-final class CloudDefaults implements EnvironmentPostProcessor {
+final class CloudDefaults implements ApplicationListener<ApplicationEnvironmentPreparedEvent> {
   private static final Map<String, Object> DEFAULTS =
       Map.of(
           // The query would make every application unhealthy during an outage of the servers.
@@ -16,8 +16,8 @@ final class CloudDefaults implements EnvironmentPostProcessor {
           "spring.cloud.loadbalancer.cache.enabled", false);
 
   @Override
-  public void postProcessEnvironment(
-      ConfigurableEnvironment environment, SpringApplication application) {
+  public void onApplicationEvent(ApplicationEnvironmentPreparedEvent event) {
+    ConfigurableEnvironment environment = event.getEnvironment();
     if (environment.getProperty("quorate.enabled", Boolean.class, true)) {
       environment.getPropertySources().addLast(new MapPropertySource("quorateDefaults", DEFAULTS));
     }

@@ -1,16 +1,16 @@
 package io.quorate.spring;
 
 import java.io.IOException;
+import java.lang.reflect.InvocationHandler;
 import java.lang.reflect.Method;
+import java.lang.reflect.Modifier;
+import java.lang.reflect.Proxy;
 import java.net.HttpURLConnection;
-import java.util.Objects;
 import org.jspecify.annotations.Nullable;
 import org.springframework.beans.factory.config.BeanPostProcessor;
 import org.springframework.beans.factory.config.ConfigurableListableBeanFactory;
 import org.springframework.beans.factory.support.SimpleInstantiationStrategy;
 import org.springframework.boot.http.client.ClientHttpRequestFactoryBuilder;
-import org.springframework.boot.http.client.HttpClientSettings;
-import org.springframework.boot.http.client.HttpRedirects;
 import org.springframework.cloud.client.loadbalancer.LoadBalanced;
 import org.springframework.core.annotation.AnnotatedElementUtils;
 import org.springframework.http.client.ClientHttpRequestFactory;
@@ -57,18 +57,36 @@ final class NoRedirects {
           && beans.containsBeanDefinition(name)
           && beans.getMergedBeanDefinition(name).getResolvableType().toClass()
               == ClientHttpRequestFactoryBuilder.class) {
-        return (ClientHttpRequestFactoryBuilder<ClientHttpRequestFactory>)
-            settings -> builder.build(adjust(settings));
+        Class<?> type = ClientHttpRequestFactoryBuilder.class;
+        return Proxy.newProxyInstance(
+            type.getClassLoader(),
+            new Class<?>[] {type},
+            (proxy, method, arguments) -> invoke(builder, proxy, method, arguments));
       }
       return bean;
     }
 
-    private static @Nullable HttpClientSettings adjust(@Nullable HttpClientSettings settings) {
+    /** By reflection, because Boot 3 and Boot 4 have different classes for the settings. */
+    private static @Nullable Object invoke(
+        Object builder, Object proxy, Method method, Object[] arguments) throws Throwable {
+      if (method.isDefault()) {
+        return InvocationHandler.invokeDefault(proxy, method, arguments);
+      }
       Method creating = SimpleInstantiationStrategy.getCurrentlyInvokedFactoryMethod();
-      return creating != null && AnnotatedElementUtils.hasAnnotation(creating, LoadBalanced.class)
-          ? Objects.requireNonNullElseGet(settings, HttpClientSettings::defaults)
-              .withRedirects(HttpRedirects.DONT_FOLLOW)
-          : settings;
+      if (Modifier.isAbstract(method.getModifiers())
+          && creating != null
+          && AnnotatedElementUtils.hasAnnotation(creating, LoadBalanced.class)) {
+        arguments[0] = withoutRedirects(method.getParameterTypes()[0], arguments[0]);
+      }
+      return ReflectionUtils.invokeMethod(method, builder, arguments);
+    }
+
+    private static Object withoutRedirects(Class<?> type, @Nullable Object settings)
+        throws ReflectiveOperationException {
+      Class<?> choices = type.getMethod("redirects").getReturnType();
+      Object none = choices.getField("DONT_FOLLOW").get(null);
+      Object given = settings == null ? type.getMethod("defaults").invoke(null) : settings;
+      return type.getMethod("withRedirects", choices).invoke(given, none);
     }
   }
 }

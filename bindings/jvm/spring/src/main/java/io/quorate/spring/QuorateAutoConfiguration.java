@@ -7,9 +7,11 @@ import org.springframework.beans.factory.config.ConfigurableListableBeanFactory;
 import org.springframework.boot.autoconfigure.AutoConfiguration;
 import org.springframework.boot.autoconfigure.condition.ConditionalOnBooleanProperty;
 import org.springframework.boot.autoconfigure.condition.ConditionalOnClass;
+import org.springframework.boot.autoconfigure.condition.ConditionalOnExpression;
 import org.springframework.boot.autoconfigure.condition.ConditionalOnMissingBean;
 import org.springframework.boot.context.properties.EnableConfigurationProperties;
 import org.springframework.boot.health.autoconfigure.contributor.ConditionalOnEnabledHealthIndicator;
+import org.springframework.boot.health.contributor.Health;
 import org.springframework.boot.health.contributor.HealthIndicator;
 import org.springframework.cloud.client.CommonsClientAutoConfiguration;
 import org.springframework.cloud.client.ConditionalOnBlockingDiscoveryEnabled;
@@ -115,12 +117,29 @@ public final class QuorateAutoConfiguration {
 
   @Configuration(proxyBeanMethods = false)
   @ConditionalOnClass(HealthIndicator.class)
-  static class Health {
+  static class Boot4Health {
     @Bean
     @ConditionalOnEnabledHealthIndicator("quorate")
     HealthIndicator quorateHealthIndicator(
         QuorateClient client, QuorateRegistration registration, ConfigRefresher refresher) {
-      return new QuorateHealthIndicator(client, registration, refresher);
+      var health = new QuorateHealth(client, registration, refresher);
+      return () -> {
+        QuorateHealth.Report report = health.check();
+        return Health.status(report.status()).withDetails(report.details()).build();
+      };
+    }
+  }
+
+  @Configuration(proxyBeanMethods = false)
+  @ConditionalOnClass(name = Boot3HealthIndicator.INDICATOR)
+  @ConditionalOnExpression(
+      "'${management.health.quorate.enabled:${management.health.defaults.enabled:true}}'"
+          + ".equalsIgnoreCase('true')")
+  static class Boot3Health {
+    @Bean
+    Boot3HealthIndicator quorateHealthIndicator(
+        QuorateClient client, QuorateRegistration registration, ConfigRefresher refresher) {
+      return new Boot3HealthIndicator(new QuorateHealth(client, registration, refresher));
     }
   }
 }

@@ -19,10 +19,8 @@ import java.util.concurrent.ThreadPoolExecutor;
 import org.jspecify.annotations.Nullable;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
-import org.springframework.boot.context.properties.PropertyMapper;
 import org.springframework.boot.context.properties.bind.Bindable;
 import org.springframework.boot.context.properties.bind.Binder;
-import org.springframework.cloud.client.ServiceInstance;
 import org.springframework.core.env.Environment;
 
 /** The application's own instance. It is registered as soon as a server is reachable. */
@@ -83,7 +81,7 @@ public final class QuorateRegistration
 
   @Override
   public URI getUri() {
-    return ServiceInstance.createUri(this);
+    return QuorateServiceInstance.uriOf(this);
   }
 
   @Override
@@ -156,12 +154,11 @@ public final class QuorateRegistration
   private Registration send() {
     QuorateProperties.Registration instance = properties.registration();
     RegisterOptions options = new RegisterOptions().status(status).metadata(getMetadata());
-    PropertyMapper map = PropertyMapper.get();
-    map.from(instance.id()).to(options::id);
-    map.from(instance.weight()).to(options::weight);
-    map.from(instance.version()).to(options::version);
-    map.from(instance.ttl()).to(options::ttl);
-    map.from(properties.zone()).to(options::zone);
+    IfSet.value(instance.id(), options::id);
+    IfSet.value(instance.weight(), options::weight);
+    IfSet.value(instance.version(), options::version);
+    IfSet.value(instance.ttl(), options::ttl);
+    IfSet.value(properties.zone(), options::zone);
     Registration registered =
         client.register(getServiceId(), configuredHost() + ":" + getPort(), options);
     current = registered;

@@ -62,7 +62,14 @@ public sealed class QuorateServiceInstance implements ServiceInstance permits Pi
 
   @Override
   public URI getUri() {
-    return ServiceInstance.createUri(this);
+    return uriOf(this);
+  }
+
+  /** Spring Cloud has this function in a different class in each major version. */
+  static URI uriOf(ServiceInstance instance) {
+    boolean secure = instance.isSecure();
+    int port = instance.getPort() > 0 ? instance.getPort() : secure ? 443 : 80;
+    return URI.create((secure ? "https://" : "http://") + instance.getHost() + ":" + port);
   }
 
   @Override

@@ -1,8 +1,7 @@
 package io.quorate.spring;
 
-import org.apache.commons.logging.Log;
-import org.springframework.boot.EnvironmentPostProcessor;
-import org.springframework.boot.SpringApplication;
+import org.slf4j.LoggerFactory;
+import org.springframework.boot.context.event.ApplicationEnvironmentPreparedEvent;
 import org.springframework.boot.context.properties.bind.BindException;
 import org.springframework.boot.context.properties.bind.BindHandler;
 import org.springframework.boot.context.properties.bind.Bindable;
@@ -10,23 +9,17 @@ import org.springframework.boot.context.properties.bind.Binder;
 import org.springframework.boot.context.properties.bind.UnboundConfigurationPropertiesException;
 import org.springframework.boot.context.properties.bind.handler.NoUnboundElementsBindHandler;
 import org.springframework.boot.context.properties.source.UnboundElementsSourceFilter;
-import org.springframework.boot.logging.DeferredLogFactory;
+import org.springframework.context.ApplicationListener;
 import org.springframework.core.env.ConfigurableEnvironment;
 
 /**
  * Warns of misspelt {@code quorate.*} properties, without their values. Environment variables and
  * system properties are exempt, because the SDK reads others of its own there.
  */
-final class UnknownProperties implements EnvironmentPostProcessor {
-  private final Log log;
-
-  UnknownProperties(DeferredLogFactory logs) {
-    log = logs.getLog(UnknownProperties.class);
-  }
-
+final class UnknownProperties implements ApplicationListener<ApplicationEnvironmentPreparedEvent> {
   @Override
-  public void postProcessEnvironment(
-      ConfigurableEnvironment environment, SpringApplication application) {
+  public void onApplicationEvent(ApplicationEnvironmentPreparedEvent event) {
+    ConfigurableEnvironment environment = event.getEnvironment();
     var strict =
         new NoUnboundElementsBindHandler(BindHandler.DEFAULT, new UnboundElementsSourceFilter());
     try {
@@ -36,7 +29,8 @@ final class UnknownProperties implements EnvironmentPostProcessor {
       // Spring reports any other failure when it binds the bean.
       if (failure.getCause() instanceof UnboundConfigurationPropertiesException unknown) {
         for (var property : unknown.getUnboundProperties()) {
-          log.warn("ignoring the unknown property " + property.getName() + "; check its spelling");
+          LoggerFactory.getLogger(UnknownProperties.class)
+              .warn("ignoring the unknown property {}; check its spelling", property.getName());
         }
       }
     }

@@ -5,7 +5,7 @@ import java.util.List;
 import java.util.Map;
 import org.springframework.boot.context.properties.bind.Bindable;
 import org.springframework.boot.context.properties.bind.Binder;
-import org.springframework.boot.env.DefaultPropertiesPropertySource;
+import org.springframework.core.env.MapPropertySource;
 import org.springframework.core.env.MutablePropertySources;
 
 /**
@@ -17,6 +17,9 @@ import org.springframework.core.env.MutablePropertySources;
 final class WatchedImports {
   private static final String PROPERTY = "quorate-starter.watched-imports";
 
+  /** Boot's class for this source is in a different package in each major version. */
+  private static final String DEFAULTS = "defaultProperties";
+
   private WatchedImports() {}
 
   static void record(List<String> prefixes, MutablePropertySources sources) {
@@ -24,7 +27,12 @@ final class WatchedImports {
     for (int i = 0; i < prefixes.size(); i++) {
       properties.put(PROPERTY + "[" + i + "]", prefixes.get(i));
     }
-    DefaultPropertiesPropertySource.addOrMerge(properties, sources);
+    if (sources.get(DEFAULTS) instanceof MapPropertySource existing) {
+      existing.getSource().forEach(properties::putIfAbsent);
+      sources.replace(DEFAULTS, new MapPropertySource(DEFAULTS, properties));
+    } else {
+      sources.addLast(new MapPropertySource(DEFAULTS, properties));
+    }
   }
 
   static boolean contains(String prefix, Binder binder) {

@@ -19,6 +19,7 @@ import java.util.function.Supplier;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 import org.springframework.beans.factory.annotation.Value;
+import org.springframework.boot.SpringBootVersion;
 import org.springframework.boot.WebApplicationType;
 import org.springframework.boot.autoconfigure.EnableAutoConfiguration;
 import org.springframework.boot.context.properties.ConfigurationProperties;
@@ -111,7 +112,8 @@ class ConfigTest {
         client.execute(Op.delete(name + "/").prefix(true));
         eventually(
             () -> greeting.get().equals("none") && configuration(application).equals("live"));
-        assertEquals(0, pool.getSize());
+        // The Spring Cloud of Boot 3.5 does not reset a bean's property when it is removed.
+        assertEquals(SpringBootVersion.getVersion().startsWith("3.") ? 8 : 0, pool.getSize());
 
         application.getBean(ContextRefresher.class).refresh();
         write(client, "16", "again");
