@@ -72,6 +72,21 @@ impl Owner {
         }
     }
 
+    /// Whether this new owner is certainly not the client of the `former` one. Nodes do not replicate client ids, so a
+    /// client that has come from another node may have been the owner there.
+    pub(crate) fn is_another_client(&self, former: &Self) -> bool {
+        let was_leased =
+            (former.elsewhere()).map_or(matches!(former, Self::Lease(_)), |keeper| keeper.leased);
+        match self {
+            Self::Session(_) if was_leased => true,
+            Self::Session(new) => match former.session() {
+                Some(old) if old.is_of_same_client(new) => false,
+                _ => former.elsewhere().is_none() || !new.has_predecessor(),
+            },
+            _ => !was_leased,
+        }
+    }
+
     /// The owner when another node takes the instance.
     pub(crate) fn taken_by(&self, keeper: Keeper) -> Self {
         let from = match self {

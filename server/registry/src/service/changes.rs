@@ -75,16 +75,17 @@ impl Service {
         let id = draft.id().as_bytes();
         let existing = self.get(id).map(|(record, _)| record.clone());
         let newest = self.newest(draft.id());
-        let same = self.live.get(id).map(|entry| entry.owner.is_same(&owner));
-        let what = match same {
-            None => Some(What::Registered),
-            Some(false) => Some(What::Replaced),
-            Some(true) => None,
+        let former = self.live.get(id).map(|entry| &entry.owner);
+        let is_same_owner = former.is_some_and(|former| former.is_same(&owner));
+        let what = match former {
+            _ if is_same_owner => None,
+            Some(former) if owner.is_another_client(former) => Some(What::Replaced),
+            _ => Some(What::Registered),
         };
         if let Some(record) = &existing
             && draft.same_content(record)
         {
-            let claim = what.map(|_| context.revision_after(newest));
+            let claim = (!is_same_owner).then(|| context.revision_after(newest));
             self.note(draft.id(), what, context);
             return Ok(Registered {
                 record: record.clone(),

@@ -49,6 +49,8 @@ pub(crate) struct SessionState {
     id: u64,
     token: [u8; 16],
     client_id: Box<str>,
+    /// Its client had a session that this node does not know.
+    is_reconnection: bool,
     /// On the lease clock.
     last_sign: AtomicU64,
     /// Whether a connection is there: the same as whether `held` has its mailbox, without the lock.
@@ -134,6 +136,15 @@ impl SessionState {
 
     fn note_resumed(&self, revision: u64) {
         self.resumed_up_to.fetch_max(revision, Ordering::AcqRel);
+    }
+
+    pub(crate) fn is_of_same_client(&self, other: &Self) -> bool {
+        !self.client_id.is_empty() && self.client_id == other.client_id
+    }
+
+    /// Whether its client is known to have had another session before.
+    pub(crate) fn has_predecessor(&self) -> bool {
+        self.is_reconnection || self.resumed_up_to.load(Ordering::Acquire) > 0
     }
 
     /// Whether a record at this revision can come from an earlier session of the same client.

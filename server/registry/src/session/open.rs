@@ -209,6 +209,7 @@ impl Session {
             id: plane.sessions.next_id(),
             token: new_token()?,
             client_id: open.client_id.as_str().into(),
+            is_reconnection: !open.resume_token.is_empty(),
             last_sign: AtomicU64::new(now),
             attached: AtomicBool::new(true),
             is_out_of_step: AtomicBool::new(false),

@@ -7,6 +7,7 @@ use quorate_proto::v1::InstanceEventKind as Kind;
 use quorate_types::ErrorCode;
 
 use super::clients::*;
+use super::cluster::Cluster;
 use crate::EvictionBudget;
 
 fn explain(world: &World, service: &str, id: &str) -> Vec<v1::InstanceStory> {
@@ -52,6 +53,59 @@ fn the_story_of_an_instance_is_told_in_order() {
     assert_eq!(story.events[2].at_ms, EPOCH + 4_000);
     assert!(explain(&world, "web", "nobody").is_empty());
     assert!(explain(&world, "api", "i").is_empty());
+}
+
+#[test]
+fn only_a_second_client_is_said_to_replace_an_instance() {
+    /// The last event at node 1, after `first` has registered at node 0 and `second` at node 1.
+    fn last_event(first: fn(&World), second: fn(&World)) -> Kind {
+        let mut cluster = Cluster::new(2, 1);
+        cluster.talk();
+        first(cluster.world(0));
+        cluster.talk();
+        second(cluster.world(1));
+        let request = v1::RegistryInspect {
+            service: key("web"),
+            events: true,
+            ..Default::default()
+        };
+        let events = cluster
+            .world(1)
+            .registry
+            .plane
+            .inspect_here(&request)
+            .unwrap()
+            .events;
+        let mut own = events.iter().filter(|one| one.id == "i");
+        own.next_back().unwrap().event.unwrap().kind()
+    }
+    let session = |world: &World| drop(world.open("a").ok(register("web", instance("i", 9))));
+    let moved = |world: &World| {
+        drop(
+            world
+                .resume("a", &[1; 16])
+                .ok(register("web", instance("i", 8))),
+        )
+    };
+    let other = |world: &World| drop(world.open("b").ok(register("web", instance("i", 9))));
+    let lease = |world: &World| {
+        let request = v1::RegisterRequest {
+            service: key("web"),
+            instance: Some(instance("i", 9)),
+            majority: false,
+        };
+        drop(world.registry.register(request).at_once());
+    };
+    assert_eq!(last_event(session, moved), Kind::Registered);
+    assert_eq!(last_event(lease, lease), Kind::Registered);
+    assert_eq!(last_event(session, other), Kind::Replaced);
+    assert_eq!(last_event(lease, moved), Kind::Replaced);
+    assert_eq!(last_event(session, lease), Kind::Replaced);
+
+    let world = World::new();
+    session(&world);
+    session(&world);
+    assert!(!kinds(&explain(&world, "web", "i")[0]).contains(&Kind::Replaced));
 }
 
 #[test]
