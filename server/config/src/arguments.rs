@@ -19,6 +19,7 @@ use super::listen::ListenAddress;
 use super::retention::CompactionMode;
 use super::secure::{JoinTarget, host_name};
 use super::tls::TlsArguments;
+use super::trace_url::TraceUrl;
 use super::values::{
     AllowedHost, ByteSize, Count, LogFormat, LogLevel, Origin, Percent, Period, positive,
 };
@@ -478,6 +479,11 @@ settings! {
     #[arg(long, env = "QUORATE_ALERT_CA_FILE", value_name = "FILE",
           help_heading = "Alerts", hide_env_values = true)]
     alert_ca_file: PathBuf,
+
+    /// Link to a trace in your trace store, such as https://jaeger.example.com/trace/{trace_id}. The console and
+    /// 'quorate top' show it for failed and slow calls. Use the same value on every member [default: none]
+    #[arg(long, env = "QUORATE_TRACE_URL", value_name = "URL", help_heading = "Alerts", hide_env_values = true)]
+    trace_url: TraceUrl,
 
     /// Kind of tokens that logins return: `simple`, or `jwt,sign-method=RS256,priv-key=FILE[,pub-key=FILE][,ttl=5m]`.
     /// With only pub-key, tokens come from another issuer. Use the same value on every member [default: simple]

@@ -15,6 +15,7 @@ mod listen;
 mod retention;
 mod secure;
 mod tls;
+mod trace_url;
 pub mod values;
 mod variables;
 
@@ -125,6 +126,8 @@ pub struct Config {
     pub secure: SecureSettings,
     pub auth: AuthOptions,
     pub receivers: Receivers,
+    /// Empty: none.
+    pub trace_url: String,
     pub client_threads: usize,
     pub log_format: LogFormat,
     pub log_level: LogLevel,
@@ -273,6 +276,7 @@ impl Config {
             secure,
             auth,
             receivers,
+            trace_url: settings.trace_url.map_or_else(String::new, |url| url.0),
             client_threads: settings.client_threads.unwrap_or(cores),
             log_format: settings.log_format.unwrap_or(LogFormat::Text),
             log_level: settings.log_level.unwrap_or_else(|| fixed("info")),

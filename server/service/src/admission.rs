@@ -48,10 +48,16 @@ impl Service {
         let trusted = Trusted::new(Arc::clone(&admin), auth.clone(), links);
         let service = Self(Arc::new(Parts {
             admin,
-            registry: RegistryService::new(registry, member.traffic().clone(), auth.clone(), {
-                let member = member.clone();
-                move || member.has_leader()
-            }),
+            registry: RegistryService::new(
+                registry,
+                member.traffic().clone(),
+                auth.clone(),
+                &member.options().trace_url,
+                {
+                    let member = member.clone();
+                    move || member.has_leader()
+                },
+            ),
             maintenance: Maintenance::default(),
 
             compaction_requests: watch::Sender::default(),

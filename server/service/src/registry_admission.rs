@@ -27,6 +27,8 @@ pub struct RegistryService {
     auth: Auth,
     /// Without a leader, this member may lack a newer user or grant.
     has_leader: Arc<dyn Fn() -> bool + Send + Sync>,
+    /// The template of links to traces; empty: none.
+    pub(super) trace_url: Arc<str>,
 }
 
 impl RegistryService {
@@ -34,6 +36,7 @@ impl RegistryService {
         registry: Registry,
         traffic: Traffic,
         auth: Auth,
+        trace_url: &str,
         has_leader: impl Fn() -> bool + Send + Sync + 'static,
     ) -> Self {
         Self {
@@ -41,6 +44,7 @@ impl RegistryService {
             traffic,
             auth,
             has_leader: Arc::new(has_leader),
+            trace_url: trace_url.into(),
         }
     }
 
@@ -51,6 +55,7 @@ impl RegistryService {
             registry.clone(),
             Traffic::alone(registry),
             Auth::disabled(),
+            "",
             || true,
         )
     }

@@ -29,6 +29,8 @@ pub struct Top {
     failing: Vec<TopService>,
     /// The number of failing services, whatever the limit.
     failing_total: usize,
+    /// The services whose policies refused at least 5% of the calls, by falling refusal ratio.
+    refusing: Vec<TopService>,
     /// The number of services that had calls.
     total: usize,
     /// The calls per second of all of them.
@@ -48,6 +50,8 @@ struct TopService {
     rate: f64,
     /// From 0 to 1.
     error_ratio: f64,
+    /// The calls that caller lists and limits refused, from 0 to 1. They are not errors.
+    refusal_ratio: f64,
     /// Null if no call reported a latency.
     #[schema(required)]
     p99_ms: Option<f64>,
@@ -78,6 +82,9 @@ impl Service {
         let mut failing = visible.clone();
         failing.retain(|one| one.error_ratio >= view::FAILING_RATIO);
         failing.sort_by(|one, other| other.error_ratio.total_cmp(&one.error_ratio));
+        let mut refusing = visible.clone();
+        refusing.retain(|one| one.refusal_ratio >= view::FAILING_RATIO);
+        refusing.sort_by(|one, other| other.refusal_ratio.total_cmp(&one.refusal_ratio));
         let limit = match limit {
             0 => DEFAULT_LIMIT,
             limit => MAX_LIMIT.min(limit as usize),
@@ -87,6 +94,7 @@ impl Service {
             busiest: first(&visible),
             failing: first(&failing),
             failing_total: failing.len(),
+            refusing: first(&refusing),
             total: visible.len(),
             rate: visible.iter().fold(0.0, |sum, one| sum + one.rate),
             partial: ranking.partial.clone(),
@@ -136,6 +144,7 @@ fn summarize(service: view::Service) -> Option<TopService> {
         name: service.name,
         rate: figures.rate,
         error_ratio: figures.error_ratio.unwrap_or(0.0),
+        refusal_ratio: figures.refusal_ratio.unwrap_or(0.0),
         p99_ms: figures.p99_ms,
     })
 }

@@ -24,7 +24,12 @@ impl RegistryService {
         };
         let is_visible = |service: &ServiceKey| user.require(service, Discover).is_ok();
         let page = traffic.query_where(request, is_visible).await?;
-        Ok(v1::TrafficResponse { filtered, ..page })
+        let trace_url = self.trace_url.to_string();
+        Ok(v1::TrafficResponse {
+            filtered,
+            trace_url,
+            ..page
+        })
     }
 }
 

@@ -10,6 +10,7 @@ mod long_work;
 mod output;
 mod running;
 mod selecting;
+mod traces;
 
 use std::process::{Command, Output, Stdio};
 

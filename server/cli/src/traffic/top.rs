@@ -27,9 +27,38 @@ Examples:
       Print each instance's figures of the last ten minutes
 
 On a terminal the table refreshes until Ctrl-C. The figures come from the SDKs' reports, so they lag by up to two \
-report intervals (--traffic-interval). Refusals of 'admit' and ejected instances follow the table, if there are any.";
+report intervals (--traffic-interval). Refusals of 'admit', ejected instances, and the traces of failed and slow calls \
+follow the table, if there are any. Traces have links if the server has --trace-url.";
 
 const REFRESH: Duration = Duration::from_secs(2);
+
+type Cell = fn(&Row) -> Value;
+type Group = (fn(&TrafficQuery) -> bool, &'static str, Cell);
+
+/// The columns that name a row, each with whether a query has it.
+const GROUPS: [Group; 5] = [
+    (|_| true, "service", |row| row.service.as_str().into()),
+    (
+        |query| query.by_caller,
+        "caller",
+        |row| row.caller_label().into(),
+    ),
+    (
+        |query| query.by_route,
+        "route",
+        |row| label(&row.route, row.overflow),
+    ),
+    (
+        |query| query.by_subset,
+        "subset",
+        |row| label(&row.subset, row.overflow),
+    ),
+    (
+        |query| query.by_instance,
+        "instance",
+        |row| label(&row.instance, row.overflow),
+    ),
+];
 
 #[derive(Args, Debug)]
 pub struct TopArguments {
@@ -134,7 +163,7 @@ fn fit(parts: &[String], rows: usize, columns: usize) -> String {
     lines.join("\n")
 }
 
-/// The calls, then the refusals and the ejections if there are any.
+/// The calls, then the refusals, the ejections and the traces if there are any.
 fn tables(query: &TrafficQuery, traffic: &Traffic) -> Vec<String> {
     let services = || traffic.services.iter();
     let mut tables = vec![calls(query, traffic)];
@@ -154,25 +183,35 @@ fn tables(query: &TrafficQuery, traffic: &Traffic) -> Vec<String> {
         ];
         tables.push(table(&columns, &ejections));
     }
+    tables.extend(traces(query, traffic));
     tables
 }
 
+/// Those of failed calls first.
+fn traces(query: &TrafficQuery, traffic: &Traffic) -> Option<String> {
+    let rows = traffic.services.iter().flat_map(|one| &one.rows);
+    let mut traces =
+        Vec::from_iter(rows.flat_map(|row| row.traces.iter().map(move |trace| (row, trace))));
+    traces.sort_by_key(|(_, trace)| !trace.failed);
+    let groups = || GROUPS.iter().filter(|(is_grouped, ..)| is_grouped(query));
+    let cells = traces.iter().map(|(row, trace)| {
+        let call = if trace.failed { "failed" } else { "slow" };
+        let link = trace.url.as_deref().unwrap_or(&trace.trace_id);
+        let own = [call.into(), trace.latency_ms.into(), link.into()];
+        groups().map(|(.., cell)| cell(row)).chain(own).collect()
+    });
+    let names = groups()
+        .map(|(_, name, _)| *name)
+        .chain(["call", "latency_ms", "trace"]);
+    (!traces.is_empty()).then(|| table(&Vec::from_iter(names), &Vec::from_iter(cells)))
+}
+
 fn calls(query: &TrafficQuery, traffic: &Traffic) -> String {
-    type Cell = fn(&Row) -> Value;
     let has_histogram = !query.by_instance;
-    let has_refusals = !(query.by_route || query.by_subset || query.by_instance);
-    let columns: [(bool, &str, Cell); 14] = [
-        (true, "service", |row| row.service.as_str().into()),
-        (query.by_caller, "caller", |row| row.caller_label().into()),
-        (query.by_route, "route", |row| {
-            label(&row.route, row.overflow)
-        }),
-        (query.by_subset, "subset", |row| {
-            label(&row.subset, row.overflow)
-        }),
-        (query.by_instance, "instance", |row| {
-            label(&row.instance, row.overflow)
-        }),
+    let mut rows: Vec<_> = traffic.services.iter().flat_map(|one| &one.rows).collect();
+    let has_refusals = !(query.by_route || query.by_subset || query.by_instance)
+        || rows.iter().any(|row| row.figures.refused > 0);
+    let columns: [(bool, &str, Cell); 9] = [
         (true, "rate", |row| {
             format!("{}/s", significant(row.figures.rate)).into()
         }),
@@ -187,8 +226,13 @@ fn calls(query: &TrafficQuery, traffic: &Traffic) -> String {
         (has_histogram, "retries", |row| row.retries.into()),
         (has_histogram, "fallbacks", |row| row.fallbacks.into()),
     ];
-    let shown = || columns.iter().filter(|(is_shown, ..)| *is_shown);
-    let mut rows: Vec<_> = traffic.services.iter().flat_map(|one| &one.rows).collect();
+    let groups = GROUPS.map(|(is_grouped, name, cell)| (is_grouped(query), name, cell));
+    let shown = || {
+        groups
+            .iter()
+            .chain(&columns)
+            .filter(|(is_shown, ..)| *is_shown)
+    };
     let load = |row: &Row| row.figures.rate.max(row.figures.refusal_rate);
     rows.sort_by(|a, b| load(b).total_cmp(&load(a)));
     let cells = |row| shown().map(|(.., cell)| cell(row)).collect();

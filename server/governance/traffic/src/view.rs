@@ -1,12 +1,14 @@
 //! The JSON documents of the HTTP API and the command line. The comments are their descriptions in OpenAPI.
 #![allow(missing_docs)]
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt::Write;
 use std::ops::Not;
 use std::time::Duration;
 
 use quorate_policy::qualified_name;
 use quorate_proto::v1;
+use quorate_types::status;
 use serde::Serialize;
 use utoipa::ToSchema;
 
@@ -18,6 +20,9 @@ pub const FAILING_RATIO: f64 = 0.05;
 
 /// Between the namespace and the name in a page's `next`, as in the list of services.
 pub const SEPARATOR: char = '~';
+
+/// Stands for the id in the template of links to traces.
+pub const TRACE_ID: &str = "{trace_id}";
 
 /// What every page has beside its content.
 #[derive(Debug, Serialize, ToSchema)]
@@ -84,9 +89,16 @@ pub struct Row {
     #[serde(flatten)]
     pub figures: Figures,
     pub outcomes: Outcomes,
-    /// The refused calls that caller lists refused (403).
+    /// Responses by HTTP status from 400 on, such as `404`, and by gRPC code, such as `NOT_FOUND`. Refused calls are
+    /// left out. Absent without any.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub statuses: BTreeMap<String, u64>,
+    /// The traces of the latest failed attempts and of the slowest others, up to 3 of each. Absent without any.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub traces: Vec<Trace>,
+    /// The refused calls that caller lists refused (403), as providers count them.
     pub denied: u64,
-    /// The refused calls that limits refused (429).
+    /// The refused calls that limits refused (429), as providers count them.
     pub limited: u64,
     pub retries: u64,
     /// Picks that left their target subset or lane.
@@ -94,6 +106,21 @@ pub struct Row {
     /// The oldest first. Periods without calls are left out, and older ones are longer.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub series: Vec<Point>,
+}
+
+/// An attempt that was part of a sampled trace.
+#[derive(Debug, Serialize, ToSchema)]
+#[schema(as = TrafficTrace)]
+pub struct Trace {
+    /// The W3C trace id, in hexadecimal.
+    pub trace_id: String,
+    /// Whether the attempt was an error. If not, it was slow.
+    pub failed: bool,
+    pub latency_ms: f64,
+    /// The server's `--trace-url` with this id. Absent without that setting.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub url: Option<String>,
 }
 
 /// Rate, errors, refusals and latency.
@@ -106,12 +133,12 @@ pub struct Figures {
     pub rate: f64,
     /// The outcomes fail, timeout, connect_fail and no_endpoints.
     pub errors: u64,
-    /// Errors as a part of the calls that were not cancelled. Absent in a series.
+    /// Errors as a part of the calls that were neither cancelled nor refused. Absent in a series.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub error_ratio: Option<f64>,
-    /// Calls that the providers refused by caller lists and limits. They are not among the errors. 0 in rows by route,
-    /// subset or instance.
+    /// Calls that the providers refused by caller lists and limits. They are not among the errors. Rows by route, subset
+    /// or instance have only those that callers report: by a caller list or a per-key limit.
     pub refused: u64,
     /// Refused calls per second.
     pub refusal_rate: f64,
@@ -145,6 +172,8 @@ pub struct Outcomes {
     pub overloaded: u64,
     pub cancelled: u64,
     pub no_endpoints: u64,
+    /// Rejected by a caller list or a per-key limit.
+    pub refused: u64,
 }
 
 #[derive(Debug, Serialize, ToSchema)]
@@ -207,8 +236,9 @@ pub struct Graph {
 impl From<v1::TrafficResponse> for Traffic {
     fn from(wire: v1::TrafficResponse) -> Self {
         let next = |next: v1::TrafficName| format!("{}{SEPARATOR}{}", next.namespace, next.name);
+        let services = wire.services.into_iter();
         Self {
-            services: wire.services.into_iter().map(service).collect(),
+            services: services.map(|one| service(one, &wire.trace_url)).collect(),
             page: Page {
                 interval_ms: wire.interval_ms,
                 partial: wire.partial,
@@ -262,7 +292,8 @@ impl Row {
 
 impl Figures {
     /// Whether at least 5% of the calls fail or are refused. Refusals among an unknown number of calls count as that.
-    pub(crate) fn is_unhealthy(&self) -> bool {
+    #[must_use]
+    pub fn is_unhealthy(&self) -> bool {
         let is_high = |ratio: f64| ratio >= FAILING_RATIO;
         self.error_ratio.is_some_and(is_high)
             || (self.refused > 0 && self.refusal_ratio.is_none_or(is_high))
@@ -307,11 +338,11 @@ fn rate(calls: u64, from_ms: u64, to_ms: u64) -> f64 {
     calls as f64 * 1e3 / to_ms.saturating_sub(from_ms).max(1) as f64
 }
 
-fn service(wire: v1::ServiceStatistics) -> Service {
+fn service(wire: v1::ServiceStatistics, trace_url: &str) -> Service {
     let service = qualified(wire.service.as_ref()).unwrap_or_default();
     let name = wire.service.unwrap_or_default();
     let rows = wire.rows.into_iter();
-    let rows = rows.map(|one| row(&service, one, wire.from_ms, wire.to_ms));
+    let rows = rows.map(|one| row(&service, one, wire.from_ms, wire.to_ms, trace_url));
     let refusals = wire.admissions.into_iter().map(|one| Refusal {
         caller: one.caller,
         limit: one.limit,
@@ -333,15 +364,38 @@ fn service(wire: v1::ServiceStatistics) -> Service {
     }
 }
 
-fn row(service: &str, wire: v1::TrafficRow, from_ms: u64, to_ms: u64) -> Row {
+/// A row's refused calls, and the calls that they are a part of; 0 if that number is unknown.
+#[must_use]
+pub fn refused_of_offered(row: &v1::TrafficRow) -> (u64, u64) {
+    let (calls, by_callers) =
+        (row.counts.as_ref()).map_or((0, 0), |counts| (counts.calls(), counts.refused));
+    // Both sides count the same refusal, and either may not report.
+    let refused = row.denied.saturating_add(row.limited).max(by_callers);
+    // The providers' count includes callers without an SDK, but is not kept by caller.
+    match row.admitted {
+        0 => (refused, calls),
+        admitted => (refused, admitted.saturating_add(refused)),
+    }
+}
+
+fn trace(wire: &v1::TraceSample, template: &str) -> Trace {
+    let mut trace_id = String::new();
+    for byte in &wire.trace_id {
+        let _ = write!(trace_id, "{byte:02x}");
+    }
+    Trace {
+        url: (!template.is_empty()).then(|| template.replace(TRACE_ID, &trace_id)),
+        trace_id,
+        failed: wire.failed,
+        latency_ms: wire.latency_us as f64 / 1e3,
+    }
+}
+
+fn row(service: &str, wire: v1::TrafficRow, from_ms: u64, to_ms: u64, trace_url: &str) -> Row {
+    let (refused, offered) = refused_of_offered(&wire);
     let counts = wire.counts.unwrap_or_default();
     let millis = |latency: Option<Duration>| Some(latency?.as_micros() as f64 / 1e3);
-    let refused = wire.denied.saturating_add(wire.limited);
-    // The providers' count includes callers without an SDK, but is not kept by caller.
-    let offered = match wire.admitted {
-        0 => counts.calls(),
-        admitted => admitted.saturating_add(refused),
-    };
+    let (statuses, traces) = (counts.statuses.iter(), counts.traces.iter());
     Row {
         service: service.to_owned(),
         caller: qualified(wire.caller.as_ref()),
@@ -372,7 +426,12 @@ fn row(service: &str, wire: v1::TrafficRow, from_ms: u64, to_ms: u64) -> Row {
             overloaded: counts.overloaded,
             cancelled: counts.cancelled,
             no_endpoints: counts.no_endpoints,
+            refused: counts.refused,
         },
+        statuses: statuses
+            .map(|(code, count)| (status::name(*code), *count))
+            .collect(),
+        traces: traces.map(|one| trace(one, trace_url)).collect(),
         denied: wire.denied,
         limited: wire.limited,
         retries: counts.retries,

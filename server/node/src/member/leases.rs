@@ -291,6 +291,7 @@ mod tests {
             max_answer_bytes: 1 << 20,
             etcd: crate::member::EtcdBehaviour::default(),
             receivers: quorate_server_base::receivers::Receivers::default(),
+            trace_url: String::new(),
             limits: crate::member::limits::Limits::default(),
         };
         let stopping = CancellationToken::new();

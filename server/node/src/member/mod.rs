@@ -100,6 +100,8 @@ pub struct MemberOptions {
     pub etcd: EtcdBehaviour,
     pub extensions: quorate_server_base::extensions::Extensions,
     pub receivers: quorate_server_base::receivers::Receivers,
+    /// The template of links to traces; empty: none.
+    pub trace_url: String,
 }
 
 impl MemberOptions {

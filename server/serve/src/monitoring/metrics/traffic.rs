@@ -136,6 +136,7 @@ fn write_calls(calls: &[(Labels, TrafficCounts)], to: &mut Sheet<'_>) -> fmt::Re
             ("overloaded", counts.overloaded),
             ("cancelled", counts.cancelled),
             ("no_endpoints", counts.no_endpoints),
+            ("refused", counts.refused),
         ];
         outcomes.map(|(outcome, count)| (with(labels, "outcome", outcome), count))
     });
