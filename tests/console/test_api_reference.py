@@ -123,6 +123,7 @@ def test_every_operation_responds_as_described(servers, connect, traffic):
     call("listPolicies", contents="true", limit=1)
     call("changeRollout", action="abort")
     call.each("getRollout", "listRollouts", "deletePolicy", "listAlerts", "testAlert")
+    call.each("setSilence", "listSilences", "clearSilence", "listAlertHistory")
     call("listXdsClients")
 
     with connect(server, "root").lock("jobs/nightly"):

@@ -155,6 +155,10 @@ unary! {
     v1::alerts_client::AlertsClient {
         list_alerts(v1::ListAlertsRequest) -> v1::ListAlertsResponse;
         test_alert(v1::TestAlertRequest) -> v1::TestAlertResponse;
+        list_alert_history(v1::ListAlertHistoryRequest) -> v1::ListAlertHistoryResponse;
+        set_silence(v1::SetSilenceRequest) -> v1::Silence;
+        clear_silence(v1::ClearSilenceRequest) -> v1::Silence;
+        list_silences(v1::ListSilencesRequest) -> v1::ListSilencesResponse;
     }
     v1::traffic_client::TrafficClient {
         query(v1::TrafficQuery) -> v1::TrafficResponse;

@@ -10,8 +10,7 @@ use std::time::Duration;
 use anyhow::Context as _;
 use http::StatusCode;
 use http::header::{AUTHORIZATION, CONNECTION, CONTENT_TYPE, HOST, USER_AGENT};
-use quorate_alert::Source;
-use quorate_proto::v1::Alert;
+use quorate_alert::{Notification, Source};
 use quorate_tls::{ClientOptions, Connector};
 use quorate_types::Error;
 use ring::digest::{SHA256, digest};
@@ -73,15 +72,16 @@ impl Receivers {
         self.all.iter().map(|receiver| receiver.id).collect()
     }
 
-    /// Posts alerts with the same name.
     pub async fn post(
         &self,
         receiver: &Receiver,
         source: &Source,
-        alerts: &[Alert],
+        Notification {
+            alerts, omitted, ..
+        }: &Notification,
     ) -> Result<(), PostError> {
         let body = match receiver.kind {
-            Kind::Webhook => source.for_webhook(alerts),
+            Kind::Webhook => source.for_webhook(alerts, *omitted),
             Kind::Alertmanager => source.for_alertmanager(alerts),
         };
         let posting = Box::pin(self.exchange(receiver, body.to_string()));

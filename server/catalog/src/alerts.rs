@@ -5,6 +5,7 @@ use quorate_proto::v1::Alert;
 use quorate_store::Catalog;
 
 use super::catalog::{self, decode, document};
+use super::silences;
 
 const ALERTS: &str = "alert/";
 /// Alerts in one amendment, and in one request to a receiver.
@@ -23,6 +24,15 @@ fn name(alert: &Alert) -> String {
 /// By name, then by service.
 pub fn all(catalog: &Catalog) -> Vec<Alert> {
     catalog::all(catalog, ALERTS)
+}
+
+/// As [`all`], each with the silence that covers it.
+pub fn with_silences(catalog: &Catalog) -> Vec<Alert> {
+    let mut all = all(catalog);
+    for alert in &mut all {
+        alert.silence = silences::covering(catalog, alert);
+    }
+    all
 }
 
 /// Whether no further alert may fire.

@@ -5,9 +5,11 @@
 
 #![allow(missing_docs, reason = "only the server's own crates use this one")]
 
+pub mod alert_history;
 pub mod alerts;
 pub mod catalog;
 pub mod policies;
 pub mod rollouts;
+pub mod silences;
 
 pub use quorate_store::Catalog;

@@ -1,13 +1,13 @@
 //! `quorate doctor`: checks a cluster for common faults, and prints what to do about each.
 
 use clap::Args;
-use quorate_server_base::failure::{Exit, Failure};
-use quorate_server_diagnosis::{Finding, Severity, diagnose};
+use quorate_server_base::failure::{Exit, Failure, warn};
+use quorate_server_diagnosis::{Finding, Severity, check_services, diagnose};
 use serde_json::{Value, json};
 
 use super::output::Format;
 use super::survey::{Direct, survey};
-use super::{Context, Ending, reach};
+use super::{Context, Ending, reach, services};
 
 pub(super) const EXAMPLES: &str = "\
 Examples:
@@ -17,8 +17,8 @@ Examples:
       For a script: list the findings as JSON, and fail on warnings too
 
 It checks the quorum, the number of voters, advertised addresses, replication lag, fsync latency, clock skew, quota and \
-disk space, alarms, compaction, versions, certificate expiry, and ports without TLS or authentication. It changes \
-nothing, needs no quorum, and takes at most twice --request-timeout.
+disk space, alarms, compaction, versions, certificate expiry, ports without TLS or authentication, and the services \
+that you may discover. It changes nothing, needs no quorum, and takes at most twice --request-timeout.
 
 It exits with 10 if it finds an error, with 7 if no endpoint responds, and with 0 otherwise.";
 
@@ -30,7 +30,9 @@ pub struct DoctorArguments {
 }
 
 pub(super) async fn run(context: &Context, arguments: DoctorArguments) -> Ending {
-    let survey = Box::pin(survey(context, Direct::All)).await;
+    let connection = &context.connection;
+    let listing = tokio::time::timeout(connection.request_timeout, services::list(connection, "*"));
+    let (survey, listed) = tokio::join!(Box::pin(survey(context, Direct::All)), Box::pin(listing));
     survey.require_access()?;
     let failed = survey.endpoints.iter().filter_map(|endpoint| {
         let error = endpoint.result.as_ref().err()?;
@@ -41,7 +43,12 @@ pub(super) async fn run(context: &Context, arguments: DoctorArguments) -> Ending
         let last = failed.last().map(|(_, error)| *error);
         return Err(reach::no_server(last.unwrap_or("no member list in time")));
     }
-    let findings = diagnose(&survey.clusters, &failed);
+    let mut findings = diagnose(&survey.clusters, &failed);
+    match listed {
+        Ok(Ok(listed)) => findings.extend(check_services(&listed.services)),
+        Ok(Err(failure)) => warn(format!("services were not checked: {failure}")),
+        Err(_) => warn("services were not checked: no list in time"),
+    }
     let is_error = |finding: &&Finding| finding.severity == Severity::Error;
     let errors = findings.iter().filter(is_error).count();
     let warnings = findings.len() - errors;

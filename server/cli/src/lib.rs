@@ -163,7 +163,8 @@ pub struct Nothing {}
 
 #[derive(Debug, Subcommand)]
 pub enum ClientCommand {
-    /// List services, with their instance and subscriber counts
+    /// List services, with their instance counts and their problems
+    #[command(after_help = services::SERVICES_EXAMPLES)]
     Services(With<services::ServicesArguments>),
     /// List a service's instances, or watch them for changes
     #[command(after_help = services::INSTANCES_EXAMPLES)]
@@ -195,7 +196,7 @@ pub enum ClientCommand {
     /// Shift traffic to a canary step by step, with an automatic rollback
     #[command(after_help = rollout::EXAMPLES)]
     Rollout(rollout::RolloutArguments),
-    /// List the alerts that are firing, or send a test alert
+    /// List or silence alerts, show their history, or send a test alert
     #[command(after_help = alerts::EXAMPLES)]
     Alerts(alerts::AlertsArguments),
     /// Apply, inspect or delete the documents that map a gateway's hosts and paths to services

@@ -1,17 +1,21 @@
 //! `quorate services` and `quorate instances`: who is there.
 
+use std::collections::HashMap;
+
 use clap::Args;
 use futures::StreamExt;
 use quorate::{Instance, ServiceEvent, ServiceView};
-use quorate_proto::v1::ListServicesRequest;
+use quorate_proto::v1::{ListServicesRequest, ListServicesResponse, ServiceKey};
 use quorate_server_admin::Admin;
 use quorate_server_base::failure::{Exit, Failure};
+use quorate_server_diagnosis::problems_of;
 use serde_json::{Value, json};
 
+use super::admin::query;
 use super::auth::warn_if_filtered;
 use super::command::Signals;
-use super::registry_calls::{call, discover, key, out_of_service};
-use super::traffic::ejected;
+use super::registry_calls::{discover, key, out_of_service};
+use super::traffic::{ejected, failing};
 use super::{Connection, Context, Ending, With};
 
 #[derive(Args, Debug)]
@@ -21,37 +25,48 @@ pub struct ServicesArguments {
     all_namespaces: bool,
 }
 
+pub(super) const SERVICES_EXAMPLES: &str = "\
+CALLABLE counts the instances that can take calls: up, in service, with a weight, not ejected, in no lane, and reached \
+by a route of the policy. PROBLEMS names routes without instances, instances that were recently lost, and calls that \
+fail or are refused.";
+
 pub(super) async fn services(context: &Context, arguments: ServicesArguments) -> Ending {
-    let namespace = arguments.all_namespaces.then_some("*");
-    let services = context
-        .call(context.client.list_services(namespace))
-        .await?;
-    // The SDK does not return this flag.
-    if !context.connection.dialer()?.is_anonymous() {
-        let request = &ListServicesRequest {
-            namespace: namespace
-                .unwrap_or(&context.connection.namespace)
-                .to_owned(),
-            limit: 1,
-            ..Default::default()
-        };
-        let send = |client: Admin| client.list_services(request.clone());
-        let page = call(&context.connection, send).await;
-        warn_if_filtered(page.is_ok_and(|page| page.filtered));
-    }
-    let rows = services
-        .iter()
-        .map(|service| {
-            vec![
-                service.service.namespace().into(),
-                service.service.name().into(),
-                service.instances.into(),
-                service.up.into(),
-                service.subscribers.into(),
-                service.out_of_service.into(),
-            ]
-        })
-        .collect();
+    let connection = &context.connection;
+    let namespace = if arguments.all_namespaces {
+        "*"
+    } else {
+        &connection.namespace
+    };
+    // The SDK also tries the backup endpoints, but its list has no capacity.
+    let named = arguments.all_namespaces.then_some(namespace);
+    let services = context.call(context.client.list_services(named)).await?;
+    let (listed, mut failing) = tokio::join!(
+        Box::pin(list(connection, namespace)),
+        Box::pin(failing(connection, namespace))
+    );
+    let listed = listed.unwrap_or_default();
+    warn_if_filtered(listed.filtered);
+    let summaries = listed.services.iter();
+    let summaries: HashMap<_, _> = summaries.map(|one| (&one.service, one)).collect();
+    let rows = services.iter().map(|one| {
+        let key = ServiceKey::from(&one.service);
+        let summary = summaries.get(&Some(key.clone())).copied();
+        let problems = summary.into_iter().flat_map(problems_of);
+        let problems = problems.map(|problem| problem.text);
+        let problems = Vec::from_iter(problems.chain(failing.remove(&key)));
+        vec![
+            key.namespace.into(),
+            key.name.into(),
+            one.instances.into(),
+            one.up.into(),
+            one.subscribers.into(),
+            one.out_of_service.into(),
+            summary
+                .and_then(|one| Some(one.capacity.as_ref()?.callable))
+                .into(),
+            (!problems.is_empty()).then(|| problems.join("; ")).into(),
+        ]
+    });
     let columns = [
         "namespace",
         "service",
@@ -59,9 +74,34 @@ pub(super) async fn services(context: &Context, arguments: ServicesArguments) ->
         "up",
         "subscribers",
         "out_of_service",
+        "callable",
+        "problems",
     ];
-    context.printer.rows(&columns, rows)?;
+    context.printer.rows(&columns, rows.collect())?;
     Ok(0.into())
+}
+
+/// All pages of the services of a namespace, or of `*`, as one.
+pub(super) async fn list(
+    connection: &Connection,
+    namespace: &str,
+) -> Result<ListServicesResponse, Failure> {
+    let mut all = ListServicesResponse::default();
+    loop {
+        let request = &ListServicesRequest {
+            namespace: namespace.to_owned(),
+            after: all.services.last().and_then(|last| last.service.clone()),
+            ..Default::default()
+        };
+        let send = |client: Admin| client.list_services(request.clone());
+        let page = query(connection, send).await?;
+        let is_last = !page.more || page.services.is_empty();
+        all.services.extend(page.services);
+        all.filtered |= page.filtered;
+        if is_last {
+            return Ok(all);
+        }
+    }
 }
 
 pub(super) const INSTANCES_EXAMPLES: &str = "\

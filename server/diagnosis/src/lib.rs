@@ -1,6 +1,6 @@
 //! The state of a cluster, and what is wrong with it. Pure: the command line and the server each collect the reports.
 //!
-//! - `view`: merges the members' reports; `checks`, `security`: the findings of `quorate doctor`;
+//! - `view`: merges the members' reports; `checks`, `security`, `services`: the findings of `quorate doctor`;
 //! - `report`, `slots`: the documents of `GET /v1/cluster` and `GET /v1/cluster/slots`.
 
 #![allow(missing_docs, reason = "only the server's own crates use this one")]
@@ -8,6 +8,7 @@
 mod checks;
 mod report;
 mod security;
+mod services;
 mod slots;
 #[cfg(test)]
 mod tests;
@@ -15,5 +16,6 @@ mod view;
 
 pub use self::checks::{Finding, Severity, diagnose};
 pub use self::report::ClusterReport;
+pub use self::services::{check_services, problems_of};
 pub use self::slots::{SlotNode, SlotReport};
 pub use self::view::{ClusterView, MemberView, Observation, Probe, authority};

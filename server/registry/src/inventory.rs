@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::sync::Arc;
 
+use quorate_policy::router::Availability;
 use quorate_proto::{convert, v1};
 use quorate_types::{Error, InstanceStatus, ServiceKey};
 use serde::{Deserialize, Serialize};
@@ -79,6 +80,8 @@ pub struct InstancePage {
     pub versions: Vec<String>,
     /// False while instances may be missing, as after a restart.
     pub complete: bool,
+    /// Which instances can take calls.
+    pub capacity: v1::ServiceCapacity,
 }
 
 /// One instance of a page.
@@ -88,6 +91,8 @@ pub struct InstanceDetails {
     pub instance: v1::Instance,
     /// Whether it receives calls.
     pub state: InstanceState,
+    /// Whether it can take calls under the policy.
+    pub availability: Availability,
     /// Its weight after overrides.
     pub weight: u16,
     /// What keeps it registered.
@@ -124,18 +129,6 @@ impl Registry {
             .collect())
     }
 
-    /// The number of a service's instances that are up, but have the weight 0 by an override. 0 unless this node is a
-    /// replica of the service.
-    #[must_use]
-    pub fn zero_weight(&self, key: &ServiceKey) -> u32 {
-        let mut slot = self.plane.slots.lock(key);
-        let (overrides, is_kept) = (slot.overrides.clone(), slot.is_kept());
-        let service = slot.get_mut(key).filter(|_| is_kept);
-        service.map_or(0, |one| {
-            one.hidden(&Rules::of(&overrides, key)).zero_weight as u32
-        })
-    }
-
     /// One page of a service's instances. Looks at all of them, but not under the slot's lock.
     #[must_use]
     pub fn instances(&self, key: &ServiceKey, query: &InstanceQuery) -> InstancePage {
@@ -149,7 +142,7 @@ impl Registry {
         let words: Vec<_> = search.split_whitespace().collect();
         let (mut zones, mut versions) = (BTreeSet::new(), BTreeSet::new());
         let (mut page, mut found, mut text) = (InstancePage::default(), Vec::new(), String::new());
-        for one in &all {
+        for (position, one) in all.iter().enumerate() {
             let (record, state) = (&one.record, one.state(&rules, query));
             let (zone, version) = (record.place().1, record.version());
             *page.states.entry(state).or_default() += 1;
@@ -165,18 +158,33 @@ impl Registry {
                 && has_words(record, &words, &mut text)
             {
                 page.matching += 1;
-                found.extend((record.id() > query.after.as_bytes()).then_some((one, state)));
+                found.extend(
+                    (record.id() > query.after.as_bytes()).then_some((one, state, position)),
+                );
             }
         }
         page.more = found.len() > query.limit;
         if page.more {
-            found.select_nth_unstable_by_key(query.limit, |&(one, _)| one.record.id());
+            found.select_nth_unstable_by_key(query.limit, |&(one, ..)| one.record.id());
             found.truncate(query.limit);
         }
-        found.sort_unstable_by_key(|&(one, _)| one.record.id());
-        let details = |(one, state)| self.details(key, &rules, one, state);
+        found.sort_unstable_by_key(|&(one, ..)| one.record.id());
+        let registered = all.iter().take_while(|one| one.owner.is_some());
+        let records = registered.map(|one| &*one.record);
+        let capacity = self.plane.routing(key).capacity(&rules, records);
+        let details = |(one, state, position): (_, _, usize)| {
+            let availability = capacity.instances.get(position).copied();
+            self.details(
+                key,
+                &rules,
+                one,
+                state,
+                availability.unwrap_or(Availability::NotUp),
+            )
+        };
         InstancePage {
             instances: found.into_iter().map(details).collect(),
+            capacity: self.plane.capacity(key),
             zones: facets(zones),
             versions: facets(versions),
             complete,
@@ -184,7 +192,7 @@ impl Registry {
         }
     }
 
-    /// The registered instances, and the persistent ones that are not registered yet.
+    /// The registered instances, and then the persistent ones that are not registered yet.
     fn candidates(&self, key: &ServiceKey) -> Vec<Candidate> {
         let plane = &self.plane;
         let (slot, now) = (plane.slots.lock(key), plane.lease.now());
@@ -223,6 +231,7 @@ impl Registry {
         rules: &Rules<'_>,
         one: &Candidate,
         state: InstanceState,
+        availability: Availability,
     ) -> InstanceDetails {
         let instance = one.record.to_wire();
         let definition = self.plane.persistent.definition(key, &instance.id);
@@ -230,6 +239,7 @@ impl Registry {
         InstanceDetails {
             instance,
             state,
+            availability,
             weight: rules.weight(&one.record),
             owner: match definition {
                 Some(_) => v1::InstanceOwner::Persistent,

@@ -14,6 +14,7 @@
 //! - `session`: a client process across its connections; `watch`: one service without a session;
 //! - `explain`: why an instance is there, or is not; `listing`: which services there are;
 //! - `inventory`, `inspection`: a service's instances and events, for operators; `preview`: what their change would do;
+//! - `capacity`: which instances can take calls;
 //! - `warm_up`: how long absence means nothing after a start;
 //! - `sweep`, `lease_clock`: what time does, and what it must not do while this server stalls;
 //! - `preservation`: how much silence takes at a time; `overrides`: what operators have decided;
@@ -41,6 +42,7 @@
 //! ```
 
 mod audience;
+mod capacity;
 mod clock;
 mod directory;
 mod explain;

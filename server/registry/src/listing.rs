@@ -76,7 +76,13 @@ impl Plane {
                 let is_whole = key.is_ok_and(|key| self.slots.lock(&key).is_whole());
                 // A server of an earlier release counts overridden instances as up, and nothing as matching.
                 let rank = |one: &v1::ServiceSummary| {
-                    (one.instances, one.matching, one.out_of_service, one.up)
+                    (
+                        one.instances,
+                        one.matching,
+                        one.out_of_service,
+                        one.up,
+                        one.capacity.is_some(),
+                    )
                 };
                 let known = all.entry(name(&theirs)).or_default();
                 if known.service.is_none() || (!is_whole && rank(&theirs) > rank(known)) {
@@ -176,6 +182,8 @@ impl Plane {
             summary.up = (service.up() - hidden.up) as u32;
             summary.out_of_service = hidden.all as u32;
         }
+        drop(slot);
+        summary.capacity = is_kept.then(|| self.capacity(key));
         summary
     }
 }

@@ -157,11 +157,6 @@ impl<'a> Rules<'a> {
         given.last().unwrap_or(record.weight())
     }
 
-    /// Whether a balancer would call an instance.
-    pub(crate) fn serves(&self, record: &Record) -> bool {
-        record.is_up() && !self.hides(record) && self.weight(record) > 0
-    }
-
     /// An instance as consumers see it; `None` if it is out of service.
     pub(crate) fn show(&self, record: &Arc<Record>) -> Option<Arc<Record>> {
         let mut weight = None;

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use quorate_policy::router::{Availability, Capacity};
 use quorate_proto::v1::RegistryEffect;
 use quorate_proto::v1::registry_answer::Body as Answer;
 use quorate_proto::v1::registry_request::Body as Question;
@@ -64,18 +65,17 @@ impl Registry {
     ) -> Result<RegistryEffect, Error> {
         self.plane.learn(key).await?;
         let new = new.map(|new| Draft::new(new).into_record(0));
+        let routing = self.plane.routing(key);
         let slot = self.plane.slots.lock(key);
         let (service, rules) = (slot.get(key), Rules::of(&slot.overrides, key));
         let old = service.and_then(|service| service.get(id.as_bytes()));
-        let serves = |one: Option<&Record>| u32::from(one.is_some_and(|one| rules.serves(one)));
-        let before = service.map_or(0, |service| serving(service, &rules));
-        Ok(RegistryEffect {
-            service: Some(key.into()),
-            instances: service.map_or(0, Service::len) as u32,
-            matching: old.is_some().into(),
-            serving_before: before,
-            serving_after: before + serves(new.as_ref()) - serves(old.map(|(old, _)| &**old)),
-        })
+        let before = || service.into_iter().flat_map(records);
+        let after = before().filter(|one| one.id() != id.as_bytes()).chain(&new);
+        let (before, after) = (
+            routing.capacity(&rules, before()),
+            routing.capacity(&rules, after),
+        );
+        Ok(effect(key, old.is_some().into(), &before, &after))
     }
 }
 
@@ -85,29 +85,43 @@ impl Plane {
         let before = self.slots.lock_number(0).overrides.clone();
         let after = before.changed(change);
         let changed = Overrides::new([&change.add[..], &change.remove[..]].concat());
-        let effect = |service: &Service| {
+        let effect_on = |service: &Service| {
             let key = &**service.key();
             let matching = service.touched_by(&Rules::of(&changed, key)).count() as u32;
-            (matching > 0).then(|| RegistryEffect {
-                service: Some(key.into()),
-                instances: service.len() as u32,
-                matching,
-                serving_before: serving(service, &Rules::of(&before, key)),
-                serving_after: serving(service, &Rules::of(&after, key)),
-            })
+            let under = |overrides| {
+                self.routing(key)
+                    .capacity(&Rules::of(overrides, key), records(service))
+            };
+            (matching > 0).then(|| effect(key, matching, &under(&before), &under(&after)))
         };
         let mut services = Vec::new();
         for number in 0..SLOTS {
             let slot = self.slots.lock_number(number);
             if slot.is_kept() {
-                services.extend(slot.services().filter_map(effect));
+                services.extend(slot.services().filter_map(effect_on));
             }
         }
         v1::RegistryPreviewed { services }
     }
 }
 
-fn serving(service: &Service, rules: &Rules<'_>) -> u32 {
-    let entries = service.entries();
-    entries.filter(|(record, _)| rules.serves(record)).count() as u32
+fn records(service: &Service) -> impl Iterator<Item = &Record> {
+    service.entries().map(|(record, _)| &**record)
+}
+
+fn effect(key: &ServiceKey, matching: u32, before: &Capacity, after: &Capacity) -> RegistryEffect {
+    let serving = |one: &Capacity| {
+        (one.instances.len() - one.count(Availability::NotUp) - one.count(Availability::NoWeight))
+            as u32
+    };
+    let callable = |one: &Capacity| Some(one.count(Availability::Callable) as u32);
+    RegistryEffect {
+        service: Some(key.into()),
+        instances: before.instances.len() as u32,
+        matching,
+        serving_before: serving(before),
+        serving_after: serving(after),
+        callable_before: callable(before),
+        callable_after: callable(after),
+    }
 }

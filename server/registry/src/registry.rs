@@ -349,8 +349,11 @@ impl Registry {
         drop(self.plane.traffic.set(sink));
     }
 
-    /// Sends a service's ejections to its current subscribers, in the place of unsent ones.
+    /// Notes a service's ejections, and sends them to its current subscribers, in the place of unsent ones.
     pub fn send_ejections(&self, service: &ServiceKey, event: v1::session_event::Body) {
+        if let v1::session_event::Body::Ejections(list) = &event {
+            self.plane.set_ejections(service, list);
+        }
         self.plane.audiences.send_ejections(service, event);
     }
 

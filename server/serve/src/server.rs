@@ -23,8 +23,8 @@ use quorate_server_node::peers::{Admission, Party, PeerLinks};
 use quorate_server_node::tasks::{
     alert_delivery, alert_rules, auth_copy, cluster_version, compaction, corruption_check,
     credentials, lease_expiry, peer_address, persistent_instances, policy_delivery, quota_alarm,
-    registry_expiry, registry_replication, registry_rights, rollouts, slot_placement, traffic,
-    v2_upkeep, voter_warning,
+    registry_expiry, registry_replication, registry_rights, rollouts, silence_expiry,
+    slot_placement, traffic, v2_upkeep, voter_warning,
 };
 use quorate_server_service::Service;
 use tokio::task::JoinSet;
@@ -165,6 +165,7 @@ impl Server {
             registry.clone(),
         )));
         keepers.spawn(alert_delivery::deliver(member.clone()));
+        keepers.spawn(Box::pin(silence_expiry::expire(member.clone())));
         keepers.spawn(voter_warning::watch(member.clone()));
         let listening = listeners.addresses.peers.clone();
         keepers.spawn(peer_address::warn_if_changed(member.clone(), listening));

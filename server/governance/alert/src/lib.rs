@@ -1,16 +1,22 @@
 //! Alerts, without I/O or clocks.
 //!
-//! - `rules`: the conditions; `tracker`: when a condition makes an alert fire or resolve;
+//! - `rules`: the conditions; `problems`: why a service cannot take calls; `tracker`: when an alert fires or resolves;
+//! - `silence`: which alerts a silence covers, and when it ends; `stopwatch`: durations on a monotonic clock;
 //! - `delivery`: which receiver is owed which alert; `payload`: the JSON of webhooks, Alertmanager and the HTTP API.
 
 mod delivery;
 mod payload;
+mod problems;
 mod rules;
+pub mod silence;
+mod stopwatch;
 #[cfg(test)]
 mod tests;
 mod tracker;
 
-pub use self::delivery::{is_due, is_settled, mark_delivered};
-pub use self::payload::{AlertDocument, Source, test_alert, to_json};
-pub use self::rules::{Condition, Finding, eviction_budget, failed_rollout, instances, traffic};
+pub use self::delivery::{Notification, Outbox, Retention, mark_delivered};
+pub use self::payload::{AlertDocument, SilenceDocument, Source, test_alert, to_json};
+pub use self::problems::{Problem, problems};
+pub use self::rules::{Condition, Finding, eviction_budget, instances, rollout, traffic};
+pub use self::stopwatch::Now;
 pub use self::tracker::{MAX_ALERTS, Tracker};

@@ -3,11 +3,13 @@
 use std::collections::BTreeMap;
 
 use chrono::{DateTime, SecondsFormat};
-use quorate_proto::v1::Alert;
+use quorate_proto::v1::{Alert, Silence};
 use serde::Serialize;
 use serde_json::{Value, json};
 use utoipa::ToSchema;
 use xxhash_rust::xxh3::xxh3_64;
+
+use crate::silence;
 
 /// The `endsAt` of a firing alert in a webhook: Go's zero time.
 const NO_END: &str = "0001-01-01T00:00:00Z";
@@ -27,8 +29,8 @@ impl Source {
         alerts.iter().map(|alert| self.posted(alert)).collect()
     }
 
-    /// The body of a webhook, version 4, for alerts with the same name.
-    pub fn for_webhook(&self, alerts: &[Alert]) -> Value {
+    /// The body of a webhook, version 4, for alerts with the same name. `omitted` counts the group's other firing ones.
+    pub fn for_webhook(&self, alerts: &[Alert], omitted: usize) -> Value {
         let status = |is_firing| if is_firing { "firing" } else { "resolved" };
         let listed = alerts.iter().map(|alert| {
             let mut one = self.posted(alert);
@@ -44,7 +46,7 @@ impl Source {
         json!({
             "version": "4",
             "groupKey": format!("{{}}:{{alertname={name:?}}}"),
-            "truncatedAlerts": 0,
+            "truncatedAlerts": omitted,
             "status": status(alerts.iter().any(|alert| alert.ends_at_ms == 0)),
             "receiver": "quorate",
             "groupLabels": {"alertname": name},
@@ -82,7 +84,7 @@ impl Source {
     }
 }
 
-/// An alert that is firing.
+/// An alert that is firing, or in the history one that has resolved.
 #[derive(Debug, Serialize, ToSchema)]
 #[schema(as = Alert)]
 pub struct AlertDocument {
@@ -93,12 +95,66 @@ pub struct AlertDocument {
     /// Null if the alert concerns the cluster.
     #[schema(required)]
     service: Option<String>,
-    /// The condition when the alert began.
+    /// The condition when it was last found to hold.
     summary: String,
     /// Unix time.
     starts_at_ms: u64,
     /// The policy's `alerts.labels`.
     labels: BTreeMap<String, String>,
+    /// Unix time. Omitted while it fires.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    ends_at_ms: Option<u64>,
+    /// The silence that covers it, or covered it when it resolved. Omitted if there is none.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    silence: Option<SilenceDocument>,
+}
+
+/// While a silence lasts, receivers are not notified that its alerts fire.
+#[derive(Debug, Serialize, ToSchema)]
+#[schema(as = Silence)]
+pub struct SilenceDocument {
+    /// `*` for all, and for the alerts of the cluster.
+    namespace: String,
+    /// Null for any.
+    #[schema(required)]
+    service: Option<String>,
+    /// The alert's name. Null for any.
+    #[schema(required)]
+    alert: Option<String>,
+    /// Unix time.
+    starts_at_ms: u64,
+    ends_at_ms: u64,
+    /// The authenticated user who set it.
+    #[schema(required)]
+    user: Option<String>,
+    /// The author that the request named.
+    #[schema(required)]
+    by: Option<String>,
+    #[schema(required)]
+    why: Option<String>,
+}
+
+impl From<Silence> for SilenceDocument {
+    fn from(wire: Silence) -> Self {
+        let given = |text: String| Some(text).filter(|text| !text.is_empty());
+        let ends_at_ms = silence::ends_at_ms(&wire);
+        let (target, signature) = (
+            wire.target.unwrap_or_default(),
+            wire.signature.unwrap_or_default(),
+        );
+        Self {
+            namespace: target.namespace,
+            service: given(target.service),
+            alert: given(target.alert),
+            starts_at_ms: signature.at_ms,
+            ends_at_ms,
+            user: given(signature.user),
+            by: given(signature.by),
+            why: given(signature.why),
+        }
+    }
 }
 
 impl From<Alert> for AlertDocument {
@@ -111,6 +167,8 @@ impl From<Alert> for AlertDocument {
             summary: alert.summary,
             starts_at_ms: alert.starts_at_ms,
             labels: alert.labels,
+            ends_at_ms: Some(alert.ends_at_ms).filter(|end| *end > 0),
+            silence: alert.silence.map(Into::into),
         }
     }
 }

@@ -6,7 +6,27 @@ use std::time::Duration;
 use quorate_policy::Alerts;
 use quorate_proto::v1::{self, RolloutState};
 use quorate_traffic::Counts as _;
+use quorate_traffic::view::refused_of_offered;
 use quorate_types::ServiceKey;
+
+use crate::problems::problems;
+
+const TOO_FEW_INSTANCES: &str = "ServiceTooFewInstances";
+const ERROR_RATE: &str = "ServiceHighErrorRate";
+const REFUSAL_RATE: &str = "ServiceHighRefusalRate";
+const LATENCY: &str = "ServiceHighLatency";
+const ROLLOUT_FAILED: &str = "RolloutFailed";
+const ROLLOUT_PAUSED: &str = "RolloutPaused";
+pub(crate) const EVICTION_BUDGET: &str = "EvictionBudgetExhausted";
+pub(crate) const NAMES: [&str; 7] = [
+    TOO_FEW_INSTANCES,
+    ERROR_RATE,
+    REFUSAL_RATE,
+    LATENCY,
+    ROLLOUT_FAILED,
+    ROLLOUT_PAUSED,
+    EVICTION_BUDGET,
+];
 
 const DEFAULT_MIN_CALLS: u64 = 20;
 const DEFAULT_PERCENTILE: f64 = 0.99;
@@ -31,6 +51,8 @@ pub struct Finding {
 pub enum Condition {
     /// It holds, as this summary describes.
     Holds(String),
+    /// It holds on too few calls to fire the alert, which is still reason enough not to resolve it.
+    Lingers(String),
     /// The data is missing, so the alert neither fires nor resolves.
     Unknown,
 }
@@ -50,16 +72,40 @@ fn finding(
     }
 }
 
-/// `min_healthy`. `up` is `None` while the registry cannot tell.
-pub fn instances(service: &ServiceKey, rules: &Alerts, up: Option<u32>) -> Option<Finding> {
-    let condition = match (up, rules.min_healthy?) {
-        (None, _) => Condition::Unknown,
-        (Some(up), min) if up < min => Condition::Holds(format!(
-            "healthy instances of {service}: {up}, and the minimum is {min}"
-        )),
-        _ => return None,
+/// `min_healthy`: too few instances can take calls, or a route has none. `capacity` is `None` while the registry cannot
+/// tell.
+pub fn instances(
+    service: &ServiceKey,
+    rules: &Alerts,
+    capacity: Option<&v1::ServiceCapacity>,
+) -> Option<Finding> {
+    let min = rules.min_healthy.filter(|min| *min > 0)?;
+    let Some(capacity) = capacity else {
+        return Some(finding(
+            TOO_FEW_INSTANCES,
+            service,
+            rules,
+            Condition::Unknown,
+        ));
     };
-    Some(finding("ServiceTooFewInstances", service, rules, condition))
+    let callable = capacity.callable;
+    if callable >= min && capacity.gaps.iter().all(|gap| gap.callable > 0) {
+        return None;
+    }
+    let mut summary =
+        format!("healthy instances of {service}: {callable}, and the minimum is {min}");
+    // That instances are missing needs no explanation, but that those which are up do not count does.
+    if (callable > 0 || capacity.unrouted > 0)
+        && let Some(outage) = problems(capacity, 0).iter().find(|one| one.outage)
+    {
+        summary = format!("{summary}; {}", outage.text);
+    }
+    Some(finding(
+        TOO_FEW_INSTANCES,
+        service,
+        rules,
+        Condition::Holds(summary),
+    ))
 }
 
 /// `error_rate`, `refusal_rate` and `latency`. Too few calls are no fault, unless calls `may_be_missing` from the total.
@@ -69,13 +115,15 @@ pub fn traffic(
     total: v1::TrafficRow,
     may_be_missing: bool,
 ) -> impl Iterator<Item = Finding> + use<> {
+    let (refused, offered) = refused_of_offered(&total);
     let counts = total.counts.unwrap_or_default();
-    let calls = counts.calls();
+    let calls = counts.calls().saturating_sub(counts.refused);
     let check = |name, calls: u64, summary: Option<String>| {
         let condition = if calls >= rules.min_calls.unwrap_or(DEFAULT_MIN_CALLS) {
             summary.map(Condition::Holds)
         } else {
-            may_be_missing.then_some(Condition::Unknown)
+            let unknown = may_be_missing.then_some(Condition::Unknown);
+            summary.map(Condition::Lingers).or(unknown)
         };
         condition.map(|condition| finding(name, service, rules, condition))
     };
@@ -85,22 +133,22 @@ pub fn traffic(
             let (ratio, max) = (percent(ratio), percent(max));
             format!("{ratio}% of {calls} calls to {service} failed, and the maximum is {max}%")
         });
-        check("ServiceHighErrorRate", calls, summary)
+        check(ERROR_RATE, calls, summary)
     });
     let refusals = rules.refusal_rate.and_then(|max| {
-        // Providers count these, so callers without an SDK are included.
         let (denied, limited) = (total.denied, total.limited);
-        let refused = denied.saturating_add(limited);
-        let calls = refused.saturating_add(total.admitted);
+        let calls = offered.max(refused);
         let ratio = refused as f64 / calls.max(1) as f64;
         let summary = (ratio > max).then(|| {
             let (ratio, max) = (percent(ratio), percent(max));
-            format!(
-                "the policy of {service} refused {ratio}% of {calls} calls ({denied} by caller lists, {limited} by \
-                 limits), and the maximum is {max}%"
-            )
+            // Only providers know the reasons.
+            let reasons = match (denied, limited) {
+                (0, 0) => String::new(),
+                _ => format!(" ({denied} by caller lists, {limited} by limits)"),
+            };
+            format!("the policy of {service} refused {ratio}% of {calls} calls{reasons}, and the maximum is {max}%")
         });
-        check("ServiceHighRefusalRate", calls, summary)
+        check(REFUSAL_RATE, calls, summary)
     });
     let latency = rules.latency.and_then(|max| {
         let part = rules.percentile.unwrap_or(DEFAULT_PERCENTILE);
@@ -113,25 +161,27 @@ pub fn traffic(
                     "the p{part} latency of {service} is {time:.1?}, and the maximum is {max:?}"
                 )
             });
-        check("ServiceHighLatency", calls, summary)
+        check(LATENCY, calls, summary)
     });
     errors.into_iter().chain(refusals).chain(latency)
 }
 
-/// Holds from a rollback until the next rollout, an abort, or a change of the route.
-pub fn failed_rollout(
-    service: &ServiceKey,
-    rules: &Alerts,
-    rollout: &v1::Rollout,
-) -> Option<Finding> {
-    (rollout.state() == RolloutState::RolledBack && rollout.percent.is_some()).then(|| {
-        let (number, reason) = (rollout.number, &rollout.reason);
-        let summary = format!("rollout {number} of {service} was rolled back: {reason}");
-        Finding {
+/// Holds while a rollout is paused; and from a rollback until the next rollout, an abort, or a change of the route.
+pub fn rollout(service: &ServiceKey, rules: &Alerts, rollout: &v1::Rollout) -> Option<Finding> {
+    let (number, percent, reason) = (rollout.number, rollout.percent?, &rollout.reason);
+    let holds =
+        |state: &str| Condition::Holds(format!("rollout {number} of {service} {state}: {reason}"));
+    match rollout.state() {
+        RolloutState::RolledBack => Some(Finding {
             pending: Some(Duration::ZERO),
-            ..finding("RolloutFailed", service, rules, Condition::Holds(summary))
+            ..finding(ROLLOUT_FAILED, service, rules, holds("was rolled back"))
+        }),
+        RolloutState::Paused => {
+            let condition = holds(&format!("is paused at {percent}%"));
+            Some(finding(ROLLOUT_PAUSED, service, rules, condition))
         }
-    })
+        _ => None,
+    }
 }
 
 /// Holds while the nodes that respond keep expired instances.
@@ -144,7 +194,7 @@ pub fn eviction_budget(nodes: &[v1::NodeSighting]) -> Option<Finding> {
         .max()
         .filter(|most| *most > 0)?;
     Some(Finding {
-        name: "EvictionBudgetExhausted",
+        name: EVICTION_BUDGET,
         service: None,
         condition: Condition::Holds(format!(
             "the eviction budget is exhausted; expired instances that are kept: at least {most}"

@@ -1,88 +1,133 @@
-//! Turns findings into the transitions of stored alerts. A condition must last before it fires or resolves an alert.
+//! Turns findings into changes of the stored alerts. A condition must last before it fires or resolves an alert.
 //!
 //! Only the time for which a condition has lasted is in memory. A new leader starts it again, which delays a
 //! transition but never repeats one.
 
+use std::cmp::Reverse;
 use std::collections::HashMap;
 use std::time::Duration;
 
 use quorate_proto::v1;
 
 use crate::rules::{Condition, Finding};
+use crate::stopwatch::{Now, Stopwatch};
 
 /// Further alerts fire when others have resolved.
 pub const MAX_ALERTS: usize = 10_000;
+/// Summaries that are rewritten in one round. Each takes a write to the Raft log.
+const MAX_UPDATES: usize = 500;
 
-type Identity = (String, Option<v1::ServiceKey>);
+pub(crate) type Identity = (String, Option<v1::ServiceKey>);
+
+pub(crate) fn identity(alert: &v1::Alert) -> Identity {
+    (alert.name.clone(), alert.service.clone())
+}
 
 /// The conditions that disagree with their stored alert, and since when.
 #[derive(Debug)]
 pub struct Tracker {
     delay: Duration,
-    since_ms: HashMap<Identity, u64>,
+    transitions: Stopwatch<Identity>,
+    outdated: Stopwatch<Identity>,
 }
 
 impl Tracker {
     /// An alert resolves after `delay`, and also fires after it unless its rule says otherwise.
     pub fn new(delay: Duration) -> Self {
-        let since_ms = HashMap::new();
-        Self { delay, since_ms }
+        Self {
+            delay,
+            transitions: Stopwatch::default(),
+            outdated: Stopwatch::default(),
+        }
     }
 
-    /// The alerts that fire or resolve now. They are returned again until they are among the `stored` ones.
-    pub fn transitions(
+    /// The alerts that resolve, fire, or get a new summary now, in that order. They are returned again until they are
+    /// among the `stored` ones.
+    pub fn changes(
         &mut self,
         stored: &[v1::Alert],
         findings: Vec<Finding>,
-        now_ms: u64,
+        now: Now,
     ) -> Vec<v1::Alert> {
-        let before = std::mem::take(&mut self.since_ms);
+        self.transitions.next_round();
+        self.outdated.next_round();
         let mut has_lasted = |identity: Identity, time: Option<Duration>| {
-            let since = before
-                .get(&identity)
-                .map_or(now_ms, |since| now_ms.min(*since));
-            self.since_ms.insert(identity, since);
-            Duration::from_millis(now_ms - since) >= time.unwrap_or(self.delay)
+            self.transitions.age(identity, Duration::ZERO, now) >= time.unwrap_or(self.delay)
         };
-        let mut firing: HashMap<Identity, _> = stored
-            .iter()
-            .filter(|alert| alert.ends_at_ms == 0)
-            .map(|alert| ((alert.name.clone(), alert.service.clone()), alert))
-            .collect();
+        let firing = stored.iter().filter(|alert| alert.ends_at_ms == 0);
+        let mut firing: HashMap<_, _> = firing.map(|alert| (identity(alert), alert)).collect();
         let room = MAX_ALERTS.saturating_sub(stored.len());
-        let mut changed = Vec::new();
+        let (mut fired, mut updated) = (Vec::new(), Vec::new());
         for finding in findings {
             let identity = (finding.name.to_owned(), finding.service.clone());
-            if firing.remove(&identity).is_none()
-                && let Condition::Holds(summary) = finding.condition
-                && has_lasted(identity, finding.pending)
-                && changed.len() < room
-            {
-                changed.push(v1::Alert {
-                    name: finding.name.to_owned(),
-                    service: finding.service,
-                    summary,
-                    starts_at_ms: now_ms,
-                    labels: finding.labels,
-                    ..v1::Alert::default()
-                });
+            match (firing.remove(&identity), finding.condition) {
+                (None, Condition::Holds(summary))
+                    if has_lasted(identity.clone(), finding.pending) && fired.len() < room =>
+                {
+                    fired.push(v1::Alert {
+                        name: finding.name.to_owned(),
+                        service: finding.service,
+                        summary,
+                        starts_at_ms: now.unix_ms,
+                        labels: finding.labels,
+                        ..v1::Alert::default()
+                    });
+                }
+                (Some(alert), Condition::Holds(summary) | Condition::Lingers(summary))
+                    if summary != alert.summary =>
+                {
+                    let age = self.outdated.age(identity, Duration::ZERO, now);
+                    updated.push((
+                        age,
+                        v1::Alert {
+                            summary,
+                            ..alert.clone()
+                        },
+                    ));
+                }
+                _ => {}
             }
         }
-        for (identity, alert) in firing {
-            if has_lasted(identity, None) {
-                changed.push(v1::Alert {
-                    // Alertmanager rejects an end before the start, which a leader with a slower clock would give.
-                    ends_at_ms: now_ms.max(alert.starts_at_ms + 1),
-                    ..alert.clone()
-                });
-            }
-        }
-        changed
+        firing.retain(|identity, _| has_lasted(identity.clone(), None));
+        let resolved = firing.into_values().map(|alert| v1::Alert {
+            // Alertmanager rejects an end before the start, which a leader with a slower clock would give.
+            ends_at_ms: now.unix_ms.max(alert.starts_at_ms + 1),
+            ..alert.clone()
+        });
+        updated.sort_by_key(|(age, _)| Reverse(*age));
+        let updated = updated
+            .into_iter()
+            .take(MAX_UPDATES)
+            .map(|(_, alert)| alert);
+        resolved.chain(fired).chain(updated).collect()
     }
 
-    /// Notes that a transition was stored, so that the next one has to last for itself.
+    /// Notes that a change was stored, so that the next one has to last for itself.
     pub fn stored(&mut self, alert: &v1::Alert) {
-        self.since_ms
-            .remove(&(alert.name.clone(), alert.service.clone()));
+        self.transitions.reset(&identity(alert));
+        self.outdated.reset(&identity(alert));
+    }
+
+    /// The services with an alert that is about to fire or resolve.
+    pub fn pending(&self) -> impl Iterator<Item = &v1::ServiceKey> {
+        self.transitions
+            .keys()
+            .filter_map(|(_, service)| service.as_ref())
+    }
+
+    /// What a change makes of the `current` stored alert; `None` if another leader's change has overtaken it.
+    pub fn merge(change: &v1::Alert, current: Option<v1::Alert>) -> Option<v1::Alert> {
+        let deliveries = match current {
+            Some(current) if current.ends_at_ms == 0 => {
+                (current.starts_at_ms == change.starts_at_ms).then_some(current.deliveries)?
+            }
+            _ if change.ends_at_ms > 0 => return None,
+            Some(resolved) if resolved.starts_at_ms == change.starts_at_ms => return None,
+            resolved => crate::delivery::inherited(resolved.unwrap_or_default().deliveries),
+        };
+        Some(v1::Alert {
+            deliveries,
+            ..change.clone()
+        })
     }
 }

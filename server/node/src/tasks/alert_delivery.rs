@@ -6,6 +6,7 @@
 use std::time::Duration;
 
 use futures::future::join_all;
+use quorate_alert::Outbox;
 use quorate_proto::v1::Alert;
 use quorate_server_base::clock::now_ms;
 use quorate_server_base::receivers::{Kind, PostError, Receiver};
@@ -13,7 +14,7 @@ use quorate_server_catalog::alerts;
 use quorate_store::Catalog;
 use tokio::time::Instant;
 
-use super::leading;
+use super::{alert_rules, leading};
 use crate::member::Member;
 
 /// The longest time between two rounds, and the first pause after a failure.
@@ -25,8 +26,15 @@ const ALERTMANAGER_REPEAT: Duration = Duration::from_secs(60);
 /// Runs until this future is dropped.
 pub async fn deliver(member: Member) {
     let receivers = member.options().receivers.all.clone();
+    let repeat = member.options().receivers.repeat;
     let deliveries = receivers.into_iter().map(|receiver| Delivery {
         member: member.clone(),
+        // Repeats to an Alertmanager are harmless and frequent, so they are not recorded.
+        outbox: Outbox::new(
+            receiver.id,
+            repeat.filter(|_| receiver.kind == Kind::Webhook),
+        ),
+        started: Instant::now(),
         receiver,
         unrecorded: Vec::new(),
         refreshed: None,
@@ -38,6 +46,8 @@ pub async fn deliver(member: Member) {
 struct Delivery {
     member: Member,
     receiver: Receiver,
+    outbox: Outbox,
+    started: Instant,
     /// Accepted by the receiver, but not yet recorded in the catalog.
     unrecorded: Vec<Alert>,
     /// When an Alertmanager last got all firing alerts from this member.
@@ -76,13 +86,14 @@ impl Delivery {
         });
         let is_webhook = self.receiver.kind == Kind::Webhook;
         let refreshes = !is_webhook && self.refreshed.is_none_or(|last| last.elapsed() >= refresh);
-        // Repeats to an Alertmanager are harmless and frequent, so they are not recorded.
-        let (id, repeat) = (self.receiver.id, repeat.filter(|_| is_webhook));
-        let is_due = |alert: &Alert| quorate_alert::is_due(alert, id, repeat, now_ms());
-        let pending = |member: &Member| {
-            let mut all = alerts::all(&member.catalog());
-            all.retain(|alert| is_due(alert) || (refreshes && alert.ends_at_ms == 0));
-            all
+        let pending = |delivery: &mut Self| {
+            let (stored, now) = (
+                alerts::with_silences(&delivery.member.catalog()),
+                alert_rules::now(delivery.started),
+            );
+            delivery
+                .outbox
+                .notifications(&stored, refreshes, alerts::BATCH, now)
         };
         // Decoding every alert in every round would delay the other tasks of this thread.
         let version = self.member.catalog().version();
@@ -92,7 +103,7 @@ impl Delivery {
         {
             return Ok(());
         }
-        if pending(&self.member).is_empty() {
+        if pending(self).is_empty() {
             self.idle = Some((version, Instant::now()));
             return Ok(());
         }
@@ -100,31 +111,24 @@ impl Delivery {
         if self.member.read_barrier().await.is_err() {
             return Ok(());
         }
-        let (pending, source) = (pending(&self.member), self.member.options().alert_source());
-        let groups = pending.chunk_by(|one, next| one.name == next.name);
-        let batches: Vec<&[Alert]> = groups
-            .flat_map(|group| group.chunks(alerts::BATCH))
-            .collect();
+        let (pending, source) = (pending(self), self.member.options().alert_source());
         let mut rejection = None;
-        for batch in batches {
+        for mut notification in pending {
             if leading::term(&self.member).is_none() {
                 return Ok(());
             }
             let receivers = &self.member.options().receivers;
-            match receivers.post(&self.receiver, &source, batch).await {
+            match receivers.post(&self.receiver, &source, &notification).await {
                 Ok(()) => {}
-                // It may accept the other batches.
+                // It may accept the other requests.
                 Err(error @ PostError::Rejected(_)) => {
                     rejection = Some(error);
                     continue;
                 }
                 Err(error) => return Err(error.to_string()),
             }
-            self.unrecorded = batch
-                .iter()
-                .filter(|alert| is_due(alert))
-                .cloned()
-                .collect();
+            notification.alerts.truncate(notification.due);
+            self.unrecorded = notification.alerts;
             self.record().await?;
         }
         if let Some(error) = rejection {

@@ -1,21 +1,22 @@
-//! The leader checks the alert rules once per report interval, and stores the alerts that fire or resolve.
+//! The leader checks the alert rules once per report interval, and stores the alerts that fire, change or resolve.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use quorate_alert::{Finding, Tracker};
+use quorate_alert::{Finding, Now, Retention, Tracker};
 use quorate_policy::{Alerts, Scope};
 use quorate_proto::convert;
 use quorate_proto::v1::{self, Alert};
 use quorate_registry::Registry;
 use quorate_server_base::clock::now_ms;
-use quorate_server_catalog::{alerts, policies, rollouts};
+use quorate_server_base::version;
+use quorate_server_catalog::{alert_history, alerts, policies, rollouts};
 use quorate_store::Catalog;
 use quorate_types::{Error, ServiceKey};
 use tokio::time::Instant;
 
 use super::leading;
-use crate::member::{Member, observation};
+use crate::member::Member;
 
 /// For so many report intervals a condition must hold by default, and must be over before its alert resolves.
 const DELAY_INTERVALS: u32 = 3;
@@ -24,11 +25,19 @@ const WINDOW_INTERVALS: u32 = 6;
 /// Services in one page of a listing or a traffic query.
 const PAGE: u32 = 1_000;
 
+/// Both clocks, with the monotonic one counted from `started`.
+pub(super) fn now(started: Instant) -> Now {
+    Now {
+        unix_ms: now_ms(),
+        monotonic: started.elapsed(),
+    }
+}
+
 /// Runs until this future is dropped.
 pub async fn evaluate(member: Member, registry: Registry) {
     let (interval, started) = (member.traffic().interval(), Instant::now());
     let new_tracker = || Tracker::new(interval * DELAY_INTERVALS);
-    let (mut last_term, mut tracker) = (None, new_tracker());
+    let (mut last_term, mut tracker, mut retention) = (None, new_tracker(), Retention::default());
     loop {
         tokio::time::sleep(interval).await;
         let term = leading::term(&member);
@@ -39,21 +48,27 @@ pub async fn evaluate(member: Member, registry: Registry) {
             continue;
         }
         let catalog = member.catalog();
-        let alerting = alerts::all(&catalog).into_iter();
-        let alerting =
-            alerting.filter_map(|alert| convert::service_key(Some(&alert.service?)).ok());
+        let stored = alerts::all(&catalog);
+        let firing = stored.iter().filter(|alert| alert.ends_at_ms == 0);
+        let alerting = firing
+            .flat_map(|alert| &alert.service)
+            .chain(tracker.pending());
         let round = Round {
             member: &member,
             registry: &registry,
-            alerting: alerting.collect(),
+            alerting: alerting
+                .flat_map(|key| convert::service_key(Some(key)))
+                .collect(),
             catalog,
             uptime: started.elapsed(),
         };
         let findings = Box::pin(round.findings()).await;
         // The checks take time, in which another member may have become the leader.
-        if leading::term(&member) == term
-            && let Err(error) = store(&member, &mut tracker, findings).await
-        {
+        if leading::term(&member) != term {
+            continue;
+        }
+        let stored = store(&member, &mut tracker, findings, now(started)).await;
+        if let Err(error) = stored.and(forget(&member, &mut retention, now(started)).await) {
             tracing::warn!(%error, "cannot store alerts; will retry");
         }
     }
@@ -63,44 +78,53 @@ async fn store(
     member: &Member,
     tracker: &mut Tracker,
     findings: Vec<Finding>,
+    now: Now,
 ) -> Result<(), Error> {
-    let (stored, now_ms) = (alerts::all(&member.catalog()), now_ms());
-    let mut transitions = tracker.transitions(&stored, findings, now_ms);
-    // Resolutions come first, because they make room.
-    transitions.sort_by_key(|alert| alert.ends_at_ms == 0);
-    for batch in transitions.chunks(alerts::BATCH) {
-        if batch.iter().all(|alert| alert.ends_at_ms == 0) && alerts::is_full(&member.catalog()) {
-            break;
-        }
-        // A previous leader's last transitions may only now have been applied.
-        let is_new = |catalog: &Catalog, alert: &Alert| {
-            let is_firing = alerts::current(catalog, alert).is_some_and(|old| old.ends_at_ms == 0);
-            is_firing == (alert.ends_at_ms > 0)
-        };
+    let changes = tracker.changes(&alerts::all(&member.catalog()), findings, now);
+    let has_history = member.options().cluster_version.get() >= version::SILENCES;
+    for batch in changes.chunks(alerts::BATCH) {
+        // Each with whether it was firing before.
+        let mut merged: Vec<(Alert, bool)> = Vec::new();
         let change = |catalog: &Catalog| {
-            let are_new = batch.iter().all(|alert| is_new(catalog, alert));
-            Ok(are_new.then(|| alerts::change(catalog, batch, &[])))
+            let merge = |change: &Alert| {
+                let current = alerts::current(catalog, change);
+                let was_firing = current.as_ref().is_some_and(|one| one.ends_at_ms == 0);
+                let alert = Tracker::merge(change, current)?;
+                (was_firing || !alerts::is_full(catalog)).then_some((alert, was_firing))
+            };
+            merged = batch.iter().filter_map(merge).collect();
+            let put = Vec::from_iter(merged.iter().map(|(alert, _)| alert.clone()));
+            let mut amendment = alerts::change(catalog, &put, &[]);
+            if has_history {
+                alert_history::record(catalog, &put, &mut amendment);
+            }
+            Ok((!put.is_empty()).then_some(amendment))
         };
         if !leading::amend(member, change).await? {
-            break;
+            continue;
         }
-        for alert in batch {
-            tracker.stored(alert);
+        for (alert, was_firing) in merged {
+            tracker.stored(&alert);
             let (name, summary) = (&alert.name, &alert.summary);
-            match alert.ends_at_ms {
-                0 => tracing::warn!(alert = name, summary, "alert is firing"),
-                _ => tracing::info!(alert = name, summary, "alert resolved"),
+            if alert.ends_at_ms > 0 {
+                tracing::info!(alert = name, summary, "alert resolved");
+            } else if !was_firing {
+                tracing::warn!(alert = name, summary, "alert is firing");
             }
         }
     }
+    Ok(())
+}
+
+/// Deletes the resolved alerts that no receiver needs any more.
+async fn forget(member: &Member, retention: &mut Retention, now: Now) -> Result<(), Error> {
     let receivers = member.options().receivers.ids();
-    let forget = |catalog: &Catalog| {
-        let mut settled = alerts::all(catalog);
-        settled.retain(|alert| quorate_alert::is_settled(alert, &receivers, now_ms));
-        Ok((!settled.is_empty())
-            .then(|| alerts::change(catalog, &[], &settled[..settled.len().min(alerts::BATCH)])))
+    let mut forget = |catalog: &Catalog| {
+        let mut settled = retention.settled(alerts::with_silences(catalog), &receivers, now);
+        settled.truncate(alerts::BATCH);
+        Ok((!settled.is_empty()).then(|| alerts::change(catalog, &[], &settled)))
     };
-    while leading::amend(member, forget).await? {}
+    while leading::amend(member, &mut forget).await? {}
     Ok(())
 }
 
@@ -109,7 +133,7 @@ struct Round<'a> {
     member: &'a Member,
     registry: &'a Registry,
     catalog: Catalog,
-    /// The services that have an alert.
+    /// The services with an alert that fires, or is about to.
     alerting: BTreeSet<ServiceKey>,
     uptime: Duration,
 }
@@ -119,7 +143,7 @@ impl Round<'_> {
         let mut findings = Vec::from_iter(quorate_alert::eviction_budget(&self.registry.members()));
         for (service, rollout) in rollouts::all(&self.catalog) {
             let rules = self.rules(&service).unwrap_or_default();
-            findings.extend(quorate_alert::failed_rollout(&service, &rules, &rollout));
+            findings.extend(quorate_alert::rollout(&service, &rules, &rollout));
         }
         for (namespace, services) in self.namespaces() {
             self.check_namespace(&namespace, services, &mut findings)
@@ -165,32 +189,33 @@ impl Round<'_> {
         mut services: BTreeSet<ServiceKey>,
         findings: &mut Vec<Finding>,
     ) {
-        let listed = self.instance_counts(namespace).await.ok();
+        let listed = self.capacities(namespace).await.ok();
         services.extend(listed.iter().flat_map(|listed| listed.keys().cloned()));
-        // A service that only the defaults cover is checked while the registry lists it, or cannot rule it out.
-        for key in self
-            .alerting
-            .iter()
-            .filter(|key| key.namespace() == namespace)
-        {
-            if !services.contains(key)
-                && (listed.is_none() || self.confirmed_count(key).await.is_none())
-            {
-                services.insert(key.clone());
-            }
-        }
+        // The registry forgets an empty service, which must not end its alert.
+        let alerting = self.alerting.iter();
+        services.extend(alerting.filter(|key| key.namespace() == namespace).cloned());
         let mut windows = BTreeMap::<_, Vec<_>>::new();
         for service in services {
             let Some(rules) = self.rules(&service) else {
                 continue;
             };
-            if let Some(min) = rules.min_healthy {
-                let up = match listed.as_ref().map(|listed| listed.get(&service).copied()) {
-                    Some(Some(up)) if up >= min => Some(up),
-                    Some(_) => self.confirmed_count(&service).await,
+            let check = |capacity| quorate_alert::instances(&service, &rules, capacity);
+            if check(
+                listed
+                    .as_ref()
+                    .and_then(|listed| listed.get(&service)?.as_ref()),
+            )
+            .is_some()
+            {
+                let confirmed = match listed {
+                    Some(_) => self.confirmed_capacity(&service).await,
                     None => None,
                 };
-                findings.extend(quorate_alert::instances(&service, &rules, up));
+                findings.extend(quorate_alert::instances(
+                    &service,
+                    &rules,
+                    confirmed.as_ref(),
+                ));
             }
             if rules.error_rate.or(rules.refusal_rate).is_some() || rules.latency.is_some() {
                 let interval = self.member.traffic().interval();
@@ -218,8 +243,11 @@ impl Round<'_> {
         }
     }
 
-    /// The healthy instances of each service that the registry knows.
-    async fn instance_counts(&self, namespace: &str) -> Result<BTreeMap<ServiceKey, u32>, Error> {
+    /// The services that the registry knows. A data node of an earlier release lists no capacity.
+    async fn capacities(
+        &self,
+        namespace: &str,
+    ) -> Result<BTreeMap<ServiceKey, Option<v1::ServiceCapacity>>, Error> {
         let mut request = v1::ListServicesRequest {
             namespace: namespace.to_owned(),
             limit: PAGE,
@@ -229,7 +257,10 @@ impl Round<'_> {
         loop {
             let page = self.registry.list_services(&request).await?;
             for one in &page.services {
-                counts.insert(convert::service_key(one.service.as_ref())?, one.up);
+                counts.insert(
+                    convert::service_key(one.service.as_ref())?,
+                    one.capacity.clone(),
+                );
             }
             request.after = page.services.last().and_then(|last| last.service.clone());
             if !page.more || request.after.is_none() {
@@ -239,14 +270,10 @@ impl Round<'_> {
         }
     }
 
-    /// A listing does not say whether the registry is still warming up, but a snapshot does.
-    async fn confirmed_count(&self, service: &ServiceKey) -> Option<u32> {
-        let snapshot = observation::snapshot(self.registry, service).await?;
-        let up = snapshot
-            .instances
-            .iter()
-            .filter(|one| observation::is_healthy(one));
-        snapshot.complete.then(|| up.count() as u32)
+    /// A listing does not say whether the registry is still warming up.
+    async fn confirmed_capacity(&self, service: &ServiceKey) -> Option<v1::ServiceCapacity> {
+        let (capacity, is_complete) = self.registry.capacity(service).await.ok()?;
+        is_complete.then_some(capacity)
     }
 
     /// The calls to each service, by its name, and whether none can be missing.

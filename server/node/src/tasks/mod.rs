@@ -17,6 +17,7 @@ pub mod registry_expiry;
 pub mod registry_replication;
 pub mod registry_rights;
 pub mod rollouts;
+pub mod silence_expiry;
 pub mod slot_placement;
 pub mod traffic;
 pub mod v2_upkeep;

@@ -13,6 +13,7 @@ use quorate_types::ServiceKey;
 use tokio::sync::Notify;
 
 use crate::audience::Audiences;
+use crate::capacity::Ejections;
 use crate::clock::Clock;
 use crate::lease_clock::{LeaseClock, Moment};
 use crate::metrics::Counters;
@@ -56,6 +57,7 @@ pub(crate) struct Plane {
     pub(crate) behind: Behind,
     pub(crate) persistent: Persistent,
     pub(crate) policies: Policies,
+    pub(crate) ejections: Ejections,
     pub(crate) audiences: Audiences,
     pub(crate) traffic: OnceLock<Arc<dyn TrafficSink>>,
     pub(crate) preservation: Preservation,
@@ -88,6 +90,7 @@ impl Plane {
             behind: Behind::default(),
             persistent: Persistent::default(),
             policies: Policies::default(),
+            ejections: Ejections::default(),
             audiences: Audiences::default(),
             traffic: OnceLock::new(),
             preservation: Preservation::default(),

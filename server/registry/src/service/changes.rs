@@ -105,6 +105,9 @@ impl Service {
             .filter(|revision| newest == 0 && *revision < claim)
             .unwrap_or(claim);
         let record = Arc::new(draft.into_record(revision));
+        if previous.is_none() {
+            self.losses.replace(record.place().1);
+        }
         self.put(record.clone(), owner, claim, context);
         Ok(Registered {
             record,
@@ -141,7 +144,7 @@ impl Service {
             made: context.moment.lease,
             at: context.moment.unix,
         };
-        self.bury(tombstone.clone(), Some(record.address()), context);
+        self.bury(tombstone.clone(), Some(&record), None, context);
         Some((tombstone, entry.owner))
     }
 
@@ -165,7 +168,7 @@ impl Service {
             made: context.moment.lease,
             at: context.moment.unix,
         };
-        self.bury(tombstone.clone(), Some(record.address()), context);
+        self.bury(tombstone.clone(), Some(&record), None, context);
         Some((tombstone, entry.owner))
     }
 
@@ -196,15 +199,14 @@ impl Service {
         }
     }
 
-    /// Forgets tombstones made until `until`; returns when the oldest left was made.
+    /// Forgets the tombstones and losses made until `until`; returns when the oldest left was made.
     pub(crate) fn trim(&mut self, until: u64) -> Option<u64> {
-        while let Some(oldest) = self.removed.oldest() {
-            if oldest.made > until {
-                return Some(oldest.made);
-            }
+        self.losses.trim(until);
+        while self.removed.oldest().is_some_and(|one| one.made <= until) {
             self.forget_oldest();
         }
-        None
+        let oldest = self.removed.oldest().map(|one| one.made);
+        oldest.into_iter().chain(self.losses.oldest()).min()
     }
 
     /// Something has changed that no delta can say, such as whether the answer is complete: none starts before here.
@@ -310,12 +312,18 @@ impl Service {
         Some((record, entry))
     }
 
+    /// `record` is the instance if it was registered until now; otherwise its `address` may still be known.
     pub(super) fn bury(
         &mut self,
         tombstone: Tombstone,
+        record: Option<&Record>,
         address: Option<&[u8]>,
         context: Context<'_>,
     ) {
+        let address = record.map(Record::address).or(address);
+        if let Some(record) = record.filter(|one| tombstone.reason.is_silence() && one.is_up()) {
+            self.losses.lose(record.place().1, context.moment.lease);
+        }
         let what = What::Removed(tombstone.reason);
         self.timeline.add(tombstone.at, &tombstone.id, what);
         let order = self.next_order(context.moment);

@@ -9,10 +9,12 @@ use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::ops::Bound::Unbounded;
 use std::sync::{Arc, Weak};
 
+use quorate_proto::v1::ServiceCapacity;
 use quorate_types::{ContentHash, Error, ErrorCode, RemovalReason, Selector};
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
 use super::Service;
+use crate::capacity::Routing;
 use crate::lease_clock::Moment;
 use crate::overrides::Rules;
 use crate::policies::ServicePolicy;
@@ -34,12 +36,16 @@ pub(crate) struct Cut {
     records: HashSet<ById>,
 }
 
+/// A capacity, with the routing that it was counted by.
+type Counted = Option<Box<(Routing, ServiceCapacity)>>;
+
 /// What was worked out for a service's newest version.
 #[derive(Default)]
 pub(super) struct Cuts {
     order: u64,
     is_overridden: Option<bool>,
     hidden: Option<Hidden>,
+    capacity: Counted,
     shared: Vec<Weak<Cut>>,
 }
 
@@ -50,8 +56,6 @@ pub(crate) struct Hidden {
     pub(crate) all: usize,
     /// Of these, with status `Up`.
     pub(crate) up: usize,
-    /// In service and up, but with the weight 0.
-    pub(crate) zero_weight: usize,
 }
 
 /// What a reader wants, and has.
@@ -127,11 +131,14 @@ impl Service {
             if rules.hides(record) {
                 hidden.all += 1;
                 hidden.up += usize::from(record.is_up());
-            } else if record.is_up() && rules.weight(record) == 0 {
-                hidden.zero_weight += 1;
             }
         }
         *self.cuts.hidden.insert(hidden)
+    }
+
+    /// The capacity of this version of the service, if it was counted.
+    pub(crate) fn counted(&mut self) -> &mut Counted {
+        &mut self.cuts().capacity
     }
 
     /// The revision at which a reader stands, if there is nothing to tell it.

@@ -154,8 +154,8 @@ impl Service {
                 // A presumed removal may be followed by the real one.
                 let earlier = self.removed.take_address(&tombstone.id);
                 self.removed.take(&tombstone.id);
-                let address = taken.as_ref().map(|(record, _)| record.address());
-                self.bury(tombstone, address.or(earlier.as_deref()), context);
+                let record = taken.as_ref().map(|(record, _)| &**record);
+                self.bury(tombstone, record, earlier.as_deref(), context);
                 Merged::Taken {
                     changed: taken.is_some(),
                     former: taken.map(|(_, entry)| entry.owner),
@@ -184,6 +184,9 @@ impl Service {
         if let Ok(id) = std::str::from_utf8(id) {
             self.removed.take(id);
             self.note(id, former.is_none().then_some(What::Registered), context);
+        }
+        if former.is_none() {
+            self.losses.replace(record.place().1);
         }
         self.put(record, owner, claim, context);
         Merged::Taken {

@@ -14,6 +14,7 @@
 
 mod changes;
 mod cut;
+mod losses;
 mod merge;
 mod removed;
 mod timeline;
@@ -26,6 +27,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use quorate_types::{ContentHash, ServiceKey, input};
 
 use self::cut::Cuts;
+use self::losses::Losses;
 use self::removed::Removed;
 use self::timeline::Timeline;
 use crate::fact::Fact;
@@ -71,6 +73,7 @@ pub(crate) struct Service {
     /// How many more may go for their silence.
     pub(crate) allowance: Allowance,
     pub(crate) timeline: Timeline,
+    pub(crate) losses: Losses,
     /// Whether the sweeper will come to trim the tombstones.
     pub(crate) trim_scheduled: bool,
     /// Copied on write, so that a publisher walks it without the slot's lock.
@@ -110,6 +113,7 @@ impl Service {
             cuts: Cuts::default(),
             allowance: Allowance::default(),
             timeline: Timeline::default(),
+            losses: Losses::default(),
             trim_scheduled: false,
             subscribers: Arc::default(),
         }

@@ -1,5 +1,6 @@
 //! Tests of the registry as a whole, on a clock they hold.
 
+mod capacity;
 mod chaos;
 mod clients;
 mod cluster;

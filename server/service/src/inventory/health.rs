@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use quorate_alert::Problem;
+use quorate_proto::v1::ServiceCapacity;
 use quorate_registry::InstanceState;
 use serde::Serialize;
 use utoipa::ToSchema;
@@ -31,6 +33,14 @@ pub struct ServiceCounts {
     pub(super) out_of_service: u32,
     /// Ejected for all callers.
     pub(super) ejected: u32,
+    /// They can take calls: up, in service, with a weight, not ejected, in no lane, and reached by a route.
+    pub(super) callable: u32,
+    /// They could take calls, but no route sends any to their subsets, or the policy excludes their zone.
+    pub(super) unrouted: u32,
+    /// They take only the calls of their lane.
+    pub(super) in_lane: u32,
+    /// Evicted for missed heartbeats in the last ten minutes, and not replaced. They are not among `instances`.
+    pub(super) lost: u32,
 }
 
 /// The numbers of services by health, and the sums of their instances.
@@ -41,6 +51,10 @@ pub struct ServiceTotals {
     degraded: u32,
     down: u32,
     empty: u32,
+    /// The services that have instances up, but none for some or all of their calls.
+    unreachable: u32,
+    /// The services that are not healthy, or have a problem.
+    impaired: u32,
     #[serde(flatten)]
     counts: ServiceCounts,
 }
@@ -55,7 +69,27 @@ impl ServiceCounts {
             zero_weight: count(ZeroWeight),
             out_of_service: count(OutOfService),
             ejected: count(Ejected),
+            ..Self::default()
         }
+    }
+
+    /// The same with the counts that depend on the policy, and the service's problems.
+    pub(super) fn with_capacity(self, capacity: &ServiceCapacity) -> (Self, Vec<Problem>) {
+        let counts = Self {
+            callable: capacity.callable,
+            unrouted: capacity.unrouted,
+            in_lane: capacity.in_lane,
+            lost: capacity.lost.iter().map(|one| one.count).sum(),
+            ..self
+        };
+        (
+            counts,
+            quorate_alert::problems(capacity, self.out_of_service),
+        )
+    }
+
+    pub(super) fn is_impaired(self, problems: &[Problem]) -> bool {
+        self.health() != ServiceHealth::Healthy || !problems.is_empty()
     }
 
     pub fn health(self) -> ServiceHealth {
@@ -74,7 +108,9 @@ impl ServiceCounts {
 }
 
 impl ServiceTotals {
-    pub(super) fn add(&mut self, service: ServiceCounts) {
+    pub(super) fn add(&mut self, service: ServiceCounts, problems: &[Problem]) {
+        self.unreachable += u32::from(service.up > 0 && problems.iter().any(|one| one.outage));
+        self.impaired += u32::from(service.is_impaired(problems));
         self.services += 1;
         *match service.health() {
             ServiceHealth::Healthy => &mut self.healthy,
@@ -87,5 +123,9 @@ impl ServiceTotals {
         self.counts.zero_weight += service.zero_weight;
         self.counts.out_of_service += service.out_of_service;
         self.counts.ejected += service.ejected;
+        self.counts.callable += service.callable;
+        self.counts.unrouted += service.unrouted;
+        self.counts.in_lane += service.in_lane;
+        self.counts.lost += service.lost;
     }
 }

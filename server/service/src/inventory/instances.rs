@@ -4,6 +4,7 @@ use std::collections::{BTreeSet, HashMap};
 use std::time::Duration;
 
 use futures::future::{join, join_all};
+use quorate_alert::Problem;
 use quorate_auth::ServiceRight::Discover;
 use quorate_proto::v1;
 use quorate_registry::{InstancePage, InstanceQuery};
@@ -23,6 +24,7 @@ const MEMBER_TIMEOUT: Duration = Duration::from_secs(1);
 pub struct InstanceListing {
     pub page: InstancePage,
     pub counts: ServiceCounts,
+    pub problems: Vec<Problem>,
     /// Both by instance id.
     pub ejections: HashMap<String, v1::FleetEjection>,
     pub probe_failures: HashMap<String, v1::ProbeFailure>,
@@ -71,8 +73,11 @@ impl Service {
         let (failures, traffic) = join(inspect(admin, probers, &probes), traffic).await;
         let failures = failures.into_iter();
         let ejections = ejections.into_iter().map(|one| (one.id.clone(), one));
+        let (counts, problems) =
+            ServiceCounts::of_states(&page.states).with_capacity(&page.capacity);
         Ok(InstanceListing {
-            counts: ServiceCounts::of_states(&page.states),
+            counts,
+            problems,
             page,
             ejections: ejections.collect(),
             probe_failures: failures.flat_map(|one| one.probe_failures).collect(),

@@ -1,9 +1,10 @@
 //! Lists the services with their health and traffic, searched and filtered.
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use futures::{StreamExt, stream};
+use quorate_alert::Problem;
 use quorate_proto::{convert, v1};
 use quorate_registry::Registry;
 use quorate_server_base::service_error::{ServiceError, from_error};
@@ -21,8 +22,8 @@ const BATCH: u32 = 1_000;
 const CENSUS_MAX_AGE: Duration = Duration::from_millis(500);
 const TRAFFIC_QUERIES_IN_FLIGHT: usize = 8;
 
-/// The counts of all services, by name.
-pub(crate) type Census = Result<Vec<(ServiceKey, ServiceCounts)>, Error>;
+/// The counts and problems of all services, by name.
+pub(crate) type Census = Result<Vec<(ServiceKey, ServiceCounts, Vec<Problem>)>, Error>;
 
 /// Which services to list.
 pub struct ServiceFilter {
@@ -32,6 +33,8 @@ pub struct ServiceFilter {
     pub search: String,
     /// Empty for any.
     pub health: &'static [ServiceHealth],
+    /// Only those that are not healthy, or have a problem.
+    pub impaired: bool,
     pub after: Option<v1::ServiceKey>,
     pub limit: usize,
 }
@@ -39,6 +42,7 @@ pub struct ServiceFilter {
 pub struct ListedService {
     pub key: ServiceKey,
     pub counts: ServiceCounts,
+    pub problems: Vec<Problem>,
     pub traffic: Option<v1::TrafficResponse>,
 }
 
@@ -77,7 +81,7 @@ impl Service {
             ..ServiceListing::default()
         };
         let sees_all = !user.admit_listing(ALL_NAMESPACES).map_err(from_error)?;
-        let census = Box::pin(take_census(admin.registry.clone(), traffic.clone()));
+        let census = Box::pin(take_census(admin.registry.clone()));
         let census = admin.census.get(CENSUS_MAX_AGE, census).await?;
         let census = (*census)
             .as_ref()
@@ -90,7 +94,7 @@ impl Service {
                 )
         };
         for batch in census.chunks(BATCH as usize) {
-            for (key, counts) in batch {
+            for (key, counts, problems) in batch {
                 if !sees_all && !user.may_discover(Some(&key.into())) {
                     continue;
                 }
@@ -103,13 +107,16 @@ impl Service {
                 {
                     continue;
                 }
-                listing.totals.add(*counts);
+                listing.totals.add(*counts, problems);
                 let has_health =
                     filter.health.is_empty() || filter.health.contains(&counts.health());
-                if has_health && has_words(key) {
+                if has_health
+                    && (!filter.impaired || counts.is_impaired(problems))
+                    && has_words(key)
+                {
                     listing.matching += 1;
                     if after.as_ref().is_none_or(|after| key > after) {
-                        listing.push(key, *counts, filter.limit);
+                        listing.push(key, *counts, problems, filter.limit);
                     }
                 }
             }
@@ -122,12 +129,19 @@ impl Service {
 }
 
 impl ServiceListing {
-    fn push(&mut self, key: &ServiceKey, counts: ServiceCounts, limit: usize) {
+    fn push(
+        &mut self,
+        key: &ServiceKey,
+        counts: ServiceCounts,
+        problems: &[Problem],
+        limit: usize,
+    ) {
         self.more = self.services.len() >= limit;
         if !self.more {
             self.services.push(ListedService {
                 key: key.clone(),
                 counts,
+                problems: problems.to_vec(),
                 traffic: None,
             });
         }
@@ -135,9 +149,7 @@ impl ServiceListing {
 }
 
 /// Reads the counts of all services, from the data nodes if need be.
-async fn take_census(registry: Registry, traffic: Traffic) -> Census {
-    let ejected = traffic.blocking(|traffic| traffic.with_replica(|replica| replica.ejected()));
-    let ejected: HashMap<_, _> = ejected.await.into_iter().flatten().collect();
+async fn take_census(registry: Registry) -> Census {
     let mut request = v1::ListServicesRequest {
         namespace: ALL_NAMESPACES.to_owned(),
         limit: BATCH,
@@ -148,15 +160,26 @@ async fn take_census(registry: Registry, traffic: Traffic) -> Census {
         let batch = registry.list_services(&request).await?;
         for summary in &batch.services {
             let key = convert::service_key(summary.service.as_ref())?;
-            let zero_weight = registry.zero_weight(&key).min(summary.up);
+            // A data node of an earlier release reports none.
+            let capacity = summary
+                .capacity
+                .clone()
+                .unwrap_or_else(|| v1::ServiceCapacity {
+                    callable: summary.up,
+                    not_up: (summary.instances).saturating_sub(summary.up + summary.out_of_service),
+                    ..Default::default()
+                });
+            let zero_weight = capacity.no_weight.min(summary.up);
             let counts = ServiceCounts {
                 instances: summary.instances,
                 up: summary.up - zero_weight,
                 zero_weight,
                 out_of_service: summary.out_of_service,
-                ejected: ejected.get(&key).map_or(0, |count| *count as u32),
+                ejected: capacity.ejected,
+                ..ServiceCounts::default()
             };
-            services.push((key, counts));
+            let (counts, problems) = counts.with_capacity(&capacity);
+            services.push((key, counts, problems));
         }
         request.after = batch.services.last().and_then(|last| last.service.clone());
         if !batch.more || request.after.is_none() {

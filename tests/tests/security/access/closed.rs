@@ -141,7 +141,8 @@ fn rpcs() -> BTreeMap<String, (Rule, Vec<u8>)> {
     rule!(Root, "quorate.v1.Access", "CreateServiceIdentity", v1::CreateServiceIdentityRequest { service: service("web") });
     rule!(Right, "quorate.v1.Rollouts", "ChangeRollout GetRollout", v1::GetRolloutRequest { service: service("web") });
     rule!(Right, "quorate.v1.Rollouts", "ListRollouts");
-    rule!(Right, "quorate.v1.Alerts", "ListAlerts TestAlert");
+    rule!(Right, "quorate.v1.Alerts", "ListAlerts TestAlert ListAlertHistory ListSilences");
+    rule!(Right, "quorate.v1.Alerts", "SetSilence ClearSilence", v1::ClearSilenceRequest { target: Some(v1::AlertTarget::default()) });
     rule!(User, "quorate.v1.Standby", "StandbyStatus");
     // Root's request is rejected for its reason, so that the cluster stays writable.
     rule!(Root, "quorate.v1.Standby", "StandbyDemote", v1::DemoteRequest { signature: message!(v1::Signature { why: "\n" }) });

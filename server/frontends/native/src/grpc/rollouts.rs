@@ -28,5 +28,9 @@ handlers! {
     Alerts {
         list_alerts(v1::ListAlertsRequest) -> v1::ListAlertsResponse, read if always;
         test_alert(v1::TestAlertRequest) -> v1::TestAlertResponse;
+        list_alert_history(v1::ListAlertHistoryRequest) -> v1::ListAlertHistoryResponse, read if always;
+        set_silence(v1::SetSilenceRequest) -> v1::Silence;
+        clear_silence(v1::ClearSilenceRequest) -> v1::Silence;
+        list_silences(v1::ListSilencesRequest) -> v1::ListSilencesResponse, read if always;
     }
 }

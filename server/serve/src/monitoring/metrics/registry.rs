@@ -173,11 +173,18 @@ impl Watched {
         to.gauges(
             "quorate_registry_service_instances_up",
             "Number of those instances that are up",
-            labelled.map(|(labels, service)| (labels, service.up)),
+            labelled
+                .clone()
+                .map(|(labels, service)| (labels, service.up)),
+        )?;
+        to.gauges(
+            "quorate_registry_service_instances_callable",
+            "Number of those instances that can take calls: up, with a weight, not ejected, in no lane, and reached by a route",
+            labelled.filter_map(|(labels, service)| Some((labels, service.capacity.as_ref()?.callable))),
         )?;
         to.gauge(
             "quorate_registry_services_omitted",
-            "Number of services in this member's slots that the two metrics per service leave out",
+            "Number of services in this member's slots that the metrics per service leave out",
             all - largest.len(),
         )
     }

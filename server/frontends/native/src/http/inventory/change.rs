@@ -36,17 +36,20 @@ pub(super) struct ChangeResult {
     effect: Option<ChangeEffect>,
 }
 
-/// What a change would do. An instance is *serving* if it is up, in service, and has a weight above 0.
+/// What a change would do. An instance is *serving* if it is up, in service, and has a weight above 0. It is
+/// *callable* if it is also not ejected, in no lane, and reached by a route.
 #[derive(Serialize, ToSchema)]
 struct ChangeEffect {
     /// Number of services that the change concerns.
     service_count: usize,
     /// Number of services that would lose their last serving instance.
     unserved_count: usize,
+    /// Number of services that would lose their last callable instance.
+    uncallable_count: usize,
     /// The sums over all those services.
     #[serde(flatten)]
     totals: EffectCounts,
-    /// At most 20 of the services: first those that would lose their last serving instance, then by name.
+    /// At most 20 of the services: first those that would lose their last callable or serving instance, then by name.
     services: Vec<ServiceEffect>,
 }
 
@@ -69,6 +72,8 @@ struct EffectCounts {
     serving_before: u32,
     /// A new persistent instance counts as if its probe passed.
     serving_after: u32,
+    callable_before: u32,
+    callable_after: u32,
 }
 
 pub(super) async fn apply(
@@ -99,7 +104,8 @@ impl ChangeEffect {
     fn of(mut all: Vec<v1::RegistryEffect>) -> Self {
         let is_unserved =
             |one: &v1::RegistryEffect| one.serving_before > 0 && one.serving_after == 0;
-        all.sort_by_key(|one| !is_unserved(one));
+        let is_uncallable = |one: &v1::RegistryEffect| matches!(callable(one), (1.., 0));
+        all.sort_by_key(|one| (!is_uncallable(one), !is_unserved(one)));
         let service = |one: &v1::RegistryEffect| {
             let v1::ServiceKey { namespace, name } = one.service.clone().unwrap_or_default();
             ServiceEffect {
@@ -111,6 +117,7 @@ impl ChangeEffect {
         Self {
             service_count: all.len(),
             unserved_count: all.iter().filter(|one| is_unserved(one)).count(),
+            uncallable_count: all.iter().filter(|one| is_uncallable(one)).count(),
             totals: all.iter().fold(EffectCounts::default(), EffectCounts::plus),
             services: all.iter().take(MAX_LISTED).map(service).collect(),
         }
@@ -124,6 +131,14 @@ impl EffectCounts {
             matching: self.matching + other.matching,
             serving_before: self.serving_before + other.serving_before,
             serving_after: self.serving_after + other.serving_after,
+            callable_before: self.callable_before + callable(other).0,
+            callable_after: self.callable_after + callable(other).1,
         }
     }
+}
+
+/// Before and after the change. A data node of an earlier release counts only the serving instances.
+fn callable(effect: &v1::RegistryEffect) -> (u32, u32) {
+    let counted = effect.callable_before.zip(effect.callable_after);
+    counted.unwrap_or((effect.serving_before, effect.serving_after))
 }

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, HashMap};
 
 use axum::extract::State;
 use axum::response::Response;
+use quorate_alert::Problem;
 use quorate_proto::v1;
 use quorate_server_api::http::error::HttpError;
 use quorate_server_api::http::extract::{Asked, Known, Names};
@@ -63,6 +64,8 @@ struct InventoryInstances {
     matching: usize,
     health: ServiceHealth,
     counts: ServiceCounts,
+    /// What keeps calls from the instances, the most serious first.
+    problems: Vec<Problem>,
     /// Number of instances in each state that occurs.
     #[schema(value_type = BTreeMap<String, u32>)]
     states: BTreeMap<InstanceState, u32>,
@@ -84,6 +87,9 @@ struct InventoryInstance {
     #[serde(flatten)]
     instance: Instance,
     state: InstanceState,
+    /// `callable` if it can take calls. Otherwise the reason: `not_up`, which includes out of service, `no_weight`,
+    /// `ejected`, `in_lane` or `unrouted`.
+    availability: &'static str,
     /// The weight after overrides.
     effective_weight: u16,
     #[schema(inline)]
@@ -161,6 +167,7 @@ impl From<InstanceListing> for InventoryInstances {
         let InstanceListing {
             page,
             counts,
+            problems,
             mut ejections,
             mut probe_failures,
             traffic,
@@ -175,6 +182,7 @@ impl From<InstanceListing> for InventoryInstances {
             traffic: traffic.remove(&one.instance.id),
             instance: one.instance.into(),
             state: one.state,
+            availability: one.availability.name(),
             effective_weight: one.weight,
             owner: match one.owner {
                 v1::InstanceOwner::Persistent => Owner::Persistent,
@@ -189,6 +197,7 @@ impl From<InstanceListing> for InventoryInstances {
             matching: page.matching,
             health: counts.health(),
             counts,
+            problems,
             states: page.states,
             zones: page.zones,
             versions: page.versions,

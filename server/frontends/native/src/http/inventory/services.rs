@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use axum::extract::State;
 use axum::response::Response;
+use quorate_alert::Problem;
 use quorate_server_api::http::error::HttpError;
 use quorate_server_api::http::extract::{Asked, Known};
 use quorate_server_api::http::routing::Routes;
@@ -31,7 +32,8 @@ struct Parameters {
     namespace: String,
     /// Up to 16 words that must all occur in `namespace/name`, in any case.
     search: String,
-    /// Lists only the services with this health. `unhealthy` is any but `healthy`.
+    /// Lists only the services with this health. `unhealthy` is any but `healthy`, and `impaired` adds the healthy
+    /// ones that have a problem.
     #[param(inline)]
     health: Option<HealthFilter>,
     /// Size of the page, at most 200.
@@ -45,6 +47,7 @@ struct Parameters {
 #[derive(Clone, Copy, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 enum HealthFilter {
+    Impaired,
     Unhealthy,
     Healthy,
     Degraded,
@@ -78,6 +81,8 @@ struct InventoryService {
     health: ServiceHealth,
     #[serde(flatten)]
     counts: ServiceCounts,
+    /// What keeps calls from its instances, the most serious first. A healthy service can have problems.
+    problems: Vec<Problem>,
     /// The calls of the last six report intervals. Omitted if there were none, or the statistics are unavailable.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
@@ -101,13 +106,14 @@ async fn list_service_health(
         namespace: parameters.namespace,
         search: parameters.search,
         health: match parameters.health {
-            None => &[],
+            None | Some(HealthFilter::Impaired) => &[],
             Some(HealthFilter::Unhealthy) => &[Degraded, Down, Empty],
             Some(HealthFilter::Healthy) => &[Healthy],
             Some(HealthFilter::Degraded) => &[Degraded],
             Some(HealthFilter::Down) => &[Down],
             Some(HealthFilter::Empty) => &[Empty],
         },
+        impaired: matches!(parameters.health, Some(HealthFilter::Impaired)),
         limit: page::size(parameters.limit),
     };
     page::read(|| async {
@@ -134,6 +140,7 @@ impl From<ListedService> for InventoryService {
             name: listed.key.name().to_owned(),
             health: listed.counts.health(),
             counts: listed.counts,
+            problems: listed.problems,
             traffic: row.map(|row| row.figures),
         }
     }

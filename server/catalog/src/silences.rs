@@ -1,0 +1,108 @@
+//! Silences in the catalog. One is in force for as long as it is stored; the leader deletes it when it is over.
+
+use quorate_alert::silence::{describe, ends_at_ms, targets_of};
+use quorate_proto::log::Amendment;
+use quorate_proto::v1::{Alert, AlertTarget, Signature, Silence};
+use quorate_server_base::readable;
+use quorate_store::Catalog;
+use quorate_types::{Error, ErrorCode};
+
+use super::catalog::{self, decode, document};
+
+const SILENCES: &str = "silence/";
+const MAX_SILENCES: usize = 2_000;
+/// So that one user cannot keep all others from silencing their alerts.
+const MAX_PER_USER: usize = 200;
+
+fn name(target: &AlertTarget) -> String {
+    format!(
+        "{SILENCES}{} {} {}",
+        target.namespace, target.service, target.alert
+    )
+}
+
+fn get(catalog: &Catalog, target: &AlertTarget) -> Option<Silence> {
+    let name = name(target);
+    decode(&name, catalog.get(&name)?)
+}
+
+/// By namespace, service and alert.
+pub fn all(catalog: &Catalog) -> Vec<Silence> {
+    catalog::all(catalog, SILENCES)
+}
+
+/// Of the silences that cover an alert, the one that ends last.
+pub fn covering(catalog: &Catalog, alert: &Alert) -> Option<Silence> {
+    if catalog.usage(SILENCES).0 == 0 {
+        return None;
+    }
+    let found = targets_of(alert).filter_map(|target| get(catalog, &target));
+    found.max_by_key(ends_at_ms)
+}
+
+/// Stores a silence in the place of one with the same target, with an audit record.
+///
+/// # Errors
+/// `InvalidArgument`; `ResourceExhausted`.
+pub fn set(catalog: &Catalog, silence: &Silence) -> Result<Amendment, Error> {
+    let target = silence.target.clone().unwrap_or_default();
+    let signature = silence.signature.clone().unwrap_or_default();
+    let mut others = all(catalog);
+    others.retain(|one| one.target != silence.target);
+    let is_own = |one: &&Signature| !one.user.is_empty() && one.user == signature.user;
+    let own = others.iter().flat_map(|one| &one.signature).filter(is_own);
+    if others.len() >= MAX_SILENCES || own.count() >= MAX_PER_USER {
+        let why = format!(
+            "silence limit reached ({MAX_PER_USER} per user, {MAX_SILENCES} in all); end some with 'quorate alerts \
+             unsilence', and silence a whole namespace instead"
+        );
+        return Err(Error::new(ErrorCode::ResourceExhausted, why));
+    }
+    let amendment = Amendment {
+        put: vec![document(name(&target), silence)],
+        ..catalog::unchanged(catalog)
+    };
+    let duration = readable::duration(std::time::Duration::from_millis(silence.duration_ms));
+    let action = format!("silence {} for {duration}", describe(&target));
+    catalog::audited(catalog, amendment, action, &signature)
+}
+
+/// Deletes the silence with exactly this target, with an audit record. Also returns the silence.
+///
+/// # Errors
+/// `InvalidArgument`; `NotFound`.
+pub fn clear(
+    catalog: &Catalog,
+    target: &AlertTarget,
+    signature: &Signature,
+) -> Result<(Amendment, Silence), Error> {
+    let text = describe(target);
+    let silence = get(catalog, target).ok_or_else(|| {
+        let why = format!(
+            "no silence has exactly this target: {text}; 'quorate alerts silences' lists them"
+        );
+        Error::new(ErrorCode::NotFound, why)
+    })?;
+    let amendment = Amendment {
+        delete: vec![name(target)],
+        ..catalog::unchanged(catalog)
+    };
+    let action = format!("end the silence of {text}");
+    Ok((
+        catalog::audited(catalog, amendment, action, signature)?,
+        silence,
+    ))
+}
+
+/// Deletes those of the `expired` silences that were not replaced meanwhile; `None` if there are none.
+pub fn expire(catalog: &Catalog, expired: &[Silence]) -> Option<Amendment> {
+    let names = expired.iter().filter_map(|silence| {
+        let target = silence.target.as_ref()?;
+        (get(catalog, target)? == *silence).then(|| name(target))
+    });
+    let delete: Vec<_> = names.collect();
+    (!delete.is_empty()).then(|| Amendment {
+        delete,
+        ..catalog::unchanged(catalog)
+    })
+}

@@ -1,0 +1,53 @@
+//! The findings of `quorate doctor` about services. They are warnings, because the cluster itself works.
+
+use quorate_alert::Problem;
+use quorate_proto::v1::ServiceSummary;
+
+use super::checks::{Finding, warning};
+
+const MAX_FINDINGS: usize = 20;
+
+/// None from a server of an earlier release, which reports no capacity.
+pub fn problems_of(service: &ServiceSummary) -> Vec<Problem> {
+    let capacity = service.capacity.as_ref();
+    capacity.map_or_else(Vec::new, |one| {
+        quorate_alert::problems(one, service.out_of_service)
+    })
+}
+
+/// Outages first. A service whose instances have all deregistered was stopped on purpose, and is no finding.
+pub fn check_services(services: &[ServiceSummary]) -> Vec<Finding> {
+    let mut found = Vec::new();
+    for service in services {
+        let has_lost = service
+            .capacity
+            .as_ref()
+            .is_some_and(|one| !one.lost.is_empty());
+        if let Some(key) = service
+            .service
+            .as_ref()
+            .filter(|_| service.instances > 0 || has_lost)
+        {
+            found.extend(
+                problems_of(service)
+                    .into_iter()
+                    .map(|problem| (key, problem)),
+            );
+        }
+    }
+    found.sort_by_key(|(_, problem)| !problem.outage);
+    let more = found.len().saturating_sub(MAX_FINDINGS);
+    let shown = found.into_iter().take(MAX_FINDINGS).map(|(key, problem)| {
+        let text = format!("service {}/{}: {}", key.namespace, key.name, problem.text);
+        warning(problem.code, text, problem.advice)
+    });
+    let rest = (more > 0).then(|| {
+        let text = format!("further problems of services: {more}");
+        warning(
+            "more_service_problems",
+            text,
+            "list them with 'quorate services --all-namespaces'",
+        )
+    });
+    shown.chain(rest).collect()
+}
