@@ -33,6 +33,7 @@ export const SECTIONS: { title?: string; pages: Entry[] }[] = [
       page('graph', 'Call graph', () => import('../pages/graph'), seesServices),
       page('policies', 'Policies', () => import('../pages/policies'), seesServices),
       page('rollouts', 'Rollouts', () => import('../pages/rollouts'), seesServices),
+      page('alerts', 'Alerts', () => import('../pages/alerts'), seesServices),
     ],
   },
   {

@@ -2,9 +2,10 @@
 
 import { type CSSProperties, type RefObject, useEffect, useMemo, useRef, useState } from 'react';
 import { compact, percent, plural, rate } from '../../lib/format';
+import { isRefused } from '../../lib/health';
 import { splitName } from '../../lib/names';
 import { Link } from '../../ui';
-import { type Edge, type Graph, isFailing, isRefused, isService, labelOf, MAX_EXPANDED, type View } from './edges';
+import { type Edge, type Graph, isFailing, isService, labelOf, MAX_EXPANDED, type View } from './edges';
 import { arrange, LABEL, NODE, type Point } from './layout';
 
 interface Props {

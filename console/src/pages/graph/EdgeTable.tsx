@@ -1,8 +1,10 @@
 // The diagram's edges as a table, the unhealthy ones first.
 
 import { count, duration, percent, rate } from '../../lib/format';
+import { isRefused } from '../../lib/health';
 import { Badge, Link, Table, Text } from '../../ui';
-import { type Edge, type Graph, isFailing, isRefused, isService, labelOf } from './edges';
+import { Traces } from '../services/Traces';
+import { type Edge, type Graph, isFailing, isService, labelOf } from './edges';
 
 function Refusals({ edge }: { edge: Edge }) {
   if (edge.refused === 0) return '–';
@@ -10,7 +12,7 @@ function Refusals({ edge }: { edge: Edge }) {
     edge.denied > 0 && `${count(edge.denied)} denied`,
     edge.limited > 0 && `${count(edge.limited)} limited`,
   ];
-  const text = kinds.filter(Boolean).join(', ');
+  const text = kinds.filter(Boolean).join(', ') || count(edge.refused);
   return isRefused(edge) ? <Badge tone="warn">{text}</Badge> : text;
 }
 
@@ -58,6 +60,7 @@ export function EdgeTable({ graph: { edges, alerts }, linkTo }: { graph: Graph; 
           align: 'right',
           cell: (edge) => <Refusals edge={edge} />,
         },
+        edges.some(({ traces }) => traces) && { header: 'Traces', cell: ({ traces }) => <Traces traces={traces} /> },
         { header: 'p99', align: 'right', wide: true, cell: ({ p99_ms }) => (p99_ms ? duration(p99_ms) : '–') },
         { header: 'Subscribers', align: 'right', wide: true, cell: ({ subscribers }) => count(subscribers) },
       ]}

@@ -40,7 +40,6 @@ export const isService = (node: string): boolean => !node.startsWith('(');
 export const labelOf = (node: string): string => (isService(node) ? node : node.slice(0, node.indexOf(')') + 1));
 
 export const isFailing = (edge: Edge): boolean => (edge.error_ratio ?? 0) >= FAILING_RATIO;
-export const isRefused = (edge: Edge): boolean => edge.refused > 0 && (edge.refusal_ratio ?? 1) >= FAILING_RATIO;
 
 function edgeOf(row: Schema<'TrafficRow'>): Edge {
   const from = row.caller ?? `(${row.overflow ? 'other' : 'unnamed'} callers) ${row.service}`;

@@ -4,6 +4,7 @@ import { count, plural, rate } from '../../lib/format';
 import { Icon, Stat, Stats, Text, type Tone } from '../../ui';
 import { QuorumStat } from '../cluster/QuorumStat';
 import { useIsOffline } from '../cluster/report';
+import { CapacityStat } from '../services/capacity';
 import type { Sources } from './sources';
 import { verdict } from './verdict';
 
@@ -57,7 +58,7 @@ export function Figures({ sources }: { sources: Sources }) {
         <>
           <Stat
             label="Services fully up"
-            value={totals ? `${count(totals.healthy)} of ${count(totals.services)}` : '–'}
+            value={totals ? `${count(totals.services - totals.impaired)} of ${count(totals.services)}` : '–'}
             hint={
               alerting > 0
                 ? `${plural(alerting, 'service')} with alerts`
@@ -65,11 +66,7 @@ export function Figures({ sources }: { sources: Sources }) {
             }
             href="/services"
           />
-          <Stat
-            label="Instances up"
-            value={totals ? `${count(totals.up)} of ${count(totals.instances)}` : '–'}
-            hint={totals && totals.out_of_service > 0 && `${count(totals.out_of_service)} out of service`}
-          />
+          <CapacityStat counts={totals} />
           <Stat label="Calls" value={top ? rate(top.rate) : '–'} hint={top && `to ${plural(top.total, 'service')}`} />
         </>
       )}

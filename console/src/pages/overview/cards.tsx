@@ -1,16 +1,14 @@
 // The overview's lists of alerts, services and rollouts.
 
-import { type ReactNode, useState } from 'react';
+import type { ReactNode } from 'react';
 import type { Schema } from '../../api';
 import { count, duration, percent, rate } from '../../lib/format';
 import { FAILING_RATIO } from '../../lib/health';
 import { href, links } from '../../lib/url';
-import { Badge, Button, Card, Link, Loaded, ServiceName, Table, Text, Time } from '../../ui';
-import { HealthBadge } from '../services/badges';
+import { Badge, Card, Link, Loaded, ServiceName, Table, Time } from '../../ui';
+import { AlertSummary } from '../alerts/AlertSummary';
+import { HealthBadge, ProblemTexts } from '../services/badges';
 import { ROWS, type Sources } from './sources';
-
-/** More would make the page slow in a large outage. */
-const MAX_ALERTS = 200;
 
 const nameOf = (service: { namespace: string; name: string }) => `${service.namespace} ${service.name}`;
 
@@ -23,21 +21,15 @@ function All({ total, href }: { total: number | undefined; href: string }) {
 }
 
 export function Alerts({ query }: { query: Sources['alerts'] }) {
-  const [isExpanded, setExpanded] = useState(false);
-  const total = query.data?.alerts.length ?? 0;
-  const toggle = total > ROWS && (
-    <Button small onClick={() => setExpanded(!isExpanded)}>
-      {isExpanded ? 'Show fewer' : `Show ${count(Math.min(total, MAX_ALERTS))}`}
-    </Button>
-  );
-  const cut = isExpanded && total > MAX_ALERTS && `The newest of ${count(total)}. quorate alerts lists all.`;
   return (
-    <Card title="Alerts" description={cut} actions={toggle} flush>
+    <Card title="Alerts" actions={<All total={query.data?.alerts.length} href="/alerts" />} flush>
       <Loaded query={query}>
         {({ alerts }) => (
           <Table
             label="Alerts"
-            rows={[...alerts].sort((a, b) => b.starts_at_ms - a.starts_at_ms).slice(0, isExpanded ? MAX_ALERTS : ROWS)}
+            rows={alerts
+              .toSorted((a, b) => Number(!!a.silence) - Number(!!b.silence) || b.starts_at_ms - a.starts_at_ms)
+              .slice(0, ROWS)}
             rowKey={(alert) => `${alert.name} ${alert.namespace} ${alert.service}`}
             empty={<None>No alert is firing. Alert rules are part of a service's policy.</None>}
             columns={[
@@ -51,21 +43,8 @@ export function Alerts({ query }: { query: Sources['alerts'] }) {
   );
 }
 
-function AlertSummary({ alert: { name, namespace, service, summary } }: { alert: Schema<'Alert'> }) {
-  const link = name === 'RolloutFailed' ? links.rollout : links.service;
-  return (
-    <>
-      <div className="row">
-        <Badge tone="bad">{name}</Badge>
-        {namespace && service && <ServiceName namespace={namespace} name={service} href={link(namespace, service)} />}
-      </div>
-      <Text>{summary}</Text>
-    </>
-  );
-}
-
 export function UnhealthyServices({ query }: { query: Sources['services'] }) {
-  const all = <All total={query.data?.matching} href={href('/services', { health: 'unhealthy' })} />;
+  const all = <All total={query.data?.matching} href={href('/services', { health: 'impaired' })} />;
   return (
     <Card title="Unhealthy services" actions={all} flush>
       <Loaded query={query}>
@@ -76,9 +55,21 @@ export function UnhealthyServices({ query }: { query: Sources['services'] }) {
             rowKey={nameOf}
             empty={<None>{totals.services > 0 ? 'No service has an instance down.' : 'No service is known.'}</None>}
             columns={[
-              { header: 'Service', cell: (one) => <ServiceLink service={one} /> },
-              { header: 'Health', cell: (one) => <HealthBadge health={one.health} /> },
-              { header: 'Up', cell: (one) => `${count(one.up)} of ${count(one.instances)}`, align: 'right' },
+              {
+                header: 'Service',
+                cell: (one) => (
+                  <>
+                    <ServiceLink service={one} />
+                    <ProblemTexts problems={one.problems} />
+                  </>
+                ),
+              },
+              { header: 'Health', cell: (one) => <HealthBadge health={one.health} problems={one.problems} /> },
+              {
+                header: 'Callable',
+                cell: (one) => `${count(one.callable)} of ${count(one.instances)}`,
+                align: 'right',
+              },
             ]}
           />
         )}
@@ -141,6 +132,11 @@ function Calls({ label, rows }: { label: string; rows: Schema<'TopService'>[] })
         { header: 'Service', cell: (one) => <ServiceLink service={one} /> },
         { header: 'Rate', cell: (one) => rate(one.rate), align: 'right' },
         { header: 'Errors', cell: (one) => <Errors ratio={one.error_ratio} />, align: 'right' },
+        rows.some((one) => one.refusal_ratio > 0) && {
+          header: 'Refused',
+          cell: (one) => percent(one.refusal_ratio),
+          align: 'right',
+        },
         {
           header: 'p99',
           cell: (one) => (one.p99_ms === null ? '–' : duration(one.p99_ms)),
@@ -159,6 +155,16 @@ export function FailingServices({ query }: { query: Sources['traffic'] }) {
   return (
     <Card title="Failing services" description={description} flush>
       <Loaded query={query}>{({ failing }) => <Calls label="Failing services" rows={failing} />}</Loaded>
+    </Card>
+  );
+}
+
+export function RefusingServices({ query }: { query: Sources['traffic'] }) {
+  if (!query.data?.refusing.length) return null;
+  const description = `Their caller lists or limits refuse at least ${percent(FAILING_RATIO)} of their calls.`;
+  return (
+    <Card title="Refusing services" description={description} flush>
+      <Loaded query={query}>{({ refusing }) => <Calls label="Refusing services" rows={refusing} />}</Loaded>
     </Card>
   );
 }

@@ -2,7 +2,7 @@
 
 import { Page } from '../../ui';
 import { Findings } from '../cluster/Findings';
-import { Alerts, BusiestServices, FailingServices, Rollouts, UnhealthyServices } from './cards';
+import { Alerts, BusiestServices, FailingServices, RefusingServices, Rollouts, UnhealthyServices } from './cards';
 import { NoRights, NoServices } from './NextSteps';
 import { type Sources, useSources } from './sources';
 import { Figures, VerdictBanner } from './VerdictBanner';
@@ -32,6 +32,7 @@ function Services({ sources: { alerts, services, rollouts, traffic, slots } }: {
       <FailingServices query={traffic} />
       <Alerts query={alerts} />
       <UnhealthyServices query={services} />
+      <RefusingServices query={traffic} />
       <Rollouts query={rollouts} />
       <BusiestServices query={traffic} />
     </div>

@@ -15,7 +15,7 @@ export function useSources() {
     cluster: useCluster(),
     slots: useLive('/v1/cluster/slots', undefined, options),
     alerts: useLive('/v1/alerts', { query: { namespace } }, options),
-    services: useLive('/v1/inventory/services', { query: { namespace, health: 'unhealthy', limit: ROWS } }, options),
+    services: useLive('/v1/inventory/services', { query: { namespace, health: 'impaired', limit: ROWS } }, options),
     rollouts: useLive('/v1/rollouts', { query: { namespace, active: true, limit: ROWS } }, options),
     traffic: useLive('/v1/top', { query: { limit: ROWS } }, options),
   };

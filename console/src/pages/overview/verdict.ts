@@ -33,19 +33,29 @@ function problems(sources: Sources): Problem[] {
   const lost = errors.filter((finding) => finding.code === 'no_quorum').length;
   const down = errors.filter((finding) => finding.code === 'member_down').length;
   const totals = services?.data?.totals;
+  const firing = alerts?.data?.alerts ?? [];
+  const silenced = firing.filter((alert) => alert.silence).length;
   const worst = traffic?.data?.failing[0];
   const isOutage = worst !== undefined && worst.error_ratio >= OUTAGE;
   const failing = worst ? `${worst.namespace}/${worst.name} fails ${percent(worst.error_ratio)} of its calls` : '';
+  const refusing = traffic?.data?.refusing.find((one) => one.refusal_ratio >= OUTAGE);
+  const refuses = refusing
+    ? `${refusing.namespace}/${refusing.name} refuses ${percent(refusing.refusal_ratio)} of its calls`
+    : '';
   const counted: [Problem[0], number | undefined, (number: number) => string][] = [
     ['bad', lost, () => 'The cluster has no quorum'],
     ['bad', errors.length - lost - down, (n) => `The cluster has ${plural(n, 'error')}`],
     ['bad', Number(isOutage), () => failing],
+    ['bad', totals?.unreachable, (n) => `${have(n, 'service')} calls that find no instance`],
     ['bad', totals?.down, (n) => `${are(n, 'service')} down`],
     ['bad', totals?.empty, (n) => `${have(n, 'service')} no instances`],
     ['bad', down, (n) => `${are(n, 'member')} down`],
-    ['bad', alerts?.data?.alerts.length, (n) => `${are(n, 'alert')} firing`],
+    ['bad', firing.length - silenced, (n) => `${are(n, 'alert')} firing`],
     ['warn', worst && Number(!isOutage), () => failing],
     ['warn', worst && (traffic?.data?.failing_total ?? 1) - 1, (n) => `${are(n, 'other service')} failing calls`],
+    ['warn', Number(!!refuses), () => refuses],
+    ['warn', totals?.lost, (n) => `Recently lost ${plural(n, 'instance')}`],
+    ['warn', silenced, (n) => `${are(n, 'silenced alert')} firing`],
     ['warn', totals?.degraded, (n) => `${are(n, 'service')} degraded`],
   ];
   return counted.flatMap(([tone, number, text]): Problem[] => (number ? [[tone, text(number)]] : []));

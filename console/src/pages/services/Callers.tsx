@@ -8,6 +8,7 @@ import { links, useCursor } from '../../lib/url';
 import { Card, Empty, Loaded, Pager, ServiceName, Table } from '../../ui';
 import { figureColumns, NONE } from './figures';
 import type { ServiceKey } from './model';
+import { Traces } from './Traces';
 
 type Row = Schema<'TrafficRow'>;
 
@@ -43,6 +44,8 @@ export function Callers({ service: { namespace, name } }: { service: ServiceKey 
                   { header: 'Retries', align: 'right', wide: true, cell: (row) => countOrNone(row.retries) },
                   { header: 'Refused', align: 'right', wide: true, cell: (row) => countOrNone(row.refused) },
                   { header: 'Subscribers', align: 'right', wide: true, cell: (row) => countOrNone(row.subscribers) },
+                  rows.some((row) => row.statuses) && { header: 'Statuses', wide: true, cell: statuses },
+                  rows.some((row) => row.traces) && { header: 'Traces', cell: (row) => <Traces traces={row.traces} /> },
                 ]}
               />
               <Pager cursor={cursor} next={next} shown={rows.length} total={all.length} />
@@ -55,6 +58,12 @@ export function Callers({ service: { namespace, name } }: { service: ServiceKey 
 }
 
 const countOrNone = (value: number) => (value > 0 ? count(value) : NONE);
+
+function statuses({ statuses }: Row) {
+  if (!statuses) return NONE;
+  const all = Object.entries(statuses).sort(([, a], [, b]) => b - a);
+  return all.map(([status, number]) => `${count(number)} × ${status}`).join(', ');
+}
 
 function caller({ caller, overflow }: Row) {
   if (!caller) return <span className="muted">{overflow ? 'Other callers' : 'Unnamed callers'}</span>;

@@ -1,19 +1,22 @@
-// One service: its figures, and its instances, traffic, timeline and overrides under tabs.
+// One service: its figures, and its instances, traffic, timeline, alerts and overrides under tabs.
 
 import { useState } from 'react';
 import { type Schema, useCan, useLive } from '../../api';
 import { TrafficCharts } from '../../charts/TrafficCharts';
-import { count, duration, percent, rate } from '../../lib/format';
+import { duration, percent, rate } from '../../lib/format';
+import { isRefused } from '../../lib/health';
 import { href, links, useParam } from '../../lib/url';
 import { Card, ErrorNotice, Page, ServiceLinks, ServiceName, Stat, Stats, Tabs, Text } from '../../ui';
-import { HealthBadge, STATES } from './badges';
+import { History } from '../alerts/lists';
+import { HealthBadge } from './badges';
 import { Callers } from './Callers';
+import { CapacityStat } from './capacity';
 import { ChangeDialogs } from './changes';
 import { isFailing } from './figures';
 import { InstanceDetails } from './InstanceDetails';
 import { INSTANCE_FILTERS, Instances, useInstances } from './Instances';
 import { type Change, denial, type ServiceKey, targetOf } from './model';
-import { AlertNotices, RolloutNotice, useAlerts } from './notices';
+import { AlertNotices, ProblemNotices, RolloutNotice, useAlerts } from './notices';
 import { Overrides } from './Overrides';
 import { Timeline } from './Timeline';
 
@@ -21,7 +24,7 @@ export function ServicePage({ service }: { service: ServiceKey }) {
   const { namespace, name } = service;
   const can = useCan();
   const [given] = useParam('tab');
-  const tab = ['traffic', 'timeline', 'overrides'].includes(given) ? given : 'instances';
+  const tab = ['traffic', 'timeline', 'alerts', 'overrides'].includes(given) ? given : 'instances';
   const [selected, select] = useParam('instance', '', { reset: [] });
   const [change, setChange] = useState<Change>();
   const instances = useInstances(service, tab === 'instances');
@@ -48,9 +51,10 @@ export function ServicePage({ service }: { service: ServiceKey }) {
   return (
     <Page
       {...header}
-      badges={page && <HealthBadge health={page.health} errors={total?.error_ratio} alerts={alerts} />}
+      badges={page && <HealthBadge health={page.health} problems={page.problems} traffic={total} alerts={alerts} />}
       actions={<ServiceLinks namespace={namespace} service={name} current="service" />}
     >
+      {page?.complete && <ProblemNotices page={page} />}
       <AlertNotices alerts={alerts} />
       <RolloutNotice service={service} />
       {page && <Figures service={service} page={page} row={total} />}
@@ -62,6 +66,7 @@ export function ServicePage({ service }: { service: ServiceKey }) {
           { id: 'instances', label: 'Instances' },
           { id: 'traffic', label: 'Traffic' },
           { id: 'timeline', label: 'Timeline' },
+          { id: 'alerts', label: 'Alert history' },
           { id: 'overrides', label: 'Overrides' },
         ]}
       />
@@ -75,6 +80,11 @@ export function ServicePage({ service }: { service: ServiceKey }) {
         </>
       )}
       {tab === 'timeline' && <Timeline service={service} />}
+      {tab === 'alerts' && (
+        <Card flush>
+          <History namespace={namespace} service={name} />
+        </Card>
+      )}
       {tab === 'overrides' && (
         <Card flush>
           <Overrides namespace={namespace} service={name} open={setChange} />
@@ -100,18 +110,11 @@ interface FiguresProps {
 }
 
 function Figures({ service: { namespace, name }, page, row }: FiguresProps) {
-  const others = Object.entries(STATES).flatMap(([state, [label]]) =>
-    state !== 'up' && page.states[state] ? `${count(page.states[state])} ${label.toLowerCase()}` : [],
-  );
   const errors = row?.error_ratio;
   const charts = links.service(namespace, name, { tab: 'traffic' });
   return (
     <Stats>
-      <Stat
-        label="Instances up"
-        value={`${count(page.counts.up)} of ${count(page.counts.instances)}`}
-        hint={others.join(', ')}
-      />
+      <CapacityStat counts={page.counts} suspects={page.states.suspect} />
       <Stat label="Rate" value={row?.calls ? rate(row.rate) : '–'} href={charts} />
       <Stat
         label="Errors"
@@ -119,6 +122,14 @@ function Figures({ service: { namespace, name }, page, row }: FiguresProps) {
         tone={isFailing(errors) ? 'bad' : 'neutral'}
         href={charts}
       />
+      {row && row.refused > 0 && (
+        <Stat
+          label="Refused"
+          value={row.refusal_ratio == null ? rate(row.refusal_rate) : percent(row.refusal_ratio)}
+          tone={isRefused(row) ? 'warn' : 'neutral'}
+          href={charts}
+        />
+      )}
       <Stat label="Latency, p99" value={row?.p99_ms == null ? '–' : duration(row.p99_ms)} href={charts} />
     </Stats>
   );

@@ -1,10 +1,10 @@
 // One page of services, with their health and traffic.
 
 import type { Schema } from '../../api';
-import { count } from '../../lib/format';
 import { type Cursor, hrefWith, links } from '../../lib/url';
 import { Button, Empty, Pager, ServiceName, Table } from '../../ui';
-import { HealthBadge } from './badges';
+import { HealthBadge, ProblemTexts } from './badges';
+import { callableText, capacityNotes } from './capacity';
 import { figureColumns } from './figures';
 import { useAlerts } from './notices';
 
@@ -45,7 +45,12 @@ export function ServiceTable({ page, cursor, isFiltered }: Props) {
           },
           {
             header: 'Health',
-            cell: (row) => <HealthBadge health={row.health} errors={row.traffic?.error_ratio} alerts={alertsOf(row)} />,
+            cell: (row) => (
+              <>
+                <HealthBadge health={row.health} problems={row.problems} traffic={row.traffic} alerts={alertsOf(row)} />
+                <ProblemTexts problems={row.problems} />
+              </>
+            ),
           },
           { header: 'Instances', cell: instances },
           ...figureColumns<Row>((row) => row.traffic, true),
@@ -56,18 +61,11 @@ export function ServiceTable({ page, cursor, isFiltered }: Props) {
   );
 }
 
-function instances({ instances, up, out_of_service, zero_weight, ejected }: Row) {
-  const notes = [
-    out_of_service > 0 && `${count(out_of_service)} out of service`,
-    zero_weight > 0 && `${count(zero_weight)} with weight 0`,
-    ejected > 0 && `${count(ejected)} ejected`,
-  ];
+function instances(row: Row) {
   return (
     <>
-      <span className="nowrap">
-        {count(up)} of {count(instances)} up
-      </span>{' '}
-      <span className="muted small">{notes.filter(Boolean).join(', ')}</span>
+      <span className="nowrap">{callableText(row)} callable</span>{' '}
+      <span className="muted small">{capacityNotes(row)}</span>
     </>
   );
 }

@@ -6,6 +6,7 @@ import { count } from '../../lib/format';
 import { href, useCursor, useParam } from '../../lib/url';
 import { Button, Card, Empty, Loaded, Page, SearchField, Select, Stat, Stats, Tabs, Toolbar } from '../../ui';
 import { HEALTH } from './badges';
+import { CapacityStat } from './capacity';
 import { ChangeDialogs } from './changes';
 import { type Change, denial } from './model';
 import { Overrides } from './Overrides';
@@ -18,7 +19,7 @@ const TABS = [
 
 const HEALTH_FILTERS = [
   { value: '', label: 'Any health' },
-  { value: 'unhealthy', label: 'Unhealthy' },
+  { value: 'impaired', label: 'Unhealthy' },
   ...Object.entries(HEALTH).map(([value, [label]]) => ({ value, label })),
 ];
 
@@ -31,7 +32,7 @@ export function ServicesPage() {
   const cursor = useCursor();
   const [change, setChange] = useState<Change>();
   const showsOverrides = tab === 'overrides';
-  const filters = { search, health: (health || undefined) as 'unhealthy' | undefined, after: cursor.after };
+  const filters = { search, health: (health || undefined) as 'impaired' | undefined, after: cursor.after };
   const list = useLive(
     '/v1/inventory/services',
     { query: showsOverrides ? { namespace, limit: 1 } : { namespace, ...filters } },
@@ -52,7 +53,7 @@ export function ServicesPage() {
   const operable = scopes.filter((scope) => !denial(can, scope));
   const here = (values: Record<string, string>) =>
     href('/services', { namespace: namespace !== '*' && namespace, ...values });
-  const unhealthy = totals ? totals.services - totals.healthy : 0;
+  const unhealthy = totals?.impaired ?? 0;
   const namespaceFilter = (
     <Select
       label="Namespace"
@@ -90,10 +91,10 @@ export function ServicesPage() {
           <Stat
             label="Unhealthy"
             value={count(unhealthy)}
-            tone={totals.down + totals.empty > 0 ? 'bad' : unhealthy > 0 ? 'warn' : 'neutral'}
-            href={here({ health: 'unhealthy' })}
+            tone={totals.down + totals.empty + totals.unreachable > 0 ? 'bad' : unhealthy > 0 ? 'warn' : 'neutral'}
+            href={here({ health: 'impaired' })}
           />
-          <Stat label="Instances up" value={`${count(totals.up)} of ${count(totals.instances)}`} />
+          <CapacityStat counts={totals} />
           <Stat label="Out of service" value={count(totals.out_of_service)} href={here({ tab: 'overrides' })} />
         </Stats>
       )}

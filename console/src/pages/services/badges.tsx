@@ -1,7 +1,8 @@
 // The words and tones of a service's health and an instance's state.
 
 import type { Schema } from '../../api';
-import { Badge, type Tone } from '../../ui';
+import { isRefused } from '../../lib/health';
+import { Badge, capitalized, Text, type Tone } from '../../ui';
 import { isFailing } from './figures';
 
 export const HEALTH: Record<Schema<'ServiceHealth'>, [string, Tone]> = {
@@ -25,16 +26,28 @@ export const STATES: Record<Schema<'InstanceState'>, [string, Tone]> = {
 
 interface HealthProps {
   health: Schema<'ServiceHealth'>;
-  errors?: number;
+  problems: Schema<'ServiceProblem'>[];
+  traffic?: Schema<'TrafficFigures'>;
   alerts?: readonly unknown[];
 }
 
 /** Health comes from the states of the instances, so a healthy service can still fail its calls or have an alert. */
-export function HealthBadge({ health, errors, alerts = [] }: HealthProps) {
-  if (health === 'healthy' && isFailing(errors)) return <Badge tone="bad">Up, but failing</Badge>;
+export function HealthBadge({ health, problems, traffic, alerts = [] }: HealthProps) {
+  const isUp = health === 'healthy' || health === 'degraded';
+  if (isUp && problems.some(({ outage }) => outage)) return <Badge tone="bad">Up, but unreachable</Badge>;
+  if (isUp && isFailing(traffic?.error_ratio)) return <Badge tone="bad">Up, but failing</Badge>;
   if (health === 'healthy' && alerts.length > 0) return <Badge tone="bad">Up, but alerting</Badge>;
-  const [label, tone] = HEALTH[health];
+  if (isUp && traffic && isRefused(traffic)) return <Badge tone="warn">Up, but refusing</Badge>;
+  const [label, tone] = HEALTH[health === 'healthy' && problems.length > 0 ? 'degraded' : health];
   return <Badge tone={tone}>{label}</Badge>;
+}
+
+export function ProblemTexts({ problems }: Pick<HealthProps, 'problems'>) {
+  return problems.map(({ code, text }) => (
+    <div key={code} className="muted small">
+      <Text>{capitalized(text)}</Text>
+    </div>
+  ));
 }
 
 export function StateBadge({ state }: { state: Schema<'InstanceState'> }) {

@@ -37,7 +37,8 @@ export function whyNotUp(instance: Instance): string | undefined {
     case 'zero_weight':
       return 'Up, but gets no calls';
     case 'up':
-      return undefined;
+      if (instance.availability === 'in_lane') return 'Gets only the calls of its lane';
+      return instance.availability === 'unrouted' ? 'No route of the policy sends calls to it' : undefined;
   }
 }
 

@@ -1,12 +1,14 @@
-// A service's firing alerts and its rollout in progress.
+// A service's problems, its firing alerts and its rollout in progress.
 
+import { useState } from 'react';
 import { type Schema, useLive } from '../../api';
 import { links } from '../../lib/url';
-import { Link, Notice, Text, Time } from '../../ui';
+import { capitalized, Link, Notice, Text, Time } from '../../ui';
+import { SilenceNote } from '../alerts/AlertSummary';
+import type { Alert, SilenceTarget } from '../alerts/model';
+import { SilenceButton, SilenceDialog } from '../alerts/SilenceDialog';
 import { TONES } from '../rollouts/state';
 import type { ServiceKey } from './model';
-
-type Alert = Schema<'Alert'>;
 
 /** Polls the alerts of a namespace, or of `*`, and returns a function that picks those of one service. */
 export function useAlerts(namespace: string): (service: ServiceKey) => Alert[] {
@@ -14,12 +16,29 @@ export function useAlerts(namespace: string): (service: ServiceKey) => Alert[] {
   return ({ namespace, name }) => alerts.filter((alert) => alert.namespace === namespace && alert.service === name);
 }
 
-export function AlertNotices({ alerts }: { alerts: Alert[] }) {
-  return alerts.map(({ name, summary, starts_at_ms }) => (
-    <Notice key={name} tone="bad" title={`Alert: ${name}`}>
-      <Text>{summary}</Text> · began <Time ms={starts_at_ms} />
+/** The list of instances already explains a service that has none. */
+export function ProblemNotices({ page: { problems, health } }: { page: Schema<'InventoryInstances'> }) {
+  const shown = problems.filter(({ outage }) => !outage || health !== 'empty');
+  return shown.map(({ code, outage, text, advice }) => (
+    <Notice key={code} tone={outage ? 'bad' : 'warn'} title={<Text>{capitalized(text)}</Text>}>
+      {capitalized(advice)}.
     </Notice>
   ));
+}
+
+export function AlertNotices({ alerts }: { alerts: Alert[] }) {
+  const [target, setTarget] = useState<SilenceTarget>();
+  return (
+    <>
+      {alerts.map((alert) => (
+        <Notice key={alert.name} tone={alert.silence ? 'warn' : 'bad'} title={`Alert: ${alert.name}`}>
+          <Text>{alert.summary}</Text> · began <Time ms={alert.starts_at_ms} />{' '}
+          {alert.silence ? <SilenceNote alert={alert} /> : <SilenceButton alert={alert} open={setTarget} />}
+        </Notice>
+      ))}
+      {target && <SilenceDialog target={target} onClose={() => setTarget(undefined)} />}
+    </>
+  );
 }
 
 export function RolloutNotice({ service: { namespace, name } }: { service: ServiceKey }) {

@@ -7,7 +7,7 @@ import { Notice, ServiceName } from '../../../ui';
 type ChangeEffect = Schema<'ChangeEffect'>;
 
 export function Effect({ effect }: { effect: ChangeEffect }) {
-  const { services, service_count, unserved_count, serving_before, serving_after } = effect;
+  const { services, service_count, uncallable_count, callable_before, callable_after } = effect;
   const [first] = services;
   if (!first) {
     return (
@@ -17,25 +17,25 @@ export function Effect({ effect }: { effect: ChangeEffect }) {
     );
   }
   const name = <ServiceName namespace={first.namespace} name={first.name} />;
-  const unserved = unserved_count === 1 ? name : plural(unserved_count, 'service');
+  const unserved = uncallable_count === 1 ? name : plural(uncallable_count, 'service');
   const [subject, outcome] = sentence(effect);
   return (
     <>
-      <Notice tone={serving_after < serving_before ? 'warn' : 'info'}>
+      <Notice tone={callable_after < callable_before ? 'warn' : 'info'}>
         <strong>{subject}</strong> of {service_count === 1 ? name : plural(service_count, 'service')} {outcome}
         {service_count > 1 && (
           <ul className="services-affected small">
             {services.map((one) => (
               <li key={`${one.namespace}~${one.name}`}>
-                <ServiceName namespace={one.namespace} name={one.name} />: from {count(one.serving_before)} to{' '}
-                {count(one.serving_after)}
+                <ServiceName namespace={one.namespace} name={one.name} />: from {count(one.callable_before)} to{' '}
+                {count(one.callable_after)}
               </li>
             ))}
             {service_count > services.length && <li>and {count(service_count - services.length)} more</li>}
           </ul>
         )}
       </Notice>
-      {unserved_count > 0 && (
+      {uncallable_count > 0 && (
         <Notice tone="bad">
           {unserved} would have <strong>no instance left</strong> to receive calls.
         </Notice>
@@ -45,13 +45,13 @@ export function Effect({ effect }: { effect: ChangeEffect }) {
 }
 
 /** The words before and after the names of the services. */
-function sentence({ instances, matching, serving_before, serving_after }: ChangeEffect): [string, string] {
-  const change = Math.abs(serving_after - serving_before);
+function sentence({ instances, matching, callable_before, callable_after }: ChangeEffect): [string, string] {
+  const change = Math.abs(callable_after - callable_before);
   const some = (number: number) => `${count(number)} of ${plural(instances, 'instance')}`;
   const s = change === 1 ? 's' : '';
-  const after = count(serving_after);
-  if (serving_after < serving_before) return [some(change), `stop${s} receiving calls, which leaves ${after}.`];
-  if (serving_after > serving_before)
+  const after = count(callable_after);
+  if (callable_after < callable_before) return [some(change), `stop${s} receiving calls, which leaves ${after}.`];
+  if (callable_after > callable_before)
     return [plural(change, 'instance'), `start${s} receiving calls, which makes ${after}.`];
   const verb = matching === 1 ? 'is' : 'are';
   return [some(matching), `${verb} affected. The number that receive calls stays ${after}.`];
