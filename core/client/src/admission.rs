@@ -54,6 +54,7 @@ impl Client {
                 Ok(permit) => Ok(Admission { permit }),
                 Err(refusal) => Err(Refusal {
                     retry_after: refusal.retry_after(),
+                    refused: refusal.refused(),
                     error: refusal.into(),
                 }),
             })
@@ -89,7 +90,7 @@ impl Client {
         Ok(revision.map(|revision| ServicePolicy { revision }))
     }
 
-    fn with_provider<T>(
+    pub(crate) fn with_provider<T>(
         &self,
         service: &str,
         act: impl FnOnce(&Arc<Provider>) -> T,
@@ -134,6 +135,7 @@ impl fmt::Debug for Admission {
 pub struct Refusal {
     error: Error,
     retry_after: Option<Duration>,
+    refused: Option<&'static str>,
 }
 
 impl Refusal {
@@ -154,6 +156,13 @@ impl Refusal {
     pub fn retry_after(&self) -> Option<Duration> {
         self.retry_after
     }
+
+    /// `denied` or `limited` if the rejection concerns only this caller or key. Send it in the response header
+    /// [`REFUSED_HEADER`](crate::REFUSED_HEADER), so that the caller does not take the instance for overloaded.
+    #[must_use]
+    pub fn refused(&self) -> Option<&'static str> {
+        self.refused
+    }
 }
 
 impl From<Error> for Refusal {
@@ -161,6 +170,7 @@ impl From<Error> for Refusal {
         Self {
             error,
             retry_after: None,
+            refused: None,
         }
     }
 }

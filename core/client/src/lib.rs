@@ -43,6 +43,9 @@ mod driver;
 pub mod election;
 mod engine;
 mod error;
+// For the bindings. Not a stable API.
+#[doc(hidden)]
+pub mod exchange;
 mod fence;
 mod health;
 mod holding;
@@ -86,7 +89,9 @@ pub use quorate_balance::{
     RetryBudgetConfig, Setting, SettingError, SlowStartConfig, UnknownAlgorithm, Why,
 };
 pub use quorate_policy::router::{CallRules, Fallback, RouteFacts};
-pub use quorate_policy::{CALLER_HEADER, Call, Labels, RetryOn, baggage, caller_of_certificate};
+pub use quorate_policy::{
+    CALLER_HEADER, Call, Headers, Labels, REFUSED_HEADER, RetryOn, baggage, caller_of_certificate,
+};
 pub use quorate_types::{Instance, InstanceStatus, RemovalReason, Selector, ServiceKey};
 pub use registration::{Registered, Registration};
 pub use status::{ServerInfo, ServerStatus};

@@ -1,24 +1,23 @@
-//! One request, the instances it has been to, and the time that it has left.
+//! The core's attempts with tokio's timers, the request's headers, and a span each.
 
 use std::time::Duration;
 
 use http::HeaderMap;
-use quorate_balance::{Outcome, Why};
-use quorate_policy::router::CallRules;
+use quorate_balance::Outcome;
 use quorate_types::{Error, ErrorCode};
 use tokio::time::Instant;
 
+use super::context::{TRACEPARENT, joined, named};
 use super::outgoing::Outgoing;
 use super::span::Span;
-use crate::discovery::{Pick, PickOptions, ServiceHandle};
+use crate::discovery::{Pick, ServiceHandle};
+use crate::exchange::{Attempts, Retry, Verdict};
 
-pub(super) struct Attempts<'a> {
+/// One request on its way.
+pub(super) struct Sending<'a> {
     service: &'a ServiceHandle,
     call: Outgoing,
-    been: Vec<String>,
-    /// The rules of the first pick, and its time: the wait for a service's first view is not the instance's fault.
-    pub(super) rules: CallRules,
-    pub(super) began: Instant,
+    pub(super) attempts: Attempts,
     /// The caller's own deadline.
     deadline: Option<Instant>,
 }
@@ -29,88 +28,82 @@ pub(super) struct Attempt {
     /// The policy's time limit.
     pub(super) limit: Option<Duration>,
     pub(super) started: Instant,
+    traceparent: String,
     span: Span,
 }
 
-impl<'a> Attempts<'a> {
-    pub(super) fn new(
-        service: &'a ServiceHandle,
-        call: Outgoing,
-        deadline: Option<Instant>,
-    ) -> Self {
-        Self {
-            service,
-            call,
-            been: Vec::new(),
-            rules: CallRules::default(),
-            began: Instant::now(),
-            deadline,
-        }
-    }
-
-    /// Where the request goes first. Waits for what a server says if there is no instance: perhaps nothing is known
-    /// of the service yet.
+impl<'a> Sending<'a> {
+    /// Also returns where the request goes first. Waits for what a server says if there is no instance: perhaps
+    /// nothing is known of the service yet.
     ///
     /// # Errors
     /// Those of [`ServiceHandle::discover`] and [`ServiceHandle::pick_call`].
-    pub(super) async fn first(&mut self) -> Result<Pick, Error> {
-        let was_live = self.service.is_live();
-        let pick = match self.pick() {
-            // Not only if nothing is known: that may have come since.
-            Err(error) if error.code() == ErrorCode::NoEndpoints => {
-                self.service.discover().await?;
-                // A second pick from the same view would count the failure twice.
-                if was_live { Err(error) } else { self.pick() }?
-            }
-            pick => pick?,
+    pub(super) async fn begin(
+        service: &'a ServiceHandle,
+        call: Outgoing,
+        headers: Option<&HeaderMap>,
+        deadline: Option<Instant>,
+    ) -> Result<(Self, Pick), Error> {
+        let first = || {
+            let headers = headers.map(|headers| named(headers, service.routing_headers()));
+            let mut attempts = Attempts::new(
+                service.clone(),
+                call.call(headers.unwrap_or_default()),
+                None,
+            );
+            attempts.pick().map(|pick| (attempts, pick))
         };
-        (self.rules, self.began) = (pick.rules(), Instant::now());
-        Ok(pick)
+        // The policy, which names the headers, arrives with the first view.
+        let was_known = service.is_known();
+        if !was_known {
+            service.discover().await?;
+        }
+        let (attempts, pick) = match first() {
+            Err(error) if was_known && error.code() == ErrorCode::NoEndpoints => {
+                service.discover().await?;
+                // A second pick from the same view would count the failure twice.
+                if error.is_from_live_view() {
+                    Err(error)
+                } else {
+                    first()
+                }?
+            }
+            first => first?,
+        };
+        Ok((
+            Self {
+                service,
+                call,
+                attempts,
+                deadline,
+            },
+            pick,
+        ))
     }
 
     /// Starts an attempt, and puts its trace context into `headers`.
-    pub(super) fn start(&mut self, pick: Pick, headers: Option<&mut HeaderMap>) -> Attempt {
+    pub(super) fn start(&self, pick: Pick, mut headers: Option<&mut HeaderMap>) -> Attempt {
+        let resends = self.attempts.retried() as usize;
         let span = Span::start(
             self.service.key(),
             &self.call,
             &pick,
-            self.been.len(),
-            headers,
+            resends,
+            headers.as_deref_mut(),
         );
-        self.been.push(pick.id().to_owned());
         Attempt {
             pick,
-            limit: self.rules.attempt_timeout(self.began.elapsed()),
+            limit: self.attempts.attempt_timeout(),
             started: Instant::now(),
+            traceparent: headers.map_or_else(String::new, |headers| joined(headers, TRACEPARENT)),
             span,
         }
     }
 
-    /// Where to send it after this outcome; `None` if it must not be retried, or there is no other instance or no
-    /// budget. `by_default` is the adapter's own decision, which a policy's `retry_on` replaces.
-    pub(super) fn retry(
-        &self,
-        outcome: Outcome,
-        idempotent: bool,
-        by_default: bool,
-    ) -> Option<Pick> {
-        let (made, elapsed) = (self.been.len() as u32, self.began.elapsed());
-        let wanted = match self.rules.retry_on() {
-            Some(_) => self.rules.should_retry(outcome, made, elapsed, idempotent),
-            None => by_default && self.rules.has_attempts_left(made, elapsed),
-        };
-        if !wanted || self.deadline.is_some_and(|end| end <= Instant::now()) {
-            return None;
-        }
-        let pick = self.pick().ok()?;
-        // Looked at last: it takes from the budget.
-        (pick.why() != Why::ExcludedFallback && self.service.may_retry()).then_some(pick)
-    }
-
-    fn pick(&self) -> Result<Pick, Error> {
-        let been: Vec<&str> = self.been.iter().map(String::as_str).collect();
-        let options = PickOptions::default().excluding(&been);
-        self.service.pick_call(&options, &self.call.call())
+    /// As [`Attempts::retry_or`], while the caller's own deadline has not passed.
+    pub(super) fn retry(&mut self, last: Retry<'_>, by_default: Option<bool>) -> Option<Pick> {
+        let has_time = self.deadline.is_none_or(|end| Instant::now() < end);
+        has_time.then(|| self.attempts.retry_or(last, by_default))?
     }
 }
 
@@ -125,10 +118,10 @@ impl Attempt {
             .is_some_and(|limit| self.started.elapsed() >= limit)
     }
 
-    /// Reports the pick and ends the span. `status` is the response's HTTP status or gRPC code.
-    pub(super) fn finish(self, outcome: Outcome, status: Option<u16>, latency: Option<Duration>) {
-        self.pick.report(outcome, latency);
-        self.span.end(outcome, status);
+    /// Reports the pick and ends the span.
+    pub(super) fn finish(self, verdict: Verdict, latency: Option<Duration>) {
+        self.pick.finish(verdict, latency, &self.traceparent);
+        self.span.end(verdict.outcome, verdict.status);
     }
 }
 
@@ -153,10 +146,11 @@ pub(super) fn timed_out(service: &ServiceHandle) -> String {
 #[cfg(any(feature = "tower", feature = "reqwest"))]
 mod exchange {
     use std::error::Error as StdError;
+    use std::sync::Arc;
 
     use quorate_balance::Outcome;
 
-    use super::{Attempt, Attempts, Error, Instant, Outgoing, ServiceHandle};
+    use super::{Attempt, Error, Instant, Outgoing, Retry, Sending, ServiceHandle, Verdict};
     use crate::adapters::policy::Policy;
     use crate::adapters::redirect;
 
@@ -185,11 +179,12 @@ mod exchange {
         F: Future<Output = Result<A, E>>,
     {
         let call = Outgoing::prepare(&service.client(), policy.head(&mut request));
-        let mut attempts = Attempts::new(service, call, deadline);
-        let mut pick = attempts.first().await.map_err(Unanswered::NoInstance)?;
+        let headers = policy.head(&mut request).map(|head| &*head.headers);
+        let begun = Sending::begin(service, call, headers, deadline).await;
+        let (mut sending, mut pick) = begun.map_err(Unanswered::NoInstance)?;
         loop {
             let copy = policy.copy(&request);
-            let attempt = attempts.start(pick, policy.head(&mut request).map(|head| head.headers));
+            let attempt = sending.start(pick, policy.head(&mut request).map(|head| head.headers));
             let (result, redirected) = redirect::observe(send(&attempt, request)).await;
             let outcome = match policy.outcome(result.as_ref().map_err(&as_error)) {
                 // The instance has the request: the connection that failed was a later one.
@@ -198,15 +193,25 @@ mod exchange {
             };
             let expired = result.is_err() && attempt.has_expired(outcome);
             let outcome = if expired { Outcome::Timeout } else { outcome };
-            let status = result
-                .as_ref()
-                .ok()
-                .and_then(|answer| policy.status(answer));
-            attempt.finish(outcome, status, None);
+            let answer = result.as_ref().ok();
+            let verdict = Verdict {
+                outcome,
+                status: answer.and_then(|answer| policy.status(answer)),
+                is_marked: answer.is_some_and(|answer| policy.is_refused(answer)),
+            };
+            let instance = Arc::clone(attempt.pick.instance());
+            attempt.finish(verdict, None);
             let copy = copy.filter(|_| expired || !result.as_ref().is_err_and(&is_final));
             let retry = copy.and_then(|copy| {
                 let repeats = policy.repeats(&copy, outcome);
-                Some((copy, attempts.retry(outcome, repeats, repeats)?))
+                let last = Retry {
+                    instance: &instance.id,
+                    verdict,
+                    is_idempotent: repeats,
+                    // A timeout that is not final limits one attempt.
+                    has_expired: true,
+                };
+                Some((copy, sending.retry(last, Some(repeats))?))
             });
             match retry {
                 Some((copy, next)) => (request, pick) = (copy, next),

@@ -12,7 +12,8 @@ tokio::task_local! {
     static CURRENT: CallContext;
 }
 
-/// What the adapters add to outgoing calls: baggage with its lane, W3C trace context, and labels.
+/// What the adapters add to outgoing calls: baggage with its lane, W3C trace context, labels, and the headers
+/// that the policy of the service being served propagates.
 ///
 /// The provider's layer sets it for each incoming request. A call uses the context in its request's extensions, or
 /// else that of the enclosing [`scope`](Self::scope). A spawned task inherits none: wrap its future in
@@ -32,6 +33,8 @@ pub struct CallContext {
     pub(super) traceparent: String,
     pub(super) tracestate: String,
     pub(super) labels: BTreeMap<String, String>,
+    /// The request's headers that the policy's `propagate_headers` names.
+    pub(super) propagated: Vec<(String, String)>,
 }
 
 impl CallContext {
@@ -51,6 +54,7 @@ impl CallContext {
             traceparent: joined(headers, TRACEPARENT),
             tracestate: joined(headers, TRACESTATE),
             labels: BTreeMap::new(),
+            propagated: Vec::new(),
         }
     }
 
@@ -91,6 +95,15 @@ pub(super) fn joined(headers: &HeaderMap, name: &str) -> String {
         .map(|value| String::from_utf8_lossy(value.as_bytes()))
         .collect();
     values.join(",")
+}
+
+/// The headers of these names.
+pub(super) fn named(headers: &HeaderMap, names: Vec<String>) -> Vec<(String, String)> {
+    let with_value = |name: String| {
+        let value = joined(headers, &name);
+        (name, value)
+    };
+    names.into_iter().map(with_value).collect()
 }
 
 /// Replaces a header. An empty or invalid value removes it.

@@ -15,7 +15,7 @@
 //! failure, of the last attempt is what the caller gets. A future that is dropped counts as
 //! cancelled, which says nothing about the instance.
 //!
-//! If the service has a traffic policy, its routes see each request's method and path, and the baggage
+//! If the service has a traffic policy, its routes see each request's method, path and headers, and the baggage
 //! and labels of its [`CallContext`]. The policy's timeouts, `attempts` and `retry_on` apply: see
 //! [`CallRules`](crate::CallRules). Each request carries the client's name in `quorate-caller`, unless
 //! it is sent by a [`reqwest::Caller::new`].

@@ -1,11 +1,12 @@
 //! An outgoing request as a traffic policy sees it, and the headers that every adapter adds to it.
 
-use http::{HeaderMap, Method};
-use quorate_policy::{CALLER_HEADER, Call, baggage};
+use http::{HeaderMap, HeaderName, Method};
+use quorate_policy::{CALLER_HEADER, baggage};
 
 use super::context::{CallContext, TRACEPARENT, TRACESTATE, joined, replace};
 use super::span;
 use crate::Client;
+use crate::exchange::OwnedCall;
 
 /// The parts of an HTTP request that an adapter reads and changes.
 #[derive(Debug)]
@@ -64,7 +65,7 @@ pub(super) struct Outgoing {
 }
 
 impl Outgoing {
-    /// Reads the request, and adds the caller's name, the baggage and the trace context to it.
+    /// Reads the request, and adds the caller's name and the context's headers to it.
     pub(super) fn prepare(client: &Client, head: Option<RequestHead<'_>>) -> Self {
         let (own, head) = match head {
             Some(mut head) => (head.context.take(), Some(head)),
@@ -110,6 +111,11 @@ impl Outgoing {
             replace(headers, TRACEPARENT, &self.context.traceparent);
             replace(headers, TRACESTATE, &self.context.tracestate);
         }
+        for (name, value) in &self.context.propagated {
+            if let (Ok(name), Ok(value)) = (HeaderName::try_from(name), value.parse()) {
+                headers.entry(name).or_insert(value);
+            }
+        }
         // Also without a name: a proxy that copies its incoming headers must not pass as its own caller.
         replace(
             headers,
@@ -118,11 +124,14 @@ impl Outgoing {
         );
     }
 
-    pub(super) fn call(&self) -> Call<'_> {
-        Call::new()
-            .method(self.method.as_ref().map_or("", Method::as_str))
-            .path(&self.path)
-            .labels(&self.context.labels)
-            .baggage(&self.baggage)
+    pub(super) fn call(&self, headers: Vec<(String, String)>) -> OwnedCall {
+        OwnedCall {
+            method: self.method.as_ref().map_or("", Method::as_str).to_owned(),
+            path: self.path.clone(),
+            baggage: self.baggage.clone(),
+            labels: self.context.labels.clone().into_iter().collect(),
+            headers,
+            ..OwnedCall::default()
+        }
     }
 }

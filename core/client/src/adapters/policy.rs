@@ -5,9 +5,11 @@ use std::error::Error as StdError;
 use http::header::RETRY_AFTER;
 use http::{HeaderMap, Method, StatusCode};
 use quorate_balance::Outcome;
+use quorate_policy::REFUSED_HEADER;
 
 use super::failure;
 use super::outgoing::RequestHead;
+use crate::exchange::is_idempotent;
 
 /// Says what to make of requests `Q` and answers `A`. Both directions matter: an outcome that blames
 /// the instance for the caller's errors takes a good instance out.
@@ -27,9 +29,15 @@ pub trait Policy<Q, A> {
         None
     }
 
-    /// The HTTP status of an answer, for its span.
+    /// The HTTP status of an answer, for its span and for traffic reports.
     fn status(&self, _answer: &A) -> Option<u16> {
         None
+    }
+
+    /// Whether a response has the header [`REFUSED_HEADER`]. Such a rejection is not retried, and says nothing about
+    /// the instance.
+    fn is_refused(&self, _answer: &A) -> bool {
+        false
     }
 }
 
@@ -43,7 +51,9 @@ impl HttpPolicy {
     fn repeats_method(method: &Method, outcome: Outcome) -> bool {
         match outcome {
             Outcome::ConnectFail => true,
-            Outcome::Fail | Outcome::Timeout | Outcome::Overloaded { .. } => method.is_idempotent(),
+            Outcome::Fail | Outcome::Timeout | Outcome::Overloaded { .. } => {
+                is_idempotent(method.as_str())
+            }
             Outcome::Ok | Outcome::Cancelled => false,
         }
     }
@@ -63,6 +73,10 @@ impl<B: Clone, A> Policy<http::Request<B>, http::Response<A>> for HttpPolicy {
 
     fn head<'a>(&self, request: &'a mut http::Request<B>) -> Option<RequestHead<'a>> {
         Some(request.into())
+    }
+
+    fn is_refused(&self, answer: &http::Response<A>) -> bool {
+        answer.headers().contains_key(REFUSED_HEADER)
     }
 
     fn status(&self, answer: &http::Response<A>) -> Option<u16> {
@@ -89,6 +103,10 @@ impl Policy<reqwest::Request, reqwest::Response> for HttpPolicy {
 
     fn head<'a>(&self, request: &'a mut reqwest::Request) -> Option<RequestHead<'a>> {
         Some(request.into())
+    }
+
+    fn is_refused(&self, answer: &reqwest::Response) -> bool {
+        answer.headers().contains_key(REFUSED_HEADER)
     }
 
     fn status(&self, answer: &reqwest::Response) -> Option<u16> {

@@ -15,7 +15,8 @@ use super::service::Service;
 use super::view::ServiceView;
 use crate::client::Inner;
 use crate::engine::view::CacheState;
-use crate::traffic::SeriesId;
+use crate::exchange::Verdict;
+use crate::traffic::{Detail, SeriesId};
 
 /// What one call wants of its instance.
 #[derive(Clone, Copy, Debug, Default)]
@@ -67,8 +68,8 @@ impl ServiceHandle {
     }
 
     #[cfg(any(feature = "reqwest", feature = "tonic", feature = "tower"))]
-    pub(crate) fn is_live(&self) -> bool {
-        self.service.state() == Ok(CacheState::Live)
+    pub(crate) fn is_known(&self) -> bool {
+        self.service.state().is_ok()
     }
 
     /// All instances known at this moment, sorted by id.
@@ -100,12 +101,22 @@ impl ServiceHandle {
         pick(&self.service, options, const { &Call::new() })
     }
 
-    /// As [`pick`](Self::pick), for a call whose method, path, labels and baggage the service's policy can route by.
+    /// As [`pick`](Self::pick), for a call whose method, path, labels, headers and baggage the service's policy can route by.
     ///
     /// # Errors
     /// As [`pick`](Self::pick); [`ErrorCode::NoEndpoints`] also if the call's route or lane has no instance.
     pub fn pick_call(&self, options: &PickOptions<'_>, call: &Call<'_>) -> Result<Pick, Error> {
         pick(&self.service, options, call)
+    }
+
+    /// For the adapters: the request headers that the policy's routes read.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn routing_headers(&self) -> Vec<String> {
+        let policy = self.service.policy.load();
+        policy
+            .as_ref()
+            .map_or_else(Vec::new, |policy| policy.headers.routes.clone())
     }
 
     /// Whether the service can afford one more retry; takes it out of the budget if so.
@@ -333,18 +344,52 @@ impl Pick {
             let now = self.service.now();
             let latency = latency.unwrap_or_else(|| now.since(self.picked));
             self.service.balancer.report(handle, outcome, latency, now);
-            if self.is_retry {
-                // Adapters drop a re-pick that they do not use, such as one beyond the retry budget.
-                if outcome == Outcome::Cancelled {
-                    return;
-                }
-                self.service.traffic.retry(self.series);
+            // Adapters drop a re-pick that they do not use, such as one beyond the retry budget.
+            if self.is_retry && outcome == Outcome::Cancelled {
+                return;
             }
-            // Leaving a zone or a lane is routine, and says nothing about a subset.
-            if matches!(self.fallback, Some(Fallback::EmptySubset | Fallback::Else)) {
-                self.service.traffic.fallback(self.series);
-            }
+            self.count_retry_and_fallback();
             self.service.traffic.record(self.series, outcome, latency);
+        }
+    }
+
+    /// Reports that the provider refused this caller or key: its response has the header [`REFUSED_HEADER`](crate::REFUSED_HEADER).
+    /// That says nothing about the instance, and counts only as a refusal. Do not retry the call at another instance.
+    pub fn report_refused(self) {
+        self.finish(Verdict::REFUSED, None, "");
+    }
+
+    /// For the adapters: as [`report`](Self::report), with the response's status and the attempt's `traceparent`.
+    #[doc(hidden)]
+    pub fn finish(mut self, verdict: Verdict, latency: Option<Duration>, traceparent: &str) {
+        let Some(handle) = self.handle else { return };
+        let (service, now) = (&self.service, self.service.now());
+        if verdict.is_refusal() {
+            self.handle = None;
+            service
+                .balancer
+                .report(handle, Outcome::Cancelled, Duration::ZERO, now);
+            self.count_retry_and_fallback();
+            return service.traffic.refusal(self.series);
+        }
+        let measured = latency.unwrap_or_else(|| now.since(self.picked));
+        self.report_in_place(verdict.outcome, latency);
+        let is_counted = !self.is_retry || verdict.outcome != Outcome::Cancelled;
+        if is_counted
+            && let Some(detail) = Detail::of(verdict.outcome, verdict.status, measured, traceparent)
+        {
+            self.service.traffic.detail(self.series, detail);
+        }
+    }
+
+    #[inline]
+    fn count_retry_and_fallback(&self) {
+        if self.is_retry {
+            self.service.traffic.retry(self.series);
+        }
+        // Leaving a zone or a lane is routine, and says nothing about a subset.
+        if matches!(self.fallback, Some(Fallback::EmptySubset | Fallback::Else)) {
+            self.service.traffic.fallback(self.series);
         }
     }
 }

@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicU8, AtomicU64, Ordering};
 use std::time::{Duration, Instant, SystemTime};
 
 use antidote::Mutex;
-use arc_swap::ArcSwap;
+use arc_swap::{ArcSwap, ArcSwapOption};
 use quorate_balance::{BalancerConfig, CallCounts, Moment};
 use quorate_policy::Policy;
 use quorate_policy::router::{self, Inputs, Origin, RoutedBalancer};
@@ -154,6 +154,8 @@ pub(crate) struct Service {
     pub(crate) traffic: Recorder,
     /// Picks never lock it.
     routing: Mutex<Routing>,
+    /// That of `routing`, for adapters.
+    pub(super) policy: ArcSwapOption<Policy>,
     published: ArcSwap<Published>,
     /// Counts publications, to wake those who wait for one.
     publications: watch::Sender<u64>,
@@ -173,6 +175,7 @@ impl Service {
             balancer: RoutedBalancer::with_routes(balancer, None),
             traffic: Recorder::default(),
             routing: Mutex::new(Routing::default()),
+            policy: ArcSwapOption::empty(),
             published: ArcSwap::from_pointee(Published::unknown()),
             publications: watch::Sender::new(0),
             state: AtomicU8::new(UNKNOWN),
@@ -214,6 +217,7 @@ impl Service {
         let is_new = routing.policy != policy;
         if is_new {
             self.traffic.next_policy();
+            self.policy.store(policy.clone());
         }
         let has_moved = policy.is_some() && routing.identity != *identity;
         (routing.policy, routing.identity) = (policy, identity.clone());

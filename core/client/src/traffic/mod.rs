@@ -1,6 +1,7 @@
 //! Counts a client's calls for the servers' call graph.
 //!
 //! - `series`: the counters of one route and subset;
+//! - `details`: its statuses and sampled traces;
 //! - [`Recorder`]: the series of one called service;
 //! - [`report`]: the message that carries them, within its bounds.
 
@@ -11,8 +12,10 @@ use antidote::Mutex;
 use quorate_balance::Outcome;
 use quorate_proto::v1;
 
+pub(crate) use self::details::Detail;
 use self::series::Series;
 
+mod details;
 pub(crate) mod report;
 mod series;
 
@@ -74,6 +77,15 @@ impl Recorder {
     #[inline]
     pub(crate) fn record(&self, id: SeriesId, outcome: Outcome, latency: Duration) {
         self.get(id).record(outcome, latency);
+    }
+
+    pub(crate) fn detail(&self, id: SeriesId, detail: Detail) {
+        self.get(id).details.lock().add(detail);
+    }
+
+    /// Counts an attempt that a caller list or a per-key limit rejected, in place of its outcome.
+    pub(crate) fn refusal(&self, id: SeriesId) {
+        crate::metrics::count(&self.get(id).refused);
     }
 
     /// Counts an attempt after a call's first.

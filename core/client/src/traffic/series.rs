@@ -3,9 +3,12 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use antidote::Mutex;
 use quorate_balance::Outcome;
 use quorate_proto::v1;
 use quorate_types::latency::{BUCKETS, bucket};
+
+use super::details::Details;
 
 /// A bucket holds its number of calls in these low bits, and the sum of their latencies above them.
 const COUNT_BITS: u32 = 26;
@@ -27,6 +30,8 @@ pub(super) struct Series {
     pub(super) no_endpoints: AtomicU64,
     pub(super) retries: AtomicU64,
     pub(super) fallbacks: AtomicU64,
+    pub(super) refused: AtomicU64,
+    pub(super) details: Mutex<Details>,
 }
 
 impl Default for Series {
@@ -38,6 +43,8 @@ impl Default for Series {
             no_endpoints: AtomicU64::new(0),
             retries: AtomicU64::new(0),
             fallbacks: AtomicU64::new(0),
+            refused: AtomicU64::new(0),
+            details: Mutex::default(),
         }
     }
 }
@@ -93,6 +100,8 @@ impl Series {
         counts.no_endpoints = take(&self.no_endpoints);
         counts.retries = take(&self.retries);
         counts.fallbacks = take(&self.fallbacks);
+        counts.refused = take(&self.refused);
+        std::mem::take(&mut *self.details.lock()).write(&mut counts);
         (counts != v1::TrafficCounts::default()).then_some(counts)
     }
 }

@@ -46,7 +46,7 @@ const GRPC: (&str, &str) = ("content-type", "application/grpc+proto");
 
 #[tokio::test(flavor = "multi_thread")]
 async fn caller_lists_use_the_certificate_instead_of_the_header() {
-    let web = Governed::start(r#""callers": {"allow": ["shop"], "mode": "enforce"}"#).await;
+    let mut web = Governed::start(r#""callers": {"allow": ["shop"], "mode": "enforce"}"#).await;
     let layer = layer_of(&web, CallerSource::unverified_header());
     assert_eq!(send(&layer, &[SHOP]).await.status(), 200);
     assert_eq!(
@@ -82,6 +82,10 @@ async fn caller_lists_use_the_certificate_instead_of_the_header() {
     let response = send(&verified, &[("quorate-caller", "crawler")]).await;
     assert_eq!(response.status(), 200);
     assert_eq!(response.headers()["caller"], "default/shop");
+
+    web.apply(r#""callers": {"verified": true}"#).await;
+    assert_eq!(send(&verified, &[]).await.status(), 200);
+    assert_eq!(send(&layer, &[SHOP]).await.status(), 403);
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -113,6 +117,7 @@ async fn limits_say_when_to_retry_and_count_a_response_until_its_body_is_dropped
     assert_eq!(grpc.headers()["grpc-status"], "8");
     assert!(number(&grpc.headers()["grpc-retry-pushback-ms"]) > 3_000_000);
     assert!(grpc.body().is_end_stream());
+    assert_eq!(grpc.headers()["quorate-refused"], "limited");
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -313,3 +313,28 @@ async fn tonic_routes_by_path_and_enforces_timeouts_and_retries() {
         );
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn tonic_routes_by_metadata_and_does_not_retry_a_refusal() {
+    let web = Governed::start(r#""routes": [{"name": "ann", "match": {"headers": {"x-user": ["ann"]}}, "to": [{"subset": "new"}]}]"#).await;
+    let providers = web.providers(Speaks::Grpc, &["1", "2", "2"]).await;
+    for provider in &providers[1..] {
+        let behaviour = &provider.behaviour;
+        behaviour
+            .grpc
+            .store(Code::ResourceExhausted as i32, Ordering::SeqCst);
+        behaviour.refuses.store(true, Ordering::SeqCst);
+    }
+    let mut client = HealthClient::new(channel(&web.caller, "web").unwrap().idempotent());
+    for _ in 0..10 {
+        let mut request = tonic::Request::new(HealthCheckRequest::default());
+        request
+            .metadata_mut()
+            .insert("x-user", "ann".parse().unwrap());
+        let (result, picks) = web.attempts(client.check(request)).await;
+        assert_eq!(
+            (result.unwrap_err().code(), picks),
+            (Code::ResourceExhausted, 1)
+        );
+    }
+}

@@ -21,6 +21,8 @@ pub(crate) struct Behaviour {
     /// 0 answers well.
     pub(crate) http: AtomicU16,
     pub(crate) grpc: AtomicI32,
+    /// Marks a gRPC error as a refusal.
+    pub(crate) refuses: AtomicBool,
     pub(crate) hits: AtomicUsize,
     /// Takes requests, and never answers.
     pub(crate) hangs: AtomicBool,
@@ -160,7 +162,15 @@ impl Service {
         self.0.hit(request.into_parts().0.into_headers()).await;
         match Code::from_i32(self.0.grpc.load(Ordering::SeqCst)) {
             Code::Ok => Ok(HealthCheckResponse::default()),
-            code => Err(Status::new(code, "as told")),
+            code => {
+                let mut status = Status::new(code, "as told");
+                if self.0.refuses.load(Ordering::SeqCst) {
+                    status
+                        .metadata_mut()
+                        .insert(quorate::REFUSED_HEADER, "limited".parse().unwrap());
+                }
+                Err(status)
+            }
         }
     }
 }

@@ -1,4 +1,4 @@
-//! The provider's side of a policy: the deny list, the allow list, concurrency limits, then rate limits.
+//! The provider's side of a policy: verification, the deny list, the allow list, concurrency limits, then rate limits.
 //!
 //! A call takes from all limits that match it or from none. One lock per service covers that decision; a permitted
 //! call to a service without limits takes no lock, and neither does releasing a [`Permit`].
@@ -21,7 +21,7 @@ use self::limiter::Limiter;
 use self::refusal::Tally;
 pub use self::refusal::{Refusal, RefusalCount, RefusalReason};
 use crate::call::Call;
-use crate::model::{Callers, Policy};
+use crate::model::{Callers, Limit, Policy};
 
 /// Decides which calls one service accepts in this process. Keep it across policy changes.
 #[derive(Debug, Default)]
@@ -40,6 +40,8 @@ struct Rules {
 #[derive(Debug, Default)]
 struct State {
     limiters: Vec<Limiter>,
+    /// For each limiter, whether its limit is per caller.
+    per_caller: Vec<bool>,
     refusals: Tally,
     /// The latest time seen: threads may reach the lock in another order than they read the clock.
     now: Moment,
@@ -72,6 +74,7 @@ impl Admitter {
             let same = same.map(|index| previous.swap_remove(index));
             state.limiters.push(Limiter::new(limit.clone(), same));
         }
+        state.per_caller = policy.limits.iter().map(Limit::is_per_caller).collect();
         self.rules.store(Arc::new(Rules {
             callers: policy.callers.clone(),
             has_limits: !policy.limits.is_empty(),
@@ -85,10 +88,10 @@ impl Admitter {
     pub fn admit(&self, call: &Call<'_>, now: Moment) -> Result<Permit, Refusal> {
         let rules = self.rules.load();
         let caller = call.get_caller();
-        let is_permitted = rules.callers.permits(caller);
+        let is_permitted = rules.callers.permits_call(call);
         let mut permit = Permit::default();
         if is_permitted && !rules.has_limits {
-            if rules.callers.allow.is_some() || !rules.callers.deny.is_empty() {
+            if rules.callers.has_rules() {
                 self.admitted.fetch_add(1, Ordering::Relaxed);
             }
             return Ok(permit);
@@ -97,6 +100,9 @@ impl Admitter {
         if !is_permitted {
             if !rules.callers.audit {
                 state.refusals.count(caller, RefusalReason::Denied);
+                if rules.callers.verified && !call.is_verified() {
+                    return Err(Refusal::Unverified);
+                }
                 let caller = caller.map(str::to_owned);
                 return Err(Refusal::Denied { caller });
             }
@@ -146,11 +152,12 @@ impl State {
         self.now = self.now.max(now);
         let mut refusing = None;
         let mut is_refused_locally = false;
-        for limiter in &mut self.limiters {
+        for (limiter, is_per_caller) in self.limiters.iter_mut().zip(&self.per_caller) {
             if let Some(wait) = limiter.check(call, self.now) {
                 is_refused_locally |= !limiter.is_fleet();
-                // Concurrency comes first, then the rate limit with the longest wait.
-                let rank = (limiter.is_concurrency(), wait);
+                // A limit per caller comes first: as overload, the call would be retried elsewhere and evade it. Then
+                // concurrency, then the rate limit with the longest wait.
+                let rank = (*is_per_caller, limiter.is_concurrency(), wait);
                 if refusing.as_ref().is_none_or(|(other, _)| rank > *other) {
                     refusing = Some((rank, limiter.name().clone()));
                 }
@@ -162,11 +169,15 @@ impl State {
                 permit.slots.extend(limiter.commit(self.now));
             }
         }
-        let Some(((_, retry_after), limit)) = refusing else {
+        let Some(((is_per_caller, _, retry_after), limit)) = refusing else {
             return Ok(());
         };
         let reason = RefusalReason::Limited(limit.clone());
         self.refusals.count(call.get_caller(), reason);
-        Err(Refusal::Limited { limit, retry_after })
+        Err(Refusal::Limited {
+            limit,
+            retry_after,
+            is_per_caller,
+        })
     }
 }

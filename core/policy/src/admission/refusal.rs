@@ -23,6 +23,9 @@ pub enum Refusal {
         /// `None` if it is unnamed.
         caller: Option<String>,
     },
+    /// The policy admits only callers that a certificate names.
+    #[error("the service's policy requires a verified client certificate that names the caller")]
+    Unverified,
     /// A limit is reached.
     #[error(
         "limit {limit} of the service's policy is reached; retry after {} ms",
@@ -33,6 +36,8 @@ pub enum Refusal {
         limit: Arc<str>,
         /// The earliest time at which a retry is likely to be admitted.
         retry_after: Duration,
+        /// As [`Limit::is_per_caller`](crate::Limit::is_per_caller).
+        is_per_caller: bool,
     },
 }
 
@@ -41,8 +46,17 @@ impl Refusal {
     #[must_use]
     pub fn code(&self) -> ErrorCode {
         match self {
-            Self::Denied { .. } => ErrorCode::PermissionDenied,
+            Self::Denied { .. } | Self::Unverified => ErrorCode::PermissionDenied,
             Self::Limited { .. } => ErrorCode::ResourceExhausted,
+        }
+    }
+
+    /// The value of [`REFUSED_HEADER`](crate::REFUSED_HEADER); `None` if the instance is overloaded.
+    #[must_use]
+    pub fn refused(&self) -> Option<&'static str> {
+        match self {
+            Self::Denied { .. } | Self::Unverified => Some("denied"),
+            Self::Limited { is_per_caller, .. } => is_per_caller.then_some("limited"),
         }
     }
 
@@ -50,7 +64,7 @@ impl Refusal {
     #[must_use]
     pub fn retry_after(&self) -> Option<Duration> {
         match self {
-            Self::Denied { .. } => None,
+            Self::Denied { .. } | Self::Unverified => None,
             Self::Limited { retry_after, .. } => Some(*retry_after),
         }
     }

@@ -259,3 +259,15 @@ proptest! {
         }
     }
 }
+
+#[test]
+fn a_limit_per_key_decides_a_rejection_even_if_the_instance_is_also_full() {
+    let admitter = with_limits(&json!([
+        {"name": "busy", "concurrency": 1},
+        {"name": "fair", "rate": "1/h", "burst": 1, "per": "labels.user"},
+    ]));
+    let admit = |user| admitter.admit(&Call::new().labels(&[("user", user)]), Moment::default());
+    let _serving = admit("eager").unwrap();
+    assert_eq!(admit("eager").unwrap_err().refused(), Some("limited"));
+    assert_eq!(admit("other").unwrap_err().refused(), None);
+}

@@ -17,6 +17,7 @@ use tonic::body::Body;
 use super::channel::status_in;
 use crate::adapters::attempts::Attempt as Picked;
 use crate::adapters::failure::outcome_of;
+use crate::exchange::Verdict;
 
 /// Most bytes of a call that are kept to be sent again.
 const MOST_KEPT: usize = 256 * 1024;
@@ -163,10 +164,10 @@ impl Reported {
         }
     }
 
-    fn finish(&mut self, outcome: Outcome, code: Option<u16>) {
+    fn finish(&mut self, verdict: Verdict) {
         self.end = None;
         if let Some(picked) = self.picked.take() {
-            picked.finish(outcome, code, Some(self.latency));
+            picked.finish(verdict, Some(self.latency));
         }
     }
 }
@@ -184,7 +185,7 @@ impl HttpBody for Reported {
                 return Poll::Pending;
             };
             ready!(end.as_mut().poll(context));
-            self.finish(Outcome::Timeout, None);
+            self.finish(Outcome::Timeout.into());
             self.answer = Body::empty();
             let status =
                 Status::deadline_exceeded("the response did not end within the policy's timeout");
@@ -192,13 +193,13 @@ impl HttpBody for Reported {
         };
         match &frame {
             Some(Ok(frame)) => {
-                if let Some((outcome, code)) = frame.trailers_ref().and_then(status_in) {
-                    self.finish(outcome, Some(code));
+                if let Some(verdict) = frame.trailers_ref().and_then(status_in) {
+                    self.finish(verdict);
                 }
             }
-            Some(Err(error)) => self.finish(outcome_of(error), None),
+            Some(Err(error)) => self.finish(outcome_of(error).into()),
             // No status: the instance broke off.
-            None => self.finish(Outcome::Fail, None),
+            None => self.finish(Outcome::Fail.into()),
         }
         Poll::Ready(frame)
     }

@@ -9,7 +9,9 @@ use futures::FutureExt;
 use futures::future::BoxFuture;
 use http::HeaderMap;
 use quorate_balance::Outcome;
+use quorate_policy::REFUSED_HEADER;
 use quorate_types::{Error, Instance};
+use tokio::time::Instant;
 use tonic::body::Body;
 use tonic::codegen::{Service, StdError};
 use tonic::transport::{Channel, Endpoint};
@@ -18,11 +20,12 @@ use tonic::{Code, Status};
 use super::body::{Replayed, Reported};
 use super::deadline;
 use crate::Client;
-use crate::adapters::attempts::{Attempts, timed_out, within};
+use crate::adapters::attempts::{Sending, timed_out, within};
 use crate::adapters::endpoints::Endpoints;
 use crate::adapters::failure::outcome_of;
 use crate::adapters::outgoing::{Outgoing, Protocol};
 use crate::discovery::ServiceHandle;
+use crate::exchange::{PUSHBACK_TRAILER, Retry, Verdict};
 
 /// What makes the endpoint of an instance.
 type Connect = dyn Fn(&Instance) -> Result<Endpoint, tonic::transport::Error> + Send + Sync;
@@ -75,25 +78,12 @@ pub fn channel_with(
 
 impl ServiceChannel {
     /// The same, for calls that may be done twice: they are tried elsewhere also when an instance
-    /// broke off or said `UNAVAILABLE` or `RESOURCE_EXHAUSTED` before its first answer. What was
+    /// failed or was overloaded before its first response. What was
     /// sent is kept for that, up to 256 KiB a call; a call that has sent more is not repeated.
     #[must_use]
     pub fn idempotent(mut self) -> Self {
         self.idempotent = true;
         self
-    }
-
-    /// Whether a call with this end may be sent again.
-    fn repeats(&self, result: &Result<http::Response<Body>, StdError>, outcome: Outcome) -> bool {
-        match result {
-            Err(_) => {
-                outcome == Outcome::ConnectFail || (self.idempotent && outcome == Outcome::Fail)
-            }
-            Ok(answer) => {
-                let code = code_in(answer.headers());
-                self.idempotent && matches!(code, Some(Code::Unavailable | Code::ResourceExhausted))
-            }
-        }
     }
 
     async fn call(
@@ -103,51 +93,57 @@ impl ServiceChannel {
         let mut call = Outgoing::prepare(&self.service.client(), Some((&mut request).into()));
         call.protocol = Protocol::Grpc;
         let deadline = deadline::of(request.headers());
-        let mut attempts = Attempts::new(&self.service, call, deadline);
-        let first = match deadline {
-            Some(deadline) => tokio::time::timeout_at(deadline, attempts.first())
+        let (head, body) = request.into_parts();
+        let begin = Sending::begin(&self.service, call, Some(&head.headers), deadline);
+        let begun = match deadline {
+            Some(deadline) => tokio::time::timeout_at(deadline, begin)
                 .await
                 .map_err(|_| tonic::TimeoutExpired(()))?,
-            None => attempts.first().await,
+            None => begin.await,
         };
-        let mut pick = first.map_err(|error| Status::unavailable(error.to_string()))?;
-        let rules = attempts.rules;
-        let end = rules
-            .timeout()
-            .and_then(|all| attempts.began.checked_add(all));
-        let (head, body) = request.into_parts();
+        let (mut sending, mut pick) =
+            begun.map_err(|error| Status::unavailable(error.to_string()))?;
+        let rules = sending.attempts.rules();
+        let end = (sending.attempts.remaining()).and_then(|left| Instant::now().checked_add(left));
         let body = Replayed::new(body, self.idempotent || rules.retry_on().is_some());
         loop {
             let mut request = http::Request::from_parts(head.clone(), body.to_send());
-            let attempt = attempts.start(pick, Some(request.headers_mut()));
+            let attempt = sending.start(pick, Some(request.headers_mut()));
             if let Some(deadline) = deadline.into_iter().chain(end).min() {
                 deadline::set(request.headers_mut(), deadline);
             }
             let result = within(attempt.limit, self.send(attempt.pick.instance(), request)).await;
             let result = result.unwrap_or_else(|| Err(tonic::TimeoutExpired(()).into()));
             let latency = attempt.started.elapsed();
-            let (outcome, code) = match result.as_ref().map(|answer| status_in(answer.headers())) {
-                Ok(Some((outcome, code))) => (outcome, Some(code)),
+            let verdict = match result.as_ref().map(|answer| status_in(answer.headers())) {
+                Ok(Some(verdict)) => verdict,
                 // The status comes in the trailers.
                 Ok(None) => {
                     let reported = |body| Body::new(Reported::new(body, attempt, latency, end));
                     return result.map(|answer| answer.map(reported));
                 }
-                Err(error) => (outcome_of(&**error), None),
+                Err(error) => outcome_of(&**error).into(),
             };
             // The provider's timer or tonic's may have fired first, and both say `CANCELLED`.
-            let (result, outcome, code, repeats) = if attempt.has_expired(outcome) {
+            let has_expired = attempt.has_expired(verdict.outcome);
+            let (result, verdict) = if has_expired {
                 let status = Status::deadline_exceeded(timed_out(&self.service));
-                (Err(status.into()), Outcome::Timeout, None, self.idempotent)
+                (Err(status.into()), Outcome::Timeout.into())
             } else {
-                let repeats = self.repeats(&result, outcome);
-                (result, outcome, code, repeats)
+                (result, verdict)
             };
-            attempt.finish(outcome, code, Some(latency));
+            let instance = Arc::clone(attempt.pick.instance());
+            attempt.finish(verdict, Some(latency));
             if !body.can_be_sent_again() {
                 return result;
             }
-            match attempts.retry(outcome, self.idempotent, repeats) {
+            let last = Retry {
+                instance: &instance.id,
+                verdict,
+                is_idempotent: self.idempotent,
+                has_expired,
+            };
+            match sending.retry(last, None) {
                 Some(next) => pick = next,
                 None => return result,
             }
@@ -167,18 +163,16 @@ impl ServiceChannel {
     }
 }
 
-/// The outcome and the code, if these headers or trailers hold a status.
-pub(super) fn status_in(headers: &HeaderMap) -> Option<(Outcome, u16)> {
-    let code = code_in(headers)?;
-    let pushback = headers.get("grpc-retry-pushback-ms");
+/// The end of the call, if these headers or trailers hold a status.
+pub(super) fn status_in(headers: &HeaderMap) -> Option<Verdict> {
+    let code = Code::from_bytes(headers.get("grpc-status")?.as_bytes());
+    let pushback = headers.get(PUSHBACK_TRAILER);
     let pushback = pushback.and_then(|value| value.to_str().ok()?.parse().ok());
-    let outcome = Outcome::of_grpc(code as i32, pushback.map(Duration::from_millis));
-    Some((outcome, code as u16))
-}
-
-fn code_in(headers: &HeaderMap) -> Option<Code> {
-    let code = headers.get("grpc-status")?;
-    Some(Code::from_bytes(code.as_bytes()))
+    Some(Verdict {
+        outcome: Outcome::of_grpc(code as i32, pushback.map(Duration::from_millis)),
+        status: Some(code as u16),
+        is_marked: headers.contains_key(REFUSED_HEADER),
+    })
 }
 
 impl Service<http::Request<Body>> for ServiceChannel {

@@ -9,17 +9,18 @@ use std::task::{Context, Poll};
 use bytes::Bytes;
 use futures::FutureExt;
 use futures::future::BoxFuture;
-use http::header::{CONTENT_TYPE, RETRY_AFTER};
+use http::header::CONTENT_TYPE;
 use http::request::Parts;
-use http::{HeaderValue, Request, Response, StatusCode};
+use http::{Request, Response, StatusCode};
 use http_body_util::{Either, Full};
 use hyper::body::{Body, Frame, SizeHint};
 use quorate_policy::{CALLER_HEADER, Call, baggage};
 use tonic::{Code, Status};
 use tower::{Layer, Service};
 
-use crate::adapters::context::{CallContext, joined, replace};
-use crate::{Admission, Client, ErrorCode, Refusal, caller_of_certificate_der};
+use crate::adapters::context::{CallContext, joined, named, replace};
+use crate::exchange::{Incoming, Rejected};
+use crate::{Admission, Client, Refusal};
 
 type Reader<T> = Option<Arc<dyn Fn(&Parts) -> T + Send + Sync>>;
 
@@ -34,19 +35,11 @@ impl CallerSource {
         Self(Some(Arc::new(der)))
     }
 
-    /// The `quorate-caller` header. Anybody can set it, so caller lists only guard against mistakes.
+    /// The `quorate-caller` header. Anybody can set it, so caller lists only guard against mistakes,
+    /// and a policy with `callers.verified` denies every request.
     #[must_use]
     pub fn unverified_header() -> Self {
         Self(None)
-    }
-
-    fn caller(&self, head: &Parts) -> String {
-        match &self.0 {
-            Some(der) => der(head)
-                .and_then(|der| caller_of_certificate_der(&der))
-                .unwrap_or_default(),
-            None => joined(&head.headers, CALLER_HEADER),
-        }
     }
 }
 
@@ -68,6 +61,8 @@ impl fmt::Debug for CallerSource {
 /// | by a caller list | 403 | `PERMISSION_DENIED` |
 /// | by a limit | 429 with `Retry-After` | `RESOURCE_EXHAUSTED` with `grpc-retry-pushback-ms` |
 /// | any other | 503 | `UNAVAILABLE` |
+///
+/// A rejection by a caller list or by a limit per caller or key has the header [`REFUSED_HEADER`](crate::REFUSED_HEADER).
 ///
 /// A request counts against concurrency limits until its response body is dropped.
 ///
@@ -135,10 +130,25 @@ impl AdmitLayer {
             replace(&mut head.headers, baggage::HEADER, context.baggage());
             head.headers.remove(CALLER_HEADER);
         }
-        let caller = self.callers.caller(head);
-        replace(&mut head.headers, CALLER_HEADER, &caller);
+        let is_exempt = self.exempt.iter().any(|path| path == head.uri.path());
+        let mut names = self.client.incoming_headers(&self.service);
+        if names.is_none() && !is_exempt {
+            self.client.policy_known(&self.service).await?;
+            names = self.client.incoming_headers(&self.service);
+        }
+        let headers = named(&head.headers, names.unwrap_or_default());
+        let claimed = joined(&head.headers, CALLER_HEADER);
+        let certificate = self.callers.0.as_ref().and_then(|der| der(head));
+        let incoming = Incoming {
+            call: Call::new().caller(&claimed).headers(&headers),
+            certificate: certificate.as_deref(),
+            trusts_header: self.callers.0.is_none(),
+        };
+        let received = self.client.receive(&self.service, &incoming);
+        replace(&mut head.headers, CALLER_HEADER, &received.caller);
+        context.propagated = received.propagated;
         head.extensions.insert(context.clone());
-        if self.exempt.iter().any(|path| path == head.uri.path()) {
+        if is_exempt {
             return Ok((None, context));
         }
         let labels = self
@@ -147,7 +157,9 @@ impl AdmitLayer {
             .map(|labels| labels(head))
             .unwrap_or_default();
         let call = Call::new()
-            .caller(&caller)
+            .caller(&received.caller)
+            .verified(received.is_verified)
+            .headers(&headers)
             .method(head.method.as_str())
             .path(head.uri.path())
             .labels(&labels);
@@ -221,33 +233,21 @@ where
 }
 
 fn refuse(request: &Parts, refusal: &Refusal) -> Response<Full<Bytes>> {
-    let (status, code) = match refusal.code() {
-        ErrorCode::PermissionDenied => (StatusCode::FORBIDDEN, Code::PermissionDenied),
-        ErrorCode::ResourceExhausted => (StatusCode::TOO_MANY_REQUESTS, Code::ResourceExhausted),
-        _ => (StatusCode::SERVICE_UNAVAILABLE, Code::Unavailable),
-    };
-    let message = refusal.error().message();
-    let millis = refusal
-        .retry_after()
-        .map(|wait| wait.as_micros().div_ceil(1000).max(1) as u64);
     let content_type = request.headers.get(CONTENT_TYPE);
-    if content_type.is_some_and(|value| value.as_bytes().starts_with(b"application/grpc")) {
-        let mut response = Status::new(code, message).into_http();
-        if let Some(millis) = millis {
-            response
-                .headers_mut()
-                .insert("grpc-retry-pushback-ms", millis.into());
-        }
-        return response;
+    let is_grpc =
+        content_type.is_some_and(|value| value.as_bytes().starts_with(b"application/grpc"));
+    let rejection = Rejected::from(refusal).response(is_grpc);
+    let mut response = if is_grpc {
+        Status::new(Code::from(i32::from(rejection.status)), rejection.body).into_http()
+    } else {
+        let mut response = Response::new(Full::from(rejection.body));
+        *response.status_mut() =
+            StatusCode::from_u16(rejection.status).unwrap_or(StatusCode::SERVICE_UNAVAILABLE);
+        response
+    };
+    for (name, value) in &rejection.headers {
+        replace(response.headers_mut(), name, value);
     }
-    let mut response = Response::new(Full::from(format!("{message}\n")));
-    *response.status_mut() = status;
-    let headers = response.headers_mut();
-    headers.insert(
-        CONTENT_TYPE,
-        HeaderValue::from_static("text/plain; charset=utf-8"),
-    );
-    headers.extend(millis.map(|millis| (RETRY_AFTER, HeaderValue::from(millis.div_ceil(1000)))));
     response
 }
 

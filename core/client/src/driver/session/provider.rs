@@ -87,6 +87,10 @@ impl Provider {
         }
     }
 
+    pub(crate) fn policy(&self) -> Option<Arc<Policy>> {
+        self.state.load().revision.as_ref()?.policy.clone()
+    }
+
     /// Notes a call of `admit`; returns whether it is the first.
     pub(crate) fn start_admitting(&self) -> bool {
         !self.is_admitting() && !self.is_admitting.swap(true, Ordering::Relaxed)

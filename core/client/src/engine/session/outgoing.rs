@@ -23,7 +23,7 @@ impl Session {
                 identity: Some(self.governance.introduce()),
                 governance: self.settings.obeys_policies,
                 for_sidecar: self.settings.is_for_sidecar,
-                policy_level: 0,
+                policy_level: quorate_policy::LEVEL,
             };
             let commands = vec![unacknowledged(Body::Open(open))];
             return Some(v1::SessionRequest { commands });

@@ -1,0 +1,193 @@
+//! The attempts of one request: the instances that it has tried, the time that it has left, and the retry decision.
+
+use std::time::Duration;
+
+use quorate_balance::{MAX_REPICKS, Outcome};
+use quorate_policy::router::CallRules;
+use quorate_types::Error;
+use tokio::time::Instant;
+
+use super::{OwnedCall, Verdict};
+use crate::discovery::{Pick, PickOptions, ServiceHandle};
+
+/// A host's timer can fire this much early. A retry with less time would only count against another instance.
+const TIMER_RESOLUTION: Duration = Duration::from_millis(2);
+
+/// Whether a request with this HTTP method may run twice (RFC 9110, 9.2.2).
+#[must_use]
+pub fn is_idempotent(method: &str) -> bool {
+    matches!(
+        method,
+        "GET" | "HEAD" | "OPTIONS" | "TRACE" | "PUT" | "DELETE"
+    )
+}
+
+/// Sends each attempt of a request to a different instance.
+pub struct Attempts {
+    service: ServiceHandle,
+    call: OwnedCall,
+    retries: u32,
+    /// The instances whose attempts were retried.
+    failed: Vec<String>,
+    /// The rules of the first pick, which hold even if the policy changes, and its time: the policy does not limit
+    /// the wait for a service's first view.
+    first: Option<(CallRules, Instant)>,
+}
+
+/// An attempt that has ended, of a request whose body can be sent again and whose caller still waits.
+#[derive(Clone, Copy, Debug)]
+pub struct Retry<'a> {
+    /// The id of its instance.
+    pub instance: &'a str,
+    /// How it ended.
+    pub verdict: Verdict,
+    /// Whether the request may run twice.
+    pub is_idempotent: bool,
+    /// Whether [`Attempts::attempt_timeout`] ended it. Any other timeout is the caller's own, and ends the request.
+    pub has_expired: bool,
+}
+
+impl Attempts {
+    /// `call` has the headers that [`ServiceHandle::routing_headers`] names. `retries` applies if the policy sets no
+    /// `attempts`; the default is [`MAX_REPICKS`].
+    #[must_use]
+    pub fn new(service: ServiceHandle, call: OwnedCall, retries: Option<u32>) -> Self {
+        Self {
+            service,
+            call,
+            retries: retries.unwrap_or(MAX_REPICKS),
+            failed: Vec::new(),
+            first: None,
+        }
+    }
+
+    /// An instance that has not failed this request, unless there is no other.
+    ///
+    /// # Errors
+    /// Those of [`ServiceHandle::pick_call`].
+    pub fn pick(&mut self) -> Result<Pick, Error> {
+        self.pick_except(&[])
+    }
+
+    /// An instance that has not failed this request and is not `skipped`, such as for lack of a connection.
+    pub fn another(&mut self, skipped: &[&str]) -> Option<Pick> {
+        let pick = self.pick_except(skipped).ok()?;
+        let has_failed = self.failed.iter().any(|id| id == pick.id());
+        (!has_failed && !skipped.contains(&pick.id())).then_some(pick)
+    }
+
+    /// The instance for the next attempt, if the rules and the retry budget allow one.
+    pub fn retry(&mut self, last: Retry<'_>) -> Option<Pick> {
+        self.retry_or(last, None)
+    }
+
+    /// As [`retry`](Self::retry). `by_default` decides which outcomes are retried unless the policy has `retry_on`.
+    pub(crate) fn retry_or(&mut self, last: Retry<'_>, by_default: Option<bool>) -> Option<Pick> {
+        let (rules, began) = self.first?;
+        let (made, elapsed) = (self.retried() + 1, began.elapsed() + TIMER_RESOLUTION);
+        if !last.is_wanted(rules.or_retries(self.retries), made, elapsed, by_default) {
+            return None;
+        }
+        // The budget comes last, because the check spends it.
+        let pick = self
+            .another(&[last.instance])
+            .filter(|_| self.service.may_retry())?;
+        self.failed.push(last.instance.to_owned());
+        Some(pick)
+    }
+
+    /// The number of retries so far.
+    #[must_use]
+    pub fn retried(&self) -> u32 {
+        self.failed.len() as u32
+    }
+
+    /// The rules of the first pick.
+    #[must_use]
+    pub fn rules(&self) -> CallRules {
+        self.first.map(|(rules, _)| rules).unwrap_or_default()
+    }
+
+    /// What is left of the policy's `timeout`, which limits the request to the end of its response.
+    #[must_use]
+    pub fn remaining(&self) -> Option<Duration> {
+        let (rules, began) = self.first?;
+        Some(rules.timeout()?.saturating_sub(began.elapsed()))
+    }
+
+    /// How long an attempt that starts now may wait for the head of its response.
+    #[must_use]
+    pub fn attempt_timeout(&self) -> Option<Duration> {
+        let (rules, began) = self.first?;
+        rules.attempt_timeout(began.elapsed())
+    }
+
+    /// A retry stays in the subset of the last excluded instance.
+    fn pick_except(&mut self, skipped: &[&str]) -> Result<Pick, Error> {
+        let failed = self.failed.iter().map(String::as_str);
+        let excluded: Vec<&str> = failed.chain(skipped.iter().copied()).collect();
+        let options = PickOptions::default().excluding(&excluded);
+        let pick = self.service.pick_call(&options, &self.call.call())?;
+        self.first
+            .get_or_insert_with(|| (pick.rules(), Instant::now()));
+        Ok(pick)
+    }
+}
+
+impl Retry<'_> {
+    fn is_wanted(
+        &self,
+        rules: CallRules,
+        made: u32,
+        elapsed: Duration,
+        by_default: Option<bool>,
+    ) -> bool {
+        let outcome = self.verdict.outcome;
+        let is_callers_timeout =
+            outcome == Outcome::Timeout && !self.has_expired && !self.verdict.is_http_response();
+        // Another instance would refuse it too, or would let the caller exceed its limit.
+        if self.verdict.is_refusal() || is_callers_timeout {
+            return false;
+        }
+        match by_default.filter(|_| rules.retry_on().is_none()) {
+            Some(is_wanted) => is_wanted && rules.has_attempts_left(made, elapsed),
+            None => rules.should_retry(outcome, made, elapsed, self.is_idempotent),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn refusals_and_the_callers_own_timeouts_are_final() {
+        let overloaded = Outcome::Overloaded { retry_after: None };
+        for (outcome, status, is_marked, has_expired, expected) in [
+            (overloaded, Some(429), false, false, true),
+            (overloaded, Some(429), true, false, false),
+            (overloaded, Some(8), true, false, false),
+            (Outcome::Fail, Some(500), true, false, true),
+            (Outcome::Timeout, Some(504), false, false, true),
+            (Outcome::Timeout, Some(4), false, false, false),
+            (Outcome::Timeout, Some(4), false, true, true),
+            (Outcome::Timeout, None, false, false, false),
+            (Outcome::Timeout, None, false, true, true),
+        ] {
+            let last = Retry {
+                instance: "a",
+                verdict: Verdict {
+                    outcome,
+                    status,
+                    is_marked,
+                },
+                is_idempotent: true,
+                has_expired,
+            };
+            for by_default in [None, Some(true)] {
+                let is_wanted = last.is_wanted(CallRules::default(), 1, Duration::ZERO, by_default);
+                assert_eq!(is_wanted, expected, "{last:?}");
+            }
+        }
+    }
+}

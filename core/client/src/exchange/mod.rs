@@ -1,0 +1,56 @@
+//! What the adapters and middlewares of all languages share. A binding only translates to and from its libraries.
+//!
+//! | side | part | decides |
+//! |---|---|---|
+//! | caller | [`Attempts`] | where each attempt of a request goes, its time limits, and whether another follows |
+//! | caller | [`Verdict`] | what the end of an attempt is evidence of |
+//! | provider | [`Incoming`] | who the caller is, and which headers go on to the next hop |
+//! | provider | [`Rejection`] | the response to a request that is not admitted |
+
+mod attempts;
+mod incoming;
+mod rejection;
+mod verdict;
+
+pub use attempts::{Attempts, Retry, is_idempotent};
+pub use incoming::{Incoming, Received};
+pub use rejection::{Rejected, Rejection};
+pub use verdict::Verdict;
+
+use quorate_policy::Call;
+
+/// The gRPC trailer with the milliseconds after which a rejected call may be retried.
+pub const PUSHBACK_TRAILER: &str = "grpc-retry-pushback-ms";
+
+/// A [`Call`] that owns its texts.
+#[derive(Clone, Default)]
+pub struct OwnedCall {
+    /// As [`Call::method`].
+    pub method: String,
+    /// As [`Call::path`].
+    pub path: String,
+    /// As [`Call::baggage`].
+    pub baggage: String,
+    /// As [`Call::caller`].
+    pub caller: String,
+    /// As [`Call::verified`].
+    pub is_verified: bool,
+    /// As [`Call::labels`].
+    pub labels: Vec<(String, String)>,
+    /// As [`Call::headers`].
+    pub headers: Vec<(String, String)>,
+}
+
+impl OwnedCall {
+    /// Borrows it.
+    pub fn call(&self) -> Call<'_> {
+        Call::new()
+            .method(&self.method)
+            .path(&self.path)
+            .baggage(&self.baggage)
+            .caller(&self.caller)
+            .verified(self.is_verified)
+            .labels(&self.labels)
+            .headers(&self.headers)
+    }
+}
